@@ -12,8 +12,8 @@ def make_agent(tmp_path):
     """Makes agents; whatever still runs at the end of the test is killed."""
     made = []
 
-    def make(*lines, name="agent", options=()):
-        made.append(Agent(tmp_path / name, *lines, options=options))
+    def make(*lines, name="agent", kind=Agent, environment=None):
+        made.append(kind(tmp_path / name, *lines, environment=environment))
         return made[-1]
 
     yield make

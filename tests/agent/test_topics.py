@@ -1,11 +1,8 @@
 """Records of one topic become events, and records of another."""
 
-import json
-import urllib.request
-
 from confluent_kafka import Consumer, Producer
 
-from harness.ports import free_ports
+from harness.ports import free_port
 
 # Longer than a busy machine stands still.
 WAIT_S = 120
@@ -53,7 +50,6 @@ def test_records_pass_with_key_and_headers_though_the_channel_is_small(node, mak
 
 
 def test_a_channel_tells_how_much_is_not_delivered_while_the_destination_is_away(node, make_agent, topic, soon):
-    metrics = free_ports(2)
     agent = make_agent(
         "channels=c1",
         "sinks=k1",
@@ -64,16 +60,8 @@ def test_a_channel_tells_how_much_is_not_delivered_while_the_destination_is_away
         "sinks.k1.type=http",
         "sinks.k1.channel=c1",
         # Nobody has this port.
-        f"sinks.k1.endpoint=http://127.0.0.1:{metrics + 1}",
-        options=("--metrics", f"127.0.0.1:{metrics}"),
+        f"sinks.k1.endpoint=http://127.0.0.1:{free_port()}",
     ).start()
-
-    def undelivered():
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{metrics}/metrics", timeout=WAIT_S) as answer:
-                return int(json.load(answer)["CHANNEL.c1"]["ChannelSize"])
-        except OSError:
-            return None
 
     producer = Producer({"bootstrap.servers": node.address})
     total = 0
@@ -84,4 +72,4 @@ def test_a_channel_tells_how_much_is_not_delivered_while_the_destination_is_away
             producer.poll(0)
         producer.flush(WAIT_S)
         total += count
-        soon(lambda: undelivered() == total, WAIT_S, agent)
+        soon(lambda: agent.counted("CHANNEL.c1", "ChannelSize") == total, WAIT_S, agent)

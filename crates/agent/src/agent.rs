@@ -190,6 +190,7 @@ impl Agent {
         };
         let delivery = Delivery {
             taker: target.channel.taker(),
+            room: Arc::clone(target.channel.room()),
             channel: Arc::clone(&target.counters),
             sinks: plan.sinks.into_iter().map(counted).collect(),
             order: plan.order,

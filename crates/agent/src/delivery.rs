@@ -18,10 +18,12 @@ use crate::limits;
 use crate::order::Order;
 use crate::outage::Outage;
 use crate::pause::Pause;
+use crate::room::Room;
 use crate::sink::{Delivered, Sink};
 
 pub(crate) struct Delivery {
     pub(crate) taker: Box<dyn Taker>,
+    pub(crate) room: Arc<Room>,
     pub(crate) channel: Arc<ChannelCounters>,
     pub(crate) sinks: Vec<CountedSink>,
     pub(crate) order: Order,
@@ -46,7 +48,7 @@ impl Delivery {
                 () = stop.cancelled() => break,
                 taken = self.taker.take(batch_size) => taken,
             };
-            let batch = match taken {
+            let mut batch = match taken {
                 Ok(batch) => batch,
                 Err(failure) => {
                     tracing::warn!("a channel gives no events, and will be asked again: {failure}");
@@ -55,6 +57,16 @@ impl Delivery {
                 }
             };
             pause.reset();
+            if let Some(gathering) = self
+                .order
+                .candidates(Instant::now())
+                .into_iter()
+                .find_map(|place| self.sinks[place].sink.gathering())
+            {
+                gathering
+                    .fill(&mut batch, &mut *self.taker, stop.run_until_cancelled(self.room.wanted()))
+                    .await;
+            }
             self.channel.take_attempts.add(batch.len());
             if !self.deliver(&batch, batch_size, &stop).await {
                 self.taker.give_back(batch);
@@ -123,14 +135,21 @@ impl Delivery {
 impl CountedSink {
     /// A panic is a failure like any other: the events are still there.
     async fn deliver(&mut self, batch: &[Taken]) -> Result<Delivered, Failure> {
-        let delivered = AssertUnwindSafe(self.sink.deliver(batch)).catch_unwind().await;
-        delivered.unwrap_or_else(|panic| Err(Failure::new(words_of(&*panic))))
+        // The batch may have been gathered for another sink of the group.
+        let size = self.sink.gathering().map_or(self.sink.batch_size(), |_| batch.len()).max(1);
+        let mut refused = Vec::new();
+        for (number, part) in batch.chunks(size).enumerate() {
+            let delivered = AssertUnwindSafe(self.sink.deliver(part)).catch_unwind().await;
+            let delivered = delivered.unwrap_or_else(|panic| Err(Failure::new(words_of(&*panic))))?;
+            refused.extend(delivered.refused.into_iter().map(|(place, reason)| (number * size + place, reason)));
+        }
+        Ok(Delivered { refused })
     }
 
     fn count(&self, events: usize, batch_size: usize, delivered: &Delivered) {
         let counters = &self.counters;
         counters.successes.add(events - delivered.refused.len());
-        if events == batch_size {
+        if events >= batch_size {
             counters.full_batches.add(1);
         } else {
             counters.small_batches.add(1);
@@ -211,6 +230,7 @@ mod tests {
         let counters = Arc::new(SinkCounters::default());
         let delivery = Delivery {
             taker: channel.taker(),
+            room: Arc::clone(channel.room()),
             channel: Arc::default(),
             sinks: vec![CountedSink {
                 name: "k1".to_owned(),

@@ -33,7 +33,7 @@ impl Event {
 /// so a destination can recognise what comes twice.
 ///
 /// Its text, `channel-partition-offset`, serves as the id of a document or the key of a row.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct EventId {
     /// A topic with its id, or a name that a channel has given to itself.
     pub(crate) channel: Arc<str>,
@@ -52,4 +52,12 @@ impl fmt::Display for EventId {
 pub(crate) struct Taken {
     pub(crate) event: Event,
     pub(crate) id: EventId,
+}
+
+impl Taken {
+    /// About how many bytes it takes in memory. A map makes room for eleven headers at a time.
+    pub(crate) fn memory(&self) -> usize {
+        let headers = self.event.headers.len().next_multiple_of(11) * size_of::<(String, String)>();
+        size_of::<Taken>() + headers + self.event.size()
+    }
 }

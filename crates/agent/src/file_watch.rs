@@ -1,5 +1,7 @@
 //! Notices that a file has changed, when whoever changes it has finished.
 
+use std::fs::File;
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -53,6 +55,17 @@ impl FileWatch {
 fn look_at(path: &Path) -> Look {
     let metadata = std::fs::metadata(path).ok()?;
     Some((metadata.mtime(), metadata.mtime_nsec(), metadata.len(), metadata.ino()))
+}
+
+/// All of a file that people write.
+pub(crate) fn read_config(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(limits::CONFIG_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limits::CONFIG_BYTES_MAX {
+        let reason = format!("a configuration is no longer than {} bytes", limits::CONFIG_BYTES_MAX);
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+    }
+    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod event;
 mod failure;
 mod file_watch;
 mod flume_rpc;
+mod gathering;
 mod interceptors;
 mod kafka;
 mod kept_events;

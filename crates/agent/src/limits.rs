@@ -106,3 +106,14 @@ pub(crate) const BULK_PAUSE: Duration = Duration::from_millis(100);
 
 /// How often it is looked whether a file in HDFS is to be closed.
 pub(crate) const FILES_LOOKED_AT_EVERY: Duration = Duration::from_secs(1);
+
+/// Longest path of a file, as in HDFS, and longest name of an object, as in S3.
+pub(crate) const FILE_NAME_BYTES_MAX: usize = 8000;
+pub(crate) const OBJECT_KEY_BYTES_MAX: usize = 1024;
+
+/// Memory for the events of a large batch unless `bufferSize` says, and the most that it may say. One request to S3 takes 5 GB.
+pub(crate) const GATHERED_BYTES: usize = 16 * 1024 * 1024;
+pub(crate) const GATHERED_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
+
+/// Events by which a large batch grows at a time.
+pub(crate) const GATHERED_AT_ONCE: usize = 1000;

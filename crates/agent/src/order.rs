@@ -93,6 +93,14 @@ impl Order {
         places
     }
 
+    /// The sinks that may be the first to get the next batch.
+    pub(crate) fn candidates(&mut self, now: Instant) -> Vec<usize> {
+        match self.rule {
+            Rule::ByPriority => self.next(now).into_iter().take(1).collect(),
+            Rule::InTurn { .. } | Rule::Random => (0..self.sinks.len()).collect(),
+        }
+    }
+
     pub(crate) fn succeeded(&mut self, sink: usize) {
         let standing = &mut self.sinks[sink];
         standing.failures = 0;
@@ -170,6 +178,7 @@ mod tests {
         assert_eq!(order.next(now), [1, 0, 2]);
         order.failed(1, now);
         assert_eq!(order.next(now), [0, 2]);
+        assert_eq!(order.candidates(now), [0]);
         assert_eq!(order.next(after(2)), [1, 0, 2]);
         order.failed(1, after(2));
         assert_eq!(order.next(after(4)), [0, 2], "a second failure costs more");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::event::Event;
 
@@ -39,6 +39,8 @@ pub(crate) struct Room {
     used: Mutex<Used>,
     freed: Notify,
     emptied: Notify,
+    /// How many wait until events leave.
+    waiting: watch::Sender<usize>,
     /// Held by the first of those who wait.
     first: tokio::sync::Mutex<()>,
 }
@@ -57,6 +59,7 @@ impl Room {
             used: Mutex::default(),
             freed: Notify::new(),
             emptied: Notify::new(),
+            waiting: watch::Sender::new(0),
             first: tokio::sync::Mutex::new(()),
         })
     }
@@ -75,6 +78,7 @@ impl Room {
         let enter = async {
             let _first = self.first.lock().await;
             while !self.try_enter(size) {
+                let _waiting = Waiting::new(self);
                 self.freed.notified().await;
             }
         };
@@ -121,8 +125,15 @@ impl Room {
             if self.used() == Used::default() {
                 return;
             }
+            let _waiting = Waiting::new(self);
             emptied.await;
         }
+    }
+
+    /// Returns when somebody waits for room, or for the channel to be empty.
+    pub(crate) async fn wanted(&self) {
+        // The sender is a part of `self`.
+        let _ = self.waiting.subscribe().wait_for(|count| *count > 0).await;
     }
 
     fn counted(&self, size: Used) -> Used {
@@ -142,6 +153,22 @@ impl Room {
             used.bytes += size.bytes;
         }
         enters
+    }
+}
+
+/// Counts one who waits, until it is dropped.
+struct Waiting<'a>(&'a Room);
+
+impl Waiting<'_> {
+    fn new(room: &Room) -> Waiting<'_> {
+        room.waiting.send_modify(|count| *count += 1);
+        Waiting(room)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.send_modify(|count| *count -= 1);
     }
 }
 

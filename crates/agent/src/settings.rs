@@ -198,7 +198,7 @@ impl Settings {
         let problem = Problem {
             line: entry.map_or(self.line, |entry| entry.line),
             key: format!("{}.{key}", self.path),
-            value: entry.map(|entry| entry.value.clone()).filter(|_| !is_secret(&key)),
+            value: entry.map(|entry| entry.value.clone()).filter(|value| !is_secret(&key, value)),
             severity,
             reason: reason.to_string(),
         };
@@ -229,11 +229,13 @@ impl Settings {
 }
 
 /// Values that are not for logs.
-fn is_secret(key: &str) -> bool {
+fn is_secret(key: &str, value: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    ["password", "secret", "token", "jaas", "credential"]
-        .iter()
-        .any(|word| key.contains(word))
+    let has_login = value.split_once("://").is_some_and(|(_, rest)| rest.contains('@'));
+    has_login
+        || ["password", "apikey", "secret", "token", "jaas", "credential"]
+            .iter()
+            .any(|word| key.contains(word))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use futures_util::future::BoxFuture;
 
 use crate::event::Taken;
 use crate::failure::Failure;
+use crate::gathering::Gathering;
 use crate::limits;
 use crate::settings::Settings;
 
@@ -18,6 +19,11 @@ pub(crate) trait Sink: Send {
     /// How many events to hand over at once, at most.
     fn batch_size(&self) -> usize {
         limits::BATCH_EVENTS
+    }
+
+    /// How to wait for more events than that, if small batches are dear.
+    fn gathering(&self) -> Option<Gathering> {
+        None
     }
 
     /// No batch comes any more.

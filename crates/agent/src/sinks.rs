@@ -4,6 +4,8 @@ use crate::known::{Absent, Known};
 use crate::sink::MakeSink;
 
 mod avro;
+mod file_form;
+mod file_names;
 mod file_roll;
 mod hbase;
 mod hdfs;
@@ -13,6 +15,7 @@ mod kafka;
 mod logger;
 mod null;
 mod opensearch;
+mod s3;
 #[cfg(test)]
 mod test_server;
 
@@ -55,6 +58,10 @@ pub(crate) const SINKS: &[Known<MakeSink>] = &[
             "org.apache.flume.sink.elasticsearch.ElasticSearchSink",
         ],
         make: opensearch::make,
+    },
+    Known {
+        names: &["s3"],
+        make: s3::make,
     },
     Known {
         names: &["logger", "org.apache.flume.sink.LoggerSink"],

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
-use std::path::Path;
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -15,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::agent::Agent;
 use crate::arguments::{Arguments, Command, USAGE};
 use crate::failure::Failure;
-use crate::file_watch::FileWatch;
+use crate::file_watch::{FileWatch, read_config};
 use crate::limits;
 use crate::monitoring;
 use crate::plan::Plan;
@@ -55,7 +53,7 @@ fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
 /// The plan in a file, and what is wrong with it.
 fn load(arguments: &Arguments) -> Result<(Plan, Vec<Problem>), String> {
     let path = &arguments.file;
-    let bytes = read_file(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let bytes = read_config(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let text = |value: OsString| value.into_string().ok();
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((text(name)?, text(value)?)));
     let outside = Outside {
@@ -63,16 +61,6 @@ fn load(arguments: &Arguments) -> Result<(Plan, Vec<Problem>), String> {
         properties: arguments.properties.clone(),
     };
     Ok(Plan::read(&bytes, arguments.name.as_deref(), &outside))
-}
-
-fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(limits::CONFIG_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > limits::CONFIG_BYTES_MAX {
-        let reason = format!("a configuration is no longer than {} bytes", limits::CONFIG_BYTES_MAX);
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
-    }
-    Ok(bytes)
 }
 
 fn check(arguments: &Arguments) -> Result<(), String> {

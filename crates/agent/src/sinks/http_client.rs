@@ -13,6 +13,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::encryption::Encryption;
 use crate::failure::Failure;
@@ -38,7 +39,14 @@ pub(super) fn basic_login(name_and_password: &str) -> HeaderValue {
     value
 }
 
+/// A path as a part of an address: all but slashes and the unreserved characters of RFC 3986 is encoded.
+pub(super) fn encode_path(path: &str) -> String {
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(path, ENCODED).to_string()
+}
+
 impl Server {
+    /// Where `default_port` is that of HTTP, an address of `https://` gets that of HTTPS.
     pub(super) fn parse(text: &str, default_port: u16) -> Result<Server, String> {
         let text = text.trim();
         let with_scheme = if text.contains("://") {
@@ -56,6 +64,8 @@ impl Server {
         if authority.host().is_empty() {
             return Err(format!("{text:?} names no host"));
         }
+        let is_encrypted = uri.scheme_str() == Some("https");
+        let default_port = if is_encrypted && default_port == 80 { 443 } else { default_port };
         Ok(Server {
             address: format!("{}:{}", authority.host(), authority.port_u16().unwrap_or(default_port)),
             path: uri
@@ -63,8 +73,22 @@ impl Server {
                 .map_or("", |path| path.as_str().trim_end_matches('/'))
                 .to_owned(),
             login,
-            is_encrypted: uri.scheme_str() == Some("https"),
+            is_encrypted,
         })
+    }
+
+    /// The header `Host`: without the port that the scheme implies, which proxies would take out of a signed request.
+    pub(super) fn host(&self) -> &str {
+        let implied = if self.is_encrypted { ":443" } else { ":80" };
+        self.address.strip_suffix(implied).unwrap_or(&self.address)
+    }
+
+    /// What a request for `path` asks for.
+    pub(super) fn target(&self, path: &str) -> String {
+        match format!("{}{path}", self.path) {
+            empty if empty.is_empty() => "/".to_owned(),
+            target => target,
+        }
     }
 }
 
@@ -159,6 +183,11 @@ impl HttpClient {
         })
     }
 
+    /// Where the next request goes.
+    pub(super) fn server(&self) -> &Server {
+        &self.servers[self.current]
+    }
+
     /// The next request goes to another server, if there is one.
     pub(super) fn take_next(&mut self) {
         if self.servers.len() > 1 {
@@ -197,10 +226,7 @@ impl HttpClient {
         let server = &self.servers[self.current];
         let mut request = Request::new(Full::new(body));
         *request.method_mut() = method.clone();
-        let target = match format!("{}{path}", server.path) {
-            empty if empty.is_empty() => "/".to_owned(),
-            target => target,
-        };
+        let target = server.target(path);
         *request.uri_mut() = target
             .parse()
             .map_err(|error| Broken::Reason(format!("{target:?} is no path: {error}")))?;
@@ -211,7 +237,7 @@ impl HttpClient {
         headers.extend(self.headers.clone());
         headers.insert(
             HOST,
-            HeaderValue::try_from(&server.address).map_err(|error| Broken::Reason(error.to_string()))?,
+            HeaderValue::try_from(server.host()).map_err(|error| Broken::Reason(error.to_string()))?,
         );
         headers.insert(
             CONTENT_TYPE,
@@ -292,6 +318,8 @@ mod tests {
         assert_eq!(parsed(" search1:80 "), server("search1:80", "", false));
         assert_eq!(parsed("http://[::1]:9201/es/"), server("[::1]:9201", "/es", false));
         assert_eq!(parsed("http://me:pass@h"), server("h:9200", "", true));
+        let encrypted = Server::parse("https://h/x", 80).unwrap();
+        assert_eq!((&*encrypted.address, encrypted.host()), ("h:443", "h"));
         for wrong in ["", "http://", "ftp://h", "a b"] {
             assert!(parsed(wrong).is_err(), "{wrong}");
         }

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::form::Form;
 use super::web::WebHdfs;
 use crate::event::Taken;
 use crate::failure::Failure;
 use crate::settings::Settings;
+use crate::sinks::file_form::Form;
 use crate::zone::now_ms;
 
 /// What files are called, and when one is full.

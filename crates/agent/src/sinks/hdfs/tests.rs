@@ -11,6 +11,7 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use tokio::net::TcpListener;
 
@@ -132,20 +133,4 @@ async fn a_full_file_gets_its_last_name_at_once() {
         names.len() == 2 && names.iter().all(|name| name.starts_with("/logs/F") && name.ends_with(".log")),
         "{names:?}"
     );
-}
-
-#[test]
-fn times_in_names_are_rounded_down() {
-    let pairs = [
-        ("hdfs.filePrefix", "e"),
-        ("hdfs.round", "true"),
-        ("hdfs.roundValue", "10"),
-        ("hdfs.roundUnit", "minute"),
-        ("hdfs.timeZone", "+05:30"),
-    ];
-    let names = Names::read(&mut Settings::of_pairs("a1.sinks.k1", &pairs), "/x/%H%M/%S").unwrap();
-    let mut events = batch(&["one"]);
-    // 2026-01-05 00:07:05 UTC.
-    events[0].event.headers.insert("timestamp".to_owned(), "1767571625000".to_owned());
-    assert_eq!(names.of(&events[0], 0), "/x/0530/00/e");
 }

@@ -7,7 +7,7 @@ use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
 
 use crate::failure::Failure;
-use crate::sinks::http_client::{Answer, HttpClient};
+use crate::sinks::http_client::{Answer, HttpClient, encode_path};
 
 pub(super) struct WebHdfs {
     name_node: HttpClient,
@@ -44,7 +44,7 @@ impl WebHdfs {
 
     /// An error if there is a file of the new name.
     pub(super) async fn rename(&mut self, path: &str, name: &str) -> Result<(), Failure> {
-        let name = encode(name);
+        let name = encode_path(name);
         self.done(&Method::PUT, path, &format!("RENAME&destination={name}"), "cannot be renamed")
             .await
     }
@@ -73,7 +73,7 @@ impl WebHdfs {
     }
 
     async fn ask(&mut self, method: &Method, path: &str, operation: &str) -> Result<Value, Failure> {
-        let target = format!("/webhdfs/v1{}?op={operation}&user.name={}", encode(path), self.user);
+        let target = format!("/webhdfs/v1{}?op={operation}&user.name={}", encode_path(path), self.user);
         let answer = self.name_node.send(method, &target, "application/json", Bytes::new()).await?;
         if answer.status != StatusCode::OK {
             // A name node that only stands by refuses everything. After 5xx the client has left it already.
@@ -96,19 +96,6 @@ fn refusal(answer: &Answer) -> Failure {
         )),
         None => Failure::new(format!("Hadoop answers {}", answer.summary())),
     }
-}
-
-/// A path as a part of an address.
-fn encode(path: &str) -> String {
-    let mut encoded = String::with_capacity(path.len());
-    for byte in path.bytes() {
-        if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]

@@ -25,20 +25,23 @@ pub(super) enum Form {
 }
 
 impl Form {
-    pub(super) fn read(settings: &mut Settings) -> Form {
-        let kind = settings.one_of("hdfs.fileType", "SequenceFile", &["SequenceFile", "DataStream", "CompressedStream"]);
-        let codec = settings.optional("hdfs.codeC");
-        if codec.as_ref().is_some_and(|codec| !codec.eq_ignore_ascii_case("gzip")) {
-            settings.refuse("hdfs.codeC", "it must be gzip; others are not here");
-        }
-        if codec.is_some() && kind == "SequenceFile" {
-            settings.refuse(
-                "hdfs.codeC",
-                "sequence files are not packed here; hdfs.fileType=CompressedStream is",
-            );
-        }
+    /// `prefix` stands before all keys but those of the serializer.
+    pub(super) fn read(settings: &mut Settings, prefix: &str, default: &'static str) -> Form {
+        let (kind, as_text) = settings.within(prefix, |settings| {
+            let kind = settings.one_of("fileType", default, &["SequenceFile", "DataStream", "CompressedStream"]);
+            let codec = settings.optional("codeC");
+            if codec.as_ref().is_some_and(|codec| !codec.eq_ignore_ascii_case("gzip")) {
+                settings.refuse("codeC", "it must be gzip; others are not here");
+            }
+            if codec.is_some() && kind == "SequenceFile" {
+                settings.refuse(
+                    "codeC",
+                    format!("sequence files are not packed here; {prefix}fileType=CompressedStream is"),
+                );
+            }
+            (kind, settings.one_of("writeFormat", "Writable", &["Writable", "Text"]) == "Text")
+        });
         settings.one_of("serializer", "TEXT", &["TEXT"]);
-        let as_text = settings.one_of("hdfs.writeFormat", "Writable", &["Writable", "Text"]) == "Text";
         let appends_newline = settings.flag("serializer.appendNewline", true);
         match kind {
             "SequenceFile" => Form::Sequence {

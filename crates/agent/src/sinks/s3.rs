@@ -1,0 +1,197 @@
+//! `s3`, and `hdfs` with a path of `s3a://`: events as objects in Amazon S3, or in a store with its API.
+//!
+//! Nothing can be appended to an object. So a batch is as large as a file would be ([`Gathering`]), and becomes one object in each of its folders.
+//! It keeps their names while it is tried again: after a lost answer an object replaces itself.
+
+mod bucket;
+mod credentials;
+mod signature;
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use uuid::Uuid;
+
+use super::file_form::Form;
+use super::file_names::FileNames;
+use crate::event::Taken;
+use crate::failure::Failure;
+use crate::gathering::Gathering;
+use crate::limits;
+use crate::settings::Settings;
+use crate::sink::{Delivered, Sink};
+use crate::zone::now_ms;
+use bucket::{Bucket, Location, Stored};
+
+pub(super) use bucket::is_path;
+
+/// Gives the value of a variable, unless that is empty.
+type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+struct S3 {
+    bucket: Bucket,
+    names: FileNames,
+    form: Form,
+    suffix: String,
+    gathering: Gathering,
+    upload: Option<Upload>,
+}
+
+/// What stays the same in all attempts to deliver one batch.
+struct Upload {
+    /// Hash of the ids of its events.
+    batch: u64,
+    began_ms: i64,
+    /// Other agents write into the same folders in the same millisecond.
+    token: Uuid,
+    stored: BTreeSet<String>,
+}
+
+pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
+    let file_type = if settings.optional("codeC").is_some() {
+        "CompressedStream"
+    } else {
+        "DataStream"
+    };
+    read(settings, "", file_type)
+}
+
+/// With the keys and defaults of Flume's `hdfs`.
+pub(super) fn make_as_hdfs(settings: &mut Settings) -> Option<Box<dyn Sink>> {
+    // An object appears when it is whole.
+    for key in ["inUsePrefix", "inUseSuffix", "emptyInUseSuffix", "batchSize"] {
+        settings.optional(&format!("hdfs.{key}"));
+    }
+    read(settings, "hdfs.", "SequenceFile")
+}
+
+/// `prefix` stands before the keys that describe files.
+fn read(settings: &mut Settings, prefix: &str, file_type: &'static str) -> Option<Box<dyn Sink>> {
+    let location = settings.within(prefix, |settings| {
+        let location = Location::parse(&settings.text_or("path", ""));
+        location.map_err(|reason| settings.refuse("path", reason)).unwrap_or_default()
+    });
+    let bucket = Bucket::read(settings, &location, &|name| {
+        std::env::var(name).ok().filter(|value| !value.is_empty())
+    });
+    let form = Form::read(settings, prefix, file_type);
+    let memory_max = settings.number("bufferSize", limits::GATHERED_BYTES, 1..=limits::GATHERED_BYTES_MAX);
+    let sink = settings.within(prefix, |settings| {
+        Some(S3 {
+            suffix: settings.text_or("fileSuffix", form.suffix()),
+            gathering: read_gathering(settings, memory_max),
+            names: FileNames::read(settings, &location.folder)?,
+            bucket,
+            form,
+            upload: None,
+        })
+    });
+    Some(Box::new(sink?))
+}
+
+/// 0 is Flume's word for no limit.
+fn read_gathering(settings: &mut Settings, memory_max: usize) -> Gathering {
+    let time = |limit: Duration| if limit.is_zero() { Duration::MAX } else { limit };
+    let count = |limit: usize| if limit == 0 { usize::MAX } else { limit };
+    let bytes_max = settings.number("rollSize", 0, 0..=usize::MAX);
+    if bytes_max > memory_max {
+        let reason = format!("objects stay smaller: they are made in memory, where bufferSize allows {memory_max} bytes");
+        settings.warn("rollSize", reason);
+    }
+    Gathering {
+        age_max: time(settings.seconds("rollInterval", 30)),
+        idle_max: time(settings.seconds("idleTimeout", 0)),
+        events_max: count(settings.number("rollCount", 0, 0..=usize::MAX)),
+        bytes_max: count(bytes_max),
+        memory_max,
+    }
+}
+
+impl Upload {
+    /// The last one, if that was of the same batch. In a group, another sink may have delivered that meanwhile.
+    fn of(events: &[Taken], last: Option<Upload>) -> Upload {
+        let mut hasher = DefaultHasher::new();
+        events.iter().for_each(|taken| taken.id.hash(&mut hasher));
+        let batch = hasher.finish();
+        last.filter(|last| last.batch == batch).unwrap_or_else(|| Upload {
+            batch,
+            began_ms: now_ms(),
+            token: Uuid::new_v4(),
+            stored: BTreeSet::new(),
+        })
+    }
+}
+
+impl Sink for S3 {
+    fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
+        Box::pin(async move {
+            let upload = Upload::of(batch, self.upload.take());
+            let upload = self.upload.insert(upload);
+            let (mut by_name, mut delivered) = self.names.share_out(batch, upload.began_ms);
+            by_name.retain(|name, _| !upload.stored.contains(name));
+            for (name, places) in by_name {
+                let events: Vec<&Taken> = places.iter().map(|place| &batch[*place]).collect();
+                let key = format!("{name}.{}.{}{}", upload.began_ms, upload.token.simple(), self.suffix);
+                match self.bucket.put(&key, self.form.write(&events, true)?).await? {
+                    Stored::Yes => drop(upload.stored.insert(name)),
+                    Stored::Never(reason) => delivered.refused.extend(places.into_iter().map(|place| (place, reason.clone()))),
+                }
+            }
+            Ok(delivered)
+        })
+    }
+
+    fn batch_size(&self) -> usize {
+        self.gathering.events_max.min(limits::GATHERED_AT_ONCE)
+    }
+
+    fn gathering(&self) -> Option<Gathering> {
+        Some(self.gathering)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sinks::test_server::{batch, serve};
+
+    #[tokio::test]
+    async fn a_batch_keeps_its_names_until_the_store_has_all_of_it() {
+        let (address, asked) = serve(|number, _| match number {
+            1 => (
+                400,
+                "<Error><Code>ExpiredToken</Code><Message>Too old</Message><Token-0>hidden</Token-0></Error>".to_owned(),
+            ),
+            2 => (200, "<html>Log in to this network</html>".to_owned()),
+            _ => (200, String::new()),
+        })
+        .await;
+        let endpoint = format!("http://{address}");
+        let pairs = [("path", "s3://me:secret@logs/%{host}"), ("endpoint", &endpoint)];
+        let mut sink = make(&mut Settings::of_pairs("a1.sinks.k1", &pairs)).unwrap();
+        let mut events = batch(&["one", "two"]);
+        events[1].event.headers.insert("host".to_owned(), "web 1".to_owned());
+        let failure = sink.deliver(&events).await.unwrap_err().to_string();
+        assert_eq!(failure, "the store answers 400 Bad Request: ExpiredToken: Too old");
+        assert!(sink.deliver(&events).await.is_err());
+        assert_eq!(sink.deliver(&events).await.unwrap(), Delivered::all());
+        sink.deliver(&events[..1]).await.unwrap();
+        let asked = asked.lock();
+        assert!(asked.iter().map(|(_, body)| body).eq(["one\n", "two\n", "two\n", "two\n", "one\n"]));
+        assert!(asked[1].0.starts_with("PUT /logs/web%201/FlumeData."), "{asked:?}");
+        assert!(asked[1] == asked[3] && asked[0] != asked[4], "{asked:?}");
+    }
+
+    #[test]
+    fn no_message_shows_the_secret_in_a_path() {
+        let mut settings = Settings::of_pairs("a1.sinks.k1", &[("hdfs.path", "s3n://me:hid/den@logs/%Q"), ("region", "eu-west-1")]);
+        assert!(make_as_hdfs(&mut settings).is_none());
+        let told: Vec<String> = settings.finish().iter().map(ToString::to_string).collect();
+        assert_eq!(
+            told,
+            ["line 2: a1.sinks.k1.hdfs.path: %Q has no meaning; a percent sign is written %%"]
+        );
+    }
+}

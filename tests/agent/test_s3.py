@@ -1,0 +1,124 @@
+"""Events become objects in a real store that checks signatures, and leave their channel only then."""
+
+import gzip
+import json
+import shutil
+import signal
+
+import pytest
+import requests
+
+from harness.agent import append_lines, pipeline, tailing
+from harness.ports import free_port
+from harness.store import Store
+
+WAIT_S = 300
+PART = 5000
+
+
+@pytest.fixture
+def store(tmp_path):
+    if not (shutil.which("minio") or shutil.which("micromamba")):
+        pytest.skip("neither minio is installed nor micromamba, which would fetch it")
+    server = Store(tmp_path / "store")
+    try:
+        yield server.start()
+    finally:
+        server.kill()
+
+
+class Archive:
+    """An agent that brings numbered lines of a file into the store, with temporary keys."""
+
+    def __init__(self, folder, store, make_agent, soon):
+        self.log, self.keys, self.store, self.soon = folder / "app.log", folder / "keys", store, soon
+        self.written = 0
+        self.renew_keys()
+        sink = {"type": "s3", "path": "s3://logs/app", "endpoint": store.address, "credentialsFile": self.keys}
+        sink |= {"rollInterval": 1, "requestTimeout": 2000}
+        self.agent = make_agent(*pipeline(tailing(self.log), {"type": "file", "dataDirs": folder / "channel"}, sink)).start()
+
+    def renew_keys(self):
+        self.keys.write_text(self.store.temporary_keys())
+
+    def write(self, count=PART):
+        append_lines(self.log, map(str, range(self.written, self.written + count)))
+        self.written += count
+        positions = self.log.with_name("positions.json")
+        self.wait(lambda: positions.exists() and [file["pos"] for file in json.loads(positions.read_text())] == [self.log.stat().st_size])
+
+    def write_in_vain(self):
+        failures = self.agent.counted("SINK.k1", "EventWriteFail")
+        self.write()
+        self.wait(lambda: self.agent.counted("SINK.k1", "EventWriteFail") > failures)
+        assert self.agent.counted("CHANNEL.c1", "ChannelSize") == PART
+
+    def assert_all_arrive_once(self):
+        self.wait(lambda: self.agent.counted("CHANNEL.c1", "ChannelSize") == 0)
+        assert sorted(map(int, b"".join(self.store.objects().values()).split())) == list(range(self.written))
+
+    def wait(self, is_so):
+        self.soon(is_so, WAIT_S, self.agent)
+
+
+def test_events_wait_for_a_store_that_hangs_dies_and_forgets_its_keys(store, make_agent, soon, tmp_path):
+    archive = Archive(tmp_path, store, make_agent, soon)
+    # It finds the request that was given up when it wakes.
+    store.process.send_signal(signal.SIGSTOP)
+    archive.write_in_vain()
+    store.process.send_signal(signal.SIGCONT)
+    archive.assert_all_arrive_once()
+    store.kill()
+    archive.write_in_vain()
+    archive.agent.kill()
+    # Temporary keys end with the secret of their owner.
+    store.secret = "second secret"
+    store.start()
+    archive.agent.start()
+    archive.wait(lambda: "the store answers 40" in archive.agent.log())
+    assert archive.agent.counted("CHANNEL.c1", "ChannelSize") == PART
+    archive.renew_keys()
+    archive.assert_all_arrive_once()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_keys_that_expire_are_an_outage(store, make_agent, soon, tmp_path):
+    archive = Archive(tmp_path, store, make_agent, soon)
+
+    def is_locked_out():
+        archive.write(1)
+        return "the store answers 40" in archive.agent.log()
+
+    soon(is_locked_out, 900 + WAIT_S, archive.agent)
+    assert archive.agent.counted("SINK.k1", "EventDrainSuccessCount") > 0
+    archive.write()
+    archive.renew_keys()
+    archive.assert_all_arrive_once()
+
+
+def test_a_wrong_secret_is_told_however_large_the_object_is(store, make_agent, soon, tmp_path):
+    append_lines(tmp_path / "app.log", ["x" * 10_000_000])
+    sink = {"type": "s3", "path": "s3://logs", "endpoint": store.address, "accessKey": store.key, "secretKey": "mistyped", "rollCount": 1}
+    agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory"}, sink)).start()
+    soon(lambda: "SignatureDoesNotMatch" in agent.log(), WAIT_S, agent)
+    assert store.objects() == {} and "mistyped" not in agent.log()
+
+
+def test_flumes_hdfs_sink_writes_to_an_s3a_path(store, make_agent):
+    port = free_port()
+    sink = {"type": "hdfs", "hdfs.path": "s3a://logs/day=%Y-%m-%d/%{host}", "hdfs.timeZone": "UTC", "hdfs.rollInterval": 0}
+    sink |= {"hdfs.fileType": "CompressedStream", "hdfs.codeC": "gzip"}
+    environment = {"AWS_ENDPOINT_URL": store.address, "AWS_ACCESS_KEY_ID": store.key, "AWS_SECRET_ACCESS_KEY": store.secret}
+    source = {"type": "http", "bind": "127.0.0.1", "port": port}
+    agent = make_agent(*pipeline(source, {"type": "memory"}, sink), environment=environment).start()
+    agent.connect(port).close()
+    good, bad = ["web1", "日志 a+b&c?%41#"], ["../other", "x" * 300, "x/" * 600]
+    events = [{"headers": {"host": host, "timestamp": "1767571625000"}, "body": host} for host in good + bad]
+    for _ in range(2):
+        requests.post(f"http://127.0.0.1:{port}", json=events).raise_for_status()
+    assert store.objects() == {} and agent.counted("CHANNEL.c1", "ChannelSize") == 10
+    assert agent.stop() == 0
+    found = {name.split("/FlumeData.")[0]: gzip.decompress(content).decode() for name, content in store.objects().items()}
+    assert found == {f"day=2026-01-05/{host}": f"{host}\n" * 2 for host in good}
+    assert sorted(letter["body"] for letter in agent.dead_letters()) == sorted(bad * 2)

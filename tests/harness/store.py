@@ -1,0 +1,57 @@
+"""A real object store (MinIO) with one bucket. Its client here is curl, which signs requests by itself."""
+
+import os
+import subprocess
+import time
+import urllib.parse
+from xml.etree import ElementTree
+
+from harness.node import ROOT
+from harness.ports import free_port
+
+BUCKET = "logs"
+START_TIMEOUT_S = 600
+
+
+class Store:
+    def __init__(self, folder):
+        self.folder = folder
+        self.port = free_port()
+        self.address = f"http://127.0.0.1:{self.port}"
+        self.key, self.secret = "owner", "first/secret+"
+        self.process = None
+
+    def start(self):
+        self.folder.mkdir(parents=True, exist_ok=True)
+        environment = {**os.environ, "MINIO_ROOT_USER": self.key, "MINIO_ROOT_PASSWORD": self.secret}
+        with open(self.folder / "log", "ab") as log:
+            command = [ROOT / "tests/servers/minio", "run", self.folder, str(self.port)]
+            self.process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while b"BucketAlreadyOwnedByYou" not in self._ask(BUCKET, "-X", "PUT", check=False):
+            assert self.process.poll() is None and time.monotonic() < deadline, (self.folder / "log").read_text()
+            time.sleep(0.1)
+        return self
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def objects(self):
+        """Contents by name."""
+        names = [key.text for key in ElementTree.fromstring(self._ask(BUCKET)).findall(".//{*}Key")]
+        return {name: self._ask(f"{BUCKET}/{urllib.parse.quote(name)}") for name in names}
+
+    def temporary_keys(self):
+        """The text of a credentials file. They last for 15 minutes, which is the least that can be had."""
+        answer = ElementTree.fromstring(self._ask("", "-d", "Action=AssumeRole&Version=2011-06-15&DurationSeconds=900", service="sts"))
+        names = {"aws_access_key_id": "AccessKeyId", "aws_secret_access_key": "SecretAccessKey", "aws_session_token": "SessionToken"}
+        return "[default]\n" + "".join(f"{key} = {answer.findtext('.//{*}' + name)}\n" for key, name in names.items())
+
+    def _ask(self, path, *options, service="s3", check=True):
+        signed = ["--aws-sigv4", f"aws:amz:us-east-1:{service}", "--user", f"{self.key}:{self.secret}"]
+        command = ["curl", "-sS", "--noproxy", "*", "--fail-with-body", *signed, *options, f"{self.address}/{path}"]
+        finished = subprocess.run(command, capture_output=True)
+        assert finished.returncode == 0 or not check, finished
+        return finished.stdout
