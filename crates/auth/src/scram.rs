@@ -3,6 +3,7 @@
 mod client;
 mod messages;
 mod server;
+mod stored_user;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +15,7 @@ use aws_lc_rs::{digest, hmac, pbkdf2};
 pub use client::ScramClient;
 pub use dohle_protocol::scram_mechanism::ScramMechanism;
 pub use server::ScramServer;
+pub use stored_user::StoredUser;
 
 /// What SCRAM does with one of its hash functions.
 pub(crate) trait Functions {

@@ -19,13 +19,15 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::cluster::active_controller;
+use crate::cluster::auto_join;
 use crate::cluster::controller_client::ControllerClient;
 use crate::cluster::identity::{self, ClusterIdMismatch};
+use crate::cluster::initial_users::{self, InitialUsersError};
 use crate::cluster::peers::NodeLinks;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::cluster::voters::{self, VotersError, Voting};
 use crate::config::settings::Settings;
-use crate::config::{self, Listener, NodeConfig};
+use crate::config::{self, Endpoint, Listener, NodeConfig, Voters};
 use crate::connection_numbers::ConnectionNumbers;
 use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::hanging_transactions;
@@ -101,6 +103,8 @@ pub enum StartError {
     #[error(transparent)]
     Voters(#[from] VotersError),
     #[error(transparent)]
+    InitialUsers(#[from] InitialUsersError),
+    #[error(transparent)]
     Quorum(#[from] dohle_quorum::StartError),
     #[error(transparent)]
     Registration(#[from] RegistrationError),
@@ -141,7 +145,7 @@ impl Broker {
         let quorum = loop {
             match start_quorum(&config, voting.clone(), cluster_id.clone(), &peers, &metadata_disk).await {
                 // A process that is started anew would find no more room.
-                Err(dohle_quorum::StartError::Disk { path, source }) if metadata_disk.report(&source) => {
+                Err(StartError::Quorum(dohle_quorum::StartError::Disk { path, source })) if metadata_disk.report(&source) => {
                     if !std::mem::replace(&mut is_said, true) {
                         tracing::warn!("waiting until {} can be written: {source}", path.display());
                     }
@@ -151,9 +155,10 @@ impl Broker {
             }
         };
         let mut node = Broker::assemble(config, quorum, peers);
+        let controller = controllers.first().map(BoundListener::reachable);
         node.serve(controllers)?;
         node.member = tokio::select! {
-            joined = node.join(directories, &clients) => joined?,
+            joined = node.join(directories, &clients, controller) => joined?,
             failure = node.failed() => return Err(dohle_quorum::StartError::Raft(failure).into()),
         };
         let state = Arc::clone(&node.state);
@@ -187,9 +192,18 @@ impl Broker {
         controllers.try_for_each(|listener| self.controllers.accept(listener, &self.state))
     }
 
-    /// Becomes a member of the cluster, and acts on its metadata. Returns when a broker leads what it may.
-    async fn join(&self, directories: Directories, clients: &[BoundListener]) -> Result<Option<Member>, StartError> {
+    /// Becomes a member of the cluster, and acts on its metadata. Returns when a broker leads what it may. Others reach its
+    /// controller at `controller`.
+    async fn join(
+        &self,
+        directories: Directories,
+        clients: &[BoundListener],
+        controller: Option<Endpoint>,
+    ) -> Result<Option<Member>, StartError> {
         let state = &self.state;
+        if let Some(address) = controller.filter(|_| state.config.quorum.auto_join) {
+            auto_join::become_voter(&state.controller, &address).await?;
+        }
         let cluster_id = voters::waiting(&state.controller, state.quorum.cluster_id()).await?;
         let directories = match directories {
             Directories::Open(directories) => directories,
@@ -260,6 +274,22 @@ impl Broker {
     /// Names of the listeners for clients, and the addresses that they are bound to.
     pub fn listeners(&self) -> &[(String, SocketAddr)] {
         &self.addresses
+    }
+
+    /// Tells `note` the voters of the metadata quorum at once, and again when the metadata change after the voters have.
+    pub(crate) fn follow_voters(&self, note: impl Fn(&Voters) + Send + 'static) {
+        let quorum = Arc::clone(&self.state.quorum);
+        let (mut versions, mut noted) = (quorum.watch(), voters::known(&quorum));
+        note(&noted);
+        self.background.spawn(|stop| async move {
+            while let Some(Ok(())) = stop.run_until_cancelled(versions.changed()).await {
+                let now = voters::known(&quorum);
+                if now != noted {
+                    note(&now);
+                    noted = now;
+                }
+            }
+        });
     }
 
     /// Returns why this node had better end: it does not hear any more what the cluster is, and would tell clients for ever what it was. One that
@@ -388,7 +418,7 @@ async fn start_quorum(
     cluster_id: Option<String>,
     peers: &NodeLinks,
     disk: &Arc<dyn Disk>,
-) -> Result<Quorum, dohle_quorum::StartError> {
+) -> Result<Quorum, StartError> {
     let quorum = QuorumConfig {
         node_id: config.quorum_id(),
         role: voting.role,
@@ -397,19 +427,21 @@ async fn start_quorum(
         voters: voting.voters,
         bootstrap: voting.bootstrap,
         peers: Arc::new(peers.clone()),
-        controller: controller(config),
+        controller: controller(config, &**disk)?,
     };
-    Quorum::start(quorum, Arc::clone(disk)).await
+    Ok(Quorum::start(quorum, Arc::clone(disk)).await?)
 }
 
 /// What the controller of this node decides with.
-fn controller(config: &NodeConfig) -> Controller {
-    Controller {
+fn controller(config: &NodeConfig, disk: &dyn Disk) -> Result<Controller, InitialUsersError> {
+    let users = config.roles.controller.then(|| initial_users::read(disk, &config.log_dirs[0]));
+    Ok(Controller {
+        initial_users: users.transpose()?.unwrap_or_default(),
         file: config.values.as_map().clone(),
         broker_keys: config::alterable_keys(),
         session_timeout_ms: i64::try_from(config.broker_session_timeout().as_millis()).unwrap_or(i64::MAX),
         ..Controller::new(BrokerId(config.node_id))
-    }
+    })
 }
 
 fn named_addresses(bound: &BoundListener) -> impl Iterator<Item = (String, SocketAddr)> {

@@ -3,6 +3,7 @@
 pub(crate) mod active_controller;
 pub(crate) mod attendance;
 pub(crate) mod auto_create;
+pub(crate) mod auto_join;
 pub(crate) mod broker_epoch;
 pub(crate) mod carried_out;
 pub(crate) mod controller_api;
@@ -11,6 +12,7 @@ mod dialling;
 pub(crate) mod elsewhere;
 pub(crate) mod endpoints;
 pub(crate) mod identity;
+pub(crate) mod initial_users;
 mod leaderless;
 pub(crate) mod older_nodes;
 pub(crate) mod operator_log;

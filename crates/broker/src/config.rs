@@ -131,7 +131,7 @@ impl NodeConfig {
         }
         warnings.extend(rules::replace_gzip_level(&mut values));
         warnings.extend(rules::drop_wrong_address_limits(&mut values));
-        warnings.extend(rules::drop_wrong_zookeeper_timeout(&mut values));
+        warnings.extend(rules::drop_wrong_newer_values(&mut values));
         let mut config = NodeConfig::resolve(StaticValues::check(values)?)?;
         let (outgoing, of_certificates) = security::resolve(&config.values, &mut config.listeners)?;
         config.outgoing = outgoing;

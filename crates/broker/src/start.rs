@@ -5,6 +5,7 @@ use std::io::{IsTerminal, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Instant;
 
 use dohle_client::SecurityProtocol;
@@ -12,7 +13,7 @@ use dohle_storage::LogDirError;
 use thiserror::Error;
 
 use crate::cluster::identity;
-use crate::config::{ConfigError, NodeConfig, Overrides, Secured, must_stay_protected};
+use crate::config::{ConfigError, Listener, Listeners, NodeConfig, Overrides, Secured, must_stay_protected};
 use crate::logging::{self, LogFormat};
 use crate::stop_signals::{self, Lifetime, StopSignals};
 use crate::{Broker, StartError};
@@ -29,6 +30,7 @@ Options:
   --data-dir DIR        where the data lies (log.dirs)
   --listen HOST:PORT    where clients connect (listeners)
   --secure              only those who log in may connect, over TLS; see dohle-data/security/admin.properties
+  --join FILE           joins a cluster that was started with --secure; FILE is a copy of dohle-data/security/join.token there
   --log-level LEVEL     error, warn, info, debug or trace, or a list such as info,dohle_broker=debug [env: DOHLE_LOG]
   --log-format FORMAT   text or json
   -daemon               the node goes on in the background; what it says goes to kafkaServer.out (-name NAME: to NAME.out) in
@@ -42,6 +44,8 @@ struct Arguments {
     properties: Option<PathBuf>,
     overrides: Overrides,
     secure: bool,
+    /// The file with the token.
+    join: Option<PathBuf>,
     log_level: Option<String>,
     log_format: LogFormat,
     /// Other than the default only for nodes that `dohle dev` and `-daemon` start.
@@ -116,12 +120,10 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
         .map_err(MainError::Runtime)?;
     let outcome = runtime.block_on(async {
         let stop = StopSignals::listen(arguments.lifetime).map_err(MainError::Runtime)?;
-        let secured = secured.map(|secured| {
-            // What goes into a log may be read by others.
-            let announcement = secured.announcement(std::io::stdout().is_terminal());
+        let secured = secured.map(Arc::new);
+        if let Some(secured) = secured.clone() {
             tokio::spawn(secured.keep_renewed());
-            announcement
-        });
+        }
         serve(config, companion, stop, began, secured).await
     });
     if outcome.is_err() {
@@ -133,8 +135,8 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
 
 fn load(arguments: &Arguments) -> Result<(NodeConfig, Vec<String>, Option<Secured>), ConfigError> {
     let file = arguments.properties.as_deref();
-    if arguments.secure {
-        let (config, warnings, secured) = Secured::load(file, &arguments.overrides)?;
+    if arguments.secure || arguments.join.is_some() {
+        let (config, warnings, secured) = Secured::load(file, &arguments.overrides, arguments.join.as_deref())?;
         return Ok((config, warnings, Some(secured)));
     }
     let (config, warnings) = NodeConfig::load(file, &arguments.overrides)?;
@@ -154,13 +156,12 @@ fn lock_holder(error: &MainError) -> String {
         .unwrap_or_default()
 }
 
-/// `announcement` is said when the node is ready.
 async fn serve(
     config: NodeConfig,
     mut companion: impl Companion,
     mut stop: StopSignals,
     began: Instant,
-    announcement: Option<String>,
+    secured: Option<Arc<Secured>>,
 ) -> Result<(), MainError> {
     let data = config
         .log_dirs
@@ -177,6 +178,13 @@ async fn serve(
             return Ok(());
         }
     };
+    if let Some(secured) = secured.clone() {
+        broker.follow_voters(move |voters| {
+            if let Err(error) = secured.write_token(voters) {
+                tracing::warn!("the token for further nodes does not name the present controllers: {error}");
+            }
+        });
+    }
     if let Some(address) = own_address(&broker, &config)
         && let Err(reason) = companion.start(&config, &address).await
     {
@@ -193,7 +201,7 @@ async fn serve(
         addresses.extend(controllers.map(|listener| format!("{}://{}", listener.name, listener.bind)));
     }
     let addresses = addresses.join(", ");
-    for sentence in &config.not_enforced {
+    for sentence in open_to_all(&config.listeners).iter().chain(&config.not_enforced) {
         tracing::warn!("{sentence}");
     }
     // Nobody may read it.
@@ -202,7 +210,9 @@ async fn serve(
         "dohle node {node_id} is ready after {} ms on {addresses}, data in {data}",
         began.elapsed().as_millis()
     );
-    if let Some(announcement) = announcement {
+    if let Some(secured) = secured {
+        // What goes into a log may be read by others.
+        let announcement = secured.announcement(std::io::stdout().is_terminal());
         let _ = writeln!(std::io::stdout(), "{announcement}");
     }
     let name = tokio::select! {
@@ -220,6 +230,23 @@ async fn serve(
     broker.shutdown().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// What to say of the listeners that other machines reach without encryption and login, if there are any.
+fn open_to_all(listeners: &Listeners) -> Option<String> {
+    let is_open = |listener: &&Listener| {
+        let is_outside = |address: &SocketAddr| !address.ip().is_loopback();
+        listener.protocol == SecurityProtocol::Plaintext && listener.bind.socket_addresses().iter().flatten().any(is_outside)
+    };
+    let open = listeners.clients.iter().chain(&listeners.controllers).filter(is_open);
+    let open: Vec<String> = open.map(|listener| format!("{}://{}", listener.name, listener.bind)).collect();
+    (!open.is_empty()).then(|| {
+        format!(
+            "other machines may connect to {} in plain text and without a login. --secure protects a new cluster; docs/security.md shows \
+             how to protect this one",
+            open.join(", ")
+        )
+    })
 }
 
 /// Where clients reach this node from within its machine, in plain text if they can; `None`: it serves none.
@@ -296,6 +323,7 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Arguments, Mai
                 }
             }
             "--secure" => parsed.secure = true,
+            "--join" => parsed.join = Some(PathBuf::from(value()?)),
             "--outlive-terminal" => parsed.lifetime = Lifetime::Unbound,
             "--end-with-parent" => {
                 let id = as_text(value()?)?;
@@ -347,6 +375,20 @@ mod tests {
         assert_eq!(found.overrides.data_dir, Some(PathBuf::from("/d")));
         assert_eq!(found.overrides.listen.as_deref(), Some(":1"));
         assert_eq!(found.log_format, LogFormat::Json);
+    }
+
+    #[test]
+    fn listeners_that_others_reach_in_plain_text_are_named() {
+        let said = |listeners: &str| {
+            let overrides = parsed(&["--set", &format!("listeners={listeners}")]).overrides;
+            open_to_all(&NodeConfig::load(None, &overrides).unwrap().0.listeners)
+        };
+        assert_eq!(said("PLAINTEXT://localhost:1,CONTROLLER://127.0.0.2:2"), None);
+        let both = said("PLAINTEXT://:1,CONTROLLER://0.0.0.0:2").unwrap();
+        assert!(
+            both.contains("PLAINTEXT://:1, CONTROLLER://0.0.0.0:2") && both.contains("--secure"),
+            "{both}"
+        );
     }
 
     #[test]

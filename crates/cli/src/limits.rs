@@ -74,3 +74,9 @@ pub(crate) const STATUS_ROOM_MIN: u64 = 8 * 1024 * 1024;
 
 /// Lists and keys within each other in a file for `apply`, which needs five.
 pub(crate) const CLUSTER_FILE_DEPTH_MAX: usize = 32;
+
+/// How often SCRAM may hash a password: the least of RFC 7677, and the most of Kafka's servers.
+pub(crate) const SCRAM_ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=16384;
+
+/// Of name, salt and password of a user together; the metadata hold no longer name or salt.
+pub(crate) const SCRAM_USER_BYTES_MAX: usize = i16::MAX as usize;

@@ -51,7 +51,7 @@ use crate::config::broker::BrokerView;
 use crate::config::key::ConfigKey;
 use crate::image::ClusterImage;
 use crate::limits::BROKER_SESSION_TIMEOUT_MS;
-use crate::record::{ClusterRecord, FeatureLevelRecord, MetadataRecord};
+use crate::record::{ClusterRecord, FeatureLevelRecord, MetadataRecord, ScramCredentialRecord};
 use brokers::BrokerState;
 use draft::Draft;
 pub use features::{Feature, features, known_to_brokers};
@@ -82,6 +82,8 @@ pub struct Controller {
     pub broker_keys: Vec<ConfigKey>,
     /// A broker that was not heard of for this long is fenced.
     pub session_timeout_ms: i64,
+    /// A cluster that this controller names has these users from the beginning (KIP-900).
+    pub initial_users: Vec<ScramCredentialRecord>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -175,6 +177,7 @@ impl Controller {
             file: BTreeMap::new(),
             broker_keys: Vec::new(),
             session_timeout_ms: BROKER_SESSION_TIMEOUT_MS,
+            initial_users: Vec::new(),
         }
     }
 
@@ -249,6 +252,7 @@ impl Controller {
                 ..Default::default()
             });
         }
+        self.initial_users.iter().for_each(|user| draft.push(user.clone()));
         ControllerReply::Bootstrap { cluster_id }
     }
 

@@ -22,6 +22,7 @@ pub mod epoch_cache;
 mod file_name;
 mod index_file;
 pub mod initial_controllers;
+pub mod initial_users;
 mod late_batches;
 pub mod limits;
 mod log_config;

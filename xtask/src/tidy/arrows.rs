@@ -69,6 +69,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-cli",
         &[
+            "dohle-auth",
             "dohle-protocol",
             "dohle-client",
             "dohle-keeper-client",

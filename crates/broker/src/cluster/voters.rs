@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::net::UdpSocket;
 
-use dohle_quorum::Role;
+use dohle_quorum::{Quorum, Role};
 use dohle_storage::{Disk, initial_controllers};
 
 use crate::cluster::controller_client::ControllerClient;
@@ -19,10 +19,10 @@ pub(crate) struct Voting {
     pub(crate) bootstrap: Vec<String>,
 }
 
-/// What the directory was formatted with does not fit this node.
+/// The voters, as the directory or the cluster has them, do not fit this node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct VotersError(String);
+pub struct VotersError(pub(super) String);
 
 impl Voting {
     /// A controller that is told of nobody else votes alone.
@@ -136,12 +136,16 @@ pub(crate) fn why_no_controller(controller: &ControllerClient) -> String {
     }
 }
 
+/// The voters as this node has heard of them.
+pub(crate) fn known(quorum: &Quorum) -> Voters {
+    let voters = quorum.status().voters.into_iter();
+    voters.map(|voter| (voter.node_id, voter.address)).collect()
+}
+
 /// Which voters cannot be reached from this node; `None` if there is nothing to complain about.
 pub(crate) fn missing(controller: &ControllerClient) -> Option<String> {
     let me = controller.config.quorum_id();
-    let status = controller.quorum.status();
-    let known = status.voters.into_iter().map(|voter| (voter.node_id, voter.address));
-    let mut voters: Voters = known.collect();
+    let mut voters = known(&controller.quorum);
     if voters.is_empty() {
         voters = controller.config.quorum.voters.clone();
     }

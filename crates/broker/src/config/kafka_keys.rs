@@ -32,7 +32,6 @@ pub(super) const KAFKA_KEYS: &[ConfigKey] = &[
     key("controller.performance.always.log.threshold.ms", long_from(0), ReadOnly),
     key("controller.performance.sample.period.ms", long_from(100), ReadOnly),
     key("controller.quorum.append.linger.ms", int_from(0), ReadOnly),
-    key("controller.quorum.auto.join.enable", Boolean, ReadOnly),
     key("controller.quorum.election.backoff.max.ms", int_from(0), ReadOnly),
     key("controller.quorum.election.timeout.ms", int_from(0), ReadOnly),
     key("controller.quorum.fetch.max.bytes", int_from(1), ReadOnly),

@@ -21,11 +21,16 @@ pub(crate) struct QuorumKeys {
     pub(crate) voters: Voters,
     /// `controller.quorum.bootstrap.servers`.
     pub(crate) bootstrap: Vec<Endpoint>,
+    /// `controller.quorum.auto.join.enable`: a controller that is no voter asks those servers to make it one.
+    pub(crate) auto_join: bool,
 }
 
 impl Roles {
     pub(super) fn resolve(values: &StaticValues) -> Result<Roles, ConfigError> {
-        let text = values.text("process.roles");
+        Roles::parse(values.text("process.roles"))
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Roles, ConfigError> {
         let mut roles: Vec<&str> = list(text).collect();
         roles.sort_unstable();
         let (broker, controller) = match roles.as_slice() {
@@ -45,6 +50,7 @@ impl QuorumKeys {
         let servers = values.optional("controller.quorum.bootstrap.servers").unwrap_or_default();
         let bootstrap: Option<Vec<Endpoint>> = list(servers).map(Endpoint::parse).collect();
         let bootstrap = bootstrap.ok_or_else(|| bad_value("controller.quorum.bootstrap.servers", servers, "HOST:PORT"))?;
+        let auto_join = !bootstrap.is_empty() && values.text("controller.quorum.auto.join.enable").eq_ignore_ascii_case("true");
         let is_voter = voters.contains_key(&(node_id as u64));
         let wrong = match roles.controller {
             true if !voters.is_empty() && !is_voter => format!(
@@ -65,7 +71,13 @@ impl QuorumKeys {
                  by controller.quorum.voters or controller.quorum.bootstrap.servers"
                     .to_string()
             }
-            _ => return Ok(QuorumKeys { voters, bootstrap }),
+            _ => {
+                return Ok(QuorumKeys {
+                    voters,
+                    bootstrap,
+                    auto_join,
+                });
+            }
         };
         Err(ConfigError::Rule(wrong))
     }

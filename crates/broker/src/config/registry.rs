@@ -96,6 +96,12 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "Names of listeners that belong to the controller, not to clients.",
     ),
     key(
+        "controller.quorum.auto.join.enable",
+        Boolean,
+        Some("false"),
+        "Whether a controller that is no voter asks controller.quorum.bootstrap.servers at its start to make it one.",
+    ),
+    key(
         "controller.quorum.bootstrap.servers",
         List,
         None,

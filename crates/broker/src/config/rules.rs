@@ -83,13 +83,16 @@ pub(super) fn drop_wrong_address_limits(values: &mut Values) -> Option<String> {
     Some(warning)
 }
 
-/// Leaves the default where the value is none: the first release did not look at it. Returns what to say about it.
-pub(super) fn drop_wrong_zookeeper_timeout(values: &mut Values) -> Option<String> {
-    const KEY: &str = "zookeeper.session.timeout.ms";
-    let key = broker_key(KEY).expect("it is one of ours");
-    let error = key.parse(values.get(KEY)?).err()?;
-    values.remove(KEY);
-    Some(format!("{error} The default is used."))
+/// Leaves the default where the value is none: the first release did not look at these. Returns what to say about it.
+pub(super) fn drop_wrong_newer_values(values: &mut Values) -> Vec<String> {
+    let names = ["controller.quorum.auto.join.enable", "zookeeper.session.timeout.ms"];
+    let dropped = names.into_iter().filter_map(|name| {
+        let key = broker_key(name).expect("it is one of ours");
+        let error = key.parse(values.get(name)?).err()?;
+        values.remove(name);
+        Some(format!("{error} The default is used."))
+    });
+    dropped.collect()
 }
 
 /// What is allowed, and hardly meant.

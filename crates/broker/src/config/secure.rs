@@ -1,39 +1,37 @@
-//! `dohle start --secure`: a cluster of one node that lets in only those who log in, without a line of configuration.
+//! `dohle start --secure`: a cluster that lets in only those who log in, without a line of configuration.
 //!
-//! The node makes what it needs in a folder of its first log directory, and then starts with settings that anybody could have written. Whatever is
-//! missing there is made at the next start, so that a start that was cut off does no harm.
+//! The first node makes what it needs in a folder of its first log directory, and then starts with settings that anybody could have written. Further
+//! nodes take the same from a token. Until a node belongs to a cluster each start does all of that anew, so that one that was cut off does no harm.
 
 mod hosts;
 mod kept;
+mod place;
+mod secrets;
+mod token;
 
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use dohle_storage::{LogDir, METADATA_LOG_DIR, RealDisk, SECURITY_DIR};
-use dohle_tls::{Authority, TlsError};
-use uuid::Uuid;
+use dohle_storage::{LogDir, METADATA_LOG_DIR, MetaProperties, RealDisk, SECURITY_DIR};
 
 use super::given::Given;
-use super::{ConfigError, Endpoint, Listener, NodeConfig, Overrides};
+use super::{ConfigError, Endpoint, Listener, NodeConfig, Overrides, Roles, Voters};
 use kept::Folder;
+use place::{Pairs, Place};
+use secrets::{AUTHORITY_KEY, PASSWORD, SHARED, Secrets};
+use token::JoinToken;
 
-/// Private key and certificate of the authority.
-const AUTHORITY_KEY: &str = "authority-key.pem";
-/// Its certificate alone, for clients that want a file.
-const AUTHORITY: &str = "authority.pem";
 /// Private key and certificate of this node.
 const NODE: &str = "node.pem";
-const PASSWORD: &str = "admin.password";
+/// For further nodes; and this one finds the controllers there when it starts.
+const TOKEN: &str = "join.token";
 /// Settings of a client that logs in as the administrator.
 const LOGIN: &str = "admin.properties";
 
 /// How often a running node looks whether it needs another certificate.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// The one listener. On one node there is none for controllers, which are in its process.
-const LISTENER: &str = "SASL_SSL";
 
 const LISTEN_DEFAULT: &str = "localhost:9092";
 
@@ -41,13 +39,13 @@ const LISTEN_DEFAULT: &str = "localhost:9092";
 const OWN_KEYS: [&str; 14] = [
     "authorizer.class.name",
     "controller.listener.names",
+    "controller.quorum.auto.join.enable",
     "controller.quorum.bootstrap.servers",
     "controller.quorum.voters",
     "inter.broker.listener.name",
     "listener.name.",
     "listener.security.protocol.map",
     "listeners",
-    "process.roles",
     "sasl.",
     "security.inter.broker.protocol",
     "ssl.",
@@ -58,77 +56,77 @@ const OWN_KEYS: [&str; 14] = [
 /// The keys and certificates of a node that protects itself.
 pub(crate) struct Secured {
     folder: Folder,
-    authority: Authority,
+    secrets: Secrets,
     listener: Listener,
     /// The administrator's login, if it was made just now.
     new_login: Option<String>,
 }
 
 impl Secured {
-    /// Like [`NodeConfig::load`]. Makes the files that are missing.
-    pub(crate) fn load(file: Option<&Path>, overrides: &Overrides) -> Result<(NodeConfig, Vec<String>, Secured), ConfigError> {
-        let given = Given::read(
-            file,
-            &Overrides {
-                listen: None,
-                ..overrides.clone()
-            },
-        )?;
-        check(given.values.keys())?;
+    /// Like [`NodeConfig::load`]. Makes the files that are missing, from the token in the file `join` if there is one.
+    pub(crate) fn load(
+        file: Option<&Path>,
+        overrides: &Overrides,
+        join: Option<&Path>,
+    ) -> Result<(NodeConfig, Vec<String>, Secured), ConfigError> {
         let bind = overrides.listen.as_deref().unwrap_or(LISTEN_DEFAULT);
-        // The same without protection: what else is wrong is found before there are files.
-        let (open, _) = NodeConfig::load(file, &with(overrides, listener(bind, "PLAINTEXT")))?;
-        let data = &open.log_dirs[0];
+        let overrides = &Overrides {
+            listen: None,
+            ..overrides.clone()
+        };
+        let given = Given::read(file, overrides)?;
+        check(given.values.keys())?;
+        let (open, _) = NodeConfig::load(file, &with(overrides, place::open(bind)))?;
+        let (data, listener) = (&open.log_dirs[0], open.listeners.clients[0].clone());
         let folder = Folder::new(data.join(SECURITY_DIR));
-        let is_first = !data.join(METADATA_LOG_DIR).exists();
-        if !is_first && !is_protected(data) {
+        let meta = MetaProperties::read(&RealDisk::default(), data).map_err(|error| ConfigError::Rule(error.to_string()))?;
+        let stored_id = meta.map(|meta| meta.node_id.0);
+        let is_member = stored_id.is_some() && (data.join(METADATA_LOG_DIR).exists() || folder.has(TOKEN));
+        if data.join(METADATA_LOG_DIR).exists() && !is_protected(data) {
             return Err(ConfigError::Rule(format!(
                 "--secure: {} holds a cluster that was started without it, and whose clients could not connect any more. Name another --data-dir, \
                  or protect its listeners step by step, as docs/security.md shows",
                 data.display()
             )));
         }
+        let JoinToken { voters, secrets } = cluster_of(&folder, join, is_member)?;
+        let joins = !is_member && !voters.is_empty();
+        let is_id_given = ["node.id", "broker.id"].iter().any(|key| given.values.contains_key(*key));
+        let node_id = is_id_given.then_some(open.node_id).or(stored_id);
+        let place = Place::new(node_id.unwrap_or(open.node_id), listener.clone(), is_controller(&given)?, &voters)?;
+        if joins && (node_id.is_none() || !place.knows_others()) {
+            let next = voters.keys().max().map_or(1, |last| last + 1);
+            return Err(ConfigError::Rule(format!(
+                "--join: this node needs an id that no other has, as in --set node.id={next}"
+            )));
+        }
         // A node that runs there shows its clients what this start writes.
         let _lock = LogDir::lock(Arc::new(RealDisk::default()), data)?;
-        let (secured, password) = Secured::prepare(folder, open.listeners.clients[0].clone(), is_first, SystemTime::now())?;
-        let settings = settings(bind, &secured.folder.path(NODE), &password, &new_password());
+        let login = login(&listener.reachable(), &secrets.admin_password, secrets.authority.certificate());
+        // A first start tells it even if an earlier attempt has made it.
+        let is_login_new = !joins && (!is_member || !folder.has(PASSWORD));
+        let secured = Secured {
+            folder,
+            secrets,
+            listener,
+            new_login: is_login_new.then(|| login.clone()),
+        };
+        // Before the rest: who has only that would found a cluster.
+        secured.write_token(&voters)?;
+        secured.secrets.write(&secured.folder)?;
+        secured.folder.write(LOGIN, &login)?;
+        secured.renew(SystemTime::now())?;
+        let settings = place.settings(&secured.secrets, &secured.folder.path(NODE))?;
         let (config, warnings) = NodeConfig::load(file, &with(overrides, settings))?;
         Ok((config, warnings, secured))
     }
 
-    /// Also returns the administrator's password. A first start tells it even if an earlier attempt has made it.
-    fn prepare(folder: Folder, listener: Listener, is_first: bool, now: SystemTime) -> Result<(Secured, String), ConfigError> {
-        let unusable = |error: TlsError| ConfigError::Rule(format!("{}: {error}", folder.path(AUTHORITY_KEY).display()));
-        let authority = match folder.read(AUTHORITY_KEY)? {
-            Some(text) => Authority::from_pem(&text).map_err(unusable)?,
-            None => {
-                let authority = Authority::new(now).map_err(unusable)?;
-                folder.write(AUTHORITY_KEY, &authority.to_pem())?;
-                authority
-            }
-        };
-        folder.write(AUTHORITY, authority.certificate())?;
-        let stored = folder.read(PASSWORD)?.map(|text| text.trim().to_owned());
-        let is_new = is_first || stored.is_none();
-        let password = stored.unwrap_or_else(new_password);
-        let is_plain = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_' | '.');
-        if password.is_empty() || !password.chars().all(is_plain) {
-            return Err(ConfigError::Rule(format!(
-                "{}: a password here has only letters, digits, dots, - and _; without the file, the next start makes one",
-                folder.path(PASSWORD).display()
-            )));
+    /// Lets the token name these controllers, unless none is known.
+    pub(crate) fn write_token(&self, voters: &Voters) -> Result<(), ConfigError> {
+        if voters.is_empty() {
+            return Ok(());
         }
-        let login = login(&listener.reachable(), &password, authority.certificate());
-        folder.write(LOGIN, &login)?;
-        folder.write(PASSWORD, &format!("{password}\n"))?;
-        let secured = Secured {
-            folder,
-            authority,
-            listener,
-            new_login: is_new.then_some(login),
-        };
-        secured.renew(now)?;
-        Ok((secured, password))
+        self.folder.write(TOKEN, &JoinToken::text(voters, &self.secrets))
     }
 
     /// Gives the node another certificate if its own ends soon or lacks a name or an address. Returns whether it did. Listeners read the file
@@ -138,18 +136,18 @@ impl Secured {
         if self
             .folder
             .read(NODE)?
-            .is_some_and(|node| self.authority.is_good(&node, &hosts, now))
+            .is_some_and(|node| self.secrets.authority.is_good(&node, &hosts, now))
         {
             return Ok(false);
         }
-        let node = self.authority.sign(&hosts, now);
-        let node = node.map_err(|error| ConfigError::Rule(format!("{}: {error}", self.folder.path(NODE).display())))?;
+        let node = self.secrets.authority.sign(&hosts, now);
+        let node = node.map_err(|error| self.folder.unusable(NODE, &error))?;
         self.folder.write(NODE, &node)?;
         Ok(true)
     }
 
     /// For as long as the node runs.
-    pub(crate) async fn keep_renewed(self) {
+    pub(crate) async fn keep_renewed(self: Arc<Secured>) {
         loop {
             tokio::time::sleep(RENEWAL_INTERVAL).await;
             match self.renew(SystemTime::now()) {
@@ -163,14 +161,74 @@ impl Secured {
     /// How the administrator logs in: the settings themselves if they are new and `may_show` them, and where they are.
     pub(crate) fn announcement(&self, may_show: bool) -> String {
         let file = self.folder.path(LOGIN);
-        match &self.new_login {
+        let login = match &self.new_login {
             Some(login) if may_show => format!(
                 "Only those who log in may connect. This is the login of the administrator, for the properties file of a client:\n\n{login}\n\
                  The same lines are in {}",
                 file.display()
             ),
             _ => format!("The login of the administrator is in {}", file.display()),
+        };
+        format!(
+            "{login}\nFurther nodes join with --join and a copy of {}",
+            self.folder.path(TOKEN).display()
+        )
+    }
+}
+
+/// The cluster that a node belongs to (`is_member`), joins, or founds; then there are no voters yet.
+fn cluster_of(folder: &Folder, join: Option<&Path>, is_member: bool) -> Result<JoinToken, ConfigError> {
+    let kept = folder.has(TOKEN).then(|| read_token(&folder.path(TOKEN))).transpose()?;
+    let brought = join.map(read_token).transpose()?;
+    let secrets = Secrets::read(folder, SystemTime::now())?;
+    if !is_member {
+        let voters = Voters::new();
+        return Ok(brought.or(kept).unwrap_or(JoinToken { voters, secrets }));
+    }
+    let mut voters = kept.map(|token| token.voters).unwrap_or_default();
+    if let Some(missing) = SHARED.iter().find(|name| voters.len() > 1 && !folder.has(name)) {
+        return Err(folder.unusable(
+            missing,
+            &"it is missing, and must be the same on all nodes: copy it from another one",
+        ));
+    }
+    if let Some(brought) = brought {
+        if brought.secrets.node_user != secrets.node_user {
+            return Err(ConfigError::Rule(
+                "--join: this node has the data of another cluster than the token is for. Name another --data-dir".to_owned(),
+            ));
         }
+        // The controllers may have changed while it was away.
+        voters = brought.voters.into_iter().chain(voters).collect();
+    }
+    Ok(JoinToken { voters, secrets })
+}
+
+fn read_token(path: &Path) -> Result<JoinToken, ConfigError> {
+    if path.to_string_lossy().starts_with(token::PREFIX) {
+        return Err(ConfigError::Rule(
+            "--join takes the name of a file with the token: all users of a machine can read the command line".to_owned(),
+        ));
+    }
+    let bytes = fs::read(path).map_err(|source| ConfigError::File {
+        path: path.to_owned(),
+        source,
+    })?;
+    JoinToken::parse(&bytes).ok_or_else(|| {
+        ConfigError::Rule(format!(
+            "{} holds no token, or only a part of one: copy {SECURITY_DIR}/{TOKEN} from the data directory of a node",
+            path.display()
+        ))
+    })
+}
+
+/// What `process.roles` says, if it is set.
+fn is_controller(given: &Given) -> Result<Option<bool>, ConfigError> {
+    match given.values.get("process.roles").map(|text| Roles::parse(text)).transpose()? {
+        Some(roles) if !roles.broker => Err(ConfigError::Rule(
+            "--secure: process.roles must be broker or broker,controller".to_owned(),
+        )),
+        roles => Ok(roles.map(|roles| roles.controller)),
     }
 }
 
@@ -207,54 +265,17 @@ fn check<'a>(keys: impl Iterator<Item = &'a String>) -> Result<(), ConfigError> 
         return Ok(());
     }
     Err(ConfigError::Rule(format!(
-        "--secure protects one node with settings of its own, and these are set as well: {}. Remove them, and say --listen HOST:PORT, or start \
+        "--secure protects a node with settings of its own, and these are set as well: {}. Remove them, and say --listen HOST:PORT, or start \
          without --secure",
         own.join(", ")
     )))
 }
 
-/// What the command line sets still comes last.
-fn with(overrides: &Overrides, settings: Vec<(&str, String)>) -> Overrides {
-    let own = settings.into_iter().map(|(key, value)| (key.to_owned(), value));
-    Overrides {
-        set: own.chain(overrides.set.iter().cloned()).collect(),
-        ..overrides.clone()
-    }
-}
-
-fn listener(bind: &str, protocol: &str) -> Vec<(&'static str, String)> {
-    vec![
-        ("listeners", format!("{LISTENER}://{bind}")),
-        // It names no other, so that none is open.
-        ("listener.security.protocol.map", format!("{LISTENER}:{protocol}")),
-    ]
-}
-
-/// `node` is the file with its key and certificate.
-///
-/// The administrator logs in by PLAIN, inside TLS: the password stands in the configuration, so it is known before there are metadata, and when they
-/// cannot be read. SCRAM is for users who are added later. The node logs in at itself, with a password that no other process needs.
-fn settings(bind: &str, node: &Path, password: &str, own_password: &str) -> Vec<(&'static str, String)> {
-    // Users of SCRAM may have any name, and must not get the rights of this one.
-    let own = format!("node-{}", Uuid::new_v4().simple());
-    let users = format!(
-        "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{own}\" password=\"{own_password}\" \
-         user_{own}=\"{own_password}\" user_admin=\"{password}\";"
-    );
-    let mut settings = listener(bind, LISTENER);
-    settings.extend([
-        ("inter.broker.listener.name", LISTENER.to_owned()),
-        ("ssl.keystore.location", node.to_string_lossy().into_owned()),
-        ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512".to_owned()),
-        ("sasl.mechanism.inter.broker.protocol", "PLAIN".to_owned()),
-        ("listener.name.sasl_ssl.plain.sasl.jaas.config", users),
-        (
-            "authorizer.class.name",
-            "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
-        ),
-        ("super.users", format!("User:admin;User:{own}")),
-    ]);
-    settings
+/// These settings come last: they are made of what was given.
+fn with(overrides: &Overrides, settings: Pairs) -> Overrides {
+    let mut all = overrides.clone();
+    all.set.extend(settings.into_iter().map(|(key, value)| (key.to_owned(), value)));
+    all
 }
 
 /// What a client needs, with the certificate in one value of several lines. A port that the system chooses is not known yet.
@@ -269,11 +290,6 @@ fn login(server: &Endpoint, password: &str, authority: &str) -> String {
          sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"{password}\";\n\
          ssl.truststore.type=PEM\nssl.truststore.certificates={certificate}\n"
     )
-}
-
-/// 122 random bits.
-fn new_password() -> String {
-    Uuid::new_v4().simple().to_string()
 }
 
 #[cfg(test)]

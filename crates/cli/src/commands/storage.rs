@@ -9,12 +9,13 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use dohle_client::Properties;
 use dohle_protocol::id::{BrokerId, uuid_to_base64};
-use dohle_storage::{MetaProperties, RealDisk, initial_controllers as stored_controllers};
+use dohle_storage::{MetaProperties, RealDisk, initial_controllers as stored_controllers, initial_users};
 use uuid::Uuid;
 
 use crate::arguments::{run_tool, usage};
 use crate::controller_listeners::{address, controller_listeners};
 
+mod add_scram;
 mod initial_controllers;
 
 /// Format and inspect log directories, and make ids.
@@ -64,6 +65,9 @@ struct FormatArgs {
     /// The first voters, the same for all nodes; for properties without controller.quorum.voters
     #[arg(long, short = 'I', value_name = "ID@HOST:PORT:DIRECTORY_ID,...", conflicts_with_all = ["standalone", "no_initial_controllers"])]
     initial_controllers: Option<String>,
+    /// A user that a new cluster begins with, as in SCRAM-SHA-512=[name=alice,password=secret]; the same on all controllers
+    #[arg(long, short = 'S', value_name = "USER")]
+    add_scram: Vec<String>,
     /// Accepted for compatibility: every release has one format
     #[arg(long, short, value_name = "RELEASE")]
     release_version: Option<String>,
@@ -135,6 +139,7 @@ fn format(args: &FormatArgs) -> anyhow::Result<ExitCode> {
     let node = node_directories(&args.directories, &properties)?;
     anyhow::ensure!(!args.cluster_id.trim().is_empty(), "The cluster id may not be empty");
     let voters = Voters::of(args, &properties, node.node_id)?;
+    let users = add_scram::lines(&args.add_scram)?;
     let mut formatted = 0;
     for dir in &node.paths {
         if MetaProperties::read(&RealDisk::new(), dir)?.is_some() {
@@ -154,6 +159,9 @@ fn format(args: &FormatArgs) -> anyhow::Result<ExitCode> {
         };
         if let Some(text) = voters.text.as_ref().filter(|_| *dir == node.metadata) {
             stored_controllers::write(&RealDisk::new(), dir, text)?;
+        }
+        if !users.is_empty() && *dir == node.metadata {
+            initial_users::write(dir, &users)?;
         }
         meta.write(&RealDisk::new(), dir)?;
         println!("Formatting data directory {}.", dir.display());
@@ -298,6 +306,7 @@ mod tests {
             standalone: false,
             no_initial_controllers: false,
             initial_controllers: None,
+            add_scram: Vec::new(),
             release_version: None,
         };
         let node = NodeDirectories {

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-use crate::harness::{BINARY, free_port};
+use crate::harness::{BINARY, free_ports};
 
 struct Secure {
     process: Child,
@@ -67,7 +67,7 @@ fn good(output: Output) -> String {
 fn the_kept_login_is_all_that_a_client_needs_and_nothing_works_without_it() {
     let folder = tempfile::tempdir().unwrap();
     let (data, login) = (folder.path().join("data"), folder.path().join("client.properties"));
-    let address = format!("127.0.0.1:{}", free_port());
+    let address = format!("127.0.0.1:{}", free_ports(2));
     let node = Secure::start(&data, &address);
     // It may be written into a log that others read.
     assert!(!node.said.contains("password="), "{}", node.said);

@@ -1,5 +1,6 @@
 //! Files that only their owner may read.
 
+use std::fmt::Display;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -17,6 +18,14 @@ impl Folder {
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
         self.0.join(name)
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.path(name).exists()
+    }
+
+    pub(super) fn unusable(&self, name: &str, reason: &dyn Display) -> ConfigError {
+        ConfigError::Rule(format!("{}: {reason}", self.path(name).display()))
     }
 
     pub(super) fn read(&self, name: &str) -> Result<Option<String>, ConfigError> {

@@ -4,8 +4,10 @@ use std::os::unix::fs::PermissionsExt;
 
 use dohle_auth::jaas::LoginModule;
 use dohle_client::SecurityProtocol;
+use dohle_protocol::id::BrokerId;
 use dohle_text::properties;
 
+use super::secrets::AUTHORITY;
 use super::*;
 
 fn overrides(data: &Path, set: &[(&str, &str)]) -> Overrides {
@@ -16,8 +18,25 @@ fn overrides(data: &Path, set: &[(&str, &str)]) -> Overrides {
     }
 }
 
+type Loaded = Result<(NodeConfig, Vec<String>, Secured), ConfigError>;
+
+fn load(overrides: &Overrides) -> Loaded {
+    Secured::load(None, overrides, None)
+}
+
+/// Leaves what a node does that has become part of a cluster.
+fn has_run(data: &Path, node_id: i32) {
+    fs::create_dir(data.join(METADATA_LOG_DIR)).unwrap();
+    let meta = MetaProperties {
+        cluster_id: "AInY07pnSWObwD49BC1fGQ".to_owned(),
+        node_id: BrokerId(node_id),
+        directory_id: None,
+    };
+    meta.write(&RealDisk::default(), data).unwrap();
+}
+
 fn refused(data: &Path, set: &[(&str, &str)]) -> String {
-    let error = Secured::load(None, &overrides(data, set)).err().expect("it is refused");
+    let error = load(&overrides(data, set)).err().expect("it is refused");
     error.to_string()
 }
 
@@ -46,14 +65,13 @@ fn the_block_for_clients_has_all_they_need() {
 fn a_first_start_makes_what_later_ones_use() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
-    let (config, warnings, first) = Secured::load(None, &overrides(&data, &[])).unwrap();
+    let (config, warnings, first) = load(&overrides(&data, &[])).unwrap();
     assert_eq!(warnings, Vec::<String>::new());
     assert!(config.not_enforced.is_empty(), "{:?}", config.not_enforced);
     let protocols: Vec<_> = config.listeners.clients.iter().map(|listener| listener.protocol).collect();
-    assert_eq!(
-        (protocols, config.listeners.controllers.len()),
-        (vec![SecurityProtocol::SaslSsl], 0)
-    );
+    assert_eq!(protocols, [SecurityProtocol::SaslSsl]);
+    let controllers: Vec<_> = config.listeners.controllers.iter().map(|it| (it.bind.port, it.protocol)).collect();
+    assert_eq!(controllers, [(9093, SecurityProtocol::SaslSsl)]);
     let password = first.folder.read(PASSWORD).unwrap().unwrap();
     assert!(password.trim().len() == 32 && first.announcement(true).contains(password.trim()));
     assert!(!first.announcement(false).contains(password.trim()));
@@ -72,25 +90,25 @@ fn a_first_start_makes_what_later_ones_use() {
 
     let files = || [AUTHORITY_KEY, AUTHORITY, NODE, PASSWORD, LOGIN].map(|name| first.folder.read(name).unwrap());
     let before = files();
-    let (_, _, once_more) = Secured::load(None, &overrides(&data, &[])).unwrap();
+    let (_, _, once_more) = load(&overrides(&data, &[])).unwrap();
     assert!(once_more.announcement(true).contains(password.trim()), "the first start had failed");
-    fs::create_dir(data.join(METADATA_LOG_DIR)).unwrap();
-    let (_, _, again) = Secured::load(None, &overrides(&data, &[])).unwrap();
+    has_run(&data, 1);
+    let (_, _, again) = load(&overrides(&data, &[])).unwrap();
     assert_eq!(files(), before);
     assert!(!again.announcement(true).contains(password.trim()));
     assert!(again.announcement(true).contains("admin.properties"));
     for name in [AUTHORITY_KEY, PASSWORD] {
         fs::remove_file(again.folder.path(name)).unwrap();
         assert!(must_stay_protected(&open).is_err(), "{name}");
-        assert!(Secured::load(None, &overrides(&data, &[])).is_ok(), "{name}");
+        assert!(load(&overrides(&data, &[])).is_ok(), "{name}");
     }
 }
 
 #[test]
 fn nobody_else_has_the_rights_of_the_node() {
-    let folder = tempfile::tempdir().unwrap();
     let super_users = || {
-        let (config, _, _) = Secured::load(None, &overrides(folder.path(), &[])).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let (config, _, _) = load(&overrides(folder.path(), &[])).unwrap();
         config.values.text("super.users").to_owned()
     };
     assert_ne!(super_users(), super_users());
@@ -99,14 +117,14 @@ fn nobody_else_has_the_rights_of_the_node() {
 #[test]
 fn the_certificate_is_renewed_before_it_ends_and_for_another_name() {
     let folder = tempfile::tempdir().unwrap();
-    let (_, _, secured) = Secured::load(None, &overrides(folder.path(), &[])).unwrap();
+    let (_, _, secured) = load(&overrides(folder.path(), &[])).unwrap();
     let now = SystemTime::now();
     assert!(!secured.renew(now).unwrap());
     assert!(secured.renew(now + Duration::from_secs(340 * 24 * 60 * 60)).unwrap());
     let node = || secured.folder.read(NODE).unwrap();
     let before = node();
     let elsewhere = overrides(folder.path(), &[("advertised.listeners", "SASL_SSL://outside.example:1")]);
-    let (config, _, renamed) = Secured::load(None, &elsewhere).unwrap();
+    let (config, _, renamed) = load(&elsewhere).unwrap();
     assert_eq!(config.listeners.clients[0].advertised, Endpoint::parse("outside.example:1"));
     assert!(node() != before);
     let login = renamed.folder.read(LOGIN).unwrap().unwrap();
@@ -127,7 +145,7 @@ fn contradictions_are_refused_before_anything_is_made() {
         listen: Some("127.0.0.1:1,PLAINTEXT://127.0.0.1:2".to_owned()),
         ..overrides(&data, &[])
     };
-    assert!(Secured::load(None, &second).is_err(), "no other listener is open");
+    assert!(load(&second).is_err(), "no other listener is open");
     assert!(!data.exists());
     fs::create_dir_all(data.join(METADATA_LOG_DIR)).unwrap();
     assert!(refused(&data, &[]).contains("was started without it"));
@@ -137,12 +155,88 @@ fn contradictions_are_refused_before_anything_is_made() {
 #[test]
 fn what_was_written_into_the_files_by_hand_is_checked() {
     let folder = tempfile::tempdir().unwrap();
-    let (_, _, secured) = Secured::load(None, &overrides(folder.path(), &[])).unwrap();
+    let (_, _, secured) = load(&overrides(folder.path(), &[])).unwrap();
     secured.folder.write(PASSWORD, "a\"b\n").unwrap();
     assert!(refused(folder.path(), &[]).contains("admin.password"));
     secured.folder.write(PASSWORD, "chosen\n").unwrap();
-    let (_, _, again) = Secured::load(None, &overrides(folder.path(), &[])).unwrap();
+    let (_, _, again) = load(&overrides(folder.path(), &[])).unwrap();
     assert!(again.folder.read(LOGIN).unwrap().unwrap().contains("password=\"chosen\""));
     secured.folder.write(AUTHORITY_KEY, "nothing").unwrap();
     assert!(refused(folder.path(), &[]).contains("authority-key.pem"));
+}
+
+/// A first node that has run, and whose token names these voters.
+fn founded(data: &Path, voters: &str) -> Secured {
+    let (_, _, first) = load(&overrides(data, &[])).unwrap();
+    has_run(data, 1);
+    first.write_token(&crate::config::parse_voters(voters).unwrap()).unwrap();
+    first
+}
+
+fn join(first: &Secured, data: &Path, set: &[(&str, &str)]) -> Loaded {
+    Secured::load(None, &overrides(data, set), Some(&first.folder.path(TOKEN)))
+}
+
+#[test]
+fn a_node_that_has_joined_needs_neither_token_nor_id_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let (first, data) = (founded(&folder.path().join("1"), "1@one.example:9093"), folder.path().join("2"));
+    let (config, warnings, second) = join(&first, &data, &[("node.id", "2")]).unwrap();
+    assert_eq!(warnings, Vec::<String>::new());
+    assert!(config.quorum.auto_join && config.quorum.bootstrap == [Endpoint::parse("one.example:9093").unwrap()]);
+    for name in SHARED {
+        assert_eq!(second.folder.read(name).unwrap(), first.folder.read(name).unwrap());
+    }
+    assert!(refused(&data, &[]).contains("node.id=2"), "a join that was cut off founds nothing");
+    has_run(&data, 2);
+    let (again, _, _) = load(&overrides(&data, &[])).unwrap();
+    assert_eq!(again.values.as_map(), config.values.as_map());
+}
+
+#[test]
+fn three_nodes_vote_unless_roles_are_given() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = founded(&folder.path().join("1"), "1@one.example:9093,7@seven.example:9093");
+    let votes = |set: &[(&str, &str)]| {
+        let (config, warnings, _) = join(&first, &folder.path().join("new"), set).unwrap();
+        assert_eq!(warnings, Vec::<String>::new());
+        config.roles.controller
+    };
+    assert_eq!(["3", "4", "7"].map(|id| votes(&[("node.id", id)])), [true, false, true]);
+    assert!(votes(&[("node.id", "4"), ("process.roles", "broker,controller")]));
+    assert!(!votes(&[("node.id", "2"), ("process.roles", "broker")]));
+}
+
+#[test]
+fn a_join_that_cannot_work_is_refused_before_anything_is_made() {
+    let folder = tempfile::tempdir().unwrap();
+    let [one, other, data] = ["one", "other", "new"].map(|name| folder.path().join(name));
+    let (first, local) = (founded(&one, "1@one.example:9093"), founded(&other, "1@127.0.0.1:9093,2@b:1"));
+    let said = |outcome: Loaded| outcome.err().expect("it is refused").to_string();
+    assert!(said(join(&first, &data, &[])).contains("--set node.id=2"));
+    assert!(said(join(&first, &data, &[("node.id", "1")])).contains("--set node.id=2"));
+    assert!(said(join(&local, &data, &[("node.id", "3")])).contains("127.0.0.1:9093 is the address"));
+    assert!(said(join(&first, &other, &[])).contains("another cluster"));
+    let token = first.folder.read(TOKEN).unwrap().unwrap();
+    let pasted = said(Secured::load(None, &overrides(&data, &[]), Some(Path::new(&token))));
+    assert!(pasted.contains("name of a file") && !pasted.contains(token.trim()));
+    assert!(!data.exists());
+    fs::remove_file(local.folder.path(AUTHORITY_KEY)).unwrap();
+    assert!(refused(&other, &[]).contains("copy it from another"));
+}
+
+#[test]
+fn a_token_is_read_however_it_was_saved_and_only_whole() {
+    let folder = tempfile::tempdir().unwrap();
+    let text = founded(folder.path(), "1@[::1]:2,3@c:4").folder.read(TOKEN).unwrap().unwrap();
+    let again = |bytes: &[u8]| JoinToken::parse(bytes).map(|token| JoinToken::text(&token.voters, &token.secrets));
+    let broken = text.as_bytes().chunks(76).collect::<Vec<_>>().join(&b"\r\n "[..]);
+    let marked = format!("\u{feff}{text}");
+    let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for saved in [text.as_bytes(), &broken, marked.as_bytes(), &wide] {
+        assert_eq!(again(saved).as_ref(), Some(&text));
+    }
+    for length in 0..text.trim().len() {
+        assert_eq!(again(&text.as_bytes()[..length]), None, "{length}");
+    }
 }

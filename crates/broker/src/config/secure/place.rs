@@ -1,0 +1,127 @@
+//! Who a node is in a cluster that protects itself, and the settings that follow from that.
+
+use std::path::Path;
+
+use super::secrets::Secrets;
+use crate::config::{ConfigError, Endpoint, Listener, Voters};
+
+/// The one listener for clients and brokers.
+const LISTENER: &str = "SASL_SSL";
+const CONTROLLER: &str = "CONTROLLER";
+
+/// Nodes up to this id are controllers, too, unless `process.roles` says otherwise.
+const CONTROLLER_ID_MAX: i32 = 3;
+
+pub(super) type Pairs = Vec<(&'static str, String)>;
+
+pub(super) struct Place {
+    node_id: i32,
+    clients: Listener,
+    /// `None`: the node is only a broker.
+    controller_port: Option<u16>,
+    /// Where the other controllers are.
+    others: Vec<String>,
+}
+
+impl Place {
+    /// `is_controller` is what `process.roles` says, if anything. `voters` are empty for the node that founds the cluster.
+    pub(super) fn new(node_id: i32, clients: Listener, is_controller: Option<bool>, voters: &Voters) -> Result<Place, ConfigError> {
+        let others = voters.iter().filter(|(id, _)| **id != node_id as u64);
+        let others: Vec<String> = others.map(|(_, address)| address.clone()).collect();
+        let votes = voters.is_empty() || voters.contains_key(&(node_id as u64));
+        let is_controller = is_controller.unwrap_or(votes || node_id <= CONTROLLER_ID_MAX);
+        let place = Place {
+            node_id,
+            controller_port: is_controller.then(|| port_behind(clients.bind.port)).transpose()?,
+            clients,
+            others,
+        };
+        match place.controller()?.filter(|own| place.others.contains(&own.to_string())) {
+            Some(own) => Err(ConfigError::Rule(format!(
+                "--secure: {own} is the address of this node's controller, and of another one, too. Start each node with --listen HOST:PORT, \
+                 where the others reach it; its controller takes the next port"
+            ))),
+            None => Ok(place),
+        }
+    }
+
+    pub(super) fn knows_others(&self) -> bool {
+        !self.others.is_empty()
+    }
+
+    /// Where other nodes reach its controller.
+    fn controller(&self) -> Result<Option<Endpoint>, ConfigError> {
+        let Endpoint { host, port } = self.clients.reachable();
+        let port = self.controller_port.map(|_| port_behind(port)).transpose()?;
+        Ok(port.map(|port| Endpoint { host, port }))
+    }
+
+    /// `certificate` is the file with the node's key and certificate.
+    ///
+    /// The administrator and the nodes log in by PLAIN, inside TLS: their passwords stand in the configuration, so they are known before there are
+    /// metadata, and when those cannot be read. SCRAM is for users who are added later.
+    pub(super) fn settings(&self, secrets: &Secrets, certificate: &Path) -> Result<Pairs, ConfigError> {
+        let (node, of_node, of_admin) = (&secrets.node_user, &secrets.node_password, &secrets.admin_password);
+        let users = format!(
+            "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{node}\" password=\"{of_node}\" \
+             user_{node}=\"{of_node}\" user_admin=\"{of_admin}\";"
+        );
+        let roles = self.controller_port.map_or("broker", |_| "broker,controller");
+        let host = self.clients.bind.host.clone();
+        let mut settings = vec![
+            ("node.id", self.node_id.to_string()),
+            ("process.roles", roles.to_owned()),
+            (
+                "listeners",
+                both(&self.clients.bind, self.controller_port.map(|port| Endpoint { host, port })),
+            ),
+            // It names no other, so that none is open.
+            (
+                "listener.security.protocol.map",
+                format!("{LISTENER}:SASL_SSL,{CONTROLLER}:SASL_SSL"),
+            ),
+            ("inter.broker.listener.name", LISTENER.to_owned()),
+            ("controller.listener.names", CONTROLLER.to_owned()),
+            ("ssl.keystore.location", certificate.to_string_lossy().into_owned()),
+            ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512".to_owned()),
+            ("listener.name.controller.sasl.enabled.mechanisms", "PLAIN".to_owned()),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN".to_owned()),
+            ("sasl.mechanism.controller.protocol", "PLAIN".to_owned()),
+            ("listener.name.sasl_ssl.plain.sasl.jaas.config", users.clone()),
+            ("listener.name.controller.plain.sasl.jaas.config", users),
+            (
+                "authorizer.class.name",
+                "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
+            ),
+            ("super.users", format!("User:admin;User:{node}")),
+        ];
+        if let Some(advertised) = &self.clients.advertised {
+            settings.push(("advertised.listeners", both(advertised, self.controller()?)));
+        }
+        if self.knows_others() {
+            settings.push(("controller.quorum.bootstrap.servers", self.others.join(",")));
+            settings.push(("controller.quorum.auto.join.enable", "true".to_owned()));
+        }
+        Ok(settings)
+    }
+}
+
+/// The same node alone and without protection, by which all its other settings can be checked before there are files.
+pub(super) fn open(bind: &str) -> Pairs {
+    vec![
+        ("process.roles", "broker,controller".to_owned()),
+        ("listeners", format!("{LISTENER}://{bind}")),
+        ("listener.security.protocol.map", format!("{LISTENER}:PLAINTEXT")),
+    ]
+}
+
+fn both(clients: &Endpoint, controller: Option<Endpoint>) -> String {
+    let controller = controller.map(|endpoint| format!(",{CONTROLLER}://{endpoint}"));
+    format!("{LISTENER}://{clients}{}", controller.unwrap_or_default())
+}
+
+/// If the system chooses the port for clients, it also chooses this one.
+fn port_behind(port: u16) -> Result<u16, ConfigError> {
+    let behind = port.checked_add(u16::from(port != 0));
+    behind.ok_or_else(|| ConfigError::Rule(format!("--secure: the controller needs the port behind {port}; choose a lower one")))
+}
