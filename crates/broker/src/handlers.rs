@@ -14,6 +14,7 @@ pub(crate) mod alter_replica_log_dirs;
 pub(crate) mod alter_user_scram_credentials;
 pub(crate) mod api_versions;
 mod asked_once;
+mod audit;
 mod authorized_operations;
 pub(crate) mod broker_heartbeat;
 mod broker_loggers;

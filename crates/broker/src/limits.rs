@@ -233,6 +233,9 @@ pub(crate) const QUICK_CALL_MAX: Duration = Duration::from_secs(1);
 /// A heartbeat that is not answered within this time is sent again.
 pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(900);
 
+/// A line of the log about what somebody has administered names so many partitions of a topic, and counts the rest.
+pub(crate) const AUDITED_PARTITIONS_MAX: usize = 50;
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

@@ -12,7 +12,7 @@ use dohle_quorum::Quorum;
 use crate::cluster::controller_api::{ControllerApi, Undecided};
 use crate::cluster::controller_client::{self, ControllerClient};
 use crate::config::Endpoint;
-use crate::handlers::voter_change;
+use crate::handlers::{audit, voter_change};
 use crate::request_context::{ClientIdentity, RequestContext};
 use crate::state::BrokerState;
 
@@ -27,6 +27,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         here => here.map_err(Refusal::from),
     };
     let response = outcome.unwrap_or_else(refused);
+    audit::done(ctx, response.error_code, format_args!("voter {} added", request.voter_id));
     broker.metrics.errors(ApiKey::AddRaftVoter, [response.error_code]);
     response
 }

@@ -6,6 +6,7 @@ use dohle_protocol::ApiKey;
 use dohle_protocol::messages::alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
 use crate::cluster::controller_client;
+use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -23,6 +24,10 @@ pub(crate) async fn handle(
             ..AlterPartitionReassignmentsResponse::default()
         },
     };
+    for topic in &response.responses {
+        let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
+        audit::done_in(ctx, "reassignment altered", &topic.name, outcomes);
+    }
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let errors = partitions.map(|result| result.error_code).chain([response.error_code]);
     broker.metrics.errors(ApiKey::AlterPartitionReassignments, errors);

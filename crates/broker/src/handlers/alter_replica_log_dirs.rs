@@ -9,6 +9,7 @@ use dohle_protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };
 
+use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -17,13 +18,16 @@ pub(crate) async fn handle(
     ctx: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    tracing::debug!("{} moves logs", ctx.client());
     let working = Arc::clone(broker);
     let altered = tokio::task::spawn_blocking(move || alter(&working, &request)).await;
     let results = altered.unwrap_or_else(|error| {
         tracing::error!(%error, "a request to move logs has failed");
         Vec::new()
     });
+    for topic in &results {
+        let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
+        audit::done_in(ctx, "log directory altered", &topic.topic_name, outcomes);
+    }
     AlterReplicaLogDirsResponse {
         results,
         ..AlterReplicaLogDirsResponse::default()

@@ -8,6 +8,7 @@ use dohle_protocol::ApiKey;
 use dohle_protocol::messages::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 
 use crate::coordinator::client;
+use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -34,6 +35,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             Ok(other) => unreachable!("the response to DeleteGroup is not {other:?}"),
             Err(error) => error,
         };
+        audit::done(ctx, error.code(), format_args!("group {group_id} deleted"));
         broker.metrics.errors(ApiKey::DeleteGroups, [error.code()]);
         response.results.push(DeletableGroupResult {
             group_id,

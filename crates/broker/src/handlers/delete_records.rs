@@ -12,6 +12,7 @@ use dohle_protocol::messages::delete_records::{
 use tokio::time::Instant;
 
 use crate::cluster::{controller_client, elsewhere};
+use crate::handlers::audit;
 use crate::limits;
 use crate::replica::cell::Cell;
 use crate::replica::log_directory::LogDirectory;
@@ -21,12 +22,16 @@ use crate::state::BrokerState;
 /// In a request: up to the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
-pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + controller_client::timeout(request.timeout_ms);
     let deleting = Arc::clone(broker);
     match tokio::task::spawn_blocking(move || delete_all(&deleting, request)).await {
         Ok((mut topics, changed)) => {
             wait_for_followers(broker, changed, &mut topics, deadline).await;
+            for topic in &topics {
+                let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
+                audit::done_in(ctx, "records deleted", &topic.name, outcomes);
+            }
             DeleteRecordsResponse {
                 topics,
                 ..DeleteRecordsResponse::default()

@@ -9,6 +9,7 @@ use dohle_protocol::messages::elect_leaders::{
 };
 
 use crate::cluster::controller_client;
+use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -17,6 +18,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     // Only version 0 has no room for an error of the whole.
     let each_alone = ctx.api_version == 0;
     let named = request.topic_partitions.clone().filter(|_| each_alone).unwrap_or_default();
+    let kind = if request.election_type == 0 { "preferred" } else { "unclean" };
     let response = match broker.controller.change_for(ctx, request, timeout).await {
         Ok(response) => response,
         Err(refusal) if each_alone => refused(named, &refusal),
@@ -25,6 +27,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             ..ElectLeadersResponse::default()
         },
     };
+    for topic in &response.replica_election_results {
+        let outcomes = topic.partition_result.iter().map(|it| (it.partition_id, it.error_code));
+        audit::done_in(ctx, format_args!("{kind} leaders elected"), &topic.topic, outcomes);
+    }
     let partitions = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
     let errors = partitions.map(|result| result.error_code).chain([response.error_code]);
     broker.metrics.errors(ApiKey::ElectLeaders, errors);

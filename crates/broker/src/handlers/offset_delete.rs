@@ -13,6 +13,7 @@ use dohle_protocol::messages::offset_delete::{
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use crate::coordinator::client;
+use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -31,6 +32,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, mut 
     };
     if response.error_code == ErrorCode::None.code() {
         response.topics = merged(unknown, response.topics);
+    }
+    for topic in &response.topics {
+        let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
+        audit::done_in(ctx, format_args!("offsets of group {group} deleted"), &topic.name, outcomes);
     }
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     let codes = partitions.map(|partition| partition.error_code).chain([response.error_code]);

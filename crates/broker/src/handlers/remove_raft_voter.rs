@@ -11,7 +11,7 @@ use dohle_quorum::Quorum;
 
 use crate::cluster::controller_api::{ControllerApi, Undecided};
 use crate::cluster::controller_client::ControllerClient;
-use crate::handlers::voter_change;
+use crate::handlers::{audit, voter_change};
 use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
 use crate::request_context::{ClientIdentity, RequestContext};
 use crate::state::BrokerState;
@@ -22,6 +22,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         here => here.map_err(Refusal::from),
     };
     let response = outcome.unwrap_or_else(refused);
+    audit::done(ctx, response.error_code, format_args!("voter {} removed", request.voter_id));
     broker.metrics.errors(ApiKey::RemoveRaftVoter, [response.error_code]);
     response
 }

@@ -5,17 +5,20 @@ use std::sync::Arc;
 use dohle_protocol::ApiKey;
 use dohle_protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
+use crate::handlers::audit;
 use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+    let id = request.broker_id;
     let outcome = broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await;
     let response = outcome.unwrap_or_else(|refusal| UnregisterBrokerResponse {
         error_code: refusal.code.code(),
         error_message: Some(refusal.message),
         ..UnregisterBrokerResponse::default()
     });
+    audit::done(ctx, response.error_code, format_args!("broker {id} unregistered"));
     broker.metrics.errors(ApiKey::UnregisterBroker, [response.error_code]);
     response
 }

@@ -9,14 +9,20 @@ use dohle_protocol::{ApiKey, Request};
 use crate::cluster::controller_api::{ControllerApi, Undecided};
 use crate::cluster::controller_client::ControllerClient;
 use crate::cluster::{controller_client, older_nodes};
+use crate::handlers::audit;
 use crate::request_context::{ClientIdentity, RequestContext};
 use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let named = request.feature_updates.iter().map(|update| update.feature.clone()).collect();
+    let updates = request.feature_updates.iter().filter(|_| !request.validate_only);
+    let levels: Vec<String> = updates.map(|it| format!("{}={}", it.feature, it.max_version_level)).collect();
     let timeout = controller_client::timeout(request.timeout_ms);
     let outcome = broker.controller.change_for(ctx, request, timeout).await;
     let response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
+    if !levels.is_empty() {
+        audit::done(ctx, response.error_code, format_args!("features set: {}", levels.join(", ")));
+    }
     broker.metrics.errors(ApiKey::UpdateFeatures, [response.error_code]);
     response
 }

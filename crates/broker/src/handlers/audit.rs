@@ -1,0 +1,25 @@
+//! Says in the log of the node that was asked who has administered what. Of topics, configurations, users and their rights the active
+//! controller says it (`cluster/operator_log.rs`).
+
+use std::fmt::Display;
+
+use crate::limits::AUDITED_PARTITIONS_MAX;
+use crate::request_context::RequestContext;
+
+/// One line, if `error_code` says that the act was carried out. What clients have named cannot begin another.
+pub(super) fn done(ctx: &RequestContext, error_code: i16, act: impl Display) {
+    if error_code == 0 {
+        tracing::info!("{}, by {}", act.to_string().escape_debug(), ctx.client());
+    }
+}
+
+/// One line for those partitions of a topic on which the act was carried out; `outcomes` has the number and the error code of each.
+pub(super) fn done_in(ctx: &RequestContext, act: impl Display, topic: &str, outcomes: impl Iterator<Item = (i32, i16)>) {
+    let mut numbers = outcomes.filter(|(_, error_code)| *error_code == 0).map(|(number, _)| number);
+    let named: Vec<i32> = numbers.by_ref().take(AUDITED_PARTITIONS_MAX).collect();
+    match numbers.count() {
+        _ if named.is_empty() => {}
+        0 => done(ctx, 0, format_args!("{act}: topic {topic}, partitions {named:?}")),
+        more => done(ctx, 0, format_args!("{act}: topic {topic}, partitions {named:?} and {more} more")),
+    }
+}
