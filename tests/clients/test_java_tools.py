@@ -2,8 +2,12 @@
 
 import json
 
+import pytest
+
 from harness import kafka as apache
+from harness.load import create_topic
 from harness.server import NODES
+from transactional_producers import Librdkafka, Refused
 
 
 def create(node, topic, partitions=1, *arguments):
@@ -103,3 +107,27 @@ def test_cluster_quorum_log_dirs_and_versions(node, topic):
     assert f'"partition":"{topic}-0"' in shown
     versions = apache.tool("org.apache.kafka.tools.BrokerApiVersionsCommand", *server).stdout
     assert "Produce(0): 0 to 13" in versions
+
+
+def test_transactions_command_and_the_dump_of_their_log(make_node, topic):
+    node = make_node(transaction_state_log_num_partitions=1).start()
+    create_topic(node.address, topic, 1)
+    producer = Librdkafka(node.address, "writer", **{"transaction.timeout.ms": 600_000})
+    producer.init()
+    producer.begin()
+    producer.send(topic, "open")
+
+    def transactions(*arguments):
+        shown = apache.tool("org.apache.kafka.tools.TransactionsCommand", "--bootstrap-server", node.address, *arguments).stdout
+        return dict(zip(*(line.split() for line in shown.strip().splitlines()), strict=True))
+
+    listed, described = transactions("list"), transactions("describe", "--transactional-id", "writer")
+    assert (listed["TransactionalId"], listed["TransactionState"], described["TopicPartitions"]) == ("writer", "Ongoing", f"{topic}-0")
+    there = transactions("describe-producers", "--topic", topic, "--partition", 0)
+    assert (there["ProducerId"], there["CurrentTransactionStartOffset"]) == (listed["ProducerId"], "0")
+    transactions("forceTerminateTransaction", "--transactionalId", "writer")
+    with pytest.raises(Refused, match="fenced"):
+        producer.commit()
+    segment = next((node.data / "__transaction_state-0").glob("*.log"))
+    dumped = apache.tool("DumpLogSegments", "--transaction-log-decoder", "--files", segment).stdout
+    assert '"transactionalId":"writer"' in dumped and f'"topic":"{topic}"' in dumped, dumped
