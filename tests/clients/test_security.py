@@ -3,26 +3,33 @@
 import asyncio
 import json
 import os
+import pathlib
 import subprocess
 import time
 from typing import NamedTuple
 
 import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from aiokafka.abc import AbstractTokenProvider as AsyncTokenProvider
 from aiokafka.helpers import create_ssl_context
 from confluent_kafka import Consumer, KafkaError, Producer
 from kafka import KafkaConsumer, KafkaProducer
+from kafka.net.sasl.oauth import AbstractTokenProvider
 
+from harness import franz_go
 from harness import kafka as apache
 from harness.certificates import Authority
 from harness.group_member import NODE_MODULES
+from harness.load import eventually
 from harness.node import Node, dohle
 from harness.ports import free_port
+from harness.secure import SecureCluster
 from harness.tokens import AUDIENCE, ISSUER, LIFETIME_S, Provider
 
 PASSWORD = 'alice\'s "secret"'
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
+BEARER = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLogin"
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 WAIT_S = 60
 
@@ -38,13 +45,25 @@ class Door(NamedTuple):
     address: str
     authority: str
     mechanism: str = None
+    # Files: with the client's own certificate and key, and with its token.
+    certificate: str = None
+    token: pathlib.Path = None
 
     def java(self, password=PASSWORD):
         """Settings of Java's clients, which our tools take too."""
         settings = {"security.protocol": self.protocol}
         if "SSL" in self.protocol:
             settings |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": self.authority}
-        if self.mechanism:
+        if self.certificate:
+            settings |= {"ssl.keystore.type": "PEM", "ssl.keystore.location": self.certificate}
+        if self.token:
+            settings |= {
+                "sasl.mechanism": self.mechanism,
+                "sasl.jaas.config": f"{BEARER}Module required;",
+                "sasl.login.callback.handler.class": f"{BEARER}CallbackHandler",
+                "sasl.oauthbearer.token.endpoint.url": self.token.as_uri(),
+            }
+        elif self.mechanism:
             module = PLAIN if self.mechanism == "PLAIN" else SCRAM
             login = f"{module} required username=alice password={quoted(password)};"
             settings |= {"sasl.mechanism": self.mechanism, "sasl.jaas.config": login}
@@ -54,7 +73,11 @@ class Door(NamedTuple):
         settings = {"bootstrap.servers": self.address, "security.protocol": self.protocol}
         if "SSL" in self.protocol:
             settings["ssl.ca.location"] = self.authority
-        if self.mechanism:
+        if self.certificate:
+            settings |= {"ssl.certificate.location": self.certificate, "ssl.key.location": self.certificate}
+        if self.token:
+            settings |= {"sasl.mechanism": self.mechanism, "oauth_cb": lambda _: (self.token.read_text(), time.time() + LIFETIME_S)}
+        elif self.mechanism:
             settings |= {"sasl.mechanism": self.mechanism, "sasl.username": "alice", "sasl.password": password}
         return settings
 
@@ -62,7 +85,19 @@ class Door(NamedTuple):
         settings = {"bootstrap_servers": self.address, "security_protocol": self.protocol}
         if self.mechanism:
             settings |= {"sasl_mechanism": self.mechanism, "sasl_plain_username": "alice", "sasl_plain_password": PASSWORD}
+        if "SSL" in self.protocol:
+            settings["ssl_context"] = create_ssl_context(cafile=self.authority, certfile=self.certificate)
         return settings
+
+    def json(self, topic):
+        """For the programs in JavaScript and Go."""
+        authority, token = self.authority if "SSL" in self.protocol else None, self.token and self.token.read_text()
+        return json.dumps(self._asdict() | {"topic": topic, "password": PASSWORD, "authority": authority, "token": token})
+
+
+def add_alice(tool):
+    for mechanism in MECHANISMS[1:]:
+        tool("configs", "--entity-type", "users", "--entity-name", "alice", "--alter", "--add-config", f"{mechanism}=[password={PASSWORD}]")
 
 
 @pytest.fixture(scope="module")
@@ -70,10 +105,13 @@ def secure(tmp_path_factory):
     """A node with a listener of each kind."""
     folder = tmp_path_factory.mktemp("secure")
     authority, provider = Authority(folder), Provider(folder)
-    ports = {protocol: free_port() for protocol in ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")}
+    ports = {protocol: free_port() for protocol in ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL", "MUTUAL")}
     settings = {
         "listeners": ",".join(f"{protocol}://127.0.0.1:{port}" for protocol, port in ports.items()),
+        "listener.security.protocol.map": ",".join(f"{name}:{name.replace('MUTUAL', 'SSL')}" for name in ports),
         "ssl.keystore.location": authority.sign("broker"),
+        "ssl.truststore.location": authority.path,
+        "listener.name.mutual.ssl.client.auth": "required",
         "sasl.enabled.mechanisms": ",".join([*MECHANISMS, "OAUTHBEARER"]),
         "sasl.oauthbearer.jwks.endpoint.url": f"file://{provider.keys}",
         "sasl.oauthbearer.expected.issuer": ISSUER,
@@ -82,21 +120,39 @@ def secure(tmp_path_factory):
     }
     node = Node(folder / "node", port=ports["PLAINTEXT"], **settings).start()
     node.authority, node.provider = authority.path, provider
-    for mechanism in MECHANISMS[1:]:
-        users = ("configs", "--bootstrap-server", node.address, "--entity-type", "users", "--entity-name", "alice")
-        dohle(*users, "--alter", "--add-config", f"{mechanism}=[password={PASSWORD}]")
+    node.certificate, node.token = authority.sign("alice"), folder / "token"
+    node.token.write_text(provider.token("alice"))
+    add_alice(lambda name, *arguments: dohle(name, "--bootstrap-server", node.address, *arguments))
     node.ports = ports
     yield node
     node.kill()
 
 
-DOORS = [("SSL", None), ("SASL_SSL", "PLAIN"), ("SASL_PLAINTEXT", "SCRAM-SHA-256"), ("SASL_SSL", "SCRAM-SHA-512")]
+@pytest.fixture(scope="module")
+def three_nodes(tmp_path_factory):
+    """The door of a cluster that was started with `--secure`, for a user who may write and read."""
+    cluster = SecureCluster(tmp_path_factory.mktemp("three"))
+    try:
+        first = cluster.start().nodes[0]
+        add_alice(first.tool)
+        first.tool("acls", "--add", "--allow-principal", "User:alice", "--producer", "--consumer", "--topic", "*", "--group", "*")
+        # A node that knows this topic knows Alice and her rights.
+        first.tool("topics", "--create", "--topic", "last")
+        eventually(lambda: all("last" in node.tool("topics", "--list").stdout for node in cluster.nodes))
+        yield Door("SASL_SSL", first.address, cluster.authority, "SCRAM-SHA-512")
+    finally:
+        cluster.kill()
 
 
-@pytest.fixture(params=DOORS, ids=lambda door: "-".join(filter(None, door)))
+@pytest.fixture(params=["SSL", "MUTUAL", "SASL_SSL PLAIN", "SASL_PLAINTEXT SCRAM-SHA-256", "SASL_SSL OAUTHBEARER", "three_nodes"])
 def door(request, secure):
-    protocol, mechanism = request.param
-    return Door(protocol, f"127.0.0.1:{secure.ports[protocol]}", secure.authority, mechanism)
+    if request.param == "three_nodes":
+        return request.getfixturevalue("three_nodes")
+    listener, _, mechanism = request.param.partition(" ")
+    door = Door(listener, f"127.0.0.1:{secure.ports[listener]}", secure.authority, mechanism)
+    if listener == "MUTUAL":
+        return door._replace(protocol="SSL", certificate=secure.certificate)
+    return door._replace(token=secure.token) if mechanism == "OAUTHBEARER" else door
 
 
 def lines_of(count):
@@ -120,7 +176,11 @@ def test_librdkafka(door, topic):
 
 
 def test_kafka_python(door, topic):
-    more = {"ssl_cafile": door.authority} if "SSL" in door.protocol else {}
+    class Tokens(AbstractTokenProvider):
+        def token(self):
+            return door.token.read_text()
+
+    more = {"sasl_oauth_token_provider": Tokens()} if door.token else {}
     producer = KafkaProducer(**door.python(), **more)
     for line in lines_of(100):
         producer.send(topic, line, partition=0)
@@ -132,7 +192,11 @@ def test_kafka_python(door, topic):
 
 
 def test_aiokafka(door, topic):
-    more = {"ssl_context": create_ssl_context(cafile=door.authority)} if "SSL" in door.protocol else {}
+    class Tokens(AsyncTokenProvider):
+        async def token(self):
+            return door.token.read_text()
+
+    more = {"sasl_oauth_token_provider": Tokens()} if door.token else {}
 
     async def exchange():
         async with AIOKafkaProducer(**door.python(), **more) as producer:
@@ -146,12 +210,15 @@ def test_aiokafka(door, topic):
 
 KAFKAJS = """
 const { Kafka, logLevel } = require('kafkajs')
-const { address, topic, authority, mechanism, password } = JSON.parse(process.argv[1])
+const { address, topic, authority, certificate, mechanism, password, token } = JSON.parse(process.argv[1])
+const read = file => (file ? require('fs').readFileSync(file) : undefined)
+const oauthBearerProvider = async () => ({ value: token })
 const kafka = new Kafka({
   brokers: [address],
   logLevel: logLevel.ERROR,
-  ssl: authority ? { ca: [require('fs').readFileSync(authority)] } : false,
-  sasl: mechanism ? { mechanism: mechanism.toLowerCase(), username: 'alice', password } : undefined,
+  retry: { retries: 10 },
+  ssl: authority ? { ca: [read(authority)], cert: read(certificate), key: read(certificate) } : false,
+  sasl: mechanism ? { mechanism: mechanism.toLowerCase(), username: 'alice', password, oauthBearerProvider } : undefined,
 })
 const run = async () => {
   const producer = kafka.producer()
@@ -172,16 +239,21 @@ run().catch(error => { console.error(error); process.exit(1) })
 
 
 def test_kafkajs(door, topic):
-    about = {"address": door.address, "topic": topic, "mechanism": door.mechanism, "password": PASSWORD}
-    if "SSL" in door.protocol:
-        about["authority"] = door.authority
     environment = {**os.environ, "NODE_PATH": str(NODE_MODULES)}
-    command = ["node", "-e", KAFKAJS, json.dumps(about)]
-    run = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=WAIT_S)
+    command = ["node", "-e", KAFKAJS, door.json(topic)]
+    run = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=WAIT_S, check=False)
     assert run.returncode == 0 and run.stdout.split() == ["one", "two"], run.stdout + run.stderr
 
 
-def test_java_and_our_own_tools(door, topic, tmp_path):
+@pytest.mark.skipif(not franz_go.CAN_BE_BUILT, reason=franz_go.NEEDS)
+def test_franz_go(door, topic):
+    run = subprocess.run([franz_go.exchange(), door.json(topic)], capture_output=True, text=True, timeout=WAIT_S, check=False)
+    assert run.returncode == 0 and run.stdout.split() == ["one", "two"], run.stdout + run.stderr
+
+
+def test_java_and_our_own_tools(door, topic, tmp_path, monkeypatch):
+    if door.token:
+        monkeypatch.setenv("JDK_JAVA_OPTIONS", f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={door.token.as_uri()}")
     config = tmp_path / "client.properties"
     escaped = {key: value.replace("\\", "\\\\") for key, value in door.java().items()}
     config.write_text("".join(f"{key}={value}\n" for key, value in escaped.items()))
@@ -236,5 +308,5 @@ def test_a_token_lets_in_whom_it_names_and_a_foreign_one_nobody(secure, topic, t
 def test_openssl_finds_the_certificate_and_both_versions(secure):
     for version in ("-tls1_2", "-tls1_3"):
         command = ["openssl", "s_client", "-connect", f"127.0.0.1:{secure.ports['SSL']}", "-CAfile", secure.authority, version]
-        shown = subprocess.run(command, input=b"", capture_output=True, timeout=WAIT_S).stdout.decode()
+        shown = subprocess.run(command, input=b"", capture_output=True, timeout=WAIT_S, check=False).stdout.decode()
         assert "Verify return code: 0 (ok)" in shown and "CN = broker" in shown

@@ -11,7 +11,7 @@ NEEDS = "franz-go needs Go 1.21 or later, which fetches the compiler that go.mod
 
 
 def _minor_version():
-    said = subprocess.run(["go", "version"], capture_output=True, text=True).stdout if shutil.which("go") else ""
+    said = subprocess.run(["go", "version"], capture_output=True, text=True, check=False).stdout if shutil.which("go") else ""
     found = re.search(r"go1\.(\d+)", said)
     return int(found[1]) if found else 0
 

@@ -40,7 +40,7 @@ class SecureNode(Program):
 
     def voters(self):
         shown = self.tool("metadata-quorum", "describe", "--replication", check=False).stdout
-        return sorted(map(int, re.findall(r"^(\d+)\s.*(?:Leader|Follower)\s*$", shown, re.M)))
+        return sorted(map(int, re.findall(r"^(\d+)\s.*(?:Leader|Follower)\s*$", shown, re.MULTILINE)))
 
 
 class SecureCluster:

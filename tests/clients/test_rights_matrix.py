@@ -1,0 +1,90 @@
+"""Every combination of operation, resource, pattern, host, principal and permission, as two users see it at two listeners."""
+
+import itertools
+from typing import NamedTuple
+
+from confluent_kafka import KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import AclBinding, AdminClient, ConfigResource, NewTopic
+
+from test_rights import Guarded
+
+WAIT_S = 120
+OPERATIONS = {
+    "TOPIC": {"READ", "WRITE", "CREATE", "DELETE", "ALTER", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"},
+    "GROUP": {"READ", "DELETE", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"},
+}
+TRIED = {"TOPIC": ["READ", "WRITE", "DELETE", "DESCRIBE", "ALTER_CONFIGS", "ALL"], "GROUP": ["READ", "DELETE", "DESCRIBE", "ALL"]}
+# By an ACL that allows; one that denies implies nothing.
+IMPLIED = {"READ": "DESCRIBE", "WRITE": "DESCRIBE", "DELETE": "DESCRIBE", "ALTER_CONFIGS": "DESCRIBE_CONFIGS"}
+# The type, and whether the ACL has all of the name, or only its beginning.
+PATTERNS = [("LITERAL", True), ("LITERAL", False), ("PREFIXED", False)]
+REFUSALS = {KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED}
+
+
+class Case(NamedTuple):
+    """One ACL for a resource of its own. Beside one that denies, another allows everybody everything."""
+
+    kind: str
+    operation: str
+    pattern: tuple
+    host: str
+    principal: str
+    permission: str
+
+    def acls(self, name):
+        pattern, is_whole = self.pattern
+        yield AclBinding(self.kind, name if is_whole else name[:-1], pattern, self.principal, self.host, self.operation, self.permission)
+        if self.permission == "DENY":
+            yield AclBinding(self.kind, name, "LITERAL", "User:*", "*", "ALL", "ALLOW")
+
+    def rights(self, principal):
+        fits = self.pattern != ("LITERAL", False) and self.host in ("*", "127.0.0.1") and self.principal in ("User:*", principal)
+        named = {operation for operation in OPERATIONS[self.kind] if fits and self.operation in (operation, "ALL")}
+        if self.permission == "DENY":
+            return OPERATIONS[self.kind] - named
+        return named | {IMPLIED[operation] for operation in named & IMPLIED.keys()}
+
+
+def all_cases():
+    others = PATTERNS, ["*", "127.0.0.1", "127.0.0.2"], ["User:*", "User:alice", "User:ANONYMOUS"], ["ALLOW", "DENY"]
+    cases = (Case(kind, *rest) for kind, operations in TRIED.items() for rest in itertools.product(operations, *others))
+    return {f"r{number:03}x": case for number, case in enumerate(cases)}
+
+
+def unless_refused(future):
+    try:
+        return future.result(WAIT_S)
+    except KafkaException as failure:
+        assert failure.args[0].code() in REFUSALS, failure
+        return None
+
+
+def check(client, principal, cases):
+    topics, groups = ([name for name, case in cases.items() if case.kind == kind] for kind in TRIED)
+    options = {"include_authorized_operations": True, "request_timeout": WAIT_S}
+    for name, future in (
+        client.describe_topics(TopicCollection(topics), **options) | client.describe_consumer_groups(groups, **options)
+    ).items():
+        found, rights = unless_refused(future), cases[name].rights(principal)
+        told = found and {operation.name for operation in found.authorized_operations}
+        assert told == (rights if "DESCRIBE" in rights else None), (principal, cases[name])
+    for topic, future in client.describe_configs([ConfigResource("TOPIC", name) for name in topics]).items():
+        case = cases[topic.name]
+        assert bool(unless_refused(future)) == ("DESCRIBE_CONFIGS" in case.rights(principal)), (principal, case)
+    assert client.list_topics(timeout=WAIT_S).topics.keys() == {name for name in topics if "DESCRIBE" in cases[name].rights(principal)}
+
+
+def test_each_acl_means_what_it_means_in_kafka(tmp_path, request):
+    guarded, cases = Guarded(tmp_path), all_cases()
+    request.addfinalizer(guarded.node.kill)
+    login = {"bootstrap.servers": guarded.address, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN"}
+    admin = AdminClient(login | {"sasl.username": "admin", "sasl.password": "a"})
+    topics = admin.create_topics([NewTopic(name, 1, 1) for name, case in cases.items() if case.kind == "TOPIC"])
+    acls = admin.create_acls([acl for name, case in cases.items() for acl in case.acls(name)])
+    for future in [*topics.values(), *acls.values()]:
+        future.result(WAIT_S)
+    # All coordinators are there before anybody asks.
+    guarded.tool("consumer-groups", "--describe", "--group", "any", check=False)
+    guarded.tool("consumer-groups", "--list")
+    check(AdminClient(login | {"sasl.username": "alice", "sasl.password": "b"}), "User:alice", cases)
+    check(AdminClient({"bootstrap.servers": guarded.node.address}), "User:ANONYMOUS", cases)
