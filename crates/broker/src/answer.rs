@@ -2,9 +2,9 @@
 
 use std::pin::Pin;
 
-use dohle_protocol::ApiKey;
 use dohle_protocol::header::HeaderError;
 use dohle_protocol::wire::{DecodeError, Rope};
+use dohle_protocol::{ApiKey, Message};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::login::SessionOver;
@@ -24,6 +24,15 @@ pub(crate) enum Answer<T> {
     Silence,
     /// There is an error and no way to say so in the protocol: the connection is closed for this reason.
     Close(String),
+}
+
+impl<T: Message> Answer<T> {
+    pub(crate) fn throttle_time_ms_mut(&mut self, version: i16) -> Option<&mut i32> {
+        match self {
+            Answer::Send { response, .. } => response.throttle_time_ms_mut(version),
+            Answer::Silence | Answer::Close(_) => None,
+        }
+    }
 }
 
 impl<T> From<T> for Answer<T> {

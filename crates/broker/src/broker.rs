@@ -45,6 +45,7 @@ use crate::metrics::Metrics;
 use crate::net::acceptor;
 use crate::net::connection_services::ConnectionServices;
 use crate::net::listener::{BoundListener, ListenError};
+use crate::quotas::Quotas;
 use crate::replica::cell::CellServices;
 use crate::replica::cell_queue::CellQueue;
 use crate::replica::cleaner;
@@ -229,6 +230,7 @@ impl Broker {
             node: Arc::clone(&state.replica_node),
             controller: Arc::clone(&state.controller),
             rights: Arc::clone(&state.rights),
+            quotas: Arc::clone(&state.quotas),
             groups: Arc::clone(&state.groups),
             transactions: Arc::clone(&state.transactions),
         };
@@ -473,7 +475,9 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
     let (config, quorum) = (Arc::new(config), Arc::new(quorum));
     let rights = Arc::new(Rights::new(&config, &quorum, &metrics));
     let (known_config, known_quorum) = (Arc::clone(&config), Arc::clone(&quorum));
-    let controller = Arc::new(ControllerClient::new(known_config, known_quorum, peers, Arc::clone(&rights)));
+    let quotas = Arc::new(Quotas::new(&config, &metrics));
+    let controller = ControllerClient::new(known_config, known_quorum, peers, Arc::clone(&rights), Arc::clone(&quotas));
+    let controller = Arc::new(controller);
     let peers = NodeLinks::new(config.node_id, config.outgoing.to_brokers.clone());
     let node = Arc::new(ReplicaNode {
         config,
@@ -486,13 +490,14 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
         fetch_sessions: Arc::new(fetch_sessions),
         metrics,
     });
-    let connection_services = ConnectionServices::new(Arc::clone(&node.settings), Arc::clone(&node.metrics), connections);
+    let connection_services = ConnectionServices::new(Arc::clone(&node.settings), Arc::clone(&node.metrics), connections, &quotas);
     let transactions = Arc::new(TransactionCoordinator::new(Arc::clone(&node), Arc::clone(&controller)));
     Arc::new(BrokerState {
         config: Arc::clone(&node.config),
         settings: Arc::clone(&node.settings),
         quorum: Arc::clone(&node.quorum),
         rights,
+        quotas,
         suspicion: Arc::clone(&node.suspicion),
         producer_ids: Arc::new(ProducerIds::new(me, Arc::clone(&node.epoch), Arc::clone(&controller))),
         groups: Arc::new(GroupCoordinator::new(Arc::clone(&node), Arc::clone(&controller))),

@@ -14,6 +14,7 @@ pub(crate) mod endpoints;
 pub(crate) mod identity;
 pub(crate) mod initial_users;
 mod leaderless;
+mod mutations;
 pub(crate) mod older_nodes;
 pub(crate) mod operator_log;
 pub(crate) mod peers;

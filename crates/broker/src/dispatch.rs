@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dohle_protocol::acl::Operation;
 use dohle_protocol::header::RequestHeader;
 use dohle_protocol::wire::{DecodeError, Decoder};
 use dohle_protocol::{ApiKey, Message, Request, frame, messages};
 use tokio::time::Instant;
 
 use crate::answer::{Answer, RefusedRequest, Reply, ReplyFuture};
-use crate::cluster::{active_controller, succession};
+use crate::cluster::{active_controller, peers, succession};
 use crate::config::Listener;
 use crate::handlers;
 use crate::net::service::Service;
+use crate::quotas::{Meter, Requester};
 use crate::request_context::{ConnectionInfo, RequestContext};
 use crate::rights::{Completion, Guarded, Verdict};
 use crate::state::BrokerState;
@@ -39,13 +41,16 @@ macro_rules! apis {
                 // From here on the records are all that holds the memory of the request.
                 drop(decoder);
                 Ok(Box::pin(async move {
-                    let answer = match judge(&broker, &ctx, &mut request) {
+                    let mut answer = match judge(&broker, &ctx, &mut request) {
                         Ok(completion) => {
                             let answer = handlers::$api::handle(&broker, &ctx, request).await;
                             complete::<messages::$api::$request>(&broker, &ctx, answer.into(), completion)
                         }
                         Err(refusal) => refusal,
                     };
+                    if let Some(meter) = &ctx.meter {
+                        meter.settle(answer.throttle_time_ms_mut(ctx.api_version));
+                    }
                     reply_with::<messages::$api::$request>(answer, ctx.api_version, correlation_id)
                 }))
             },
@@ -111,6 +116,8 @@ pub(crate) static APIS: Served = apis! {
     describe_acls(DescribeAclsRequest),
     create_acls(CreateAclsRequest),
     delete_acls(DeleteAclsRequest),
+    describe_client_quotas(DescribeClientQuotasRequest),
+    alter_client_quotas(AlterClientQuotasRequest),
 };
 
 /// Everything that is served on a listener of the controller: to other nodes, and to tools that ask controllers.
@@ -143,6 +150,8 @@ pub(crate) static CONTROLLER_APIS: Served = apis! {
     describe_acls(DescribeAclsRequest),
     create_acls(CreateAclsRequest),
     delete_acls(DeleteAclsRequest),
+    describe_client_quotas(DescribeClientQuotasRequest),
+    alter_client_quotas(AlterClientQuotasRequest),
 };
 
 /// Takes out of the request what the client may not do. `Err`: nothing is left of it.
@@ -233,13 +242,15 @@ fn begin(
     }
     let version = header.request_api_version;
     let served = served_by(&connection.listener);
-    let ctx = RequestContext {
+    let mut ctx = RequestContext {
         connection: Arc::clone(connection),
         client_id: header.client_id,
+        api: key,
         api_version: version,
         begun,
         request_bytes,
         served: served.keys,
+        meter: None,
     };
     let Some(api) = served
         .apis
@@ -253,8 +264,52 @@ fn begin(
         }
         return Err(RefusedRequest::Version { api: key, version });
     };
-    let future = (api.begin)(Arc::clone(broker), ctx, header.correlation_id, decoder);
+    if broker.quotas.are_set() {
+        ctx.meter = meter(broker, &ctx).map(Arc::new);
+    }
+    let future = match ctx.meter.clone() {
+        None => (api.begin)(Arc::clone(broker), ctx, header.correlation_id, decoder),
+        Some(meter) => {
+            let decoded = meter.time(|| (api.begin)(Arc::clone(broker), ctx, header.correlation_id, decoder));
+            decoded.map(|future| timed(meter, future))
+        }
+    };
     Ok((key, future.map_err(|reason| RefusedRequest::Body { api: key, version, reason })?))
+}
+
+/// Finds the quotas that apply to a request. A Produce is charged here, before the next request of its connection is begun.
+fn meter(broker: &BrokerState, ctx: &RequestContext) -> Option<Meter> {
+    // Whoever connects sends these, often before it is known who that is.
+    if matches!(ctx.api, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
+        return None;
+    }
+    let (connection, client_id) = (&ctx.connection, ctx.client_id.as_deref().unwrap_or_default());
+    let may_be_node = || {
+        broker
+            .rights
+            .judge(ctx.api, ctx)
+            .is_none_or(|judge| judge.sees_cluster(Operation::ClusterAction))
+    };
+    let is_node = peers::is_client_id_of_node(client_id) && may_be_node();
+    if is_node {
+        broker.quotas.note_node(connection.peer_addr.ip());
+    }
+    let requester = Requester {
+        user: connection.principal.name(),
+        client_id,
+        is_node: is_node || connection.listener.is_controller,
+        mute: &connection.mute,
+    };
+    let meter = Meter::of(&broker.quotas, ctx.api, requester)?;
+    if ctx.api == ApiKey::Produce {
+        meter.bytes(ctx.request_bytes);
+    }
+    Some(meter)
+}
+
+/// Charges the time in which a request is worked on, and not the time in which it waits.
+fn timed(meter: Arc<Meter>, mut future: ReplyFuture) -> ReplyFuture {
+    Box::pin(std::future::poll_fn(move |cx| meter.time(|| future.as_mut().poll(cx))))
 }
 
 fn reply_with<R: Request>(answer: Answer<R::Response>, version: i16, correlation_id: i32) -> Reply {

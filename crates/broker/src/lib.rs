@@ -27,6 +27,7 @@ mod membership;
 mod metadata_applier;
 mod metrics;
 mod net;
+mod quotas;
 mod replica;
 mod request_context;
 mod rights;

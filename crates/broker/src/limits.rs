@@ -356,3 +356,26 @@ pub(crate) const KNOWN_RIGHTS_NAME_BYTES_MAX: usize = 256;
 
 /// Addresses of a machine that are written into the certificate that a node makes for itself. Java's clients take 32 KiB in a handshake.
 pub(crate) const CERTIFICATE_ADDRESSES_MAX: usize = 500;
+
+/// Accounts of quotas that a node keeps apart, and how often it forgets those that are not in use.
+pub(crate) const QUOTA_ACCOUNTS_MAX: usize = 100_000;
+pub(crate) const QUOTA_SWEEP_PAUSE: Duration = Duration::from_secs(10);
+
+/// The longest wait that `throttle_time_ms` can tell.
+pub(crate) const THROTTLE_TIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);
+
+/// The longest wait of one request for `request_percentage`, and the greatest debt: a machine that stands still is no fault of a client (KIP-124).
+pub(crate) const REQUEST_TIME_THROTTLE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const REQUEST_TIME_DEBT_WINDOWS_MAX: f64 = 10.0;
+
+/// Most partitions that a topic is charged before the controller has looked at the number.
+pub(crate) const MUTATIONS_PER_TOPIC_MAX: usize = 10_000;
+
+/// A new connection over `connection_creation_rate` waits so long at most; if that is not enough, it is closed then (KIP-612).
+pub(crate) const CONNECTION_DELAY_MAX: Duration = Duration::from_secs(1);
+
+/// Connections that wait to be closed for their rate. Further ones are closed at once.
+pub(crate) const REFUSED_CONNECTIONS_HELD_MAX: usize = 128;
+
+/// Addresses of other nodes that are remembered.
+pub(crate) const NODE_ADDRESSES_MAX: usize = 10_000;

@@ -17,6 +17,7 @@ use crate::cluster::controller_client::ControllerClient;
 use crate::config::settings::Settings;
 use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::transaction_coordinator::TransactionCoordinator;
+use crate::quotas::Quotas;
 use crate::replica::replica_node::ReplicaNode;
 use crate::rights::Rights;
 
@@ -27,6 +28,7 @@ pub(crate) struct MetadataApplier {
     pub(crate) node: Arc<ReplicaNode>,
     pub(crate) controller: Arc<ControllerClient>,
     pub(crate) rights: Arc<Rights>,
+    pub(crate) quotas: Arc<Quotas>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
 }
@@ -35,6 +37,7 @@ impl MetadataApplier {
     /// Takes over what is assigned to this broker at its start.
     pub(crate) async fn start(&self, start: MetadataVersion) {
         self.rights.load(&start.image);
+        self.quotas.load(&start.image);
         let version = start.clone();
         blocking(&self.node, move |node| {
             let assignments = Assignments::new(&version.image, &node.config);
@@ -60,6 +63,9 @@ impl MetadataApplier {
             if !change.delta.is_empty() {
                 let (image, delta) = (Arc::clone(&change.version.image), Arc::clone(&change.delta));
                 self.rights.follow(&delta);
+                if delta.quotas_changed {
+                    self.quotas.load(&image);
+                }
                 note_fenced(&self.node, &before, &change);
                 let attendance = &self.controller.attendance;
                 attendance.say(&before, &image, &delta.brokers, self.controller.is_here());

@@ -6,6 +6,7 @@
 pub(crate) mod cleaner;
 pub(crate) mod groups;
 pub(crate) mod open_transactions;
+pub(crate) mod quotas;
 pub(crate) mod replication;
 pub(crate) mod transactions;
 
@@ -24,6 +25,7 @@ use std::time::Duration;
 use cleaner::{CleanerGauges, CleanerMetrics};
 use groups::{GroupGauges, GroupMetrics};
 use open_transactions::{OpenTransactionGauges, OpenTransactionMetrics};
+use quotas::QuotaMetrics;
 use replication::{ReplicationGauges, ReplicationMetrics};
 use transactions::{TransactionGauges, TransactionMetrics};
 
@@ -76,6 +78,7 @@ pub(crate) struct Metrics {
     pub(crate) groups: GroupMetrics,
     pub(crate) transactions: TransactionMetrics,
     pub(crate) cleaner: CleanerMetrics,
+    pub(crate) quotas: QuotaMetrics,
     replication: ReplicationMetrics,
     open_transactions: OpenTransactionMetrics,
     registry: Mutex<Registry>,
@@ -103,6 +106,7 @@ impl Metrics {
             groups: GroupMetrics::default(),
             transactions: TransactionMetrics::default(),
             cleaner: CleanerMetrics::default(),
+            quotas: QuotaMetrics::default(),
             replication: ReplicationMetrics::default(),
             open_transactions: OpenTransactionMetrics::default(),
             registry: Mutex::new(Registry::with_prefix("dohle")),
@@ -166,6 +170,7 @@ impl Metrics {
         self.groups.register(&mut registry);
         self.transactions.register(&mut registry);
         self.cleaner.register(&mut registry);
+        self.quotas.register(&mut registry);
         self.replication.register(&mut registry);
         self.open_transactions.register(&mut registry);
         registry.register("flush_policy", "1 for the flush policy that a topic has", self.flush_policy.clone());

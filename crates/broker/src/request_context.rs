@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::config::Listener;
 use crate::login::Login;
+use crate::quotas::{Meter, Mute};
 
 pub(crate) use append_order::AppendOrder;
 pub(crate) use connected_client::{ConnectedClient, ConnectedClients};
@@ -38,6 +39,7 @@ pub(crate) struct ConnectionInfo {
     /// The broker, with its epoch, that sends its heartbeats by this connection.
     pub(crate) heard_of: Mutex<Option<(BrokerId, i64)>>,
     pub(crate) client: Arc<ConnectedClient>,
+    pub(crate) mute: Arc<Mute>,
 }
 
 impl ConnectionInfo {
@@ -54,6 +56,7 @@ impl ConnectionInfo {
             appends: AppendOrder::default(),
             heard_of: Mutex::default(),
             client: Arc::default(),
+            mute: Arc::default(),
         }
     }
 
@@ -73,6 +76,7 @@ impl ConnectionInfo {
 pub(crate) struct RequestContext {
     pub(crate) connection: Arc<ConnectionInfo>,
     pub(crate) client_id: Option<String>,
+    pub(crate) api: ApiKey,
     pub(crate) api_version: i16,
     /// When the request was there.
     pub(crate) begun: Instant,
@@ -80,6 +84,8 @@ pub(crate) struct RequestContext {
     pub(crate) request_bytes: usize,
     /// Everything that the listener serves.
     pub(crate) served: &'static [ApiKey],
+    /// Where a quota applies to the request.
+    pub(crate) meter: Option<Arc<Meter>>,
 }
 
 impl RequestContext {
@@ -88,6 +94,10 @@ impl RequestContext {
             principal: self.connection.principal.clone(),
             client_id: self.client_id.clone().unwrap_or_default(),
             address: self.connection.peer_addr.to_string(),
+            retries_throttled: matches!(
+                (self.api, self.api_version),
+                (ApiKey::CreateTopics, 6..) | (ApiKey::CreatePartitions, 3..) | (ApiKey::DeleteTopics, 5..) | (ApiKey::Metadata, _)
+            ),
         }
     }
 }
@@ -102,6 +112,11 @@ impl Principal {
 
     pub(crate) fn user(name: &str) -> Principal {
         Principal(format!("User:{name}").into())
+    }
+
+    /// Without `User:`, as quotas name it.
+    pub(crate) fn name(&self) -> &str {
+        self.0.strip_prefix("User:").unwrap_or(&self.0)
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -122,6 +137,8 @@ pub(crate) struct ClientIdentity {
     pub(crate) client_id: String,
     /// Address and port.
     pub(crate) address: String,
+    /// Mutations over its quota may be refused; older clients can only be muted afterwards (KIP-599).
+    pub(crate) retries_throttled: bool,
 }
 
 impl ClientIdentity {

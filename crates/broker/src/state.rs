@@ -22,6 +22,7 @@ use crate::coordinator::transaction_questions::TransactionQuestions;
 use crate::late::Late;
 use crate::metrics::Metrics;
 use crate::net::connection_services::ConnectionServices;
+use crate::quotas::Quotas;
 use crate::replica::cell::CellServices;
 use crate::replica::fetch_watch::FetchWatch;
 use crate::replica::replica_node::ReplicaNode;
@@ -37,6 +38,8 @@ pub(crate) struct BrokerState {
     pub(crate) quorum: Arc<Quorum>,
     /// What clients may do.
     pub(crate) rights: Arc<Rights>,
+    /// How much of it.
+    pub(crate) quotas: Arc<Quotas>,
     /// The way to other brokers.
     pub(crate) peers: NodeLinks,
     /// The way to the active controller.

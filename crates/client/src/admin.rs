@@ -21,6 +21,7 @@ pub mod log_dirs;
 pub mod offsets;
 pub mod producers;
 pub mod quorum;
+pub mod quotas;
 pub mod reassignments;
 pub mod records;
 pub mod topics;

@@ -18,6 +18,7 @@ mod partition_change;
 mod partitions;
 mod placement;
 pub mod producer_ids;
+mod quotas;
 mod random;
 pub mod reassignments;
 mod refusal;
@@ -30,6 +31,7 @@ use std::collections::BTreeMap;
 
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
+use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use dohle_protocol::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
 use dohle_protocol::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use dohle_protocol::messages::alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
@@ -127,6 +129,7 @@ pub enum ControllerRequest {
     AlterScramCredentials(ScramChanges),
     CreateAcls(CreateAclsRequest),
     DeleteAcls(DeleteAclsRequest),
+    AlterClientQuotas(AlterClientQuotasRequest),
 }
 
 /// The reply to the request of the same name.
@@ -160,6 +163,7 @@ pub enum ControllerReply {
     AlterScramCredentials(AlterUserScramCredentialsResponse),
     CreateAcls(CreateAclsResponse),
     DeleteAcls(DeleteAclsResponse),
+    AlterClientQuotas(AlterClientQuotasResponse),
 }
 
 /// The records are committed as one, or not at all; the reply is true once they are.
@@ -232,6 +236,7 @@ impl Controller {
             Request::AlterScramCredentials(changes) => Reply::AlterScramCredentials(scram::alter(draft, changes)),
             Request::CreateAcls(request) => Reply::CreateAcls(acls::create(draft, request)),
             Request::DeleteAcls(request) => Reply::DeleteAcls(acls::delete(draft, &request)),
+            Request::AlterClientQuotas(request) => Reply::AlterClientQuotas(quotas::alter(draft, request)),
         }
     }
 

@@ -26,6 +26,8 @@ pub struct Delta {
     pub brokers: Vec<BrokerId>,
     pub acls_created: Vec<Acl>,
     pub acls_deleted: Vec<Acl>,
+    /// A client quota was set or removed.
+    pub quotas_changed: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -71,6 +73,7 @@ impl Delta {
                 Difference::Changed { .. } => unreachable!("there is nothing behind a rule that could change"),
             }
         }
+        delta.quotas_changed = before.quotas().differs_from(now.quotas());
         delta.topic_configs = changed_keys(before.configs().topics(), now.configs().topics());
         delta.topic_configs.retain(|name| now.topic(name).is_some());
         delta

@@ -7,6 +7,7 @@ pub mod brokers;
 pub mod configs;
 pub mod features;
 pub mod producer_ids;
+pub mod quotas;
 pub mod scram;
 pub mod shared_map;
 pub mod topics;
@@ -23,6 +24,7 @@ use brokers::{BrokerImage, BrokersImage};
 use configs::ConfigsImage;
 use features::FeaturesImage;
 use producer_ids::ProducerIdsImage;
+use quotas::QuotasImage;
 use scram::{ScramCredential, ScramImage};
 use topics::{PartitionImage, TopicImage, TopicsImage};
 
@@ -36,6 +38,7 @@ pub struct ClusterImage {
     producer_ids: ProducerIdsImage,
     scram: ScramImage,
     acls: AclsImage,
+    quotas: QuotasImage,
 }
 
 impl ClusterImage {
@@ -69,6 +72,7 @@ impl ClusterImage {
             MetadataRecord::ScramCredential(record) => self.scram.set(record),
             MetadataRecord::RemoveScramCredential(record) => self.scram.remove(record),
             MetadataRecord::Acl(record) => self.acls.set(record),
+            MetadataRecord::ClientQuota(record) => self.quotas.set(record),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -90,6 +94,7 @@ impl ClusterImage {
         self.producer_ids.write(&mut records);
         self.scram.write(&mut records);
         self.acls.write(&mut records);
+        self.quotas.write(&mut records);
         records
     }
 
@@ -115,6 +120,10 @@ impl ClusterImage {
 
     pub fn acls(&self) -> &AclsImage {
         &self.acls
+    }
+
+    pub fn quotas(&self) -> &QuotasImage {
+        &self.quotas
     }
 
     pub fn scram(&self) -> &ScramImage {

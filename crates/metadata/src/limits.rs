@@ -25,6 +25,9 @@ pub const CREDENTIAL_CHANGES_PER_REQUEST_MAX: usize = 10_000;
 /// Most rules about who may do what that one request may create or delete.
 pub const ACL_CHANGES_PER_REQUEST_MAX: usize = 10_000;
 
+/// Most entities whose quotas one request may change.
+pub const QUOTA_ENTITIES_PER_REQUEST_MAX: usize = 10_000;
+
 /// Producer ids that a broker gets at once.
 pub const PRODUCER_IDS_PER_BLOCK: i64 = 1000;
 

@@ -7,6 +7,7 @@ mod acl;
 mod broker;
 mod cluster;
 mod config;
+mod quota;
 mod scram;
 mod topic;
 
@@ -18,6 +19,7 @@ pub use acl::AclRecord;
 pub use broker::{BrokerChangeRecord, BrokerEndpoint, RegisterBrokerRecord, UnregisterBrokerRecord};
 pub use cluster::{ClusterRecord, FeatureLevelRecord, NoOpRecord, ProducerIdsRecord};
 pub use config::ConfigRecord;
+pub use quota::{ClientQuotaRecord, QuotaEntityPart};
 pub use scram::{RemoveScramCredentialRecord, ScramCredentialRecord};
 pub use topic::{NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
 
@@ -93,6 +95,7 @@ metadata_records! {
     ScramCredential(ScramCredentialRecord) = 13;
     RemoveScramCredential(RemoveScramCredentialRecord) = 14;
     Acl(AclRecord) = 15;
+    ClientQuota(ClientQuotaRecord) = 16;
 }
 
 fn encode_body<B: Message>(type_id: u32, body: &B) -> Result<Bytes, EncodeError> {

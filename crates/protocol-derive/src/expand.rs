@@ -10,6 +10,7 @@ pub(crate) fn expand(message: &Message) -> TokenStream {
     let encode = encode_fn(message);
     let decode = decode_fn(message);
     let schema = schema_const(message);
+    let throttle_time = throttle_time_fn(message);
     let name = &message.name;
     quote! {
         #default
@@ -19,6 +20,7 @@ pub(crate) fn expand(message: &Message) -> TokenStream {
             #schema
             #encode
             #decode
+            #throttle_time
         }
     }
 }
@@ -184,6 +186,18 @@ fn decode_tagged(message: &Message) -> TokenStream {
             }
         }
     }
+}
+
+/// The field has the same name in all responses that have it.
+fn throttle_time_fn(message: &Message) -> Option<TokenStream> {
+    let field = message.fields.iter().find(|field| field.name == "throttle_time_ms")?;
+    let versions = range(field.versions);
+    Some(quote! {
+        fn throttle_time_ms_mut(&mut self, version: i16) -> ::core::option::Option<&mut i32> {
+            let versions = #versions;
+            versions.contains(version).then_some(&mut self.throttle_time_ms)
+        }
+    })
 }
 
 fn schema_const(message: &Message) -> TokenStream {

@@ -12,6 +12,11 @@ pub trait Message: Sized {
 
     /// Reads the message; what follows it stays in the decoder (Kafka tolerates trailing bytes, see [`Decoder::remaining`]).
     fn decode(decoder: &mut Decoder, version: i16) -> Result<Self, DecodeError>;
+
+    /// Where a response tells its client how long a quota holds it back. `None`: this version of the message has no such field.
+    fn throttle_time_ms_mut(&mut self, _version: i16) -> Option<&mut i32> {
+        None
+    }
 }
 
 /// A request, and the response that answers it.

@@ -7,11 +7,13 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 
 use crate::cluster::controller_client::ControllerClient;
+use crate::cluster::mutations;
 use crate::limits::CONTROLLER_TIMEOUT_MIN;
+use crate::request_context::RequestContext;
 
 /// Creates topics with the default number of partitions and replicas. Returns why some were not created; those that somebody else created
 /// meanwhile are not among them. Internal topics and impossible names are passed over.
-pub(crate) async fn create(controller: &ControllerClient, names: &[&str]) -> BTreeMap<String, ErrorCode> {
+pub(crate) async fn create(controller: &ControllerClient, ctx: &RequestContext, names: &[&str]) -> BTreeMap<String, ErrorCode> {
     let may_be_created = |name: &&&str| topic_name::validate(name).is_ok() && !topic_name::is_internal(name);
     let topics: Vec<CreatableTopic> = names.iter().filter(may_be_created).map(|name| default_topic(name)).collect();
     if topics.is_empty() {
@@ -22,13 +24,19 @@ pub(crate) async fn create(controller: &ControllerClient, names: &[&str]) -> BTr
         topics,
         ..CreateTopicsRequest::default()
     };
+    // The broker asks in its own name, unless the partitions count against a quota.
+    let client = Some(ctx.client()).filter(|client| mutations::quota_of(controller, client).is_some());
     // What the client asks for next by the same connection waits behind this.
-    match controller.change(request, CONTROLLER_TIMEOUT_MIN).await {
+    match controller.carry_out(client.as_ref(), request, CONTROLLER_TIMEOUT_MIN).await {
         Ok(response) => {
             let outcomes = response
                 .topics
                 .into_iter()
-                .map(|topic| (topic.name, ErrorCode::from_code(topic.error_code)));
+                .map(|topic| match ErrorCode::from_code(topic.error_code) {
+                    // Every client knows this one, and asks again.
+                    ErrorCode::ThrottlingQuotaExceeded => (topic.name, ErrorCode::LeaderNotAvailable),
+                    error => (topic.name, error),
+                });
             outcomes
                 .filter(|(_, error)| !matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists))
                 .collect()

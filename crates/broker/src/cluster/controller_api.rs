@@ -5,6 +5,7 @@ use bytes::Bytes;
 use dohle_metadata::controller::producer_ids::ProducerIdBlock;
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal, brokers};
 use dohle_protocol::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
+use dohle_protocol::messages::alter_client_quotas::AlterClientQuotasRequest;
 use dohle_protocol::messages::alter_configs::AlterConfigsRequest;
 use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
@@ -114,6 +115,7 @@ decided! {
     }
     AlterConfigs(AlterConfigsRequest): Ok, {}
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest): Ok, {}
+    AlterClientQuotas(AlterClientQuotasRequest): Ok, {}
     CreateAcls(CreateAclsRequest): Ok, {}
     DeleteAcls(DeleteAclsRequest): Ok, {
         const MAY_BE_REPEATED: bool = false;

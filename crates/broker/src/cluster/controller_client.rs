@@ -15,11 +15,13 @@ use tokio::time::Instant;
 use crate::cluster::attendance::Attendance;
 use crate::cluster::carried_out::CarriedOut;
 use crate::cluster::controller_api::{self, ControllerApi, Undecided};
+use crate::cluster::mutations::Mutations;
 use crate::cluster::operator_log::Asked;
 use crate::cluster::peers::NodeLinks;
 use crate::cluster::voters;
 use crate::config::NodeConfig;
 use crate::limits;
+use crate::quotas::Quotas;
 use crate::request_context::{ClientIdentity, RequestContext};
 use crate::rights::Rights;
 
@@ -34,6 +36,7 @@ pub(crate) struct ControllerClient {
     pub(crate) attendance: Attendance,
     /// What clients may do whose requests other nodes pass on.
     pub(super) rights: Arc<Rights>,
+    pub(super) quotas: Arc<Quotas>,
 }
 
 /// How one attempt to reach the controller ended.
@@ -44,7 +47,13 @@ enum Attempt<T> {
 }
 
 impl ControllerClient {
-    pub(crate) fn new(config: Arc<NodeConfig>, quorum: Arc<Quorum>, peers: NodeLinks, rights: Arc<Rights>) -> ControllerClient {
+    pub(crate) fn new(
+        config: Arc<NodeConfig>,
+        quorum: Arc<Quorum>,
+        peers: NodeLinks,
+        rights: Arc<Rights>,
+        quotas: Arc<Quotas>,
+    ) -> ControllerClient {
         ControllerClient {
             config,
             quorum,
@@ -52,6 +61,7 @@ impl ControllerClient {
             carried_out: CarriedOut::default(),
             attendance: Attendance::default(),
             rights,
+            quotas,
         }
     }
 
@@ -70,7 +80,7 @@ impl ControllerClient {
         self.carry_out(Some(&ctx.client()), request, timeout).await
     }
 
-    async fn carry_out<R: ControllerApi>(
+    pub(super) async fn carry_out<R: ControllerApi>(
         &self,
         client: Option<&ClientIdentity>,
         request: R,
@@ -135,10 +145,19 @@ impl ControllerClient {
         Ok(request.decide(self, None).await?)
     }
 
-    pub(crate) async fn submit(&self, request: ControllerRequest, client: Option<&ClientIdentity>) -> Result<ControllerReply, Undecided> {
+    pub(crate) async fn submit(
+        &self,
+        mut request: ControllerRequest,
+        client: Option<&ClientIdentity>,
+    ) -> Result<ControllerReply, Undecided> {
         self.attendance.note(&self.quorum.image(), &request);
         let asked = Asked::of(&request);
-        let reply = self.quorum.submit(request).await.map_err(|error| undecided(&error))?;
+        let mutations = client.and_then(|client| Mutations::admit(self, client, &mut request));
+        let mut outcome = self.quorum.submit(request).await;
+        if let Some(mutations) = mutations {
+            mutations.complete(&mut outcome);
+        }
+        let reply = outcome.map_err(|error| undecided(&error))?;
         if let Some(asked) = asked {
             asked.say(&reply, client);
         }
@@ -187,6 +206,7 @@ impl ControllerClient {
             principal: client.map_or(String::new(), |client| client.principal.as_str().to_owned()),
             client_id: client.map_or(String::new(), |client| client.client_id.clone()),
             client_address: client.map_or(String::new(), |client| client.address.clone()),
+            client_retries_throttled: client.is_some_and(|client| client.retries_throttled),
             ..ForwardToControllerRequest::default()
         };
         let left = deadline.saturating_duration_since(Instant::now());

@@ -1,9 +1,11 @@
-//! Says in the log of the active controller who has created, changed or deleted which topic, which configuration or ACL, and whose password.
+//! Says in the log of the active controller who has created, changed or deleted which topic, configuration, ACL or quota, and whose password.
 
 use std::collections::HashMap;
 
 use dohle_metadata::controller::{ControllerReply, ControllerRequest};
 use dohle_protocol::acl::{Operation, PatternType, Permission, ResourceType};
+use dohle_protocol::messages::alter_client_quotas::QuotaAlteration;
+use dohle_protocol::quota::{QuotaEntity, QuotaKey};
 use dohle_protocol::scram_mechanism::ScramMechanism;
 
 use crate::request_context::ClientIdentity;
@@ -66,6 +68,10 @@ impl Asked {
                 acls.enumerate().map(|(place, acl)| (place.to_string(), acl)).collect()
             }
             ControllerRequest::DeleteAcls(_) => HashMap::new(),
+            ControllerRequest::AlterClientQuotas(request) if !request.validate_only => {
+                let entries = request.entries.iter().enumerate();
+                entries.map(|(place, entry)| (place.to_string(), described_quotas(entry))).collect()
+            }
             _ => return None,
         };
         Some(Asked(details))
@@ -122,12 +128,9 @@ impl Asked {
                 done.map(|result| format!("password of user {} altered: {}", result.user.escape_debug(), detail(&result.user)))
                     .collect()
             }
-            ControllerReply::CreateAcls(response) => {
-                let results = response.results.iter().enumerate();
-                let created = results.filter(|(_, result)| result.error_code == 0);
-                created
-                    .map(|(place, _)| format!("ACL created: {}", detail(&place.to_string())))
-                    .collect()
+            ControllerReply::CreateAcls(response) => self.by_place("ACL created:", response.results.iter().map(|result| result.error_code)),
+            ControllerReply::AlterClientQuotas(response) => {
+                self.by_place("quotas of", response.entries.iter().map(|result| result.error_code))
             }
             ControllerReply::DeleteAcls(response) => {
                 let deleted = response.filter_results.iter().flat_map(|filter| &filter.matching_acls);
@@ -140,6 +143,24 @@ impl Asked {
             _ => Vec::new(),
         }
     }
+
+    /// Lines for what has no name: the results stand in the order of the request.
+    fn by_place(&self, opening: &str, error_codes: impl Iterator<Item = i16>) -> Vec<String> {
+        let done = error_codes.enumerate().filter(|(_, code)| *code == 0);
+        let details = done.filter_map(|(place, _)| self.0.get(&place.to_string()));
+        details.map(|detail| format!("{opening} {detail}")).collect()
+    }
+}
+
+/// Such as `client-id 'app' altered: producer_byte_rate=1024, request_percentage deleted`.
+fn described_quotas(entry: &QuotaAlteration) -> String {
+    let entity = QuotaEntity::from_wire(&entry.entity).map(|entity| entity.to_string());
+    let known = entry.ops.iter().filter(|op| QuotaKey::from_name(&op.key).is_some());
+    let changes = known.take(QuotaKey::ALL.len()).map(|op| match op.remove {
+        true => format!("{} deleted", op.key),
+        false => format!("{}={}", op.key, op.value),
+    });
+    format!("{} altered: {}", entity.unwrap_or_default(), changes.collect::<Vec<_>>().join(", "))
 }
 
 /// Such as `ALLOW User:alice from * to WRITE, TOPIC LITERAL orders`.

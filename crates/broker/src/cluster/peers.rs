@@ -36,6 +36,13 @@ struct Link {
     failure: Mutex<Option<String>>,
 }
 
+/// Whether nodes call themselves so: `node-1`, and `broker-1-fetcher` where they follow.
+pub(crate) fn is_client_id_of_node(client_id: &str) -> bool {
+    let of_fetcher = || client_id.strip_prefix("broker-")?.strip_suffix("-fetcher");
+    let id = client_id.strip_prefix("node-").or_else(of_fetcher);
+    id.is_some_and(|id| id.parse::<u32>().is_ok())
+}
+
 impl NodeLinks {
     pub(crate) fn new(node_id: i32, security: Security) -> NodeLinks {
         let config = ConnectionConfig {

@@ -105,12 +105,12 @@ const RESTRICTIONS: &[Restriction] = &[
     Restriction {
         keys: &["client.quota.callback.class", "quota.consumer.default", "quota.producer.default"],
         unless: Unless::Never,
-        consequence: "there are no quotas: one client may use all of the network and of the disks",
+        consequence: "only the quotas that are set with `dohle configs` hold clients back",
     },
     Restriction {
         keys: &["max.connection.creation.rate"],
         unless: Unless::Never,
-        consequence: "connections are accepted at any rate",
+        consequence: "connections are accepted at any rate, unless their address has a connection_creation_rate",
     },
     Restriction {
         keys: &["cordoned.log.dirs"],

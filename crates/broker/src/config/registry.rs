@@ -116,6 +116,18 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
          controller.quorum.bootstrap.servers is set.",
     ),
     key(
+        "controller.quota.window.num",
+        ConfigKind::int_from(1),
+        Some("11"),
+        "For how many windows an unused controller_mutation_rate adds up to a burst.",
+    ),
+    key(
+        "controller.quota.window.size.seconds",
+        ConfigKind::int_from(1),
+        Some("1"),
+        "Length of a window of controller_mutation_rate.",
+    ),
+    key(
         "default.replication.factor",
         Int {
             min: 1,
@@ -386,6 +398,12 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Some("-1"),
         "Most bytes of requests in memory, of all connections together: half for whole requests, half for \
          large ones that are arriving. 0 and -1 mean 256 MiB.",
+    ),
+    key(
+        "quota.window.size.seconds",
+        ConfigKind::int_from(1),
+        Some("1"),
+        "For how long an unused quota of bytes, request time or connections adds up to a burst.",
     ),
     key(
         "replica.alter.log.dirs.io.max.bytes.per.second",

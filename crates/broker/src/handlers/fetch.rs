@@ -15,6 +15,7 @@ use crate::answer::Answer;
 use crate::clock;
 use crate::handlers::leader_hints::{Leader, LeaderHints};
 use crate::limits;
+use crate::quotas::Meter;
 use crate::replica::fetch_pass::{Asker, FetchLimits, FetchPass, FollowingBroker};
 use crate::replica::fetch_wait::ParkedPlaces;
 use crate::replica::partition_view::Isolation;
@@ -40,6 +41,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         // It is woken by the first record, whatever it says.
         bytes_min = bytes_min.min(1);
     }
+    let meter = ctx.meter.as_deref().filter(|_| !is_follower);
+    if request.session_epoch <= 0 && meter.is_some_and(Meter::holds_back_newcomer) {
+        return FetchResponse::default().into();
+    }
     let limits = FetchLimits {
         isolation: if is_follower {
             Isolation::Everything
@@ -48,7 +53,8 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         },
         bytes_max: usize::try_from(request.max_bytes.min(broker.settings.load().fetch_max_bytes))
             .unwrap_or_default()
-            .min(limits::FETCH_BYTES_MAX),
+            .min(limits::FETCH_BYTES_MAX)
+            .min(meter.map_or(usize::MAX, Meter::bytes_max)),
         asker,
     };
     let near = brokers_near(broker, &request.rack_id);
@@ -86,6 +92,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         let _ = tokio::time::timeout_at(deadline, wait_for_more(&mut pass, bytes_min)).await;
         pass.add_changed();
     };
+    if let Some(meter) = meter {
+        meter.bytes(pass.bytes());
+    }
     let (response, stored) = respond(broker, ctx, pass);
     Answer::Send { response, stored, held }
 }

@@ -50,6 +50,7 @@ async fn decide(controller: &ControllerClient, request: ForwardToControllerReque
         principal: request.principal.into(),
         client_id: request.client_id,
         address: request.client_address,
+        retries_throttled: request.client_retries_throttled,
     });
     let passed_on = PassedOn {
         key,

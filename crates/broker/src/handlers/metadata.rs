@@ -41,7 +41,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             .filter_map(|topic| topic.name.as_deref());
         let missing = by_name.filter(|name| image.topic(name).is_none());
         let (missing, refused): (Vec<&str>, Vec<&str>) = missing.partition(|name| may_create(broker, ctx, name));
-        create_errors = auto_create::create(&broker.controller, &missing).await;
+        create_errors = auto_create::create(&broker.controller, ctx, &missing).await;
         create_errors.extend(
             refused
                 .into_iter()

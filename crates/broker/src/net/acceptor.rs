@@ -16,6 +16,7 @@ use crate::net::connection_counts::{CountedConnection, TooManyConnections};
 use crate::net::connection_services::{ConnectionServices, half_of_open_files};
 use crate::net::listener::{BoundListener, ListenError};
 use crate::net::service::Service;
+use crate::quotas::ConnectionTurn;
 use crate::request_context::ConnectionInfo;
 
 /// Accepts until `stop`. `connections` tells when the last connection has ended.
@@ -80,13 +81,34 @@ impl<S: Service> Acceptor<S> {
         }
     }
 
+    /// Closes a connection after a while, which slows down a client that would try again at once.
+    fn refuse_for_rate(&self, stream: TcpStream, peer_addr: SocketAddr) {
+        let what = "connection refused: its address is over its connection_creation_rate";
+        if self.services.complaints.deserves_a_line(what, peer_addr.ip()) {
+            tracing::warn!(peer = %peer_addr, listener = %self.listener.name, "{what}");
+        }
+        if let Ok(place) = Arc::clone(&self.services.refused).try_acquire_owned() {
+            tokio::spawn(async move {
+                tokio::time::sleep(limits::CONNECTION_DELAY_MAX).await;
+                drop((stream, place));
+            });
+        }
+    }
+
     fn accept(&self, stream: TcpStream, peer_addr: SocketAddr) {
+        let turn = match self.listener.is_controller {
+            true => ConnectionTurn::Now,
+            false => self.services.quotas.connection_from(peer_addr.ip()),
+        };
+        if turn == ConnectionTurn::Never {
+            return self.refuse_for_rate(stream, peer_addr);
+        }
         let settings = self.services.settings.load();
         // However many clients there are, the nodes hear each other.
         let (open_files_max, per_ip_max) = match self.listener.is_controller {
             true => (usize::MAX, usize::MAX),
             false => {
-                let of_address = settings.connections_per_ip_overrides.get(&peer_addr.ip());
+                let of_address = settings.connections_per_ip_overrides.get(&peer_addr.ip().to_canonical());
                 (half_of_open_files(), *of_address.unwrap_or(&settings.connections_per_ip_max))
             }
         };
@@ -118,6 +140,9 @@ impl<S: Service> Acceptor<S> {
         let (service, services, stop) = (Arc::clone(&self.service), Arc::clone(&self.services), self.stop.clone());
         self.connections.spawn(async move {
             let _open = open;
+            if let ConnectionTurn::After(wait) = turn {
+                tokio::time::sleep(wait).await;
+            }
             let (stream, info) = match admission::admit(stream, info, &service, &services, &stop).await {
                 Ok((stream, info)) => (stream, Arc::new(info)),
                 Err(reason) => return say_not_admitted(&services, &listener, peer_addr, &reason),

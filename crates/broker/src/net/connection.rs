@@ -28,6 +28,7 @@ use crate::net::outgoing::{Outgoing, WriteError};
 use crate::net::request_memory::RequestMemory;
 use crate::net::request_reader::{ReceiveError, ReceivedRequest, RequestReader};
 use crate::net::service::Service;
+use crate::quotas::Muted;
 use crate::request_context::ConnectionInfo;
 use crate::stored_records::CutAnswer;
 
@@ -113,6 +114,8 @@ struct Connection<S> {
     is_flushed: bool,
     /// No more requests are taken; the connection ends once those in flight are answered.
     ending: Option<Ended>,
+    /// A quota keeps further requests waiting; those in flight are answered.
+    muted: Option<Muted>,
     idle_max: Option<Duration>,
     last_activity: Instant,
     timer: Pin<Box<Sleep>>,
@@ -150,6 +153,7 @@ pub(super) async fn serve<S: Service>(
         outgoing: Outgoing::default(),
         is_flushed: true,
         ending: None,
+        muted: None,
         idle_max,
         last_activity: now,
         timer: Box::pin(tokio::time::sleep_until(deadline(now, idle_max))),
@@ -208,14 +212,28 @@ impl<S: Service> Connection<S> {
     /// Whether another request may be begun.
     fn has_room(&self) -> bool {
         self.ending.is_none()
+            && self.muted.is_none()
             && self.in_flight.len() < limits::IN_FLIGHT_PER_CONNECTION_MAX
             && self.outgoing.len() + self.finished_bytes < limits::UNWRITTEN_BYTES_MAX
+    }
+
+    /// The same, after a look at what quotas ask for.
+    fn poll_room(&mut self, cx: &mut Context<'_>) -> bool {
+        if let Some(muted) = self.info.mute.take() {
+            self.muted = Some(muted);
+        }
+        if self.muted.as_mut().is_some_and(|muted| muted.as_mut().poll(cx).is_ready()) {
+            self.muted = None;
+            // The silence was not the client's.
+            self.last_activity = Instant::now();
+        }
+        self.has_room()
     }
 
     /// Begins every request that has arrived, as far as limits allow, and reads more. True if anything happened.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Result<bool, Ended> {
         let mut progress = false;
-        while self.has_room() {
+        while self.poll_room(cx) {
             match self.reader.poll_request(cx) {
                 Poll::Pending => break,
                 Poll::Ready(Err(error)) => self.ending = Some(error.into()),

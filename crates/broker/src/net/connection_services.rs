@@ -13,6 +13,7 @@ use crate::net::complaints::Complaints;
 use crate::net::connection_counts::ConnectionCounts;
 use crate::net::newcomers::Newcomers;
 use crate::net::request_memory::RequestMemory;
+use crate::quotas::Quotas;
 
 pub(crate) struct ConnectionServices {
     pub(crate) numbers: Arc<ConnectionNumbers>,
@@ -24,11 +25,19 @@ pub(crate) struct ConnectionServices {
     pub(super) complaints: Arc<Complaints>,
     /// Bytes of clients' requests that may be in memory.
     pub(super) request_memory: RequestMemory,
+    pub(super) quotas: Arc<Quotas>,
+    /// Places for connections that wait to be closed.
+    pub(super) refused: Arc<Semaphore>,
     pub(super) metrics: Arc<Metrics>,
 }
 
 impl ConnectionServices {
-    pub(crate) fn new(settings: Arc<ArcSwap<Settings>>, metrics: Arc<Metrics>, numbers: Arc<ConnectionNumbers>) -> ConnectionServices {
+    pub(crate) fn new(
+        settings: Arc<ArcSwap<Settings>>,
+        metrics: Arc<Metrics>,
+        numbers: Arc<ConnectionNumbers>,
+        quotas: &Arc<Quotas>,
+    ) -> ConnectionServices {
         let now = settings.load();
         let request_bytes = now.queued_request_bytes_max.unwrap_or(limits::REQUEST_BYTES);
         let request_memory = RequestMemory::new(request_bytes, now.request_bytes_max);
@@ -41,6 +50,8 @@ impl ConnectionServices {
             token_memory: Arc::new(Semaphore::new(limits::TOKEN_BYTES)),
             complaints: Arc::default(),
             request_memory,
+            quotas: Arc::clone(quotas),
+            refused: Arc::new(Semaphore::new(limits::REFUSED_CONNECTIONS_HELD_MAX)),
             metrics,
         }
     }

@@ -12,6 +12,7 @@ use dohle_protocol::messages::alter_replica_log_dirs::{
 use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use dohle_protocol::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use dohle_protocol::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
+use dohle_protocol::messages::describe_client_quotas::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use dohle_protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use dohle_protocol::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use dohle_protocol::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
@@ -58,6 +59,7 @@ whole! {
     Describe: DescribeQuorumRequest => DescribeQuorumResponse { error_message };
     Describe: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse { error_message };
     Describe: ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse { error_message };
+    DescribeConfigs: DescribeClientQuotasRequest => DescribeClientQuotasResponse { error_message };
     DescribeConfigs: ListConfigResourcesRequest => ListConfigResourcesResponse {};
     Alter: AddRaftVoterRequest => AddRaftVoterResponse { error_message };
     Alter: AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse { error_message };

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use dohle_protocol::acl::Operation;
+use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaAlterationResult};
 use dohle_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
@@ -42,6 +43,24 @@ impl Guarded for DeleteAclsRequest {
         Verdict::Refused(DeleteAclsResponse {
             filter_results: results.collect(),
             ..DeleteAclsResponse::default()
+        })
+    }
+}
+
+impl Guarded for AlterClientQuotasRequest {
+    fn judge(&mut self, judge: &Judge<'_>) -> Verdict<AlterClientQuotasResponse> {
+        if judge.may_cluster(Operation::AlterConfigs) {
+            return Verdict::Allowed;
+        }
+        let results = self.entries.drain(..).map(|entry| QuotaAlterationResult {
+            entity: entry.entity,
+            error_code: REFUSED.code(),
+            error_message: Some(REFUSED.message().to_owned()),
+            ..QuotaAlterationResult::default()
+        });
+        Verdict::Refused(AlterClientQuotasResponse {
+            entries: results.collect(),
+            ..AlterClientQuotasResponse::default()
         })
     }
 }

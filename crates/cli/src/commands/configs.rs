@@ -1,4 +1,4 @@
-//! `dohle configs`: describes and alters configurations of topics and brokers, and passwords of users.
+//! `dohle configs`: describes and alters configurations of topics and brokers, client quotas, and passwords of users.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -15,11 +15,14 @@ use crate::connect::{ServerArgs, block_on};
 use crate::output::stdout;
 
 mod add_config;
+mod entity;
+mod quotas;
 mod users;
 
 use add_config::parse_pairs;
+use entity::{Entity, EntityArgs};
 
-/// Describe and alter the configuration of topics and brokers, and the passwords of users.
+/// Describe and alter the configuration of topics and brokers, client quotas, and the passwords of users.
 #[derive(Debug, Parser)]
 #[command(name = "dohle configs", version, arg_required_else_help = true)]
 struct ConfigsArgs {
@@ -43,43 +46,8 @@ struct ConfigsArgs {
     /// Keys to go back to their defaults
     #[arg(long, value_name = "KEY,...", value_delimiter = ',')]
     delete_config: Vec<String>,
-    /// topics, brokers, broker-loggers or users
-    #[arg(long, value_name = "TYPE")]
-    entity_type: Option<String>,
-    /// Name of the topic or user, or id of the broker
-    #[arg(long, value_name = "NAME")]
-    entity_name: Option<String>,
-    /// The default of all brokers
-    #[arg(long)]
-    entity_default: bool,
-    /// Short for --entity-type topics --entity-name TOPIC
-    #[arg(long)]
-    topic: Option<String>,
-    /// Short for --entity-type brokers --entity-name ID
-    #[arg(long, value_name = "ID")]
-    broker: Option<String>,
-    /// Short for --entity-type users --entity-name USER
-    #[arg(long)]
-    user: Option<String>,
-    /// Short for --entity-type broker-loggers --entity-name ID
-    #[arg(long, value_name = "ID")]
-    broker_logger: Option<String>,
-    /// Short for --entity-type brokers --entity-default
-    #[arg(long)]
-    broker_defaults: bool,
-}
-
-/// What the flags name.
-#[derive(Debug, PartialEq, Eq)]
-enum Entity {
-    AllTopics,
-    Topic(String),
-    AllBrokers,
-    Broker(i32),
-    BrokerDefault,
-    BrokerLogger(i32),
-    AllUsers,
-    User(String),
+    #[command(flatten)]
+    entity: EntityArgs,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -88,16 +56,17 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
         .map(|argument| users::without_password(&argument.to_string_lossy()))
         .collect::<Vec<_>>()
         .join(" ");
-    run_tool_reporting(arguments, configs, |error| {
+    let tool = |args: &ConfigsArgs| configs(args, arguments);
+    run_tool_reporting(arguments, tool, |error| {
         eprintln!("Error while executing config command with args '{all}'\n{error:#}")
     })
 }
 
-fn configs(args: &ConfigsArgs) -> anyhow::Result<ExitCode> {
+fn configs(args: &ConfigsArgs, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     if args.describe == args.alter {
         return usage("Command must include exactly one action: --describe, --alter");
     }
-    let entity = entity(args)?;
+    let entity = args.entity.entity(arguments)?;
     let changes = changes(args)?;
     if args.alter && changes.is_empty() {
         return usage("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter");
@@ -112,55 +81,6 @@ fn configs(args: &ConfigsArgs) -> anyhow::Result<ExitCode> {
         out.flush()?;
         Ok(ExitCode::SUCCESS)
     })
-}
-
-fn entity(args: &ConfigsArgs) -> anyhow::Result<Entity> {
-    let named = [
-        args.topic.is_some(),
-        args.broker.is_some(),
-        args.broker_logger.is_some(),
-        args.broker_defaults,
-        args.user.is_some(),
-        args.entity_type.is_some(),
-    ];
-    if named.iter().filter(|&&given| given).count() != 1 {
-        return usage("Exactly one of --topic, --broker, --broker-logger, --broker-defaults, --user and --entity-type is required");
-    }
-    if args.entity_type.is_none() && (args.entity_name.is_some() || args.entity_default) {
-        return usage("--entity-name and --entity-default go with --entity-type");
-    }
-    let of_broker = |id: &str, entity: fn(i32) -> Entity| match id.parse::<i32>() {
-        Ok(id) => Ok(entity(id)),
-        Err(_) => usage(format!(
-            "The entity name for brokers must be a valid integer broker id, but it is: {id}"
-        )),
-    };
-    let broker = |id: &str| of_broker(id, Entity::Broker);
-    if let Some(id) = &args.broker_logger {
-        return of_broker(id, Entity::BrokerLogger);
-    }
-    if let Some(user) = &args.user {
-        return Ok(Entity::User(user.clone()));
-    }
-    match (&args.topic, &args.broker, args.entity_type.as_deref(), &args.entity_name) {
-        (Some(topic), ..) => Ok(Entity::Topic(topic.clone())),
-        (_, Some(id), ..) => broker(id),
-        (_, _, Some("topics"), Some(name)) => Ok(Entity::Topic(name.clone())),
-        (_, _, Some("topics"), None) if args.entity_default => usage("Topics have no default entity"),
-        (_, _, Some("topics"), None) => Ok(Entity::AllTopics),
-        (_, _, Some("brokers"), Some(id)) => broker(id),
-        (_, _, Some("brokers"), None) if args.entity_default => Ok(Entity::BrokerDefault),
-        (_, _, Some("brokers"), None) => Ok(Entity::AllBrokers),
-        (_, _, Some("broker-loggers"), Some(id)) => of_broker(id, Entity::BrokerLogger),
-        (_, _, Some("broker-loggers"), None) => usage("An entity name must be specified with broker-loggers: the id of the broker"),
-        (_, _, Some("users"), Some(name)) => Ok(Entity::User(name.clone())),
-        (_, _, Some("users"), None) if args.entity_default => usage("A password belongs to one user: --entity-name USER"),
-        (_, _, Some("users"), None) => Ok(Entity::AllUsers),
-        (_, _, Some(kind), _) => usage(format!(
-            "Invalid entity type {kind}, the entity type must be one of topics, brokers, broker-loggers, users"
-        )),
-        (_, _, None, _) => Ok(Entity::BrokerDefault),
-    }
 }
 
 fn changes(args: &ConfigsArgs) -> anyhow::Result<Vec<ConfigChange>> {
@@ -193,12 +113,8 @@ async fn alter(admin: &Admin, entity: Entity, changes: &[ConfigChange], out: &mu
         Entity::Broker(id) => (Resource::Broker(id), format!("config for broker {id}")),
         Entity::BrokerLogger(id) => (Resource::BrokerLogger(id), format!("config for broker-logger {id}")),
         Entity::BrokerDefault => (Resource::BrokerDefault, "default config for brokers in the cluster".to_owned()),
-        Entity::User(user) => {
-            admin.alter_passwords(&user, &users::passwords(changes)?).await?;
-            writeln!(out, "Completed updating config for user {user}.")?;
-            return Ok(());
-        }
-        Entity::AllTopics | Entity::AllBrokers | Entity::AllUsers => return usage("An entity name must be specified with --alter"),
+        Entity::Clients(parts) => return quotas::alter(admin, &parts, changes, out).await,
+        Entity::AllTopics | Entity::AllBrokers => return usage("An entity name must be specified with --alter"),
     };
     admin.alter_configs(&resource, changes).await?;
     writeln!(out, "Completed updating {name}.")?;
@@ -211,8 +127,7 @@ async fn describe(admin: &Admin, entity: Entity, all: bool, out: &mut impl Write
         Entity::Broker(id) => vec![Resource::Broker(id)],
         Entity::BrokerDefault => vec![Resource::BrokerDefault],
         Entity::BrokerLogger(id) => vec![Resource::BrokerLogger(id)],
-        Entity::User(user) => return users::describe(admin, Some(user), out).await,
-        Entity::AllUsers => return users::describe(admin, None, out).await,
+        Entity::Clients(parts) => return quotas::describe(admin, &parts, out).await,
         Entity::AllTopics => admin
             .list_topics()
             .await?
@@ -281,12 +196,15 @@ fn write_configs(out: &mut impl Write, resource: &Resource, mut entries: Vec<Con
 #[cfg(test)]
 mod tests {
     use dohle_client::admin::configs::ConfigSynonym;
+    use dohle_client::admin::quotas::NameFilter;
+    use dohle_protocol::quota::EntityType;
 
     use super::*;
 
     fn named(arguments: &[&str]) -> Result<Entity, String> {
         let args = ConfigsArgs::try_parse_from([&["configs", "--describe"], arguments].concat()).map_err(|error| error.to_string())?;
-        entity(&args).map_err(|error| error.to_string())
+        let arguments: Vec<OsString> = arguments.iter().map(OsString::from).collect();
+        args.entity.entity(&arguments).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -303,8 +221,6 @@ mod tests {
         assert_eq!(named(&["--entity-type", "brokers", "--entity-default"]), Ok(Entity::BrokerDefault));
         assert_eq!(named(&["--broker-defaults"]), Ok(Entity::BrokerDefault));
         assert_eq!(named(&["--broker-logger", "1"]), Ok(Entity::BrokerLogger(1)));
-        assert_eq!(named(&["--user", "u"]), Ok(Entity::User("u".into())));
-        assert_eq!(named(&["--entity-type", "users"]), Ok(Entity::AllUsers));
         assert_eq!(
             named(&["--entity-type", "broker-loggers", "--entity-name", "1"]),
             Ok(Entity::BrokerLogger(1))
@@ -318,6 +234,22 @@ mod tests {
             &["--entity-name", "t"],
         ] {
             assert!(named(wrong).is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn names_and_defaults_go_to_the_types_in_their_order() {
+        let of = |line: &str| named(&line.split(' ').collect::<Vec<_>>());
+        let both = |rest| of(&format!("--entity-type users --entity-type clients {rest}"));
+        let pair = |user, client| Ok(Entity::Clients(vec![(EntityType::User, user), (EntityType::ClientId, client)]));
+        let name = |name: &str| NameFilter::Named(name.to_owned());
+        assert_eq!(both("--entity-name u --entity-name c"), pair(name("u"), name("c")));
+        assert_eq!(both("--entity-name u --entity-default"), pair(name("u"), NameFilter::Default));
+        assert_eq!(both("--entity-default --entity-name=c"), pair(NameFilter::Default, name("c")));
+        assert_eq!(both("--entity-name u"), pair(name("u"), NameFilter::Any));
+        assert_eq!(of("--client c --user-defaults"), pair(NameFilter::Default, name("c")));
+        for wrong in ["--user u --ip ::1", "--user u --user-defaults", "--user u --entity-type clients"] {
+            assert!(of(wrong).is_err(), "{wrong}");
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use dohle_protocol::ApiKey;
 use dohle_protocol::error_code::ErrorCode;
@@ -19,6 +20,8 @@ use crate::limits::TOPICS_PER_REQUEST;
 
 /// The last version of DeleteTopics that has a list of names.
 const DELETE_BY_NAME: i16 = 5;
+
+const THROTTLED: ErrorCode = ErrorCode::ThrottlingQuotaExceeded;
 
 /// One answer per topic.
 pub type PerTopic = BTreeMap<String, Result<(), ClientError>>;
@@ -102,9 +105,15 @@ impl Admin {
             validate_only,
             ..Default::default()
         };
-        let response = self.cluster.call_controller(&request).await?;
-        let result = response.topics.into_iter().find(|result| result.name == topic.name);
-        let result = result.ok_or_else(|| unanswered(&topic.name))?;
+        let begun = Instant::now();
+        let result = loop {
+            let response = self.cluster.call_controller(&request).await?;
+            let result = response.topics.into_iter().find(|result| result.name == topic.name);
+            let result = result.ok_or_else(|| unanswered(&topic.name))?;
+            if result.error_code != THROTTLED.code() || !self.wait_for_quota(begun, response.throttle_time_ms).await {
+                break result;
+            }
+        };
         ClientError::check(result.error_code, result.error_message).map(|()| CreatedTopic {
             partitions: result.num_partitions,
             replication_factor: result.replication_factor,
@@ -230,13 +239,21 @@ impl Admin {
                 assignments: assignment.map(|partitions| partitions.into_iter().map(brokers).collect()),
                 ..Default::default()
             });
-            let request = CreatePartitionsRequest {
+            let mut request = CreatePartitionsRequest {
                 topics: wanted.collect(),
                 timeout_ms: self.timeout_ms(),
                 ..Default::default()
             };
-            let answered = self.cluster.call_controller(&request).await?.results.into_iter();
-            results.extend(answered.map(|result| (result.name, ClientError::check(result.error_code, result.error_message))));
+            let begun = Instant::now();
+            loop {
+                let response = self.cluster.call_controller(&request).await?;
+                let answered = response.results.into_iter();
+                results.extend(answered.map(|result| (result.name, ClientError::check(result.error_code, result.error_message))));
+                request.topics.retain(|topic| is_throttled(&results, &topic.name));
+                if request.topics.is_empty() || !self.wait_for_quota(begun, response.throttle_time_ms).await {
+                    break;
+                }
+            }
         }
         Ok(results)
     }
@@ -263,12 +280,39 @@ impl Admin {
                 });
                 request.topics = named.collect();
             }
-            let answered = self.cluster.call_controller(&request).await?.responses.into_iter();
-            let answered = answered.filter_map(|result| Some((result.name?, result.error_code, result.error_message)));
-            results.extend(answered.map(|(name, code, message)| (name, ClientError::check(code, message))));
+            let begun = Instant::now();
+            loop {
+                let response = self.cluster.call_controller(&request).await?;
+                let answered = response.responses.into_iter();
+                let answered = answered.filter_map(|result| Some((result.name?, result.error_code, result.error_message)));
+                results.extend(answered.map(|(name, code, message)| (name, ClientError::check(code, message))));
+                request.topic_names.retain(|name| is_throttled(&results, name));
+                request
+                    .topics
+                    .retain(|topic| topic.name.as_ref().is_some_and(|name| is_throttled(&results, name)));
+                let is_done = request.topics.is_empty() && request.topic_names.is_empty();
+                if is_done || !self.wait_for_quota(begun, response.throttle_time_ms).await {
+                    break;
+                }
+            }
         }
         Ok(results)
     }
+
+    /// Waits as long as a controller has asked for (KIP-599). False, at once, if `request.timeout.ms` since `begun` would be over by then.
+    async fn wait_for_quota(&self, begun: Instant, throttle_time_ms: i32) -> bool {
+        let config = self.cluster.config();
+        let wait = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap_or_default()).max(config.backoff().after(1));
+        let is_in_time = begun.elapsed() + wait < config.request_timeout;
+        if is_in_time {
+            tokio::time::sleep(wait).await;
+        }
+        is_in_time
+    }
+}
+
+fn is_throttled(results: &PerTopic, topic: &str) -> bool {
+    matches!(results.get(topic), Some(Err(error)) if error.code() == Some(THROTTLED))
 }
 
 /// The answer about the only topic that was asked about.

@@ -13,6 +13,7 @@ mod internal_topics;
 mod partitions;
 mod placement;
 mod properties;
+mod quotas;
 mod random_cluster;
 mod reassignments;
 mod restarts;

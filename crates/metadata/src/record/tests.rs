@@ -141,6 +141,16 @@ fn of_users() -> Vec<MetadataRecord> {
             ..Default::default()
         }
         .into(),
+        ClientQuotaRecord {
+            entity: vec![QuotaEntityPart {
+                entity_type: "user".to_owned(),
+                ..Default::default()
+            }],
+            key: "request_percentage".to_owned(),
+            value: 0.5,
+            ..Default::default()
+        }
+        .into(),
         AclRecord {
             holds: true,
             resource_type: 2,

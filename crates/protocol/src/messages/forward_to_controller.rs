@@ -21,6 +21,9 @@ pub struct ForwardToControllerRequest {
     /// Address and port of the client.
     #[field(versions = "0+", tag = 2)]
     pub client_address: String,
+    /// The client asks again if it is refused with THROTTLING_QUOTA_EXCEEDED (KIP-599).
+    #[field(tag = 3)]
+    pub client_retries_throttled: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -10,6 +10,7 @@ macro_rules! for_each_api {
             add_partitions_to_txn::AddPartitionsToTxnRequest, AddPartitionsToTxnResponse;
             add_raft_voter::AddRaftVoterRequest, AddRaftVoterResponse;
             allocate_producer_ids::AllocateProducerIdsRequest, AllocateProducerIdsResponse;
+            alter_client_quotas::AlterClientQuotasRequest, AlterClientQuotasResponse;
             alter_configs::AlterConfigsRequest, AlterConfigsResponse;
             alter_partition::AlterPartitionRequest, AlterPartitionResponse;
             alter_partition_reassignments::AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
@@ -26,6 +27,7 @@ macro_rules! for_each_api {
             delete_records::DeleteRecordsRequest, DeleteRecordsResponse;
             delete_topics::DeleteTopicsRequest, DeleteTopicsResponse;
             describe_acls::DescribeAclsRequest, DescribeAclsResponse;
+            describe_client_quotas::DescribeClientQuotasRequest, DescribeClientQuotasResponse;
             describe_cluster::DescribeClusterRequest, DescribeClusterResponse;
             describe_configs::DescribeConfigsRequest, DescribeConfigsResponse;
             describe_groups::DescribeGroupsRequest, DescribeGroupsResponse;
@@ -122,7 +124,9 @@ fn value(kind: &Kind, field: &FieldSchema, version: i16, flexible: bool, random:
         Kind::Int8 => number(1, random),
         Kind::Int16 | Kind::Uint16 => number(2, random),
         Kind::Int32 | Kind::Uint32 => number(4, random),
-        Kind::Int64 | Kind::Float64 => number(8, random),
+        Kind::Int64 => number(8, random),
+        // Never NaN, which does not equal itself.
+        Kind::Float64 => (random.next() as i64 as f64 / 1e9).to_be_bytes().to_vec(),
         Kind::Uuid => [number(8, random), number(8, random)].concat(),
         Kind::String => {
             let length = if random.one_in(10) { 300 } else { random.below(20) };

@@ -6,6 +6,7 @@ use std::num::NonZeroU32;
 use dohle_client::Admin;
 use dohle_client::admin::configs::ConfigChange;
 use dohle_client::admin::users::PasswordChange;
+use dohle_protocol::ErrorCode;
 use dohle_protocol::scram_mechanism::ScramMechanism;
 
 use crate::arguments::usage;
@@ -19,7 +20,7 @@ pub(super) fn passwords(changes: &[ConfigChange]) -> anyhow::Result<Vec<Password
     let mechanism = |name: &str| match ScramMechanism::from_name(name) {
         Some(mechanism) => Ok(mechanism),
         None => usage(format!(
-            "Only SCRAM credential configs can be altered for users: SCRAM-SHA-256 and SCRAM-SHA-512, not {name}"
+            "The SCRAM credential configs of users are SCRAM-SHA-256 and SCRAM-SHA-512, not {name}"
         )),
     };
     let change = |change: &ConfigChange| match change {
@@ -50,8 +51,8 @@ fn password(mechanism: ScramMechanism, text: &str) -> anyhow::Result<PasswordCha
     }
 }
 
-/// How the passwords of a user are hashed, or of all users.
-pub(super) async fn describe(admin: &Admin, user: Option<String>, out: &mut impl Write) -> anyhow::Result<()> {
+/// How the passwords of a user are hashed, or of all users. It is no error if a user with quotas has none.
+pub(super) async fn describe(admin: &Admin, user: Option<String>, has_quotas: bool, out: &mut impl Write) -> anyhow::Result<()> {
     let names: Vec<String> = user.into_iter().collect();
     for (user, described) in admin.scram_users(&names).await? {
         match described {
@@ -60,6 +61,7 @@ pub(super) async fn describe(admin: &Admin, user: Option<String>, out: &mut impl
                 let all: Vec<String> = credentials.iter().map(of_mechanism).collect();
                 writeln!(out, "SCRAM credential configs for user-principal '{user}' are {}", all.join(", "))?;
             }
+            Err(error) if has_quotas && error.code() == Some(ErrorCode::ResourceNotFound) => {}
             Err(error) => writeln!(
                 out,
                 "Error retrieving SCRAM credential configs for user-principal '{user}': {error}"

@@ -1,0 +1,34 @@
+//! AlterClientQuotas: decided by the controller; answered when the quotas are in force on this node.
+
+use std::sync::Arc;
+
+use dohle_protocol::ApiKey;
+use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse, QuotaAlterationResult};
+
+use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
+use crate::request_context::RequestContext;
+use crate::state::BrokerState;
+
+pub(crate) async fn handle(
+    broker: &Arc<BrokerState>,
+    ctx: &RequestContext,
+    request: AlterClientQuotasRequest,
+) -> AlterClientQuotasResponse {
+    let entities: Vec<_> = request.entries.iter().map(|entry| entry.entity.clone()).collect();
+    let outcome = broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await;
+    let response = outcome.unwrap_or_else(|refusal| {
+        let results = entities.into_iter().map(|entity| QuotaAlterationResult {
+            error_code: refusal.code.code(),
+            error_message: Some(refusal.message.clone()),
+            entity,
+            ..QuotaAlterationResult::default()
+        });
+        AlterClientQuotasResponse {
+            entries: results.collect(),
+            ..AlterClientQuotasResponse::default()
+        }
+    });
+    let codes = response.entries.iter().map(|result| result.error_code);
+    broker.metrics.errors(ApiKey::AlterClientQuotas, codes);
+    response
+}

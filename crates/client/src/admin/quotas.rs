@@ -1,0 +1,70 @@
+//! Quotas of users, client ids and addresses (KIP-546).
+
+use std::collections::BTreeMap;
+
+use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, OpData, QuotaAlteration};
+use dohle_protocol::messages::describe_client_quotas::{ComponentData, DescribeClientQuotasRequest, MATCH_ANY, MATCH_DEFAULT, MATCH_EXACT};
+use dohle_protocol::quota::{EntityType, QuotaEntity};
+
+use super::Admin;
+use crate::error::ClientError;
+
+/// Which entities of one type are asked for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NameFilter {
+    Named(String),
+    Default,
+    /// Every name, and the default.
+    Any,
+}
+
+impl Admin {
+    /// The quotas, by key, of the entities that have these parts and no others.
+    pub async fn quotas(&self, filter: &[(EntityType, NameFilter)]) -> Result<BTreeMap<QuotaEntity, BTreeMap<String, f64>>, ClientError> {
+        let components = filter.iter().map(|(entity_type, name)| {
+            let (match_type, match_name) = match name {
+                NameFilter::Named(name) => (MATCH_EXACT, Some(name.clone())),
+                NameFilter::Default => (MATCH_DEFAULT, None),
+                NameFilter::Any => (MATCH_ANY, None),
+            };
+            ComponentData {
+                entity_type: entity_type.name().to_owned(),
+                match_type,
+                match_name,
+                ..Default::default()
+            }
+        });
+        let request = DescribeClientQuotasRequest {
+            components: components.collect(),
+            strict: true,
+            ..Default::default()
+        };
+        let response = self.cluster.call_any(&request).await?;
+        ClientError::check(response.error_code, response.error_message)?;
+        let entries = response.entries.into_iter().flatten().map(|entry| {
+            let values = entry.values.into_iter().map(|quota| (quota.key, quota.value));
+            (QuotaEntity::as_described(entry.entity), values.collect())
+        });
+        Ok(entries.collect())
+    }
+
+    /// All changes, or none. A key without a value is removed.
+    pub async fn alter_quotas(&self, entity: &QuotaEntity, changes: &[(String, Option<f64>)]) -> Result<(), ClientError> {
+        let ops = changes.iter().map(|(key, value)| OpData {
+            key: key.clone(),
+            value: value.unwrap_or_default(),
+            remove: value.is_none(),
+            ..Default::default()
+        });
+        let request = AlterClientQuotasRequest {
+            entries: vec![QuotaAlteration {
+                entity: entity.to_wire(),
+                ops: ops.collect(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let mut results = self.cluster.call_any(&request).await?.entries.into_iter();
+        results.try_for_each(|result| ClientError::check(result.error_code, result.error_message))
+    }
+}
