@@ -7,6 +7,7 @@ use dohle_text::properties::{self, Property};
 use crate::nearest::nearest;
 use crate::outside::Outside;
 use crate::problem::{Problem, Severity};
+use crate::short_form;
 use crate::variables::Variables;
 
 /// The value of a key.
@@ -28,7 +29,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    const ALL: [Kind; 5] = [Kind::Channel, Kind::Source, Kind::Sink, Kind::SinkGroup, Kind::Filter];
+    pub(crate) const ALL: [Kind; 5] = [Kind::Channel, Kind::Source, Kind::Sink, Kind::SinkGroup, Kind::Filter];
 
     /// The word after the agent's name.
     pub fn key(self) -> &'static str {
@@ -39,6 +40,11 @@ impl Kind {
             Kind::SinkGroup => "sinkgroups",
             Kind::Filter => "configfilters",
         }
+    }
+
+    /// The word in a heading of the short form.
+    pub(crate) fn noun(self) -> &'static str {
+        self.key().trim_end_matches('s')
     }
 
     fn of_key(key: &str) -> Option<Kind> {
@@ -62,30 +68,38 @@ pub struct AgentText {
     pub name: String,
     lists: BTreeMap<Kind, Entry>,
     components: BTreeMap<Kind, BTreeMap<String, BTreeMap<String, Entry>>>,
+    /// In the short form: the line at which a component begins, by its path.
+    headings: BTreeMap<String, usize>,
     /// What is wrong with single lines.
     pub problems: Vec<Problem>,
 }
 
 impl AgentText {
-    /// Without a `name`, the file must have one agent only.
+    /// Reads Flume's form or the short one. Without a `name`, the file must have one agent only.
     pub fn read(bytes: &[u8], name: Option<&str>, outside: &Outside) -> Result<AgentText, Problem> {
-        let properties = properties::parse(bytes).map_err(Problem::of_file)?;
-        let name = choose_agent(&properties, name)?;
-        let mut agent = AgentText {
-            lists: BTreeMap::new(),
-            components: BTreeMap::new(),
-            problems: Vec::new(),
-            name,
-        };
-        let filters = env_filters(&properties, &agent.name);
-        let variables = Variables::new(outside, &properties, filters);
-        for property in &properties {
-            agent.add(property, &variables);
-        }
-        Ok(agent)
+        AgentText::read_with(bytes, name, Some(outside)).map(|(agent, _)| agent)
     }
 
-    fn add(&mut self, property: &Property, variables: &Variables<'_>) {
+    /// Without `outside`, variables stay as they are. Also returns all keys that a variable can name.
+    pub(crate) fn read_with(bytes: &[u8], name: Option<&str>, outside: Option<&Outside>) -> Result<(AgentText, Vec<Property>), Problem> {
+        let mut file = short_form::expand(properties::parse(bytes).map_err(Problem::of_file)?)?;
+        let mut agent = AgentText {
+            name: choose_agent(&file.properties, name)?,
+            lists: BTreeMap::new(),
+            components: BTreeMap::new(),
+            headings: file.headings,
+            problems: Vec::new(),
+        };
+        let mut all = file.variables.remove(&agent.name).unwrap_or_default();
+        all.extend_from_slice(&file.properties);
+        let variables = outside.map(|outside| Variables::new(outside, &all, env_filters(&all, &agent.name)));
+        for property in &file.properties {
+            agent.add(property, variables.as_ref());
+        }
+        Ok((agent, all))
+    }
+
+    fn add(&mut self, property: &Property, variables: Option<&Variables<'_>>) {
         let key = property.key.trim();
         let Some((agent, rest)) = key.split_once('.') else {
             return self.warn(property, "a key begins with the name of an agent and a dot");
@@ -96,7 +110,8 @@ impl AgentText {
         if property.value.trim().is_empty() {
             return self.warn(property, "there is no value, so that the key does not count");
         }
-        let value = match variables.replace(property.value.trim()) {
+        let written = property.value.trim();
+        let value = match variables.map_or_else(|| Ok(written.to_owned()), |variables| variables.replace(written)) {
             Ok(value) => value,
             Err(reason) => return self.note(property, Severity::Error, reason),
         };
@@ -155,11 +170,9 @@ impl AgentText {
             }
             if named.insert(name.to_owned()) {
                 let entries = described.remove(name).unwrap_or_default();
-                found.push(Component {
-                    path: format!("{list_key}.{name}"),
-                    line,
-                    entries,
-                });
+                let path = format!("{list_key}.{name}");
+                let line = self.headings.get(&path).copied().unwrap_or(line);
+                found.push(Component { path, line, entries });
             }
         }
         for (name, keys) in described {

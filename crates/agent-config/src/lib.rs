@@ -7,9 +7,12 @@ pub mod limits;
 mod nearest;
 mod outside;
 mod problem;
+mod short_form;
+mod translate;
 mod variables;
 
 pub use agent_text::{AgentText, Component, Entry, Kind, names};
 pub use nearest::nearest;
 pub use outside::Outside;
 pub use problem::{Problem, Severity};
+pub use translate::translate;
