@@ -182,7 +182,7 @@ impl Agent {
             return;
         }
         let counted = |sink: SinkPlan| CountedSink {
-            counters: self.metrics.sink(&sink.name),
+            counters: self.metrics.sink(&sink.name, &plan.channel),
             outage: Outage::of(format!("sink {}", sink.name)),
             name: sink.name,
             sink: sink.sink,
@@ -266,7 +266,7 @@ async fn keep_running(plan: SourcePlan, collector: Collector, stop: Cancellation
         let accepted = collector.counters().accepted.get();
         let ran = AssertUnwindSafe(source.run(collector.clone(), stop.clone())).catch_unwind().await;
         let failure = match ran {
-            Ok(Ok(())) => return,
+            Ok(Ok(())) => return collector.counters().positions.replace([]),
             Ok(Err(failure)) => failure,
             Err(panic) => Failure::new(words_of(&*panic)),
         };

@@ -11,10 +11,12 @@ Collects event streams and delivers them, as a configuration of Apache Flume say
 
 Usage: dohle agent run FLUME.CONF [OPTIONS]
        dohle agent check FLUME.CONF [OPTIONS]
+       dohle agent translate FLUME.CONF [OPTIONS]
 
 Commands:
-  run    runs the agent until it is told to stop; a changed file, or SIGHUP, changes the running agent
-  check  tells all that is wrong with the configuration, and ends with 1 if the agent cannot run with it
+  run        runs the agent until it is told to stop; a changed file, or SIGHUP, changes the running agent
+  check      tells where events go and all that is wrong, and ends with 1 if the agent cannot run
+  translate  prints the agent in the short form, which run and check read, too
 
 Options:
   -n, --name NAME       which of the agents in the file; needed if there are several
@@ -30,6 +32,7 @@ The command flume-ng takes Flume's own options: flume-ng agent --conf DIR --conf
 pub(crate) enum Command {
     Run,
     Check,
+    Translate,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +78,8 @@ impl Arguments {
                 _ if text.starts_with('-') && text.len() > 1 => return Err(format!("there is no option {flag}")),
                 "run" if typed.command.is_none() => typed.command = Some(Command::Run),
                 "check" if typed.command.is_none() => typed.command = Some(Command::Check),
-                _ if typed.command.is_none() => return Err(format!("there is no command {text}, only run and check")),
+                "translate" if typed.command.is_none() => typed.command = Some(Command::Translate),
+                _ if typed.command.is_none() => return Err(format!("there is no command {text}, only run, check and translate")),
                 _ if typed.file.is_some() => return Err(format!("{text}: only one file can be given")),
                 _ => typed.file = Some(PathBuf::from(word)),
             }
@@ -97,7 +101,7 @@ impl Typed {
     fn finish(self) -> Result<Arguments, String> {
         let of_flume = monitoring(&self.properties)?;
         Ok(Arguments {
-            command: self.command.ok_or("the command is missing: run or check")?,
+            command: self.command.ok_or("the command is missing: run, check or translate")?,
             file: self.file.ok_or("the configuration file is missing")?,
             name: self.name,
             metrics: self.metrics.or(of_flume),

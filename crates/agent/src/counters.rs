@@ -1,6 +1,11 @@
 //! What is counted of each component, under the names of Flume's metrics.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+
+use crate::positions::Positions;
 
 /// A number that goes up, and sometimes down.
 #[derive(Debug, Default)]
@@ -40,6 +45,9 @@ pub(crate) struct SourceCounters {
     /// What came in and was no event.
     pub(crate) read_failures: Count,
     pub(crate) open_connections: Count,
+    /// Files of a spooling directory that are not begun.
+    pub(crate) waiting_files: Count,
+    pub(crate) positions: Arc<Positions>,
 }
 
 impl SourceCounters {
@@ -55,6 +63,7 @@ impl SourceCounters {
             ("EventReadFail", self.read_failures.get()),
             ("GenericProcessingFail", 0),
             ("OpenConnectionCount", self.open_connections.get()),
+            ("WaitingFileCount", self.waiting_files.get()),
         ]
     }
 }
@@ -67,6 +76,8 @@ pub(crate) struct ChannelCounters {
     pub(crate) put_successes: Count,
     pub(crate) take_attempts: Count,
     pub(crate) take_successes: Count,
+    /// Events that the topic has deleted before they were read.
+    pub(crate) expired: Count,
 }
 
 impl ChannelCounters {
@@ -78,6 +89,7 @@ impl ChannelCounters {
             ("EventPutSuccessCount", self.put_successes.get()),
             ("EventTakeAttemptCount", self.take_attempts.get()),
             ("EventTakeSuccessCount", self.take_successes.get()),
+            ("EventExpiredCount", self.expired.get()),
         ]
     }
 }
@@ -93,11 +105,18 @@ pub(crate) struct SinkCounters {
     pub(crate) failures: Count,
     /// Events that went to the dead letters.
     pub(crate) refused: Count,
+    /// 1 if the last attempt has failed.
+    pub(crate) failing: Count,
+    /// The name of its channel, while it runs.
+    pub(crate) channel: Mutex<Option<String>>,
+    pub(crate) positions: Positions,
 }
 
 impl SinkCounters {
-    pub(crate) fn read(&self) -> Counted {
+    pub(crate) fn read(&self, lag: u64) -> Counted {
         vec![
+            ("Lag", lag),
+            ("Failing", self.failing.get()),
             ("EventDrainAttemptCount", self.attempts.get()),
             ("EventDrainSuccessCount", self.successes.get()),
             ("BatchCompleteCount", self.full_batches.get()),

@@ -18,6 +18,7 @@ use crate::limits;
 use crate::order::Order;
 use crate::outage::Outage;
 use crate::pause::Pause;
+use crate::positions::Place;
 use crate::room::Room;
 use crate::sink::{Delivered, Sink};
 
@@ -79,6 +80,8 @@ impl Delivery {
         }
         self.taker.close().await;
         for sink in &mut self.sinks {
+            sink.counters.failing.set(0);
+            sink.counters.channel.lock().take();
             sink.sink.close().await;
         }
     }
@@ -115,7 +118,9 @@ impl Delivery {
                 Ok(delivered) => {
                     sink.count(batch.len(), batch_size, &delivered);
                     let refused = sink.lay_aside(batch, delivered).await;
+                    sink.counters.failing.set(u64::from(!refused.is_empty()));
                     if refused.is_empty() {
+                        sink.advance(batch);
                         sink.outage.ends();
                     }
                     self.order.succeeded(place);
@@ -123,6 +128,7 @@ impl Delivery {
                 }
                 Err(failure) => {
                     sink.counters.failures.add(1);
+                    sink.counters.failing.set(1);
                     sink.outage.goes_on(&failure);
                     self.order.failed(place, Instant::now());
                 }
@@ -153,6 +159,15 @@ impl CountedSink {
             counters.full_batches.add(1);
         } else {
             counters.small_batches.add(1);
+        }
+    }
+
+    fn advance(&self, batch: &[Taken]) {
+        let runs = batch.chunk_by(|one, next| one.id.partition == next.id.partition);
+        for Taken { id, .. } in runs.filter_map(<[_]>::last) {
+            self.counters
+                .positions
+                .advance(Place::Partition(id.partition.to_string()), id.offset as u64 + 1);
         }
     }
 

@@ -2,12 +2,14 @@
 //! `kafka.consumer.`.
 
 use dohle_client::config::ConfigError;
-use dohle_client::{ConsumerConfig, ProducerConfig, Properties};
+use dohle_client::{ConsumerConfig, ConsumerRecord, ProducerConfig, Properties, TopicPartition};
 
 use crate::settings::Settings;
 
+mod lag;
 mod writer;
 
+pub(crate) use lag::Lag;
 pub(crate) use writer::TopicWriter;
 
 /// What Flume's users write for a Java client, and what means nothing to this one.
@@ -25,6 +27,19 @@ pub(crate) fn consumer(settings: &mut Settings, defaults: &[(&str, &str)]) -> Op
         properties.set("enable.auto.commit", "false");
         ConsumerConfig::from_properties(&properties)
     })
+}
+
+/// Records that follow each other in one partition.
+pub(crate) fn runs(records: &[ConsumerRecord]) -> Vec<(TopicPartition, &[ConsumerRecord])> {
+    let runs = records.chunk_by(|one, next| one.partition == next.partition && one.topic == next.topic);
+    runs.map(|run| (partition_of(&run[0]), run)).collect()
+}
+
+pub(crate) fn partition_of(record: &ConsumerRecord) -> TopicPartition {
+    TopicPartition {
+        topic: record.topic.clone(),
+        partition: record.partition,
+    }
 }
 
 fn client<T>(

@@ -33,6 +33,8 @@ mod order;
 mod outage;
 mod pause;
 mod plan;
+mod positions;
+mod progress;
 mod room;
 mod selector;
 mod settings;

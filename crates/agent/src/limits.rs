@@ -30,6 +30,9 @@ pub(crate) const BATCH_EVENTS: usize = 100;
 /// How often it is looked whether the configuration has changed.
 pub(crate) const CONFIG_LOOKED_AT_EVERY: Duration = Duration::from_secs(2);
 
+/// How often the line on a terminal is written anew.
+pub(crate) const PROGRESS_SHOWN_EVERY: Duration = Duration::from_secs(1);
+
 /// Longest line or message, and the default of the keys that allow fewer bytes. Longer ones are cut; nothing that people log comes near.
 pub(crate) const LINE_BYTES_MAX: usize = 64 * 1024 * 1024;
 

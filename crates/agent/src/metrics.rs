@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use crate::channel::Channel;
 use crate::counters::{ChannelCounters, Counted, SinkCounters, SourceCounters};
+use crate::positions::{Place, Position};
 
 /// What is counted of one component.
 struct Component<T> {
@@ -32,6 +33,7 @@ pub(crate) struct Shown {
     pub(crate) name: String,
     pub(crate) started_ms: u64,
     pub(crate) counted: Counted,
+    pub(crate) positions: BTreeMap<Place, Position>,
 }
 
 impl Shown {
@@ -74,9 +76,10 @@ impl Metrics {
         Arc::clone(&component.counters)
     }
 
-    pub(crate) fn sink(&self, name: &str) -> Arc<SinkCounters> {
+    pub(crate) fn sink(&self, name: &str, channel: &str) -> Arc<SinkCounters> {
         let mut sinks = self.sinks.lock();
         let component = sinks.entry(name.to_owned()).or_insert_with(Component::new);
+        *component.counters.channel.lock() = Some(channel.to_owned());
         Arc::clone(&component.counters)
     }
 
@@ -92,25 +95,45 @@ impl Metrics {
 
     pub(crate) fn show(&self) -> Vec<Shown> {
         let mut shown = Vec::new();
-        let mut add = |kind, name: &str, started_ms, counted| {
+        let mut add = |kind, name: &str, started_ms, counted, positions| {
             let name = name.to_owned();
             shown.push(Shown {
                 kind,
                 name,
                 started_ms,
                 counted,
+                positions,
             });
         };
         for (name, source) in self.sources.lock().iter() {
-            add("SOURCE", name, source.started_ms, source.counters.read());
+            add(
+                "SOURCE",
+                name,
+                source.started_ms,
+                source.counters.read(),
+                source.counters.positions.known(),
+            );
         }
         let opened = self.opened.lock().clone();
+        let size = |name: &String| opened.get(name).map_or(0, |channel| channel.len());
         for (name, channel) in self.channels.lock().iter() {
-            let size = opened.get(name).map_or(0, |channel| channel.len());
-            add("CHANNEL", name, channel.started_ms, channel.counters.read(size));
+            add(
+                "CHANNEL",
+                name,
+                channel.started_ms,
+                channel.counters.read(size(name)),
+                BTreeMap::new(),
+            );
         }
         for (name, sink) in self.sinks.lock().iter() {
-            add("SINK", name, sink.started_ms, sink.counters.read());
+            let lag = sink.counters.channel.lock().as_ref().map_or(0, size);
+            add(
+                "SINK",
+                name,
+                sink.started_ms,
+                sink.counters.read(lag),
+                sink.counters.positions.known(),
+            );
         }
         shown
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::encoding::text::encode;
@@ -19,6 +19,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::metrics::{Metrics, Shown};
+use crate::positions::Place;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -62,6 +63,12 @@ const COUNTERS: &[(&str, &str, &str, &str)] = &[
         "sink_events_delivered",
         "Events that the destination has taken",
     ),
+    (
+        "CHANNEL",
+        "EventExpiredCount",
+        "channel_events_expired",
+        "Events that the topic has deleted before they were delivered",
+    ),
     ("SINK", "EventWriteFail", "sink_failures", "Attempts that have failed"),
     (
         "SINK",
@@ -73,6 +80,14 @@ const COUNTERS: &[(&str, &str, &str, &str)] = &[
 
 const GAUGES: &[(&str, &str, &str, &str)] = &[
     ("SOURCE", "OpenConnectionCount", "source_connections", "Open connections"),
+    (
+        "SOURCE",
+        "WaitingFileCount",
+        "source_files_waiting",
+        "Files of a spooling directory that are not begun",
+    ),
+    ("SINK", "Lag", "sink_lag_events", "Events in the channel of the sink"),
+    ("SINK", "Failing", "sink_failing", "1 if the last attempt has failed"),
     ("CHANNEL", "ChannelSize", "channel_events", "Events that are not delivered yet"),
     (
         "CHANNEL",
@@ -107,13 +122,22 @@ async fn show(State(metrics): State<Arc<Metrics>>, headers: HeaderMap) -> Respon
         .and_then(|accepted| accepted.to_str().ok())
         .unwrap_or_default();
     let is_prometheus = accepted.contains("openmetrics") || accepted.contains("text/plain");
-    let shown = metrics.show();
+    let Ok(shown) = tokio::task::spawn_blocking(move || with_lengths(metrics.show())).await else {
+        return StatusCode::INTERNAL_SERVER_ERROR.into_response();
+    };
     if is_prometheus {
         ([(header::CONTENT_TYPE, OPENMETRICS)], for_prometheus(&shown)).into_response()
     } else {
         let json = for_flume(&shown).to_string();
         ([(header::CONTENT_TYPE, "application/json;charset=utf-8")], json).into_response()
     }
+}
+
+fn with_lengths(mut shown: Vec<Shown>) -> Vec<Shown> {
+    for (place, position) in shown.iter_mut().flat_map(|component| &mut component.positions) {
+        position.end = place.length().unwrap_or(position.end);
+    }
+    shown
 }
 
 /// All values are texts, as in Flume.
@@ -133,6 +157,12 @@ fn for_flume(shown: &[Shown]) -> Value {
                 size as f64 / capacity as f64 * 100.0
             };
             values.insert("ChannelFillPercentage".to_owned(), json!(format!("{filled:?}")));
+        }
+        for (place, position) in &component.positions {
+            values.insert(format!("Position.{}", place.name()), json!(position.at.to_string()));
+            if component.kind == "SOURCE" {
+                values.insert(format!("Lag.{}", place.name()), json!(position.lag().to_string()));
+            }
         }
         values.insert("Type".to_owned(), json!(component.kind));
         values.insert("StartTime".to_owned(), json!(component.started_ms.to_string()));
@@ -161,9 +191,40 @@ fn for_prometheus(shown: &[Shown]) -> String {
         }
         registry.register(*name, *help, family);
     }
+    register_positions(shown, &mut registry);
     let mut text = String::new();
     encode(&mut text, &registry).expect("numbers into memory");
     text
+}
+
+fn register_positions(shown: &[Shown], registry: &mut Registry) {
+    let mut family = |name: &str, help: &str| {
+        let family: Family<Labels, Gauge> = Family::default();
+        registry.register(name, help, family.clone());
+        family
+    };
+    let of_files = [
+        family("source_position_bytes", "Bytes of the file that the channels have"),
+        family("source_lag_bytes", "Bytes of the file behind them"),
+    ];
+    let of_partitions = [
+        family("source_offset", "First offset that the channels do not have"),
+        family("source_lag_events", "Offsets from there to the end of the partition"),
+    ];
+    let of_sinks = [family("sink_offset", "Offset in the channel behind the last delivered event")];
+    for component in shown {
+        for (place, position) in &component.positions {
+            let (label, families) = match (component.kind, place) {
+                ("SINK", _) => ("partition", &of_sinks[..]),
+                (_, Place::Partition(_)) => ("partition", &of_partitions[..]),
+                (_, Place::File { .. }) => ("file", &of_files[..]),
+            };
+            let labels = vec![(component.label(), component.name.clone()), (label, place.name().to_owned())];
+            for (family, value) in families.iter().zip([position.at, position.lag()]) {
+                family.get_or_create(&labels).set(value.cast_signed());
+            }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -174,7 +235,7 @@ mod tests {
         let metrics = Metrics::default();
         metrics.source("r1").accepted.add(5);
         metrics.channel("c1").capacity.set(100);
-        metrics.sink("k1").successes.add(4);
+        metrics.sink("k1", "c1").successes.add(4);
         metrics
     }
 

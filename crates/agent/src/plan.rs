@@ -108,6 +108,23 @@ impl Plan {
         (reading.plan, problems)
     }
 
+    /// Where events go: a line for each channel.
+    pub(crate) fn routes(&self) -> String {
+        let listed = |names: Vec<String>, none: &str| if names.is_empty() { none.to_owned() } else { names.join(", ") };
+        let one_of = |delivery: &DeliveryPlan| delivery.sinks.iter().map(|sink| &*sink.name).collect::<Vec<_>>().join(" or ");
+        let route = |channel: &ChannelPlan| {
+            let sources = self.sources.iter().filter(|source| source.channels.contains(&channel.name));
+            let sources = listed(sources.map(|source| source.name.clone()).collect(), "no source");
+            let deliveries = self.deliveries.iter().filter(|delivery| delivery.channel == channel.name);
+            format!(
+                "{sources} -> {} -> {}\n",
+                channel.name,
+                listed(deliveries.map(one_of).collect(), "no sink")
+            )
+        };
+        self.channels.iter().map(route).collect()
+    }
+
     /// How many components there are.
     pub(crate) fn summary(&self) -> String {
         let count = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });

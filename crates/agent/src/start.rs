@@ -17,6 +17,7 @@ use crate::file_watch::{FileWatch, read_config};
 use crate::limits;
 use crate::monitoring;
 use crate::plan::Plan;
+use crate::progress::Progress;
 
 /// `dohle agent`; `arguments` are those behind it.
 pub fn main_agent(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -38,6 +39,7 @@ fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
         Ok(Some(arguments)) => match arguments.command {
             Command::Run => run(&arguments),
             Command::Check => check(&arguments),
+            Command::Translate => translate(&arguments),
         },
         Err(reason) => Err(format!("{reason}\nTry `dohle agent --help`.")),
     };
@@ -50,28 +52,42 @@ fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
     }
 }
 
+fn read(arguments: &Arguments) -> Result<Vec<u8>, String> {
+    read_config(&arguments.file).map_err(|error| format!("{}: {error}", arguments.file.display()))
+}
+
 /// The plan in a file, and what is wrong with it.
-fn load(arguments: &Arguments) -> Result<(Plan, Vec<Problem>), String> {
-    let path = &arguments.file;
-    let bytes = read_config(path).map_err(|error| format!("{}: {error}", path.display()))?;
+fn load(arguments: &Arguments, bytes: &[u8]) -> (Plan, Vec<Problem>) {
     let text = |value: OsString| value.into_string().ok();
     let environment = std::env::vars_os().filter_map(|(name, value)| Some((text(name)?, text(value)?)));
     let outside = Outside {
         environment: environment.collect(),
         properties: arguments.properties.clone(),
     };
-    Ok(Plan::read(&bytes, arguments.name.as_deref(), &outside))
+    Plan::read(bytes, arguments.name.as_deref(), &outside)
+}
+
+fn listed(problems: &[Problem]) -> String {
+    let line = |problem: &Problem| format!("{}: {problem}\n", if problem.is_error() { "error" } else { "warning" });
+    problems.iter().map(line).collect()
+}
+
+/// What `check` finds is told, but does not prevent it: the variables of the file may exist on another machine.
+fn translate(arguments: &Arguments) -> Result<(), String> {
+    let bytes = read(arguments)?;
+    let short = dohle_agent_config::translate(&bytes, arguments.name.as_deref());
+    let short = short.map_err(|problem| format!("{}: {problem}", arguments.file.display()))?;
+    let (_, problems) = load(arguments, &bytes);
+    let _ = io::stderr().write_all(listed(&problems).as_bytes());
+    io::stdout().write_all(short.as_bytes()).map_err(|error| error.to_string())
 }
 
 fn check(arguments: &Arguments) -> Result<(), String> {
-    let (plan, problems) = load(arguments)?;
+    let (plan, problems) = load(arguments, &read(arguments)?);
     let errors = problems.iter().filter(|problem| problem.is_error()).count();
-    let mut text = String::new();
-    for problem in &problems {
-        let severity = if problem.is_error() { "error" } else { "warning" };
-        text.push_str(&format!("{severity}: {problem}\n"));
-    }
+    let mut text = listed(&problems);
     if errors == 0 {
+        text.push_str(&plan.routes());
         text.push_str(&format!("agent {} can run: {}\n", plan.agent, plan.summary()));
     }
     let _ = io::stdout().write_all(text.as_bytes());
@@ -84,14 +100,16 @@ fn check(arguments: &Arguments) -> Result<(), String> {
 
 fn run(arguments: &Arguments) -> Result<(), String> {
     let began = Instant::now();
-    start_log(&arguments.properties);
+    let progress = Progress::on_stderr();
+    start_log(&arguments.properties, progress.clone());
     let plan = load_valid(arguments)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("dohle-agent")
         .build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let outcome = runtime.block_on(serve(arguments, plan, began));
+    let outcome = runtime.block_on(serve(arguments, plan, began, progress.clone()));
+    progress.finish();
     // Without waiting for a disk that may not answer.
     runtime.shutdown_background();
     outcome
@@ -100,7 +118,7 @@ fn run(arguments: &Arguments) -> Result<(), String> {
 /// Warnings go to the log; a plan with errors is none.
 fn load_valid(arguments: &Arguments) -> Result<Plan, String> {
     let file = arguments.file.display();
-    let (plan, problems) = load(arguments)?;
+    let (plan, problems) = load(arguments, &read(arguments)?);
     let (errors, warnings): (Vec<Problem>, Vec<Problem>) = problems.into_iter().partition(Problem::is_error);
     if errors.is_empty() {
         warnings.iter().for_each(|warning| tracing::warn!("{file}: {warning}"));
@@ -110,7 +128,7 @@ fn load_valid(arguments: &Arguments) -> Result<Plan, String> {
     Err(errors.join("\n"))
 }
 
-fn start_log(properties: &BTreeMap<String, String>) {
+fn start_log(properties: &BTreeMap<String, String>, progress: Progress) {
     use tracing_subscriber::EnvFilter;
     // Such as INFO,console.
     let of_flume = properties.get("flume.root.logger").and_then(|logger| logger.split(',').next());
@@ -119,7 +137,7 @@ fn start_log(properties: &BTreeMap<String, String>) {
     // Fails if somebody has set up a log before.
     let _ = tracing_subscriber::fmt()
         .with_env_filter(filter.unwrap_or_else(|_| EnvFilter::new("info")))
-        .with_writer(io::stderr)
+        .with_writer(move || progress.clone())
         .with_ansi(io::stderr().is_terminal())
         .log_internal_errors(false)
         .try_init();
@@ -149,7 +167,7 @@ impl Signals {
     }
 }
 
-async fn serve(arguments: &Arguments, plan: Plan, began: Instant) -> Result<(), String> {
+async fn serve(arguments: &Arguments, plan: Plan, began: Instant, progress: Progress) -> Result<(), String> {
     let mut signals = Signals::new().map_err(|error| error.to_string())?;
     let mut agent = Agent::default();
     let stopped = CancellationToken::new();
@@ -171,6 +189,7 @@ async fn serve(arguments: &Arguments, plan: Plan, began: Instant) -> Result<(), 
         "dohle agent {name} is ready after {} ms: {summary}",
         began.elapsed().as_millis()
     );
+    tokio::spawn(progress.follow(agent.metrics().clone()));
     follow_changes(arguments, &mut agent, &mut signals).await;
     // Whoever asks twice does not want to wait.
     tokio::spawn(async move {

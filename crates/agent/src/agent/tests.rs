@@ -30,7 +30,7 @@ async fn an_agent_that_ends_delivers_what_is_only_in_memory() {
     let mut agent = Agent::default();
     let failures = agent.follow(plan(&(collecting(5000, 1000) + SINK))).await;
     assert!(failures.is_empty());
-    let (source, sink) = (agent.metrics().source("r1"), agent.metrics().sink("k1"));
+    let (source, sink) = (agent.metrics().source("r1"), agent.metrics().sink("k1", "c1"));
     wait_until(|| source.accepted.get() > 100).await;
     agent.follow(Plan::default()).await;
     assert_eq!(sink.successes.get(), source.accepted.get());
@@ -40,7 +40,7 @@ async fn an_agent_that_ends_delivers_what_is_only_in_memory() {
 async fn events_change_over_to_the_channel_that_takes_the_place_of_theirs() {
     let mut agent = Agent::default();
     agent.follow(plan(&collecting(50, 100))).await;
-    let (source, sink) = (agent.metrics().source("r1"), agent.metrics().sink("k1"));
+    let (source, sink) = (agent.metrics().source("r1"), agent.metrics().sink("k1", "c1"));
     wait_until(|| source.accepted.get() == 50).await;
     agent.follow(plan(&(collecting(0, 10) + SINK))).await;
     wait_until(|| sink.successes.get() == 50).await;
@@ -55,7 +55,7 @@ async fn what_has_not_changed_goes_on() {
     wait_until(|| source.accepted.get() == 50).await;
     // A source that began anew would collect fifty more.
     agent.follow(plan(&(collecting(50, 100) + SINK))).await;
-    let sink = agent.metrics().sink("k1");
+    let sink = agent.metrics().sink("k1", "c1");
     wait_until(|| sink.successes.get() >= 50).await;
     agent.follow(Plan::default()).await;
     assert_eq!((source.accepted.get(), sink.successes.get()), (50, 50));
@@ -77,7 +77,7 @@ async fn what_nobody_takes_in_time_is_there_again_after_a_restart() {
     first.follow(Plan::default()).await;
     let mut second = agent();
     assert!(second.follow(plan(&(collecting(0, 100) + SINK))).await.is_empty());
-    let sink = second.metrics().sink("k1");
+    let sink = second.metrics().sink("k1", "c1");
     wait_until(|| sink.successes.get() == 50).await;
     second.follow(Plan::default()).await;
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);

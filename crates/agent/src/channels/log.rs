@@ -4,8 +4,8 @@
 //! memory nor the membership in the group ([`reader`]). The topic may have other writers and readers, Flume's among them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -17,18 +17,21 @@ use tokio::sync::Notify;
 
 use crate::avro_event;
 use crate::channel::{Channel, ChannelFull, OpenChannel, Taker};
+use crate::counters::ChannelCounters;
 use crate::dead_letters::{DeadLetters, Letter};
 use crate::event::Event;
 use crate::kafka::{self, TopicWriter};
 use crate::outage::Outage;
 use crate::pause::Pause;
+use crate::positions::Positions;
 use crate::room::{Capacity, Reserved, Room, Used};
 use crate::settings::Settings;
 
-mod lag;
+mod expiry;
 mod reader;
 mod taker;
 
+use reader::Reader;
 use taker::LogTaker;
 
 /// The header that is the key of a record, as in Flume.
@@ -60,7 +63,8 @@ struct Shared {
     dead_letters: Arc<DeadLetters>,
     puts: Puts,
     /// How far each taker is behind the end of its partitions.
-    lags: Mutex<Vec<Arc<AtomicU64>>>,
+    lags: Mutex<Vec<Weak<Positions>>>,
+    counters: Arc<ChannelCounters>,
 }
 
 /// How an event is a record.
@@ -135,7 +139,7 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
     let defaults = [CONSUMER, &[("group.id", group), ("auto.offset.reset", reset)]].concat();
     let consumer = kafka::consumer(settings, &defaults);
     let (producer, consumer, name) = (producer?, consumer?, settings.name().to_owned());
-    Some(Arc::new(move |_| {
+    Some(Arc::new(move |counters| {
         let capacity = Capacity {
             events: usize::MAX / 2,
             bytes: Some(IN_FLIGHT_BYTES_MAX),
@@ -151,6 +155,7 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
             dead_letters: Arc::clone(&dead_letters),
             puts: Puts::default(),
             lags: Mutex::default(),
+            counters,
         });
         let channel: Arc<dyn Channel> = Arc::new(LogChannel { shared });
         Box::pin(async move { Ok(channel) })
@@ -201,14 +206,28 @@ impl Channel for LogChannel {
 
     fn taker(&self) -> Box<dyn Taker> {
         let shared = &self.shared;
-        let lag = Arc::new(AtomicU64::new(0));
-        shared.lags.lock().push(Arc::clone(&lag));
-        let (config, topic) = (shared.consumer.clone(), Arc::clone(&shared.topic));
-        Box::new(LogTaker::new(config, topic, shared.format.clone(), lag))
+        let lag = Arc::default();
+        let mut lags = shared.lags.lock();
+        lags.retain(|lag| lag.strong_count() > 0);
+        lags.push(Arc::downgrade(&lag));
+        Box::new(LogTaker::new(Reader {
+            config: shared.consumer.clone(),
+            topic: Arc::clone(&shared.topic),
+            format: shared.format.clone(),
+            counters: Arc::clone(&shared.counters),
+            lag,
+        }))
     }
 
     fn len(&self) -> u64 {
-        let behind: u64 = self.shared.lags.lock().iter().map(|lag| lag.load(Ordering::Relaxed)).sum();
+        let behind: u64 = self
+            .shared
+            .lags
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(|positions| positions.lag())
+            .sum();
         behind + self.shared.room.used().events as u64
     }
 }

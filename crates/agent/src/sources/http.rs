@@ -41,6 +41,8 @@ struct Http {
     address: Address,
     encryption: Encryption,
     handler: Handler,
+    /// The answer while a channel is full.
+    if_full: StatusCode,
 }
 
 const JSON_HANDLER: &str = "org.apache.flume.source.http.JSONHandler";
@@ -69,6 +71,11 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
         address: Address::read(settings, "bind"),
         encryption: Encryption::of_source(settings),
         handler,
+        // Flume's senders know 503.
+        if_full: match settings.one_of("fullStatus", "503", &["503", "429"]) {
+            "429" => StatusCode::TOO_MANY_REQUESTS,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        },
     }))
 }
 
@@ -77,10 +84,10 @@ impl Source for Http {
         Box::pin(async move {
             let listener = self.address.listen().await?;
             let converse = |incoming: Arrival, _| {
-                let (handler, collector, stop) = (self.handler, collector.clone(), stop.clone());
+                let (handler, if_full, collector, stop) = (self.handler, self.if_full, collector.clone(), stop.clone());
                 async move {
                     if let Some(stream) = incoming.open().await {
-                        converse(stream, handler, collector, stop).await;
+                        converse(stream, handler, if_full, collector, stop).await;
                     }
                 }
             };
@@ -90,10 +97,10 @@ impl Source for Http {
     }
 }
 
-async fn converse(stream: Stream, handler: Handler, collector: Collector, stop: CancellationToken) {
+async fn converse(stream: Stream, handler: Handler, if_full: StatusCode, collector: Collector, stop: CancellationToken) {
     let service = service_fn(|request| {
         let collector = collector.clone();
-        async move { Ok::<_, Infallible>(answer(request, handler, &collector).await) }
+        async move { Ok::<_, Infallible>(answer(request, handler, if_full, &collector).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -112,13 +119,10 @@ async fn converse(stream: Stream, handler: Handler, collector: Collector, stop: 
     }
 }
 
-async fn answer(request: Request<Incoming>, handler: Handler, collector: &Collector) -> Response<Full<Bytes>> {
+async fn answer(request: Request<Incoming>, handler: Handler, if_full: StatusCode, collector: &Collector) -> Response<Full<Bytes>> {
     let outcome = match read(request, handler).await {
         Ok(events) if events.is_empty() => Ok(()),
-        Ok(events) => collector
-            .put(events)
-            .await
-            .map_err(|full| (StatusCode::SERVICE_UNAVAILABLE, full.to_string())),
+        Ok(events) => collector.put(events).await.map_err(|full| (if_full, full.to_string())),
         Err(refused) => {
             collector.counters().read_failures.add(1);
             Err(refused)
@@ -130,7 +134,7 @@ async fn answer(request: Request<Incoming>, handler: Handler, collector: &Collec
     response
         .headers_mut()
         .insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    if status == StatusCode::SERVICE_UNAVAILABLE {
+    if status == if_full {
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
     }
     response
@@ -182,7 +186,13 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
         collector.put(vec![Event::new("first")]).await.unwrap();
-        let served = tokio::spawn(converse(Stream::Plain(stream), handler, collector, CancellationToken::new()));
+        let served = tokio::spawn(converse(
+            Stream::Plain(stream),
+            handler,
+            StatusCode::SERVICE_UNAVAILABLE,
+            collector,
+            CancellationToken::new(),
+        ));
         client.write_all(request.as_bytes()).await.unwrap();
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets};
-use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use futures_util::future::BoxFuture;
 use regex_lite::Regex;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +16,7 @@ use super::patience::put_until_taken;
 use crate::avro_event;
 use crate::event::Event;
 use crate::failure::Failure;
-use crate::kafka;
+use crate::kafka::{self, Lag};
 use crate::limits::{GROUP_LEFT_WITHIN, GROUP_POLLED_EVERY};
 use crate::settings::Settings;
 use crate::source::{Collector, Source};
@@ -109,6 +109,7 @@ impl Source for Kafka {
 
 impl Kafka {
     async fn read(&self, consumer: &mut Consumer, collector: &Collector, stop: &CancellationToken) -> Result<(), ConsumeError> {
+        let mut lag = Lag::new(collector.counters().positions.clone());
         let mut ahead = Vec::new();
         loop {
             let mut records = std::mem::take(&mut ahead);
@@ -117,6 +118,7 @@ impl Kafka {
                     return Ok(());
                 };
                 records = polled?;
+                lag.note(consumer, &records);
             }
             if records.is_empty() {
                 continue;
@@ -130,7 +132,9 @@ impl Kafka {
                     () = tokio::time::sleep(GROUP_POLLED_EVERY) => {
                         consumer.pause(&consumer.assignment())?;
                         // A rebalance may have brought partitions that are not paused yet.
-                        ahead.extend(consumer.poll(Duration::ZERO).await?);
+                        let polled = consumer.poll(Duration::ZERO).await?;
+                        lag.note(consumer, &polled);
+                        ahead.extend(polled);
                     }
                 }
             };
@@ -138,8 +142,10 @@ impl Kafka {
                 return Ok(());
             }
             consumer.resume(&consumer.paused())?;
+            let ends = ends(&records);
+            lag.deliver(&ends);
             // What a failed commit leaves out comes again, unless the next one makes it good.
-            if let Err(error) = consumer.commit_offsets(ends(&records)).await {
+            if let Err(error) = consumer.commit_offsets(ends).await {
                 tracing::warn!("offsets are not committed: {error}");
             }
         }
@@ -150,11 +156,7 @@ impl Kafka {
 fn ends(records: &[ConsumerRecord]) -> Offsets {
     let mut offsets = Offsets::new();
     for record in records {
-        let partition = TopicPartition {
-            topic: record.topic.clone(),
-            partition: record.partition,
-        };
-        offsets.insert(partition, OffsetAndMetadata::new(record.offset + 1));
+        offsets.insert(kafka::partition_of(record), OffsetAndMetadata::new(record.offset + 1));
     }
     offsets
 }

@@ -127,6 +127,7 @@ impl Source for SpoolDir {
                 })
                 .await;
                 done = None;
+                spool.show(collector.counters());
                 match next? {
                     Some(batch) => {
                         if put_until_taken(&collector, &stop, || batch.events()).await.is_ok() {

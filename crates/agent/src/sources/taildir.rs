@@ -99,7 +99,8 @@ impl Source for Taildir {
                 save_interval,
                 look_pause_max,
             } = *self;
-            let mut tail = on_disk(|| Tail::new(choices, groups)).await?;
+            let shown = collector.counters().positions.clone();
+            let mut tail = on_disk(|| Tail::new(choices, groups, shown)).await?;
             let mut pause = LOOK_PAUSE_MIN;
             let mut saved_at = Instant::now();
             let mut done = None;

@@ -137,7 +137,10 @@ fn a_configuration_is_checked_as_a_whole() {
     let file = path.to_str().unwrap();
     std::fs::write(&path, numbers(1, "a1.channels.c1.type = memory\n")).unwrap();
     let (status, text) = output(&["agent", "check", file, "--name", "a1"]);
-    assert_eq!((status, text.as_str()), (0, "agent a1 can run: 1 source, 1 channel, 0 sinks\n"));
+    assert_eq!(
+        (status, text.as_str()),
+        (0, "r1 -> c1 -> no sink\nagent a1 can run: 1 source, 1 channel, 0 sinks\n")
+    );
     std::fs::write(
         &path,
         numbers(1, "a1.channels.c1.type = memory\na1.channels.c1.capacity = much\na1.sinks = k1\n"),

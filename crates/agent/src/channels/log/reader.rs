@@ -4,19 +4,21 @@
 //! more, the partitions are paused, and nothing is fetched.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dohle_client::consumer::{ConsumeError, Offsets};
-use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Format;
-use super::lag::Lag;
+use super::expiry::Expiry;
+use crate::counters::ChannelCounters;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
+use crate::kafka::{Lag, partition_of};
 use crate::outage::Outage;
 use crate::pause::Pause;
+use crate::positions::Positions;
 
 /// How long one poll waits for records.
 const POLL: Duration = Duration::from_secs(1);
@@ -24,11 +26,13 @@ const POLL: Duration = Duration::from_secs(1);
 /// How long the group is given to hear that its member leaves.
 const LEAVE_MAX: Duration = Duration::from_secs(5);
 
+#[derive(Clone)]
 pub(super) struct Reader {
     pub(super) config: ConsumerConfig,
     pub(super) topic: Arc<str>,
     pub(super) format: Format,
-    pub(super) lag: Arc<AtomicU64>,
+    pub(super) lag: Arc<Positions>,
+    pub(super) counters: Arc<ChannelCounters>,
 }
 
 /// Where the group is to go on.
@@ -71,6 +75,7 @@ impl Reader {
     ) -> Result<(), ConsumeError> {
         consumer.subscribe([Arc::clone(&self.topic)])?;
         let mut ahead: Vec<ConsumerRecord> = Vec::new();
+        let mut expiry = Expiry::new(self.config.group.as_ref().map(|group| group.id.clone()).unwrap_or_default());
         let mut lag = Lag::new(Arc::clone(&self.lag));
         loop {
             tokio::select! {
@@ -94,6 +99,7 @@ impl Reader {
                 polled = consumer.poll(POLL) => {
                     let polled = polled?;
                     lag.note(&consumer, &polled);
+                    self.counters.expired.add(expiry.note(&mut consumer, &polled).await);
                     ahead.extend(polled);
                     if !ahead.is_empty() {
                         let owned = consumer.assignment();
@@ -141,12 +147,5 @@ fn commit_owned(consumer: &mut Consumer, mut commit: Commit) {
             });
         }
         Err(error) => drop(commit.done.send(Err(Failure::new(error)))),
-    }
-}
-
-fn partition_of(record: &ConsumerRecord) -> TopicPartition {
-    TopicPartition {
-        topic: Arc::clone(&record.topic),
-        partition: record.partition,
     }
 }

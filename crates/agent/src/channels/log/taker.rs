@@ -2,25 +2,21 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
+use dohle_client::TopicPartition;
 use dohle_client::consumer::{OffsetAndMetadata, Offsets};
-use dohle_client::{ConsumerConfig, TopicPartition};
 use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use super::Format;
 use super::reader::{Commit, Reader};
 use crate::channel::Taker;
 use crate::event::Taken;
 use crate::failure::Failure;
 
 pub(super) struct LogTaker {
-    config: ConsumerConfig,
-    topic: Arc<str>,
-    format: Format,
-    lag: Arc<AtomicU64>,
+    /// Each task that reads gets a copy.
+    unstarted: Reader,
     /// Read, or given back.
     ready: VecDeque<Taken>,
     reader: Option<Link>,
@@ -34,12 +30,9 @@ struct Link {
 }
 
 impl LogTaker {
-    pub(super) fn new(config: ConsumerConfig, topic: Arc<str>, format: Format, lag: Arc<AtomicU64>) -> LogTaker {
+    pub(super) fn new(unstarted: Reader) -> LogTaker {
         LogTaker {
-            config,
-            topic,
-            format,
-            lag,
+            unstarted,
             ready: VecDeque::new(),
             reader: None,
         }
@@ -51,16 +44,10 @@ impl LogTaker {
             // One batch ahead of the sink.
             let (sender, events) = mpsc::channel(1);
             let (commits, receiver) = mpsc::channel(1);
-            let reader = Reader {
-                config: self.config.clone(),
-                topic: Arc::clone(&self.topic),
-                format: self.format.clone(),
-                lag: Arc::clone(&self.lag),
-            };
             Link {
                 events,
                 commits,
-                task: tokio::spawn(reader.run(sender, receiver)),
+                task: tokio::spawn(self.unstarted.clone().run(sender, receiver)),
             }
         })
     }
@@ -90,7 +77,7 @@ impl Taker for LogTaker {
         let mut offsets = Offsets::new();
         for taken in batch {
             let partition = TopicPartition {
-                topic: Arc::clone(&self.topic),
+                topic: Arc::clone(&self.unstarted.topic),
                 partition: taken.id.partition,
             };
             offsets.insert(partition, OffsetAndMetadata::new(taken.id.offset + 1));

@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::spool::explain;
+use crate::positions::{Place, Position};
 use crate::sources::file_head::Head;
 use crate::sources::taildir::replace;
 
 pub(super) struct Current {
     pub(super) path: PathBuf,
     pub(super) file: File,
+    inode: u64,
     /// Bytes that the channels have.
     pub(super) offset: u64,
     /// Names this file in the ids of its events.
@@ -43,6 +45,7 @@ impl Current {
         Ok(Some(Current {
             path,
             file,
+            inode: metadata.ino(),
             offset,
             token,
             seen: (metadata.len(), metadata.modified()?, Instant::now()),
@@ -58,6 +61,12 @@ impl Current {
             self.seen = (size, modified, Instant::now());
         }
         Ok(modified.elapsed().is_ok_and(|age| age >= after) || self.seen.2.elapsed() >= after)
+    }
+
+    pub(super) fn position(&self) -> (Place, Position) {
+        let (path, inode) = (self.path.display().to_string(), self.inode);
+        let (at, end) = (self.offset, self.seen.0);
+        (Place::File { path, inode }, Position { at, end })
     }
 
     pub(super) fn save(&self, tracker: &Path) -> io::Result<()> {

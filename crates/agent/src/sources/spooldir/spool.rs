@@ -13,6 +13,7 @@ use regex_lite::Regex;
 
 use super::current::{self, Current};
 use crate::charset::Charset;
+use crate::counters::SourceCounters;
 use crate::event::Event;
 use crate::limits::FOLDER_LISTED_EVERY;
 use crate::sources::file_lines::LineReader;
@@ -145,6 +146,11 @@ impl Spool {
         if let Some(current) = &mut self.current {
             current.offset = end;
         }
+    }
+
+    pub(super) fn show(&self, counters: &SourceCounters) {
+        counters.positions.replace(self.current.as_ref().map(Current::position));
+        counters.waiting_files.set(self.listed.len() as u64);
     }
 
     /// Writes down how far the current file has been read.

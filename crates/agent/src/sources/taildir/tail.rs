@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use super::group::Group;
 use super::positions::{self, Position, Positions};
 use super::tailed::{FileId, Tailed};
 use crate::event::Event;
+use crate::positions as shown;
 use crate::sources::file_lines::{FileLines, LineReader};
 
 const CANNOT_BE_READ: &str = "the file cannot be read";
@@ -46,6 +48,7 @@ pub(super) struct Tail {
     has_news: bool,
     /// What was wrong the last time, by file.
     troubles: HashMap<PathBuf, String>,
+    shown: Arc<shown::Positions>,
 }
 
 /// Lines of one file that follow each other.
@@ -84,7 +87,7 @@ impl Batch {
 }
 
 impl Tail {
-    pub(super) fn new(choices: Choices, groups: Vec<Group>) -> io::Result<Tail> {
+    pub(super) fn new(choices: Choices, groups: Vec<Group>, shown: Arc<shown::Positions>) -> io::Result<Tail> {
         let explain = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", choices.position_file.display()));
         let saved = positions::load(&choices.position_file).map_err(explain)?;
         Ok(Tail {
@@ -98,6 +101,7 @@ impl Tail {
             has_looked: false,
             has_news: false,
             troubles: HashMap::new(),
+            shown,
         })
     }
 
@@ -133,6 +137,10 @@ impl Tail {
         ready.sort_by_key(|id| (self.files[id].modified, self.files[id].position.path.clone()));
         self.waiting = ready.into();
         self.has_looked = true;
+        self.shown.replace(self.files.values().map(|file| {
+            let (at, end) = (file.position.offset, file.length);
+            (file.place(), shown::Position { at, end })
+        }));
     }
 
     fn begin(&mut self, id: FileId, path: &Path, metadata: &fs::Metadata, group: usize) -> io::Result<()> {
@@ -317,6 +325,7 @@ impl Tail {
     pub(super) fn commit(&mut self, file: FileId, end: u64) {
         if let Some(file) = self.files.get_mut(&file) {
             file.commit(end);
+            self.shown.advance(file.place(), end);
         }
         self.has_news = true;
     }

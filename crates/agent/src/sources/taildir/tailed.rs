@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use super::positions::Position;
+use crate::positions::Place;
 use crate::sources::file_head::Head;
 use crate::sources::file_lines::{FileLines, LineReader};
 
@@ -35,6 +36,8 @@ pub(super) struct Tailed {
     pub(super) file: Option<File>,
     /// Size and time of change when its end was reached.
     rested_at: Option<(u64, SystemTime)>,
+    /// Bytes, at the last look.
+    pub(super) length: u64,
     pub(super) changed: Instant,
     pub(super) modified: SystemTime,
     /// Found under a name of its group by the last look.
@@ -56,6 +59,7 @@ impl Tailed {
             group,
             file: None,
             rested_at: None,
+            length: metadata.len(),
             changed: Instant::now(),
             modified: metadata.modified()?,
             is_listed: true,
@@ -119,7 +123,7 @@ impl Tailed {
         if self.rested_at == Some(state) {
             return Ok(false);
         }
-        self.modified = state.1;
+        (self.length, self.modified) = state;
         if self.rested_at.take().is_some() {
             self.changed = Instant::now();
         }
@@ -166,6 +170,17 @@ impl Tailed {
             // Emptied in this moment: that will be noticed.
             self.position.head = Head::of(file, offset).ok();
         }
+    }
+
+    /// What metrics call it. Another file may have the name that it has lost.
+    pub(super) fn place(&self) -> Place {
+        let (name, inode) = (self.position.path.display(), self.id.inode);
+        let path = if self.is_listed {
+            name.to_string()
+        } else {
+            format!("{name} (inode {inode})")
+        };
+        Place::File { path, inode }
     }
 
     pub(super) fn is_idle(&self, timeout: Duration) -> bool {

@@ -19,7 +19,7 @@ fn tail(folder: &Path, change: impl FnOnce(&mut Choices)) -> Tail {
     };
     change(&mut choices);
     let group = Group::new(&format!("{}/.*\\.log(\\.[0-9])?", folder.display()), BTreeMap::new()).unwrap();
-    Tail::new(choices, vec![group]).unwrap()
+    Tail::new(choices, vec![group], std::sync::Arc::default()).unwrap()
 }
 
 /// All lines that there are now.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use dohle_client::admin::offsets::at;
 use dohle_client::config::IsolationLevel;
@@ -11,8 +10,10 @@ use dohle_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-pub(super) struct Lag {
-    shown: Arc<AtomicU64>,
+use crate::positions::{Place, Position, Positions};
+
+pub(crate) struct Lag {
+    shown: Arc<Positions>,
     undelivered: Undelivered,
     /// The ends that were asked for, while nothing is fetched that would tell them.
     ends: Arc<Mutex<BTreeMap<TopicPartition, i64>>>,
@@ -21,31 +22,31 @@ pub(super) struct Lag {
 
 /// By partition, what was read and is not delivered: the first offset, and the one behind the last.
 #[derive(Default)]
-struct Undelivered(BTreeMap<i32, (i64, i64)>);
+struct Undelivered(BTreeMap<TopicPartition, (i64, i64)>);
 
 impl Undelivered {
     /// `offset` follows what was read before.
-    fn read(&mut self, partition: i32, offset: i64) {
-        self.0.entry(partition).or_insert((offset, offset)).1 = offset + 1;
+    fn read(&mut self, partition: &TopicPartition, offset: i64) {
+        self.0.entry(partition.clone()).or_insert((offset, offset)).1 = offset + 1;
     }
 
     /// All before `offset` is delivered.
-    fn deliver(&mut self, partition: i32, offset: i64) {
-        if let Some((first, end)) = self.0.get_mut(&partition) {
+    fn deliver(&mut self, partition: &TopicPartition, offset: i64) {
+        if let Some((first, end)) = self.0.get_mut(partition) {
             *first = offset;
             if offset >= *end {
-                self.0.remove(&partition);
+                self.0.remove(partition);
             }
         }
     }
 
-    fn first(&self, partition: i32) -> Option<i64> {
-        self.0.get(&partition).map(|(first, _)| *first)
+    fn first(&self, partition: &TopicPartition) -> Option<i64> {
+        self.0.get(partition).map(|(first, _)| *first)
     }
 }
 
 impl Lag {
-    pub(super) fn new(shown: Arc<AtomicU64>) -> Lag {
+    pub(crate) fn new(shown: Arc<Positions>) -> Lag {
         Lag {
             shown,
             undelivered: Undelivered::default(),
@@ -54,21 +55,21 @@ impl Lag {
         }
     }
 
-    pub(super) fn deliver(&mut self, offsets: &Offsets) {
+    pub(crate) fn deliver(&mut self, offsets: &Offsets) {
         for (partition, next) in offsets {
-            self.undelivered.deliver(partition.partition, next.offset);
+            self.undelivered.deliver(partition, next.offset);
         }
     }
 
     /// After each poll, with the records that it gave.
-    pub(super) fn note(&mut self, consumer: &Consumer, polled: &[ConsumerRecord]) {
-        for record in polled {
-            self.undelivered.read(record.partition, record.offset);
+    pub(crate) fn note(&mut self, consumer: &Consumer, polled: &[ConsumerRecord]) {
+        for (partition, run) in super::runs(polled) {
+            for record in run.first().into_iter().chain(run.last()) {
+                self.undelivered.read(&partition, record.offset);
+            }
         }
         let owned = consumer.assignment();
-        self.undelivered
-            .0
-            .retain(|partition, _| owned.iter().any(|owned| owned.partition == *partition));
+        self.undelivered.0.retain(|partition, _| owned.contains(partition));
         if consumer.paused().is_empty() {
             self.ends.lock().clear();
         } else if self.asking.as_ref().is_none_or(JoinHandle::is_finished) {
@@ -78,13 +79,11 @@ impl Lag {
         let behind = |partition: &TopicPartition| {
             let fetched = consumer.ends(partition).map(|ends| ends.high_watermark);
             let end = fetched.max(ends.get(partition).copied())?;
-            let first = self
-                .undelivered
-                .first(partition.partition)
-                .or_else(|| consumer.position(partition))?;
-            Some((end - first).max(0) as u64)
+            let first = self.undelivered.first(partition).or_else(|| consumer.position(partition))?;
+            let [at, end] = [first, end].map(|offset| offset.max(0) as u64);
+            Some((Place::Partition(partition.to_string()), Position { at, end }))
         };
-        self.shown.store(owned.iter().filter_map(behind).sum(), Ordering::Relaxed);
+        self.shown.replace(owned.iter().filter_map(behind));
     }
 
     fn ask(&self, consumer: &Consumer, owned: &[TopicPartition]) -> JoinHandle<()> {
@@ -107,14 +106,18 @@ mod tests {
 
     #[test]
     fn what_is_read_counts_until_it_is_delivered() {
+        let [zero, one] = [0, 1].map(|partition| TopicPartition {
+            topic: "t".into(),
+            partition,
+        });
         let mut undelivered = Undelivered::default();
-        (5..8).for_each(|offset| undelivered.read(0, offset));
-        assert_eq!((undelivered.first(0), undelivered.first(1)), (Some(5), None));
-        undelivered.deliver(0, 7);
-        undelivered.read(0, 9);
-        assert_eq!(undelivered.first(0), Some(7));
+        (5..8).for_each(|offset| undelivered.read(&zero, offset));
+        assert_eq!((undelivered.first(&zero), undelivered.first(&one)), (Some(5), None));
+        undelivered.deliver(&zero, 7);
+        undelivered.read(&zero, 9);
+        assert_eq!(undelivered.first(&zero), Some(7));
         // What follows may be no event: the consumer knows how far it is.
-        undelivered.deliver(0, 10);
-        assert_eq!(undelivered.first(0), None);
+        undelivered.deliver(&zero, 10);
+        assert_eq!(undelivered.first(&zero), None);
     }
 }
