@@ -1,6 +1,7 @@
 //! The client's side of a login.
 
 use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::jaas::LoginModule;
 use crate::mechanism::Mechanism;
@@ -8,12 +9,11 @@ use crate::scram::ScramClient;
 use crate::{bearer, plain};
 
 /// What a client logs in with, each time that it connects.
-#[derive(Clone, PartialEq, Eq)]
 pub struct ClientLogin {
     pub mechanism: Mechanism,
     pub user: String,
     /// Or the token, for OAUTHBEARER.
-    password: String,
+    password: Mutex<String>,
 }
 
 /// Why a client cannot log in.
@@ -26,8 +26,17 @@ impl ClientLogin {
         ClientLogin {
             mechanism,
             user: user.to_owned(),
-            password: password.to_owned(),
+            password: Mutex::new(password.to_owned()),
         }
+    }
+
+    /// Later logins use this password or token, which must be one of the same user.
+    pub fn renew(&self, password: &str) {
+        password.clone_into(&mut self.password());
+    }
+
+    fn password(&self) -> MutexGuard<'_, String> {
+        self.password.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// From the options of Kafka's login modules.
@@ -62,10 +71,10 @@ impl ClientExchange {
     /// Returns the first token as well. `nonce` must never be the same again, and nobody may guess it.
     pub fn begin(login: &ClientLogin, nonce: &str) -> (ClientExchange, Vec<u8>) {
         match login.mechanism {
-            Mechanism::Plain => (ClientExchange::Single, plain::message(&login.user, &login.password)),
-            Mechanism::OAuthBearer => (ClientExchange::Single, bearer::message(&login.password)),
+            Mechanism::Plain => (ClientExchange::Single, plain::message(&login.user, &login.password())),
+            Mechanism::OAuthBearer => (ClientExchange::Single, bearer::message(&login.password())),
             Mechanism::Scram(mechanism) => {
-                let (client, first) = ScramClient::begin(mechanism, &login.user, &login.password, nonce);
+                let (client, first) = ScramClient::begin(mechanism, &login.user, &login.password(), nonce);
                 (ClientExchange::Scram(Box::new(client)), first)
             }
         }

@@ -45,6 +45,17 @@ impl LoginModule {
     /// Reads a text with one module.
     pub fn parse(text: &str) -> Result<LoginModule, JaasError> {
         let mut tokens = tokens(text)?.into_iter();
+        let module = LoginModule::read(&mut tokens)?;
+        tokens.next().map_or(Ok(module), |_| Err(JaasError::Several))
+    }
+
+    /// Reads a text with any number of modules.
+    pub fn parse_all(text: &str) -> Result<Vec<LoginModule>, JaasError> {
+        let mut tokens = tokens(text)?.into_iter().peekable();
+        std::iter::from_fn(|| tokens.peek().is_some().then(|| LoginModule::read(&mut tokens))).collect()
+    }
+
+    fn read(tokens: &mut impl Iterator<Item = Token>) -> Result<LoginModule, JaasError> {
         let Some(Token::Word(class)) = tokens.next() else {
             return Err(JaasError::Empty);
         };
@@ -66,10 +77,7 @@ impl LoginModule {
             };
             options.insert(name, value);
         }
-        match tokens.next() {
-            None => Ok(LoginModule { class, options }),
-            Some(_) => Err(JaasError::Several),
-        }
+        Ok(LoginModule { class, options })
     }
 
     /// The class without its package.

@@ -22,7 +22,7 @@ pub(crate) fn verify(token: &[u8], users: &dyn Users) -> Result<String, Refused>
         return Err(Refused::new("the name or the password is empty"));
     }
     let known = users.password(user);
-    let is_right = is_same(password, known.as_deref().unwrap_or_default()) && known.is_some();
+    let is_right = is_same_secret(password.as_bytes(), known.as_deref().unwrap_or_default().as_bytes()) && known.is_some();
     if !is_right {
         let why = if known.is_some() {
             "the password is wrong"
@@ -37,8 +37,8 @@ pub(crate) fn verify(token: &[u8], users: &dyn Users) -> Result<String, Refused>
     Ok(user.to_owned())
 }
 
-/// In a time that does not tell how much of it is right.
-fn is_same(given: &str, known: &str) -> bool {
-    let (given, known) = (digest(&SHA256, given.as_bytes()), digest(&SHA256, known.as_bytes()));
+/// Compares in a time that does not tell how much of it is right.
+pub fn is_same_secret(given: &[u8], known: &[u8]) -> bool {
+    let (given, known) = (digest(&SHA256, given), digest(&SHA256, known));
     verify_slices_are_equal(given.as_ref(), known.as_ref()).is_ok()
 }

@@ -62,7 +62,8 @@ pub enum TokenError {
 }
 
 impl TokenError {
-    pub(crate) fn reason(self) -> &'static str {
+    /// For the log of a server.
+    pub fn reason(self) -> &'static str {
         match self {
             TokenError::Form => "it has no signed token (JWT)",
             TokenError::Algorithm => "its token is signed by an algorithm that is not accepted",
@@ -203,6 +204,11 @@ impl TokenRules {
         let user = user.ok_or(TokenError::Claims)?.to_owned();
         Ok(Token { user, ends_s })
     }
+}
+
+/// What a token says of itself; `None` if it is no JWT. It counts only once somebody has checked the signature.
+pub fn unverified_claims(token: &str) -> Option<Value> {
+    object(token.split('.').nth(1)?)
 }
 
 fn object(part: &str) -> Option<Value> {

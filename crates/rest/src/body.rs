@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::{FromRequest, Request};
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::{Bytes, BytesMut};
@@ -124,6 +125,20 @@ async fn read(request: Request, proxy: &Proxy) -> Result<(Bytes, Option<OwnedSem
         Some(error) => Err(error),
         None => Ok((bytes.finish(), budget)),
     }
+}
+
+/// Reads on for a while, so that a client that is still sending lives to see the answer.
+pub(crate) async fn drop_rest(mut body: Body, time_max: Duration) {
+    let mut dropped = 0;
+    let reading = async {
+        while let Some(Ok(frame)) = body.frame().await {
+            dropped += frame.data_ref().map_or(0, Bytes::len);
+            if dropped > BODY_BYTES_DROPPED_MAX {
+                break;
+            }
+        }
+    };
+    let _ = tokio::time::timeout(time_max, reading).await;
 }
 
 /// Small bodies come in one piece, which is not copied.

@@ -1,7 +1,8 @@
 //! What the proxy is told at its start, under the names of Confluent's REST proxy; within a node's configuration each has `rest.` before it.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_client::config::ConfigError;
@@ -10,7 +11,12 @@ use dohle_client::{ClientConfig, ConsumerConfig, ProducerConfig, Properties};
 use crate::cors::CorsConfig;
 use crate::limits;
 
+mod listeners;
+mod logins;
 mod original;
+
+pub use listeners::Listener;
+pub(crate) use logins::{LoginConfig, Propagation};
 
 #[derive(Debug, Clone)]
 pub struct RestConfig {
@@ -20,6 +26,8 @@ pub struct RestConfig {
     /// Part of the names that the proxy gives to instances.
     pub id: Option<String>,
     pub clients: ClientSettings,
+    /// `None`: nobody logs in, and callers have the rights of the user in `clients`.
+    pub(crate) logins: Option<Arc<LoginConfig>>,
     pub instance_timeout: Duration,
     pub request_timeout: Duration,
     pub instances_max: usize,
@@ -37,21 +45,16 @@ pub struct RestConfig {
 }
 
 /// Which clients of the cluster get: `bootstrap.servers`, what stands behind `client.`, and what is for one kind of them.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct ClientSettings {
+    /// What `admin` comes to. All connections are made with it.
+    pub connection: ClientConfig,
     /// With what stands behind `admin.`.
     pub admin: Properties,
     pub producer: Properties,
     pub consumer: Properties,
     /// How long a request waits for a cluster that cannot be reached (`client.default.api.timeout.ms`).
     pub wait_max: Duration,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listener {
-    /// Empty: every interface.
-    pub host: String,
-    pub port: u16,
 }
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -63,18 +66,21 @@ pub enum RestConfigError {
     Unknown(String),
     #[error("this proxy would let in whom these settings keep out: {0}. Put a gateway before it that does so, and remove them")]
     Guards(String),
+    /// Of certificates or logins; it begins with the key.
+    #[error("{0}")]
+    Security(String),
     #[error("{prefix}*: {reason}")]
     Client { prefix: &'static str, reason: String },
 }
 
-const URLS: &str = "http://HOST:PORT, several between commas";
 const MS: &str = "a number of milliseconds";
 
 impl RestConfig {
     pub fn from_properties(properties: &Properties) -> Result<RestConfig, RestConfigError> {
         let mut left = Settings(properties.clone());
         let listeners = left.listeners()?;
-        let config = RestConfig {
+        let mut config = RestConfig {
+            logins: left.logins(&listeners)?.map(Arc::new),
             advertised: left.advertised(&listeners[0])?,
             id: Some(left.text("id", "")).filter(|id| !id.is_empty()),
             instance_timeout: left.millis("consumer.instance.timeout.ms", Duration::from_mins(5))?,
@@ -98,12 +104,30 @@ impl RestConfig {
                 "between -1 and 10000000",
             ));
         }
+        config.notes.extend(config.plain_text_note());
         let unknown: Vec<&str> = left.0.keys().collect();
         if unknown.is_empty() {
             Ok(config)
         } else {
             Err(RestConfigError::Unknown(unknown.join(", ")))
         }
+    }
+
+    /// What a listener without TLS undoes, if other machines reach it.
+    fn plain_text_note(&self) -> Option<String> {
+        let is_local = |host: &str| host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        let port = self
+            .listeners
+            .iter()
+            .find(|listener| listener.tls.is_none() && !is_local(&listener.host))?
+            .port;
+        let mut encrypted = self.listeners.iter().filter_map(|listener| listener.tls.as_ref());
+        let consequence = match self.logins {
+            Some(_) => "others can read the passwords and tokens of its callers",
+            None if encrypted.any(|tls| tls.asks_for_certificates()) => "its callers need no certificate",
+            None => return None,
+        };
+        Some(format!("the REST proxy's port {port} is http:// and not https://: {consequence}"))
     }
 }
 
@@ -135,22 +159,13 @@ impl Settings {
         }
     }
 
-    /// `port` is what the original had before `listeners`.
-    fn listeners(&mut self) -> Result<Vec<Listener>, RestConfigError> {
-        let port: u16 = self.number("port", 8082, "a port")?;
-        let text = self.text("listeners", &format!("http://localhost:{port}"));
-        let listeners = list(&text).map(Listener::parse);
-        let listeners = listeners.collect::<Option<Vec<_>>>().filter(|listeners| !listeners.is_empty());
-        listeners.ok_or_else(|| bad("listeners", &text, URLS))
-    }
-
     fn advertised(&mut self, first: &Listener) -> Result<String, RestConfigError> {
         let host = self.text("host.name", &first.host);
         let text = self.text("advertised.listeners", "");
         match list(&text).next() {
             Some(url) if is_url(url) => Ok(url.trim_end_matches('/').to_owned()),
             Some(_) => Err(bad("advertised.listeners", &text, "a URL such as https://events.example.org")),
-            None => Ok(Listener { host, port: first.port }.advertised()),
+            None => Ok(first.url_at(&host)),
         }
     }
 
@@ -197,37 +212,38 @@ impl Settings {
         self.pass("client.", &mut common);
         common.set_default("client.id", "dohle-rest");
         common.set_default("default.api.timeout.ms", limits::CLUSTER_WAIT_MAX.as_millis().to_string());
-        let mut clients = ClientSettings {
-            admin: common.clone(),
-            producer: common.clone(),
-            consumer: common,
-            wait_max: Duration::ZERO,
-        };
-        self.pass("admin.", &mut clients.admin);
-        self.pass("producer.", &mut clients.producer);
-        self.pass("consumer.", &mut clients.consumer);
+        let (mut admin, mut producer, mut consumer) = (common.clone(), common.clone(), common);
+        self.pass("admin.", &mut admin);
+        self.pass("producer.", &mut producer);
+        self.pass("consumer.", &mut consumer);
         // Its records belong to no transaction.
         for unused in ["transactional.id", "transaction.timeout.ms"] {
-            if clients.producer.remove(unused).is_some() {
+            if producer.remove(unused).is_some() {
                 tracing::warn!("{unused} has no effect on the producer of the proxy.");
             }
         }
         // The proxy itself commits, for instances that want it.
-        clients.consumer.set("enable.auto.commit", "false");
+        consumer.set("enable.auto.commit", "false");
         let wrong = |prefix| {
             move |error: ConfigError| RestConfigError::Client {
                 prefix,
                 reason: error.to_string(),
             }
         };
-        clients.wait_max = ClientConfig::from_properties(&clients.admin).map_err(wrong("client."))?.api_timeout;
-        ProducerConfig::from_properties(&clients.producer).map_err(wrong("producer."))?;
+        let connection = ClientConfig::from_properties(&admin).map_err(wrong("client."))?;
+        ProducerConfig::from_properties(&producer).map_err(wrong("producer."))?;
         // These two come from whoever makes an instance.
-        let mut of_instance = clients.consumer.clone();
+        let mut of_instance = consumer.clone();
         of_instance.set("group.id", "any");
         of_instance.set("auto.offset.reset", "latest");
         ConsumerConfig::from_properties(&of_instance).map_err(wrong("consumer."))?;
-        Ok(clients)
+        Ok(ClientSettings {
+            wait_max: connection.api_timeout,
+            connection,
+            admin,
+            producer,
+            consumer,
+        })
     }
 
     fn pass(&mut self, prefix: &str, to: &mut Properties) {
@@ -236,34 +252,6 @@ impl Settings {
             let value = self.0.remove(&key).unwrap_or_default();
             to.set(&key[prefix.len()..], value);
         }
-    }
-}
-
-impl Listener {
-    fn parse(url: &str) -> Option<Listener> {
-        let address = url.strip_prefix("http://")?.trim_end_matches('/');
-        let (host, port) = address.rsplit_once(':')?;
-        Some(Listener {
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().ok()?,
-        })
-    }
-
-    pub(crate) fn addresses(&self) -> std::io::Result<Vec<SocketAddr>> {
-        match self.host.as_str() {
-            "" => Ok(vec![SocketAddr::from(([0, 0, 0, 0], self.port))]),
-            host => Ok((host, self.port).to_socket_addrs()?.collect()),
-        }
-    }
-
-    /// An address that stands for every interface is no use to others: the name of the machine is.
-    fn advertised(&self) -> String {
-        let host = match self.host.as_str() {
-            "" | "0.0.0.0" | "::" => rustix::system::uname().nodename().to_string_lossy().into_owned(),
-            host if host.contains(':') => format!("[{host}]"),
-            host => host.to_owned(),
-        };
-        format!("http://{host}:{}", self.port)
     }
 }
 
@@ -303,13 +291,7 @@ mod tests {
         ])
         .unwrap();
         assert_eq!(behind.advertised, "https://events.example.org");
-        assert_eq!(
-            behind.listeners[1],
-            Listener {
-                host: "::1".into(),
-                port: 8083
-            }
-        );
+        assert_eq!((behind.listeners[1].host.as_str(), behind.listeners[1].port), ("::1", 8083));
         assert!(
             !config(&[("listeners", "http://0.0.0.0:8082")])
                 .unwrap()
@@ -337,6 +319,47 @@ mod tests {
         }
         let all = config(&[("nonsense", "1"), ("more.nonsense", "2")]).unwrap_err().to_string();
         assert!(all.contains("more.nonsense, nonsense"), "{all}");
+    }
+
+    const BASIC: [(&str, &str); 2] = [("authentication.method", "BASIC"), ("client.security.protocol", "SASL_PLAINTEXT")];
+
+    #[test]
+    fn protection_that_cannot_be_given_ends_the_start() {
+        for (key, value, said) in [
+            ("authentication.method", "DIGEST", "NONE, BASIC"),
+            ("authentication.method", "NONE,BASIC", "NONE, BASIC"),
+            ("authentication.roles", "admins", "ACLs"),
+            ("authentication.skip.paths", "/topics", "/healthz"),
+            ("authentication.realm", "a\nb", "one line"),
+            ("client.security.protocol", "SSL", "must be SASL_SSL"),
+            ("client.sasl.mechanism", "GSSAPI", "PLAIN"),
+            ("confluent.rest.auth.propagate.method", "SSL", "ssl.client.authentication"),
+            ("listeners", "https://localhost:1", "ssl.keystore.location is not set"),
+        ] {
+            let error = config(&[BASIC[0], BASIC[1], (key, value)]).unwrap_err().to_string();
+            assert!(error.contains(said), "{error}");
+        }
+        let named = [
+            ("listeners", "OUT://:1"),
+            ("listener.protocol.map", "out:https"),
+            ("listener.name.out.ssl.client.auth", "true"),
+        ];
+        assert!(config(&named).unwrap_err().to_string().contains("needs ssl.truststore.location"));
+    }
+
+    #[test]
+    fn a_proxy_with_logins_has_no_user_of_its_own() {
+        let own = ("admin.sasl.jaas.config", "PlainLoginModule required username=root password=hidden;");
+        let config = config(&[
+            BASIC[0],
+            BASIC[1],
+            own,
+            ("bootstrap.servers", "SASL_PLAINTEXT://a:1"),
+            ("listeners", "http://:1"),
+        ])
+        .unwrap();
+        assert!(config.clients.connection.security.login.is_none() && !format!("{config:?}").contains("hidden"));
+        assert!(config.notes[0].contains("others can read the passwords"), "{:?}", config.notes);
     }
 
     #[test]

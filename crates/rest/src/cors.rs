@@ -41,7 +41,7 @@ impl CorsConfig {
             let origin = origin.to_str().unwrap_or_default();
             origins.iter().any(|pattern| matches(pattern, origin))
         };
-        // Cookies and logins are those of a gateway before the proxy. Any page at all gets none.
+        // Only pages that are named may use the cookies and logins that a browser keeps.
         let layer = layer.allow_origin(AllowOrigin::predicate(is_allowed)).allow_credentials(true);
         Some(layer.allow_private_network(AllowPrivateNetwork::yes()))
     }

@@ -57,6 +57,11 @@ impl RestError {
         )
     }
 
+    /// The same for no login, an unknown user and a wrong password.
+    pub(crate) fn unauthenticated() -> RestError {
+        RestError::new(StatusCode::UNAUTHORIZED, 40101, "Unauthorized")
+    }
+
     pub(crate) fn bad_request(message: impl Into<String>) -> RestError {
         RestError::new(StatusCode::BAD_REQUEST, 400, message)
     }

@@ -14,8 +14,8 @@ use crate::delivered::Delivered;
 use crate::error::RestError;
 use crate::format::Format;
 use crate::limits::LEAVE_TIMEOUT;
-use crate::proxy::Proxy;
 use crate::reader::Reader;
+use crate::user::User;
 
 /// What the instance was created with.
 #[derive(Debug, Clone)]
@@ -31,6 +31,8 @@ pub(crate) struct InstanceSettings {
 }
 
 pub(crate) struct Instance {
+    /// Who has made it, and with whose rights it reads.
+    owner: Arc<User>,
     pub(crate) settings: InstanceSettings,
     /// Made by the first request that needs it.
     reader: tokio::sync::Mutex<Option<Reader>>,
@@ -51,9 +53,10 @@ pub(crate) struct Visit<'a> {
 struct Visitor<'a>(&'a Instance);
 
 impl Instance {
-    pub(crate) fn new(settings: InstanceSettings) -> Instance {
+    pub(crate) fn new(owner: Arc<User>, settings: InstanceSettings) -> Instance {
         Instance {
             delivered: Arc::new(Delivered::new(settings.auto_commit)),
+            owner,
             settings,
             reader: tokio::sync::Mutex::new(None),
             visitors: watch::Sender::new(0),
@@ -63,14 +66,14 @@ impl Instance {
     }
 
     /// Waits for a turn; connects to the cluster if this is the first.
-    pub(crate) async fn visit(self: &Arc<Instance>, proxy: &Proxy) -> Result<Visit<'_>, RestError> {
+    pub(crate) async fn visit(self: &Arc<Instance>) -> Result<Visit<'_>, RestError> {
         let visitor = self.enter();
         // What is sent while this request waits for its turn it has not been sent to acknowledge.
         let seen = self.delivered.count();
         let turn = async {
             let mut reader = self.reader.lock().await;
             if reader.is_none() {
-                *reader = Some(Reader::connect(&self.settings, self.delivered.clone(), proxy).await?);
+                *reader = Some(Reader::connect(&self.settings, self.delivered.clone(), &self.owner.clients).await?);
                 tokio::spawn(look_after(self.clone()));
             }
             Ok(reader)

@@ -1,20 +1,26 @@
-//! All consumer instances of this process, by group and name.
+//! All consumer instances of this process, by owner, group and name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::config::RestConfig;
 use crate::error::RestError;
 use crate::instance::{Instance, InstanceSettings};
-use crate::limits::REAPER_INTERVAL;
+use crate::user::User;
+
+/// Each user has names of its own: nobody can take, or find out, those of another.
+type Name = (String, String, String);
+
+fn name(owner: &User, group: &str, id: &str) -> Name {
+    (owner.id.clone(), group.to_owned(), id.to_owned())
+}
 
 pub(crate) struct Instances {
-    by_name: Mutex<BTreeMap<(String, String), Arc<Instance>>>,
+    by_name: Mutex<BTreeMap<Name, Arc<Instance>>>,
     instances_max: usize,
     idle_max: Duration,
     /// Instances that are being closed.
@@ -32,8 +38,8 @@ impl Instances {
     }
 
     /// Reserves a name; nothing is connected yet.
-    pub(crate) fn create(&self, group: &str, id: &str, settings: InstanceSettings) -> Result<(), RestError> {
-        let name = (group.to_owned(), id.to_owned());
+    pub(crate) fn create(&self, owner: &Arc<User>, group: &str, id: &str, settings: InstanceSettings) -> Result<(), RestError> {
+        let name = name(owner, group, id);
         let mut by_name = self.by_name.lock();
         if by_name.contains_key(&name) {
             return Err(RestError::instance_exists());
@@ -44,19 +50,19 @@ impl Instances {
                 self.instances_max
             )));
         }
-        by_name.insert(name, Arc::new(Instance::new(settings)));
+        by_name.insert(name, Arc::new(Instance::new(owner.clone(), settings)));
         Ok(())
     }
 
-    pub(crate) fn find(&self, group: &str, id: &str) -> Result<Arc<Instance>, RestError> {
+    pub(crate) fn find(&self, owner: &User, group: &str, id: &str) -> Result<Arc<Instance>, RestError> {
         let by_name = self.by_name.lock();
-        let found = by_name.get(&(group.to_owned(), id.to_owned()));
+        let found = by_name.get(&name(owner, group, id));
         found.cloned().ok_or_else(RestError::no_instance)
     }
 
     /// It leaves its group even if nobody waits for that.
-    pub(crate) async fn delete(&self, group: &str, id: &str) -> Result<(), RestError> {
-        let removed = self.by_name.lock().remove(&(group.to_owned(), id.to_owned()));
+    pub(crate) async fn delete(&self, owner: &User, group: &str, id: &str) -> Result<(), RestError> {
+        let removed = self.by_name.lock().remove(&name(owner, group, id));
         let instance = removed.ok_or_else(RestError::no_instance)?;
         let _ = self.leaving.spawn(instance.close(true)).await;
         Ok(())
@@ -66,21 +72,19 @@ impl Instances {
         self.by_name.lock().len()
     }
 
-    /// Closes instances that nobody has asked for anything for too long; until `stop`.
-    pub(crate) async fn expire_idle(&self, stop: CancellationToken) {
-        while stop.run_until_cancelled(tokio::time::sleep(REAPER_INTERVAL)).await.is_some() {
-            let mut expired = Vec::new();
-            self.by_name.lock().retain(|(group, id), instance| {
-                let stays = !instance.is_idle_for(self.idle_max);
-                if !stays {
-                    tracing::info!("the idle consumer instance {id} of group {group} is closed");
-                    expired.push(instance.clone());
-                }
-                stays
-            });
-            for instance in expired {
-                self.leaving.spawn(instance.close(false));
+    /// Closes instances that nobody has asked for anything for too long.
+    pub(crate) fn close_idle(&self) {
+        let mut expired = Vec::new();
+        self.by_name.lock().retain(|(_, group, id), instance| {
+            let stays = !instance.is_idle_for(self.idle_max);
+            if !stays {
+                tracing::info!("the idle consumer instance {id} of group {group} is closed");
+                expired.push(instance.clone());
             }
+            stays
+        });
+        for instance in expired {
+            self.leaving.spawn(instance.close(false));
         }
     }
 
@@ -102,7 +106,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_end_waits_for_instances_that_are_being_deleted() {
-        let instances = Instances::new(&RestConfig::from_properties(&Properties::default()).unwrap());
+        let config = RestConfig::from_properties(&Properties::default()).unwrap();
+        let (instances, owner) = (Instances::new(&config), User::new(String::new(), config.clients));
         let settings = InstanceSettings {
             group: "g".into(),
             format: Format::Json,
@@ -111,12 +116,12 @@ mod tests {
             fetch_bytes_min: 0,
             request_timeout: None,
         };
-        instances.create("g", "i", settings).unwrap();
-        let instance = instances.find("g", "i").unwrap();
+        instances.create(&owner, "g", "i", settings).unwrap();
+        let instance = instances.find(&owner, "g", "i").unwrap();
         let turn = instance.turn().await;
         let now = Duration::ZERO;
         assert!(
-            tokio::time::timeout(now, instances.delete("g", "i")).await.is_err(),
+            tokio::time::timeout(now, instances.delete(&owner, "g", "i")).await.is_err(),
             "the client hangs up"
         );
         assert!(tokio::time::timeout(now, instances.close_all()).await.is_err());

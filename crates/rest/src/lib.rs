@@ -4,12 +4,14 @@
 //! a request holds is trusted, and everything that clients can make grow is bounded ([`limits`]).
 //!
 //! Start at [`RestServer`] (listeners, connections, the end), then `routes` (every endpoint), any file under `v2` or `v3`, and
-//! `instance` with `reader`: a consumer that lives between requests.
+//! `instance` with `reader`: a consumer that lives between requests. `caller` and `logins` say with whose rights a request acts.
 
 mod answer;
 mod base64_text;
 mod body;
 mod byte_budget;
+mod caller;
+mod clients;
 pub mod config;
 mod cors;
 mod delivered;
@@ -20,17 +22,20 @@ mod instances;
 mod json;
 mod json_encoding;
 pub mod limits;
+mod logins;
 mod media;
 mod metrics;
 mod offsets;
 mod operations;
 mod proxy;
 mod reader;
+mod refusals;
 mod routes;
 mod sent_in_time;
 mod server;
 mod start;
 mod time_text;
+mod user;
 mod v2;
 mod v3;
 

@@ -121,3 +121,24 @@ pub const TOPICS_PER_PAGE: usize = 100;
 
 /// Partitions in one page of a description.
 pub const PARTITIONS_PER_PAGE: i32 = 2000;
+
+/// Passwords, tokens and certificates that are remembered as accepted; beyond it the one that was not used for longest is forgotten.
+pub const LOGINS_MAX: usize = 1000;
+
+/// A login without requests is forgotten after this time.
+pub const LOGIN_IDLE_MAX: Duration = Duration::from_mins(5);
+
+/// How long a login is trusted before the cluster is asked again (`authentication.cache.ms`).
+pub const LOGIN_TRUSTED: Duration = Duration::from_secs(30);
+
+/// Logins that the cluster is asked about for the first time, at once; others wait for their turn, and then get 429.
+pub const NEW_LOGINS_MAX: usize = 32;
+
+/// Lines in the log about callers that are not let in, in one minute.
+pub const REFUSAL_LINES_MAX: usize = 60;
+
+/// The reason in such a line, which holds a stranger's text.
+pub const REFUSAL_CHARS_MAX: usize = 500;
+
+/// How often an instance that the cluster has refused tries again, before a read answers 401 or 403.
+pub const REJOINS_MAX: u32 = 2;

@@ -13,10 +13,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::answer::{Answer, json};
+use crate::clients::Clients;
 use crate::error::{ErrorBody, RestError};
 use crate::limits::READY_WAIT_MAX;
 use crate::media::JSON;
-use crate::proxy::Proxy;
+use crate::proxy::{Access, Proxy};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -50,12 +51,26 @@ async fn healthz() -> Response {
     responses((status = 200, description = "The cluster can be reached", body = Status, content_type = "application/json"), (status = "default", description = "An error", body = ErrorBody))
 )]
 async fn readyz(State(proxy): State<Arc<Proxy>>) -> Answer {
-    let asked = async { proxy.admin().await?.describe_cluster(false).await };
+    match &proxy.access {
+        Access::Open(own) => describe_cluster(&proxy, &own.clients).await?,
+        Access::Logins(logins) => {
+            let reached = tokio::time::timeout(READY_WAIT_MAX, logins.reach_cluster()).await;
+            reached
+                .ok()
+                .and_then(Result::ok)
+                .ok_or_else(|| RestError::unavailable("The cluster cannot be reached."))?;
+        }
+    }
+    Ok(with_type(json(&Status { status: "ready" }), JSON))
+}
+
+async fn describe_cluster(proxy: &Proxy, clients: &Clients) -> Result<(), RestError> {
+    let asked = async { clients.admin().await?.describe_cluster(false).await };
     let answered = tokio::time::timeout(READY_WAIT_MAX, asked).await;
     let servers = proxy.config.clients.admin.get("bootstrap.servers").unwrap_or_default();
     let silent = |_| RestError::unavailable(format!("{servers}: no answer within {} s", READY_WAIT_MAX.as_secs()));
     answered.map_err(silent)??;
-    Ok(with_type(json(&Status { status: "ready" }), JSON))
+    Ok(())
 }
 
 #[utoipa::path(

@@ -7,16 +7,18 @@ use std::time::Duration;
 
 use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets, PendingCommit, StartAt};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use dohle_protocol::ErrorCode;
 use regex_lite::Regex;
 use tokio::time::Instant;
 
+use crate::clients::Clients;
 use crate::delivered::{Delivered, Watcher};
 use crate::error::RestError;
 use crate::instance::InstanceSettings;
 use crate::limits::{
     AUTO_COMMIT_INTERVAL, FETCH_BYTES_MAX, FIRST_ASSIGNMENT_WAIT_MAX, HELD_IDLE_MAX, LEAVE_TIMEOUT, POLL_RECORDS_MAX, READ_RECORDS_MAX,
+    REJOINS_MAX,
 };
-use crate::proxy::Proxy;
 
 const IDLE_POLL: Duration = Duration::from_secs(3600);
 
@@ -32,6 +34,8 @@ pub(crate) struct Reader {
     held_bytes: usize,
     /// Met while nobody was there to be told.
     failure: Option<ConsumeError>,
+    /// Refusals that were not told, since it last worked. They count across reads, which may be too short to meet several.
+    rejoins: u32,
 }
 
 /// What the instance reads. The three ways exclude each other.
@@ -53,15 +57,15 @@ pub(crate) struct ReadWish {
 }
 
 impl Reader {
-    pub(crate) async fn connect(settings: &InstanceSettings, delivered: Arc<Delivered>, proxy: &Proxy) -> Result<Reader, RestError> {
-        let mut properties = proxy.consumer_properties();
+    pub(crate) async fn connect(settings: &InstanceSettings, delivered: Arc<Delivered>, clients: &Clients) -> Result<Reader, RestError> {
+        let mut properties = clients.consumer_properties();
         properties.set("group.id", settings.group.as_str());
         properties.set("auto.offset.reset", settings.offset_reset.as_str());
         properties.set("enable.auto.commit", "false");
         properties.set_default("max.poll.records", POLL_RECORDS_MAX.to_string());
         properties.set_default("fetch.max.bytes", FETCH_BYTES_MAX.to_string());
         let config = ConsumerConfig::from_properties(&properties).map_err(RestError::invalid_consumer_config)?;
-        let mut consumer = proxy.consumer(config).await?;
+        let mut consumer = clients.consumer(config).await?;
         consumer.set_listener(Watcher::new(delivered.clone()));
         Ok(Reader {
             consumer,
@@ -73,6 +77,7 @@ impl Reader {
             held: VecDeque::new(),
             held_bytes: 0,
             failure: None,
+            rejoins: 0,
         })
     }
 
@@ -166,7 +171,15 @@ impl Reader {
                 break;
             }
             if let Some(failure) = self.failure.take_if(|_| self.held.is_empty()) {
-                return Err(failure.into());
+                if !is_refusal(&failure) || self.rejoins == REJOINS_MAX {
+                    self.rejoins = 0;
+                    return Err(failure.into());
+                }
+                // It may be of the past: this request may have brought the next token. A member that was refused does not try again by itself.
+                self.rejoins += 1;
+                if !matches!(self.wants, Wants::Partitions) {
+                    self.subscribe(self.wants.clone())?;
+                }
             }
             if self.failure.is_some() {
                 // Told when nothing is held any more.
@@ -301,6 +314,9 @@ impl Reader {
         };
         match polled {
             Ok(records) => {
+                if self.consumer.membership().is_some() || !records.is_empty() {
+                    self.rejoins = 0;
+                }
                 self.drop_revoked();
                 self.held_bytes += records.iter().map(size_of).sum::<usize>();
                 self.held.extend(records);
@@ -371,6 +387,17 @@ pub(crate) fn size_of(record: &ConsumerRecord) -> usize {
 
 fn is_of(record: &ConsumerRecord, tp: &TopicPartition) -> bool {
     record.partition == tp.partition && record.topic == tp.topic
+}
+
+/// Of the login, or of the right to be in the group.
+fn is_refusal(failure: &ConsumeError) -> bool {
+    let (ConsumeError::Client(error) | ConsumeError::Partition { reason: error, .. }) = failure else {
+        return false;
+    };
+    matches!(
+        error.code(),
+        Some(ErrorCode::SaslAuthenticationFailed | ErrorCode::GroupAuthorizationFailed)
+    )
 }
 
 fn exclusive() -> RestError {

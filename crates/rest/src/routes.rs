@@ -1,4 +1,4 @@
-//! Every endpoint, and what is done around each: what the client accepts, errors of HTTP itself, counting, CORS.
+//! Every endpoint, and what is done around each: logins, what the client accepts, errors of HTTP itself, counting, CORS.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::error::RestError;
 use crate::media::{Accepted, JSON};
 use crate::proxy::Proxy;
-use crate::{metrics, operations, v2, v3};
+use crate::{caller, metrics, operations, v2, v3};
 
 pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
     let (operations, mut document) = OpenApiRouter::with_openapi(Document::openapi())
@@ -33,11 +33,11 @@ pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
     let v3 = v3
         .method_not_allowed_fallback(other_method)
         .layer(middleware::from_fn(negotiate_json));
-    let mut router = operations
-        .merge(openapi(&document))
-        .merge(v2)
-        .merge(v3)
-        .layer(middleware::from_fn_with_state(proxy.clone(), metrics::count));
+    let mut router = operations.merge(openapi(&document)).merge(v2).merge(v3);
+    if proxy.config.logins.is_some() {
+        router = router.layer(middleware::from_fn_with_state(proxy.clone(), caller::admit));
+    }
+    router = router.layer(middleware::from_fn_with_state(proxy.clone(), metrics::count));
     if let Some(cors) = proxy.config.cors.layer() {
         router = router.layer(cors);
     }

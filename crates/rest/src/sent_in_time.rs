@@ -5,19 +5,19 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use dohle_client::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 pub(crate) struct SentInTime {
-    stream: TcpStream,
+    stream: Stream,
     stall_max: Duration,
     /// Set while something waits to be sent.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
 impl SentInTime {
-    pub(crate) fn new(stream: TcpStream, stall_max: Duration) -> SentInTime {
+    pub(crate) fn new(stream: Stream, stall_max: Duration) -> SentInTime {
         SentInTime {
             stream,
             stall_max,
@@ -25,7 +25,7 @@ impl SentInTime {
         }
     }
 
-    fn in_time(&mut self, context: &mut Context<'_>, sent: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+    fn in_time<T>(&mut self, context: &mut Context<'_>, sent: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if sent.is_ready() {
             self.stalled = None;
             return sent;
@@ -58,10 +58,15 @@ impl AsyncWrite for SentInTime {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        // TLS holds bytes back until here. A flush with nothing to do is no progress of a write that waits.
+        match Pin::new(&mut self.stream).poll_flush(context) {
+            Poll::Pending => self.in_time(context, Poll::Pending),
+            done => done,
+        }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        let sent = Pin::new(&mut self.stream).poll_shutdown(context);
+        self.in_time(context, sent)
     }
 }

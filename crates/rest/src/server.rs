@@ -6,8 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use dohle_client::Stream;
+use dohle_tls::{ServerTls, subject_of};
 use futures_util::future::BoxFuture;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
@@ -16,8 +21,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower_http::normalize_path::NormalizePath;
 
+use crate::caller::Peer;
 use crate::config::RestConfig;
 use crate::limits::{ANSWER_STALL_MAX, CONNECTIONS_MAX, DRAIN_TIMEOUT, HEADERS_BYTES_MAX, HEADERS_MAX};
+use crate::logins::Proof;
 use crate::proxy::Proxy;
 use crate::routes;
 use crate::sent_in_time::SentInTime;
@@ -45,6 +52,7 @@ impl RestServer {
     }
 
     async fn begin(config: RestConfig, stall_max: Duration) -> Result<RestServer, ServeError> {
+        config.notes.iter().for_each(|note| tracing::warn!("{note}"));
         let mut listeners = Vec::new();
         for listener in &config.listeners {
             let failed = |source| ServeError {
@@ -52,19 +60,20 @@ impl RestServer {
                 source,
             };
             for address in listener.addresses().map_err(failed)? {
-                listeners.push(TcpListener::bind(address).await.map_err(failed)?);
+                listeners.push((TcpListener::bind(address).await.map_err(failed)?, listener.tls.clone()));
             }
         }
         let proxy = Proxy::new(config);
         let server = RestServer {
-            addresses: listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect(),
+            addresses: listeners.iter().filter_map(|(listener, _)| listener.local_addr().ok()).collect(),
             proxy: proxy.clone(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         };
         let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        for listener in listeners {
+        for (listener, tls) in listeners {
             let acceptor = Acceptor {
+                tls,
                 router: routes::router(&proxy),
                 proxy: proxy.clone(),
                 connections: connections.clone(),
@@ -75,7 +84,7 @@ impl RestServer {
             server.tasks.spawn(acceptor.run(listener));
         }
         let (reaped, stop) = (proxy, server.stop.clone());
-        server.tasks.spawn(async move { reaped.instances.expire_idle(stop).await });
+        server.tasks.spawn(async move { reaped.expire_idle(stop).await });
         Ok(server)
     }
 
@@ -102,6 +111,7 @@ impl RestServer {
 }
 
 struct Acceptor {
+    tls: Option<Arc<ServerTls>>,
     router: Router,
     proxy: Arc<Proxy>,
     connections: Arc<Semaphore>,
@@ -117,8 +127,8 @@ impl Acceptor {
             loop {
                 let permit = self.connections.clone().acquire_owned().await.expect("never closed");
                 match listener.accept().await {
-                    Ok((stream, _)) => {
-                        let served = self.serve(stream);
+                    Ok((stream, address)) => {
+                        let served = self.serve(stream, address);
                         self.tasks.spawn(async move {
                             served.await;
                             drop(permit);
@@ -135,11 +145,26 @@ impl Acceptor {
         .await;
     }
 
-    fn serve(&self, stream: TcpStream) -> impl Future<Output = ()> + Send + use<> {
+    fn serve(&self, stream: TcpStream, address: SocketAddr) -> impl Future<Output = ()> + Send + use<> {
         let service = TowerToHyperService::new(NormalizePath::trim_trailing_slash(self.router.clone()));
         let (proxy, stop, stall_max) = (self.proxy.clone(), self.stop.clone(), self.stall_max);
+        let tls = self.tls.clone();
         async move {
             let _ = stream.set_nodelay(true);
+            let opened = match &tls {
+                Some(tls) => stop
+                    .run_until_cancelled(Box::pin(encrypt(&proxy, stream, address, tls)))
+                    .await
+                    .flatten(),
+                None => Some(Stream::Plain(stream)),
+            };
+            let Some(stream) = opened else { return };
+            let certificate = tls.and_then(|tls| proof_of(&stream, &tls));
+            let peer = Arc::new(Peer { address, certificate });
+            let service = service_fn(move |mut request: Request<Incoming>| {
+                request.extensions_mut().insert(peer.clone());
+                service.call(request)
+            });
             proxy.metrics.connections.inc();
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
@@ -161,6 +186,26 @@ impl Acceptor {
             proxy.metrics.connections.dec();
         }
     }
+}
+
+/// The handshake has as much time as headers have.
+async fn encrypt(proxy: &Proxy, stream: TcpStream, address: SocketAddr, tls: &Arc<ServerTls>) -> Option<Stream> {
+    let accepted = tokio::time::timeout(proxy.config.headers_timeout, Stream::accept(stream, tls))
+        .await
+        .ok()?;
+    if let Some(failure) = accepted.as_ref().err().and_then(dohle_tls::explain) {
+        proxy.refusals.tell(address, &failure.reason);
+    }
+    accepted.ok()
+}
+
+fn proof_of(stream: &Stream, tls: &ServerTls) -> Option<Result<Proof, String>> {
+    let certificate = stream.certificate()?;
+    let subject = subject_of(certificate)?;
+    Some(match tls.user(certificate) {
+        Some(user) => Ok(Proof::Certificate { subject, user }),
+        None => Err(format!("confluent.rest.auth.ssl.principal.mapping.rules has no rule for {subject}")),
+    })
 }
 
 #[cfg(test)]

@@ -1,18 +1,21 @@
 //! The side that dials.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::sign::SingleCertAndKey;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::TlsConnector;
 
 use crate::server::certified;
-use crate::settings::{TlsError, TlsSettings};
+use crate::settings::{ClientRole, TlsError, TlsSettings};
+use crate::subject;
 use crate::trust::ServerVerifier;
 use crate::watched::Watched;
+use crate::witness::Witness;
 
 /// How a client encrypts its connections, and which servers it believes.
 pub struct ClientTls {
@@ -25,6 +28,24 @@ impl ClientTls {
     pub fn new(settings: TlsSettings) -> Result<ClientTls, TlsError> {
         let current = Watched::new(settings.clone(), make)?;
         Ok(ClientTls { settings, current })
+    }
+
+    /// The subjects of all keys in the key store, as RFC 2253 writes them.
+    pub fn subjects(settings: &TlsSettings) -> Result<Vec<String>, TlsError> {
+        Ok(keys_by_subject(settings)?.into_keys().collect())
+    }
+
+    /// A client that shows the certificate of this subject, from a key store with several. An error if there is none.
+    pub fn of_subject(mut settings: TlsSettings, subject: &str) -> Result<ClientTls, TlsError> {
+        settings.role = ClientRole::Subject(subject.to_owned());
+        ClientTls::new(settings)
+    }
+
+    /// For one look at a server. It believes any certificate, so no secret may be sent with it.
+    pub fn unverified(witness: Arc<Witness>) -> Result<ClientTls, TlsError> {
+        let mut settings = TlsSettings::read(&mut |_| None)?;
+        settings.role = ClientRole::Witness(witness);
+        ClientTls::new(settings)
     }
 
     pub fn connector(&self) -> TlsConnector {
@@ -60,17 +81,36 @@ pub fn server_name(host: &str) -> Option<ServerName<'static>> {
 
 fn make(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
     let provider = Arc::new(settings.provider()?);
-    let verifier = ServerVerifier::new(settings.trusted()?, settings.checks_names, &provider);
+    let verifier = match &settings.role {
+        ClientRole::Witness(witness) => ServerVerifier::believing_all(Arc::clone(witness), &provider),
+        ClientRole::Own | ClientRole::Subject(_) => ServerVerifier::new(settings.trusted()?, settings.checks_names, &provider),
+    };
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(settings.versions())
         .map_err(|error| TlsError(format!("ssl.cipher.suites and ssl.enabled.protocols do not fit together: {error}")))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    Ok(Arc::new(match settings.identity()? {
-        None => builder.with_no_client_auth(),
-        Some(identity) => {
-            let certified = certified(identity, &provider).map_err(|reason| settings.wrong_key_store(&reason))?;
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified)))
+    let key = match &settings.role {
+        ClientRole::Witness(witness) => return Ok(Arc::new(builder.with_client_cert_resolver(Arc::clone(witness) as _))),
+        ClientRole::Subject(subject) => {
+            let key = keys_by_subject(settings)?.remove(subject);
+            key.ok_or_else(|| format!("it holds no key for {}", subject.escape_debug()))
         }
-    }))
+        ClientRole::Own => match settings.identity()? {
+            Some(identity) => certified(identity, &provider),
+            None => return Ok(Arc::new(builder.with_no_client_auth())),
+        },
+    };
+    let key = key.map_err(|reason| settings.wrong_key_store(&reason))?;
+    Ok(Arc::new(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))))
+}
+
+fn keys_by_subject(settings: &TlsSettings) -> Result<BTreeMap<String, CertifiedKey>, TlsError> {
+    let provider = settings.provider()?;
+    let mut keys = BTreeMap::new();
+    for identity in settings.identities()? {
+        let key = certified(identity, &provider).map_err(|reason| settings.wrong_key_store(&reason))?;
+        keys.extend(key.cert.first().and_then(subject::of).map(|subject| (subject, key)));
+    }
+    Ok(keys)
 }

@@ -22,10 +22,13 @@ mod test_certificates;
 mod tests;
 mod trust;
 mod watched;
+mod witness;
 
 pub use authority::Authority;
 pub use client::{ClientTls, server_name};
 pub use failure::{Failure, explain};
 pub use server::ServerTls;
 pub use settings::{TlsError, TlsSettings};
+pub use subject::of as subject_of;
 pub use tokio_rustls;
+pub use witness::{SeenCertificate, Witness};

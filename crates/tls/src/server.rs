@@ -46,6 +46,11 @@ impl ServerTls {
         self.current.get().ends
     }
 
+    /// Whether clients are asked for certificates.
+    pub fn asks_for_certificates(&self) -> bool {
+        self.settings.client_auth != ClientAuth::None
+    }
+
     /// Whether a file is another than the one that was read. This costs a question to the file system for each.
     pub fn has_changed(&self) -> bool {
         self.current.has_changed()

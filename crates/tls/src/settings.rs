@@ -3,6 +3,7 @@
 use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
@@ -11,6 +12,7 @@ use rustls::{CipherSuite, SupportedProtocolVersion};
 
 use crate::principal_rules::PrincipalRules;
 use crate::stores::{self, Identity};
+use crate::witness::Witness;
 
 /// Why connections cannot be encrypted as the settings ask, for the person who has written them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,6 +31,18 @@ pub struct TlsSettings {
     versions: Vec<&'static SupportedProtocolVersion>,
     /// Empty: all.
     cipher_suites: Vec<String>,
+    pub(crate) role: ClientRole,
+}
+
+/// As whom a client comes. No setting changes it.
+#[derive(Clone)]
+pub(crate) enum ClientRole {
+    /// With the first key of the key store, if there is one.
+    Own,
+    /// With the key whose certificate has this subject.
+    Subject(String),
+    /// Without a key, and believing every server.
+    Witness(Arc<Witness>),
 }
 
 /// `ssl.client.auth`.
@@ -84,6 +98,7 @@ impl TlsSettings {
             client_auth,
             checks_names: !names.is_empty(),
             trusts_own_chain: false,
+            role: ClientRole::Own,
             principals: PrincipalRules::parse(&rules).map_err(|reason| TlsError(format!("ssl.principal.mapping.rules: {reason}")))?,
             versions: versions(&mut text)?,
             cipher_suites: list(&text("ssl.cipher.suites").unwrap_or_default()).map(str::to_owned).collect(),
@@ -111,6 +126,13 @@ impl TlsSettings {
         let Some(store) = &self.key_store else { return Ok(None) };
         let read = |bytes: &[u8]| stores::identity(bytes, store.password.as_deref(), store.key_password.as_deref());
         store.read(read).map(Some)
+    }
+
+    /// All keys of the key store; none if there is no key store.
+    pub(crate) fn identities(&self) -> Result<Vec<Identity>, TlsError> {
+        let Some(store) = &self.key_store else { return Ok(Vec::new()) };
+        let (password, key_password) = (store.password.as_deref(), store.key_password.as_deref());
+        store.read(|bytes| stores::identities(bytes, password, key_password)?.into_iter().collect())
     }
 
     /// The certificates of the trust store, or of the system if there is none.

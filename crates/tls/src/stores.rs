@@ -48,32 +48,50 @@ impl Format {
 
 /// The first private key of a key store.
 pub(crate) fn identity(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Identity, String> {
+    let all = identities(bytes, password, key_password)?;
+    if all.len() > 1 && Format::of(bytes)? == Format::Pem {
+        return Err("it holds more than one private key".to_owned());
+    }
+    all.into_iter().next().ok_or_else(no_key)?
+}
+
+/// Each private key of a key store, or why it cannot be read: keys may have passwords of their own.
+pub(crate) fn identities(
+    bytes: &[u8],
+    password: Option<&str>,
+    key_password: Option<&str>,
+) -> Result<Vec<Result<Identity, String>>, String> {
     let key_password = key_password.or(password);
-    match Format::of(bytes)? {
-        Format::Pem => identity_of_pem(&sections(bytes)?, key_password),
+    Ok(match Format::of(bytes)? {
+        Format::Pem => {
+            let sections = sections(bytes)?;
+            let keys = sections.iter().filter_map(|section| private_key(section, key_password));
+            let identity = |key| Identity {
+                key,
+                certificates: certificates(&sections),
+            };
+            keys.map(|key| key.map(identity)).collect()
+        }
         Format::Pkcs12 => {
             let archive = pkcs12(bytes, password)?;
-            let first = archive.keys.first().ok_or_else(no_key)?;
-            Ok(Identity {
-                key: PrivatePkcs8KeyDer::from(first.key.as_der().to_vec()).into(),
+            let all = archive.keys.iter().map(|bag| Identity {
+                key: PrivatePkcs8KeyDer::from(bag.key.as_der().to_vec()).into(),
                 certificates: archive.certs.iter().map(|bag| owned(bag.cert.as_der())).collect(),
-            })
+            });
+            all.map(Ok).collect()
         }
         Format::Jks => {
-            let entries = jks::entries(bytes, password)?;
-            let first = entries.into_iter().find_map(|entry| match entry {
-                Entry::Key { masked, chain } => Some((masked, chain)),
+            let identity = |entry| match entry {
+                Entry::Key { masked, chain } => Some(jks::unlock(&masked, key_password.unwrap_or_default()).map(|key| Identity {
+                    key: PrivatePkcs8KeyDer::from(key).into(),
+                    certificates: chain.into_iter().map(CertificateDer::from).collect(),
+                })),
                 Entry::Certificate(_) => None,
-            });
-            let (masked, chain) = first.ok_or_else(no_key)?;
-            let key = jks::unlock(&masked, key_password.unwrap_or_default())?;
-            Ok(Identity {
-                key: PrivatePkcs8KeyDer::from(key).into(),
-                certificates: chain.into_iter().map(CertificateDer::from).collect(),
-            })
+            };
+            jks::entries(bytes, password)?.into_iter().filter_map(identity).collect()
         }
-        Format::Certificate => Err(no_key()),
-    }
+        Format::Certificate => Vec::new(),
+    })
 }
 
 /// The certificates that a trust store vouches for. Of a private key that is the one which belongs to it.
@@ -101,18 +119,6 @@ pub(crate) fn trusted(bytes: &[u8], password: Option<&str>) -> Result<Vec<Certif
         true => Err("it holds no certificate".to_owned()),
         false => Ok(found),
     }
-}
-
-fn identity_of_pem(sections: &[Section], password: Option<&str>) -> Result<Identity, String> {
-    let mut keys = sections.iter().filter_map(|section| private_key(section, password));
-    let key = keys.next().ok_or_else(no_key)??;
-    if keys.next().is_some() {
-        return Err("it holds more than one private key".to_owned());
-    }
-    Ok(Identity {
-        key,
-        certificates: certificates(sections),
-    })
 }
 
 /// `None`: the section is something else.

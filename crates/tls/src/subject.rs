@@ -21,7 +21,7 @@ const WORDS: [(&str, &str); 9] = [
 ];
 
 /// `None` for what is no certificate.
-pub(crate) fn of(certificate: &CertificateDer<'_>) -> Option<String> {
+pub fn of(certificate: &CertificateDer<'_>) -> Option<String> {
     certificate::parse(certificate).map(|parsed| name(parsed.subject()))
 }
 

@@ -210,8 +210,8 @@ fn settings_that_cannot_be_are_named() {
     for (pairs, expected) in [
         (&[][..], "ssl.keystore.location is not set"),
         (
-            &[("ssl.keystore.location", "/nonexistent")],
-            "ssl.keystore.location=/nonexistent: No such file",
+            &[("ssl.keystore.location", "no-such-file.pem")],
+            "ssl.keystore.location=no-such-file.pem: No such file",
         ),
         (
             &[("ssl.keystore.type", "BCFKS")],

@@ -11,6 +11,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 
+use crate::witness::Witness;
 use crate::{certificate, old_certificates};
 
 /// The certificates of a trust store.
@@ -79,12 +80,25 @@ pub(crate) struct ServerVerifier {
     trust: Trust,
     /// Whether a certificate must be for the host that was dialled.
     checks_names: bool,
+    /// It is shown the certificates in place of any check.
+    witness: Option<Arc<Witness>>,
 }
 
 impl ServerVerifier {
     pub(crate) fn new(certificates: Vec<CertificateDer<'static>>, checks_names: bool, provider: &CryptoProvider) -> ServerVerifier {
         let trust = Trust::new(certificates, provider);
-        ServerVerifier { trust, checks_names }
+        ServerVerifier {
+            trust,
+            checks_names,
+            witness: None,
+        }
+    }
+
+    pub(crate) fn believing_all(witness: Arc<Witness>, provider: &CryptoProvider) -> ServerVerifier {
+        ServerVerifier {
+            witness: Some(witness),
+            ..ServerVerifier::new(Vec::new(), false, provider)
+        }
     }
 
     fn verify_name(&self, end_entity: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
@@ -113,6 +127,10 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if let Some(witness) = &self.witness {
+            witness.see(end_entity, intermediates);
+            return Ok(ServerCertVerified::assertion());
+        }
         let Trust {
             authorities, algorithms, ..
         } = &self.trust;

@@ -77,7 +77,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-text",
         ],
     ),
-    ("dohle-rest", &["dohle-protocol", "dohle-client", "dohle-text"]),
+    (
+        "dohle-rest",
+        &["dohle-protocol", "dohle-client", "dohle-text", "dohle-auth", "dohle-tls"],
+    ),
     (
         "dohle",
         &[

@@ -94,7 +94,6 @@ pub(super) fn take(left: &mut Properties) -> Found {
 fn is_guard(key: &str, value: &str) -> bool {
     let value = value.to_ascii_lowercase();
     match key {
-        "authentication.method" => !matches!(value.as_str(), "" | "none"),
         "api.endpoints.allowlist" | "api.endpoints.blocklist" => !value.is_empty(),
         // Plug-ins: those of security say so in their names.
         _ if key.ends_with(".classes") || key.ends_with(".class") => value.contains("secur") || value.contains("auth"),
@@ -125,7 +124,6 @@ mod tests {
     fn what_restricts_is_told_from_what_does_not() {
         let mut properties = Properties::default();
         for (key, value) in [
-            ("authentication.method", "BASIC"),
             ("authentication.realm", "KafkaRest"),
             ("api.endpoints.blocklist", "api.v3.acls.*"),
             (
@@ -145,14 +143,7 @@ mod tests {
         assert_eq!(properties.keys().collect::<Vec<_>>(), ["id"]);
         assert_eq!(found.limits, ["rate.limit.enable=true"]);
         let guards: Vec<_> = found.guards.iter().filter_map(|pair| pair.split('=').next()).collect();
-        assert_eq!(
-            guards,
-            [
-                "api.endpoints.blocklist",
-                "authentication.method",
-                "kafka.rest.resource.extension.class"
-            ]
-        );
+        assert_eq!(guards, ["api.endpoints.blocklist", "kafka.rest.resource.extension.class"]);
         assert_eq!(found.idle.len(), 5, "{:?}", found.idle);
     }
 }

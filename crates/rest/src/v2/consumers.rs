@@ -1,22 +1,20 @@
 //! Consumer instances come and go.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
 use crate::answer::{Answer, Segments, check_name, escaped, json, no_content};
 use crate::body::RequestBody;
+use crate::caller::Caller;
 use crate::config::RestConfig;
 use crate::error::{ErrorBody, RestError};
 use crate::format::Format;
 use crate::instance::InstanceSettings;
 use crate::json::whole_number;
 use crate::limits::FETCH_BYTES_MIN;
-use crate::proxy::Proxy;
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -48,22 +46,22 @@ struct Created<'a> {
     request_body(content = CreateRequest, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 200, description = "The new instance", body = Created), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn create(State(proxy): State<Arc<Proxy>>, Segments(group): Segments<String>, body: RequestBody) -> Answer {
+pub(super) async fn create(caller: Caller, Segments(group): Segments<String>, body: RequestBody) -> Answer {
     check_name(&group)?;
     let request = if body.is_empty() { CreateRequest::default() } else { body.parse()? };
-    let settings = settings(&proxy.config, &group, &request)?;
+    let settings = settings(&caller.proxy.config, &group, &request)?;
     let id = match request.id.or(request.name) {
         Some(id) => id,
         None => {
-            let server = proxy.config.id.as_ref().map(|id| format!("{id}-")).unwrap_or_default();
+            let server = caller.proxy.config.id.as_ref().map(|id| format!("{id}-")).unwrap_or_default();
             format!("rest-consumer-{server}{}", Uuid::new_v4())
         }
     };
     check_name(&id)?;
-    proxy.instances.create(&group, &id, settings)?;
+    caller.proxy.instances.create(&caller.user, &group, &id, settings)?;
     let base_uri = format!(
         "{}/consumers/{}/instances/{}",
-        proxy.config.advertised,
+        caller.proxy.config.advertised,
         escaped(&group),
         escaped(&id)
     );
@@ -126,7 +124,7 @@ fn number(key: &str, text: Option<&str>, range: std::ops::RangeInclusive<i64>) -
     params(("group" = String, Path), ("instance" = String, Path)),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn delete(State(proxy): State<Arc<Proxy>>, Segments((group, id)): Segments<(String, String)>) -> Answer {
-    proxy.instances.delete(&group, &id).await?;
+pub(super) async fn delete(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
+    caller.proxy.instances.delete(&caller.user, &group, &id).await?;
     Ok(no_content())
 }

@@ -1,8 +1,5 @@
 //! What an instance's group has committed.
 
-use std::sync::Arc;
-
-use axum::extract::State;
 use dohle_client::consumer::{OffsetAndMetadata, Offsets};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -10,8 +7,8 @@ use utoipa::ToSchema;
 use super::{PartitionName, Partitions};
 use crate::answer::{Answer, Parameters, Segments, json};
 use crate::body::RequestBody;
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
-use crate::proxy::Proxy;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -56,15 +53,15 @@ struct CommittedOffset {
     responses((status = 200, description = "Committed", body = Vec<Object>), (status = "default", description = "An error", body = ErrorBody))
 )]
 pub(super) async fn commit(
-    State(proxy): State<Arc<Proxy>>,
+    caller: Caller,
     Segments((group, id)): Segments<(String, String)>,
     Parameters(parameters): Parameters<CommitParameters>,
     body: RequestBody,
 ) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
+    let instance = caller.instance(&group, &id)?;
     let offsets = if body.is_empty() { None } else { Some(wanted(body.parse()?)?) };
     let wait = parameters.r#async.as_deref() != Some("true");
-    let mut visit = instance.visit(&proxy).await?;
+    let mut visit = instance.visit().await?;
     let seen = visit.seen();
     instance.unless_closed(visit.reader().commit(offsets, wait, seen)).await?;
     Ok(json(&[(); 0]))
@@ -96,17 +93,13 @@ fn wanted(request: CommitRequest) -> Result<Offsets, RestError> {
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 200, description = "What is committed", body = Committed), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn committed(
-    State(proxy): State<Arc<Proxy>>,
-    Segments((group, id)): Segments<(String, String)>,
-    body: RequestBody,
-) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
+pub(super) async fn committed(caller: Caller, Segments((group, id)): Segments<(String, String)>, body: RequestBody) -> Answer {
+    let instance = caller.instance(&group, &id)?;
     if body.is_empty() {
         return Err(RestError::no_partition());
     }
     let partitions = body.parse::<Partitions>()?.checked()?;
-    let committed = instance.visit(&proxy).await?.reader().committed(&partitions);
+    let committed = instance.visit().await?.reader().committed(&partitions);
     let committed = committed.await?.into_iter().map(|(tp, committed)| CommittedOffset {
         topic: tp.topic.to_string(),
         partition: tp.partition,

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::State;
 use dohle_client::consumer::{ConsumeError, StartAt};
 use dohle_client::{ConsumerConfig, ConsumerRecord, TopicPartition};
 use serde::Deserialize;
@@ -13,11 +12,11 @@ use tokio::time::Instant;
 use super::records::{Include, render};
 use super::topics::must_exist;
 use crate::answer::{Answer, Parameters, Segments, records};
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::format::Format;
 use crate::limits::{FETCH_BYTES_MAX, POLL_RECORDS_MAX, READ_RECORDS_MAX, READ_TIMEOUT_MAX};
 use crate::media::Accepted;
-use crate::proxy::Proxy;
 use crate::reader::size_of;
 
 #[derive(Deserialize)]
@@ -39,7 +38,7 @@ pub(super) struct PartitionReadParameters {
     responses((status = 200, description = "Records from an offset on", body = Vec<Object>), (status = "default", description = "An error", body = ErrorBody))
 )]
 pub(super) async fn read(
-    State(proxy): State<Arc<Proxy>>,
+    caller: Caller,
     Segments((topic, index)): Segments<(String, i32)>,
     Parameters(parameters): Parameters<PartitionReadParameters>,
     Extension(accepted): Extension<Arc<Accepted>>,
@@ -51,16 +50,16 @@ pub(super) async fn read(
     if parameters.offset.is_some_and(|offset| offset < 0) {
         return Err(RestError::unprocessable("offset must be greater than or equal to 0"));
     }
-    must_exist(&proxy, &topic, index).await?;
-    let read = proxy.begin_read()?;
+    must_exist(&caller, &topic, index).await?;
+    let read = caller.proxy.begin_read()?;
     let start = parameters.offset.map_or(StartAt::Earliest, StartAt::Offset);
     let tp = TopicPartition::new(topic, index);
-    let gathered = gather(&proxy, tp, start, &parameters).await?;
-    let bytes = proxy.answers.take(gathered.iter().map(size_of).sum())?;
+    let gathered = gather(&caller, tp, start, &parameters).await?;
+    let bytes = caller.proxy.answers.take(gathered.iter().map(size_of).sum())?;
     let mut body = vec![b'['];
     for (position, record) in gathered.iter().enumerate() {
         match render(record, format, include, &mut body) {
-            Ok(()) => proxy.metrics.consumed.inc(),
+            Ok(()) => caller.proxy.metrics.consumed.inc(),
             Err(error) if position == 0 => return Err(error),
             // The next request begins with it, and is told.
             Err(_) => break,
@@ -72,24 +71,26 @@ pub(super) async fn read(
 
 /// Waits for the first record, and takes what has arrived along with it.
 async fn gather(
-    proxy: &Proxy,
+    caller: &Caller,
     tp: TopicPartition,
     start: StartAt,
     parameters: &PartitionReadParameters,
 ) -> Result<Vec<ConsumerRecord>, RestError> {
     let count = parameters.count.unwrap_or(POLL_RECORDS_MAX).min(READ_RECORDS_MAX);
-    let timeout = parameters.timeout.map_or(proxy.config.request_timeout, Duration::from_millis);
+    let timeout = parameters
+        .timeout
+        .map_or(caller.proxy.config.request_timeout, Duration::from_millis);
     let deadline = Instant::now() + timeout.min(READ_TIMEOUT_MAX);
-    let mut properties = proxy.consumer_properties();
+    let mut properties = caller.clients().consumer_properties();
     properties.set("auto.offset.reset", "none");
     properties.set("max.poll.records", count.clamp(1, POLL_RECORDS_MAX).to_string());
     properties.set_default("fetch.max.bytes", FETCH_BYTES_MAX.to_string());
     let config = ConsumerConfig::from_properties(&properties).map_err(RestError::kafka)?;
-    let mut consumer = proxy.consumer(config).await?;
+    let mut consumer = caller.clients().consumer(config).await?;
     consumer.assign([(tp, start)]);
     let mut records: Vec<ConsumerRecord> = Vec::new();
     let mut bytes = 0;
-    while records.len() < count && bytes < proxy.config.read_bytes_max {
+    while records.len() < count && bytes < caller.proxy.config.read_bytes_max {
         let wait = if records.is_empty() {
             deadline.saturating_duration_since(Instant::now())
         } else {

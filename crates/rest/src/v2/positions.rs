@@ -1,9 +1,7 @@
 //! Where an instance goes on reading.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use axum::extract::State;
 use dohle_client::TopicPartition;
 use dohle_client::admin::offsets::at;
 use dohle_client::consumer::OffsetAndMetadata;
@@ -13,9 +11,9 @@ use utoipa::ToSchema;
 use super::{PartitionName, Partitions};
 use crate::answer::{Answer, Segments, no_content};
 use crate::body::RequestBody;
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::offsets::offsets_at;
-use crate::proxy::Proxy;
 use crate::time_text;
 
 #[derive(Deserialize, ToSchema)]
@@ -61,7 +59,7 @@ type Wishes = Vec<(TopicPartition, Target, String)>;
     request_body(content = SeekRequest, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn seek(State(proxy): State<Arc<Proxy>>, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
+pub(super) async fn seek(caller: Caller, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
     let request: SeekRequest = body.parse()?;
     let mut wishes = Wishes::new();
     for wish in request.offsets {
@@ -85,7 +83,7 @@ pub(super) async fn seek(State(proxy): State<Arc<Proxy>>, Segments(name): Segmen
             .ok_or_else(|| RestError::bad_request(format!("timestamp={} is not a time in ISO 8601 since 1970.", wish.timestamp)))?;
         wishes.push((tp.checked()?, Target::Time(time_ms), wish.metadata.unwrap_or_default()));
     }
-    go_to(&proxy, name, wishes).await
+    go_to(&caller, name, wishes).await
 }
 
 #[utoipa::path(
@@ -96,12 +94,8 @@ pub(super) async fn seek(State(proxy): State<Arc<Proxy>>, Segments(name): Segmen
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn seek_to_beginning(
-    State(proxy): State<Arc<Proxy>>,
-    Segments(name): Segments<(String, String)>,
-    body: RequestBody,
-) -> Answer {
-    go_to(&proxy, name, all_at(&body, at::EARLIEST)?).await
+pub(super) async fn seek_to_beginning(caller: Caller, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
+    go_to(&caller, name, all_at(&body, at::EARLIEST)?).await
 }
 
 #[utoipa::path(
@@ -112,8 +106,8 @@ pub(super) async fn seek_to_beginning(
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn seek_to_end(State(proxy): State<Arc<Proxy>>, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
-    go_to(&proxy, name, all_at(&body, at::LATEST)?).await
+pub(super) async fn seek_to_end(caller: Caller, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
+    go_to(&caller, name, all_at(&body, at::LATEST)?).await
 }
 
 fn all_at(body: &RequestBody, time: i64) -> Result<Wishes, RestError> {
@@ -121,15 +115,15 @@ fn all_at(body: &RequestBody, time: i64) -> Result<Wishes, RestError> {
     Ok(partitions.into_iter().map(|tp| (tp, Target::Time(time), String::new())).collect())
 }
 
-async fn go_to(proxy: &Proxy, (group, id): (String, String), wishes: Wishes) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
-    let mut visit = instance.visit(proxy).await?;
+async fn go_to(caller: &Caller, (group, id): (String, String), wishes: Wishes) -> Answer {
+    let instance = caller.instance(&group, &id)?;
+    let mut visit = instance.visit().await?;
     instance
         .unless_closed(async {
             // Asked first, so that a partition that nobody knows is not looked for.
             let partitions: Vec<TopicPartition> = wishes.iter().map(|(tp, _, _)| tp.clone()).collect();
             visit.reader().must_have(&partitions).await?;
-            let times = found_times(proxy, &wishes).await?;
+            let times = found_times(caller, &wishes).await?;
             let offsets = wishes.into_iter().map(|(tp, target, metadata)| {
                 let offset = match target {
                     Target::Offset(offset) => offset,
@@ -148,12 +142,12 @@ async fn go_to(proxy: &Proxy, (group, id): (String, String), wishes: Wishes) -> 
 }
 
 /// The offsets of all that is wished for by time; the end where no record is that late.
-async fn found_times(proxy: &Proxy, wishes: &Wishes) -> Result<BTreeMap<TopicPartition, i64>, RestError> {
+async fn found_times(caller: &Caller, wishes: &Wishes) -> Result<BTreeMap<TopicPartition, i64>, RestError> {
     let times = wishes.iter().filter_map(|(tp, target, _)| match target {
         Target::Time(time) => Some((tp.clone(), *time)),
         Target::Offset(_) => None,
     });
-    let admin = proxy.admin().await?;
+    let admin = caller.clients().admin().await?;
     let mut found = offsets_at(&admin, &times.collect()).await?;
     let too_late = found.iter().filter(|(_, offset)| **offset == -1);
     let ends = too_late.map(|(tp, _)| (tp.clone(), at::LATEST)).collect();

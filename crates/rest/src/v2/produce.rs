@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use dohle_client::cluster::Topics;
@@ -15,11 +14,11 @@ use utoipa::ToSchema;
 
 use crate::answer::{Answer, Segments, check_topic, json};
 use crate::body::RequestBody;
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::format::Format;
 use crate::limits::TOPIC_WAIT_MAX;
 use crate::media::Media;
-use crate::proxy::Proxy;
 
 /// What the type of a body with records may be.
 const FORMATS: &str = "application/json or application/vnd.kafka.json.v2+json (also binary or text)";
@@ -82,14 +81,14 @@ struct RecordOutcome {
     request_body(content = Object, content_type = "application/vnd.kafka.json.v2+json", description = "Records; the content type names their format"),
     responses((status = 200, description = "What became of each record", body = ProduceAnswer), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn to_topic(State(proxy): State<Arc<Proxy>>, Segments(topic): Segments<String>, body: RequestBody) -> Answer {
+pub(super) async fn to_topic(caller: Caller, Segments(topic): Segments<String>, body: RequestBody) -> Answer {
     check_topic(&topic)?;
     must_hold_records(&body)?;
     let request: ProduceRequest<TopicRecord> = body.parse()?;
     let topic = Arc::from(topic);
     let records = decode(&topic, &body, &request)?;
-    wait_for_topic(&proxy, &topic).await?;
-    produce(&proxy, records, body).await
+    wait_for_topic(&caller, &topic).await?;
+    produce(&caller, records, body).await
 }
 
 #[utoipa::path(
@@ -100,11 +99,7 @@ pub(super) async fn to_topic(State(proxy): State<Arc<Proxy>>, Segments(topic): S
     request_body(content = Object, content_type = "application/vnd.kafka.json.v2+json", description = "Records; the content type names their format"),
     responses((status = 200, description = "What became of each record", body = ProduceAnswer), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn to_partition(
-    State(proxy): State<Arc<Proxy>>,
-    Segments((topic, partition)): Segments<(String, i32)>,
-    body: RequestBody,
-) -> Answer {
+pub(super) async fn to_partition(caller: Caller, Segments((topic, partition)): Segments<(String, i32)>, body: RequestBody) -> Answer {
     check_topic(&topic)?;
     must_hold_records(&body)?;
     let request: ProduceRequest<PartitionRecord> = body.parse()?;
@@ -125,9 +120,9 @@ pub(super) async fn to_partition(
     };
     let topic = Arc::from(topic);
     let records = decode(&topic, &body, &request)?;
-    let known = wait_for_topic(&proxy, &topic).await?;
+    let known = wait_for_topic(&caller, &topic).await?;
     if usize::try_from(partition).is_ok_and(|index| index < known) {
-        return produce(&proxy, records, body).await;
+        return produce(&caller, records, body).await;
     }
     Err(RestError::no_partition())
 }
@@ -178,8 +173,8 @@ fn schema_refusal(request: &ProduceRequest<TopicRecord<'_>>) -> RestError {
     RestError::serialization("Records with schemas cannot be written: there is no schema registry.")
 }
 
-async fn produce(proxy: &Proxy, records: Vec<ProducerRecord>, body: RequestBody) -> Result<Response, RestError> {
-    let producer = proxy.producer().await?;
+async fn produce(caller: &Caller, records: Vec<ProducerRecord>, body: RequestBody) -> Result<Response, RestError> {
+    let producer = caller.clients().producer().await?;
     let mut sent: Vec<Result<Delivery, ProduceError>> = Vec::with_capacity(records.len());
     for record in records {
         sent.push(producer.send(record).await);
@@ -203,8 +198,8 @@ async fn produce(proxy: &Proxy, records: Vec<ProducerRecord>, body: RequestBody)
         };
         offsets.push(outcome);
     }
-    proxy.metrics.produce_failures.inc_by(failures);
-    proxy.metrics.produced.inc_by(offsets.len() as u64 - failures);
+    caller.proxy.metrics.produce_failures.inc_by(failures);
+    caller.proxy.metrics.produced.inc_by(offsets.len() as u64 - failures);
     let mut response = json(&ProduceAnswer {
         offsets,
         key_schema_id: None,
@@ -215,8 +210,8 @@ async fn produce(proxy: &Proxy, records: Vec<ProducerRecord>, body: RequestBody)
 }
 
 /// The number of the topic's partitions; it is created if the cluster does so.
-pub(crate) async fn wait_for_topic(proxy: &Proxy, topic: &Arc<str>) -> Result<usize, RestError> {
-    let cluster = proxy.cluster().await?;
+pub(crate) async fn wait_for_topic(caller: &Caller, topic: &Arc<str>) -> Result<usize, RestError> {
+    let cluster = caller.clients().cluster().await?;
     let waited = cluster.wait_for_topic(topic, true, TOPIC_WAIT_MAX).await;
     match waited {
         Ok(metadata) => Ok(metadata.topic(topic).map_or(0, |topic| topic.partitions.len())),

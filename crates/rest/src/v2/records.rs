@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::State;
 use axum::http::Method;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,11 +12,11 @@ use serde::Deserialize;
 use std::io::Write;
 
 use crate::answer::{Answer, Parameters, Segments, no_content, records};
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::format::{Format, push_string};
 use crate::limits::READ_TIMEOUT_MAX;
 use crate::media::Accepted;
-use crate::proxy::Proxy;
 use crate::reader::ReadWish;
 
 #[derive(Deserialize)]
@@ -44,13 +43,13 @@ pub(super) struct Include {
     responses((status = 200, description = "The next records", body = Vec<Object>), (status = "default", description = "An error", body = ErrorBody))
 )]
 pub(super) async fn read(
-    State(proxy): State<Arc<Proxy>>,
+    caller: Caller,
     Segments((group, id)): Segments<(String, String)>,
     Parameters(parameters): Parameters<ReadParameters>,
     Extension(accepted): Extension<Arc<Accepted>>,
     method: Method,
 ) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
+    let instance = caller.instance(&group, &id)?;
     let settings = &instance.settings;
     let content_type = accepted.records(settings.format).ok_or_else(RestError::format_mismatch)?;
     let include = Include::of(parameters.include.as_deref().unwrap_or_default())?;
@@ -58,23 +57,23 @@ pub(super) async fn read(
         // The records would be lost with the body that it does not have.
         return Ok(no_content());
     }
-    let wish = wish(&proxy, settings.request_timeout, settings.fetch_bytes_min, &parameters);
-    let read = proxy.begin_read()?;
-    let mut visit = instance.visit(&proxy).await?;
+    let wish = wish(&caller, settings.request_timeout, settings.fetch_bytes_min, &parameters);
+    let read = caller.proxy.begin_read()?;
+    let mut visit = instance.visit().await?;
     let seen = visit.seen();
     let reader = visit.reader();
     instance.unless_closed(reader.read(&wish, seen)).await?;
-    let bytes = proxy.answers.take(reader.deliverable_bytes(wish.bytes_max))?;
+    let bytes = caller.proxy.answers.take(reader.deliverable_bytes(wish.bytes_max))?;
     let mut body = vec![b'['];
     let count = reader.deliver(wish.bytes_max, |record| render(record, settings.format, include, &mut body))?;
     body.push(b']');
-    proxy.metrics.consumed.inc_by(count as u64);
+    caller.proxy.metrics.consumed.inc_by(count as u64);
     Ok(records(body, content_type, [read, bytes]))
 }
 
-fn wish(proxy: &Proxy, own_timeout: Option<Duration>, bytes_min: usize, parameters: &ReadParameters) -> ReadWish {
+fn wish(caller: &Caller, own_timeout: Option<Duration>, bytes_min: usize, parameters: &ReadParameters) -> ReadWish {
     let asked = parameters.timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
-    let default = own_timeout.unwrap_or(proxy.config.request_timeout).min(READ_TIMEOUT_MAX);
+    let default = own_timeout.unwrap_or(caller.proxy.config.request_timeout).min(READ_TIMEOUT_MAX);
     ReadWish {
         timeout: asked.map(|asked| asked.min(own_timeout.unwrap_or(READ_TIMEOUT_MAX)).min(READ_TIMEOUT_MAX)),
         timeout_default: default,
@@ -82,7 +81,9 @@ fn wish(proxy: &Proxy, own_timeout: Option<Duration>, bytes_min: usize, paramete
         bytes_max: parameters
             .max_bytes
             .and_then(|bytes| usize::try_from(bytes).ok())
-            .map_or(proxy.config.read_bytes_max, |bytes| bytes.min(proxy.config.read_bytes_max)),
+            .map_or(caller.proxy.config.read_bytes_max, |bytes| {
+                bytes.min(caller.proxy.config.read_bytes_max)
+            }),
     }
 }
 

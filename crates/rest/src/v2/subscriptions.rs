@@ -1,8 +1,5 @@
 //! What an instance reads: topics shared with its group, or partitions of its own.
 
-use std::sync::Arc;
-
-use axum::extract::State;
 use regex_lite::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -10,9 +7,9 @@ use utoipa::ToSchema;
 use super::{PartitionName, Partitions};
 use crate::answer::{Answer, Segments, check_topic, json, no_content};
 use crate::body::RequestBody;
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::limits::{PATTERN_BYTES_MAX, PATTERN_COMPILED_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
-use crate::proxy::Proxy;
 use crate::reader::Wants;
 
 #[derive(Deserialize, ToSchema)]
@@ -36,12 +33,8 @@ struct Topics {
     request_body(content = SubscribeRequest, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn subscribe(
-    State(proxy): State<Arc<Proxy>>,
-    Segments((group, id)): Segments<(String, String)>,
-    body: RequestBody,
-) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
+pub(super) async fn subscribe(caller: Caller, Segments((group, id)): Segments<(String, String)>, body: RequestBody) -> Answer {
+    let instance = caller.instance(&group, &id)?;
     let wants = match body.parse::<SubscribeRequest>()? {
         SubscribeRequest {
             topics: Some(topics),
@@ -53,7 +46,7 @@ pub(super) async fn subscribe(
         } => Wants::Pattern(compiled(&pattern)?),
         _ => return Err(RestError::unprocessable("Either topics or topic_pattern is required")),
     };
-    instance.visit(&proxy).await?.reader().subscribe(wants)?;
+    instance.visit().await?.reader().subscribe(wants)?;
     Ok(no_content())
 }
 
@@ -88,14 +81,14 @@ fn compiled(pattern: &str) -> Result<Regex, RestError> {
     params(("group" = String, Path), ("instance" = String, Path)),
     responses((status = 200, description = "The topics", body = Topics), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn subscription(State(proxy): State<Arc<Proxy>>, Segments((group, id)): Segments<(String, String)>) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
-    let wants = instance.visit(&proxy).await?.reader().wants().clone();
+pub(super) async fn subscription(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
+    let instance = caller.instance(&group, &id)?;
+    let wants = instance.visit().await?.reader().wants().clone();
     let topics = match wants {
         Wants::Topics(topics) => topics,
         Wants::Nothing | Wants::Partitions => Vec::new(),
         Wants::Pattern(pattern) => {
-            let known = proxy.admin().await?.list_topics().await?;
+            let known = caller.clients().admin().await?.list_topics().await?;
             let matching = known.iter().filter(|topic| !topic.is_internal && pattern.is_match(&topic.name));
             matching.map(|topic| topic.name.to_string()).collect()
         }
@@ -110,9 +103,9 @@ pub(super) async fn subscription(State(proxy): State<Arc<Proxy>>, Segments((grou
     params(("group" = String, Path), ("instance" = String, Path)),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn unsubscribe(State(proxy): State<Arc<Proxy>>, Segments((group, id)): Segments<(String, String)>) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
-    let mut visit = instance.visit(&proxy).await?;
+pub(super) async fn unsubscribe(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
+    let instance = caller.instance(&group, &id)?;
+    let mut visit = instance.visit().await?;
     instance.unless_closed(visit.reader().unsubscribe()).await?;
     Ok(no_content())
 }
@@ -125,14 +118,10 @@ pub(super) async fn unsubscribe(State(proxy): State<Arc<Proxy>>, Segments((group
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
     responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn assign(
-    State(proxy): State<Arc<Proxy>>,
-    Segments((group, id)): Segments<(String, String)>,
-    body: RequestBody,
-) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
+pub(super) async fn assign(caller: Caller, Segments((group, id)): Segments<(String, String)>, body: RequestBody) -> Answer {
+    let instance = caller.instance(&group, &id)?;
     let partitions = body.parse::<Partitions>()?.checked()?;
-    let mut visit = instance.visit(&proxy).await?;
+    let mut visit = instance.visit().await?;
     instance.unless_closed(visit.reader().assign(partitions)).await?;
     Ok(no_content())
 }
@@ -144,9 +133,9 @@ pub(super) async fn assign(
     params(("group" = String, Path), ("instance" = String, Path)),
     responses((status = 200, description = "The partitions", body = Partitions), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn assignments(State(proxy): State<Arc<Proxy>>, Segments((group, id)): Segments<(String, String)>) -> Answer {
-    let instance = proxy.instances.find(&group, &id)?;
-    let assigned = instance.visit(&proxy).await?.reader().assignment();
+pub(super) async fn assignments(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
+    let instance = caller.instance(&group, &id)?;
+    let assigned = instance.visit().await?.reader().assignment();
     let partitions = assigned.iter().map(PartitionName::from).collect();
     Ok(json(&Partitions { partitions }))
 }

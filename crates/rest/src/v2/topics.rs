@@ -1,9 +1,7 @@
 //! What the cluster consists of.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use axum::extract::State;
 use dohle_client::TopicPartition;
 use dohle_client::admin::configs::Resource;
 use dohle_client::admin::offsets::at;
@@ -12,10 +10,10 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::answer::{Answer, Segments, check_topic, json};
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::limits::PARTITIONS_PER_PAGE;
 use crate::offsets::offset_at;
-use crate::proxy::Proxy;
 
 #[derive(Serialize, ToSchema)]
 struct Brokers {
@@ -55,8 +53,8 @@ struct Offsets {
     tag = "topics",
     responses((status = 200, description = "The ids of all brokers", body = Brokers), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn brokers(State(proxy): State<Arc<Proxy>>) -> Answer {
-    let cluster = proxy.admin().await?.describe_cluster(false).await?;
+pub(super) async fn brokers(caller: Caller) -> Answer {
+    let cluster = caller.clients().admin().await?.describe_cluster(false).await?;
     let brokers = cluster.brokers.iter().map(|described| described.broker.id).collect();
     Ok(json(&Brokers { brokers }))
 }
@@ -67,8 +65,8 @@ pub(super) async fn brokers(State(proxy): State<Arc<Proxy>>) -> Answer {
     tag = "topics",
     responses((status = 200, description = "The names of all topics", body = Vec<String>), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn list(State(proxy): State<Arc<Proxy>>) -> Answer {
-    let topics = proxy.admin().await?.list_topics().await?;
+pub(super) async fn list(caller: Caller) -> Answer {
+    let topics = caller.clients().admin().await?.list_topics().await?;
     let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
     Ok(json(&names))
 }
@@ -80,10 +78,10 @@ pub(super) async fn list(State(proxy): State<Arc<Proxy>>) -> Answer {
     params(("topic" = String, Path)),
     responses((status = 200, description = "The topic", body = Topic), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn describe(State(proxy): State<Arc<Proxy>>, Segments(name): Segments<String>) -> Answer {
-    let description = describe_topic(&proxy, &name).await?;
+pub(super) async fn describe(caller: Caller, Segments(name): Segments<String>) -> Answer {
+    let description = describe_topic(&caller, &name).await?;
     let resource = [Resource::Topic(name.clone())];
-    let configs = proxy.admin().await?.describe_configs(&resource, false).await?;
+    let configs = caller.clients().admin().await?.describe_configs(&resource, false).await?;
     let configs = configs.into_iter().flatten().filter_map(|entry| Some((entry.name, entry.value?)));
     Ok(json(&Topic {
         name,
@@ -99,8 +97,8 @@ pub(super) async fn describe(State(proxy): State<Arc<Proxy>>, Segments(name): Se
     params(("topic" = String, Path)),
     responses((status = 200, description = "Its partitions", body = Vec<Partition>), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn partitions(State(proxy): State<Arc<Proxy>>, Segments(topic): Segments<String>) -> Answer {
-    let description = describe_topic(&proxy, &topic).await?;
+pub(super) async fn partitions(caller: Caller, Segments(topic): Segments<String>) -> Answer {
+    let description = describe_topic(&caller, &topic).await?;
     Ok(json(&description.partitions.iter().map(shown).collect::<Vec<_>>()))
 }
 
@@ -111,8 +109,8 @@ pub(super) async fn partitions(State(proxy): State<Arc<Proxy>>, Segments(topic):
     params(("topic" = String, Path), ("partition" = i32, Path)),
     responses((status = 200, description = "The partition", body = Partition), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn partition(State(proxy): State<Arc<Proxy>>, Segments((topic, index)): Segments<(String, i32)>) -> Answer {
-    let description = describe_topic(&proxy, &topic).await?;
+pub(super) async fn partition(caller: Caller, Segments((topic, index)): Segments<(String, i32)>) -> Answer {
+    let description = describe_topic(&caller, &topic).await?;
     Ok(json(&shown(find(&description, index)?)))
 }
 
@@ -123,24 +121,24 @@ pub(super) async fn partition(State(proxy): State<Arc<Proxy>>, Segments((topic, 
     params(("topic" = String, Path), ("partition" = i32, Path)),
     responses((status = 200, description = "Its first and next offset", body = Offsets), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn offsets(State(proxy): State<Arc<Proxy>>, Segments((topic, index)): Segments<(String, i32)>) -> Answer {
-    must_exist(&proxy, &topic, index).await?;
+pub(super) async fn offsets(caller: Caller, Segments((topic, index)): Segments<(String, i32)>) -> Answer {
+    must_exist(&caller, &topic, index).await?;
     let tp = TopicPartition::new(topic, index);
-    let admin = proxy.admin().await?;
+    let admin = caller.clients().admin().await?;
     Ok(json(&Offsets {
         beginning_offset: offset_at(&admin, &tp, at::EARLIEST).await?,
         end_offset: offset_at(&admin, &tp, at::LATEST).await?,
     }))
 }
 
-pub(super) async fn must_exist(proxy: &Proxy, topic: &str, index: i32) -> Result<(), RestError> {
-    find(&describe_topic(proxy, topic).await?, index).map(|_| ())
+pub(super) async fn must_exist(caller: &Caller, topic: &str, index: i32) -> Result<(), RestError> {
+    find(&describe_topic(caller, topic).await?, index).map(|_| ())
 }
 
-async fn describe_topic(proxy: &Proxy, name: &str) -> Result<TopicDescription, RestError> {
+async fn describe_topic(caller: &Caller, name: &str) -> Result<TopicDescription, RestError> {
     check_topic(name)?;
     let names = [name.to_owned()];
-    let described = proxy.admin().await?.describe_topics(&names, PARTITIONS_PER_PAGE).await?;
+    let described = caller.clients().admin().await?.describe_topics(&names, PARTITIONS_PER_PAGE).await?;
     described.into_iter().next().ok_or_else(RestError::topic_not_hosted)
 }
 

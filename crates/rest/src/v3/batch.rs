@@ -60,9 +60,9 @@ pub(super) async fn produce(scope: Scope, Segments((_, topic)): Segments<(String
     let ids = ids(&request)?;
     let decoded: Vec<_> = request.entries.iter().map(|entry| entry.decode(&topic, body.bytes())).collect();
     if decoded.iter().any(Result::is_ok) {
-        wait_for_topic(&scope.proxy, &topic).await?;
+        wait_for_topic(&scope.caller, &topic).await?;
     }
-    let producer = scope.proxy.producer().await?;
+    let producer = scope.caller.clients().producer().await?;
     let mut sent: Vec<Result<(Delivery, Shape), RestError>> = Vec::with_capacity(decoded.len());
     for entry in decoded {
         sent.push(match entry {
@@ -94,8 +94,8 @@ pub(super) async fn produce(scope: Scope, Segments((_, topic)): Segments<(String
             }),
         }
     }
-    scope.proxy.metrics.produced.inc_by(answer.successes.len() as u64);
-    scope.proxy.metrics.produce_failures.inc_by(answer.failures.len() as u64);
+    scope.caller.proxy.metrics.produced.inc_by(answer.successes.len() as u64);
+    scope.caller.proxy.metrics.produce_failures.inc_by(answer.failures.len() as u64);
     let mut response = json(&answer);
     *response.status_mut() = StatusCode::MULTI_STATUS;
     Ok(response)

@@ -1,16 +1,13 @@
 //! The cluster: a proxy knows one.
 
-use std::sync::Arc;
-
-use axum::extract::State;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::resource::{Collection, Kind, Related, Resource, all_clusters};
 use super::scope::Scope;
 use crate::answer::{Answer, json};
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
-use crate::proxy::Proxy;
 
 #[derive(Serialize, ToSchema)]
 struct ClusterData {
@@ -35,9 +32,9 @@ impl Kind for ClusterData {
     tag = "v3 clusters",
     responses((status = 200, description = "The cluster, alone", body = Collection<ClusterData>), (status = "default", description = "An error", body = ErrorBody))
 )]
-pub(super) async fn list(State(proxy): State<Arc<Proxy>>) -> Answer {
-    let scope = Scope::own(&proxy).await?;
-    Ok(all_clusters(&proxy.config.advertised, vec![shown(&scope).await?]))
+pub(super) async fn list(caller: Caller) -> Answer {
+    let scope = Scope::own(&caller).await?;
+    Ok(all_clusters(&caller.proxy.config.advertised, vec![shown(&scope).await?]))
 }
 
 #[utoipa::path(

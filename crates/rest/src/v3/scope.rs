@@ -10,12 +10,13 @@ use dohle_client::admin::topics::{PartitionDescription, TopicDescription};
 
 use super::resource::Place;
 use crate::answer::check_topic;
+use crate::caller::Caller;
 use crate::error::RestError;
 use crate::limits::PARTITIONS_PER_PAGE;
 use crate::proxy::Proxy;
 
 pub(super) struct Scope {
-    pub(super) proxy: Arc<Proxy>,
+    pub(super) caller: Caller,
     pub(super) admin: Admin,
     pub(super) cluster_id: String,
     pub(super) place: Place,
@@ -23,12 +24,12 @@ pub(super) struct Scope {
 
 impl Scope {
     /// The cluster, whatever a request calls it.
-    pub(super) async fn own(proxy: &Arc<Proxy>) -> Result<Scope, RestError> {
-        let admin = proxy.admin().await?;
+    pub(super) async fn own(caller: &Caller) -> Result<Scope, RestError> {
+        let admin = caller.clients().admin().await?;
         let cluster_id = admin.cluster().metadata().cluster_id.clone().unwrap_or_default();
         Ok(Scope {
-            proxy: proxy.clone(),
-            place: Place::cluster(&proxy.config.advertised, &cluster_id),
+            caller: caller.clone(),
+            place: Place::cluster(&caller.proxy.config.advertised, &cluster_id),
             admin,
             cluster_id,
         })
@@ -65,7 +66,7 @@ impl FromRequestParts<Arc<Proxy>> for Scope {
     type Rejection = RestError;
 
     async fn from_request_parts(parts: &mut Parts, proxy: &Arc<Proxy>) -> Result<Scope, RestError> {
-        let scope = Scope::own(proxy).await?;
+        let scope = Scope::own(&Caller::from_request_parts(parts, proxy).await?).await?;
         let segments = RawPathParams::from_request_parts(parts, proxy).await;
         let segments = segments.map_err(|error| RestError::bad_request(error.to_string()))?;
         match segments.iter().find(|(name, _)| *name == "cluster") {

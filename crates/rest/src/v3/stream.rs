@@ -22,14 +22,12 @@ use super::objects::Objects;
 use super::record::{RecordRequest, Shape, WrittenRecord};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, check_topic};
-use crate::body::{must_be_plain, parse};
+use crate::body::{drop_rest, must_be_plain, parse};
+use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
 use crate::json_encoding::JsonDecoder;
-use crate::limits::{
-    BODY_BYTES_DROPPED_MAX, BODY_BYTES_MAX, BODY_BYTES_PER_SECOND_MIN, STREAM_ANSWERS_MAX, STREAM_DURATION_MAX, STREAM_IDLE_MAX,
-};
+use crate::limits::{BODY_BYTES_MAX, BODY_BYTES_PER_SECOND_MIN, STREAM_ANSWERS_MAX, STREAM_DURATION_MAX, STREAM_IDLE_MAX};
 use crate::media::{JSON, Media};
-use crate::proxy::Proxy;
 use crate::v2::wait_for_topic;
 
 /// Between two answers.
@@ -61,16 +59,16 @@ pub(super) async fn produce(scope: Scope, Segments((_, topic)): Segments<(String
     if !is_json(request.headers()) {
         return Err(RestError::unsupported_media(JSON));
     }
-    let permit = scope.proxy.begin_stream()?;
+    let permit = scope.caller.proxy.begin_stream()?;
     let (answers, pending) = mpsc::channel(STREAM_ANSWERS_MAX);
     let reader = Reader {
-        proxy: scope.proxy.clone(),
+        caller: scope.caller.clone(),
         topic: Arc::from(topic),
         answers,
     };
     tokio::spawn(reader.run(request.into_body()));
     let answers = Answers {
-        proxy: scope.proxy,
+        caller: scope.caller,
         cluster_id: scope.cluster_id,
         pending,
         _permit: permit,
@@ -89,7 +87,7 @@ fn is_json(headers: &HeaderMap) -> bool {
 
 /// What goes out.
 struct Answers {
-    proxy: Arc<Proxy>,
+    caller: Caller,
     cluster_id: String,
     pending: mpsc::Receiver<Pending>,
     /// The stream counts for as long as answers are held.
@@ -107,11 +105,11 @@ impl Answers {
         };
         let mut text = match outcome {
             Ok(record) => {
-                self.proxy.metrics.produced.inc();
+                self.caller.proxy.metrics.produced.inc();
                 serde_json::to_vec(&ProducedRecord { error_code: 200, record })
             }
             Err(error) => {
-                self.proxy.metrics.produce_failures.inc();
+                self.caller.proxy.metrics.produce_failures.inc();
                 serde_json::to_vec(&error.body())
             }
         }
@@ -123,7 +121,7 @@ impl Answers {
 
 /// What comes in.
 struct Reader {
-    proxy: Arc<Proxy>,
+    caller: Caller,
     topic: Arc<str>,
     answers: mpsc::Sender<Pending>,
 }
@@ -133,13 +131,13 @@ impl Reader {
     async fn run(self, mut body: Body) {
         let ended = tokio::select! {
             ended = timeout(STREAM_DURATION_MAX, self.read(&mut body)) => ended.unwrap_or_else(|_| Err(too_slow())),
-            () = self.proxy.closing.cancelled() => Err(RestError::stopping()),
+            () = self.caller.proxy.closing.cancelled() => Err(RestError::stopping()),
             () = self.answers.closed() => return,
         };
         let Err(error) = ended else { return };
-        let is_stopping = self.proxy.closing.is_cancelled();
+        let is_stopping = self.caller.proxy.closing.is_cancelled();
         if self.answers.send(Err(error)).await.is_ok() && !is_stopping {
-            self.drop_rest(body).await;
+            drop_rest(body, self.caller.proxy.config.body_timeout).await;
         }
     }
 
@@ -167,7 +165,7 @@ impl Reader {
             };
             let time = match held {
                 0 => STREAM_IDLE_MAX,
-                held => self.proxy.config.body_timeout + Duration::from_secs((held / BODY_BYTES_PER_SECOND_MIN) as u64),
+                held => self.caller.proxy.config.body_timeout + Duration::from_secs((held / BODY_BYTES_PER_SECOND_MIN) as u64),
             };
             let frame = timeout_at(began + time, body.frame()).await.map_err(|_| too_slow())?;
             let Some(frame) = frame else {
@@ -187,7 +185,7 @@ impl Reader {
             if held == 0 {
                 began = Instant::now();
             }
-            let more = self.proxy.bodies.take(data.len())?;
+            let more = self.caller.proxy.bodies.take(data.len())?;
             match &mut budget {
                 Some(budget) => budget.merge(more),
                 None => budget = Some(more),
@@ -198,13 +196,14 @@ impl Reader {
 
     /// An error is one of the stream; what is wrong with the record itself is its answer.
     async fn send(&self, object: Bytes, topic_is_known: &mut bool) -> Result<(), RestError> {
+        self.caller.confirm().await?;
         let answer = match self.decode(&object) {
             Ok((record, shape)) => {
                 if !*topic_is_known {
-                    wait_for_topic(&self.proxy, &self.topic).await?;
+                    wait_for_topic(&self.caller, &self.topic).await?;
                     *topic_is_known = true;
                 }
-                let sent = self.proxy.producer().await?.send(record).await;
+                let sent = self.caller.clients().producer().await?.send(record).await;
                 sent.map(|delivery| (delivery, shape)).map_err(RestError::from)
             }
             Err(error) => Err(error),
@@ -220,20 +219,6 @@ impl Reader {
             return Err(RestError::unprocessable("Unrecognized field: id"));
         }
         request.decode(&self.topic, object)
-    }
-
-    /// Reads on for a while, so that a client that is still sending lives to see the answer.
-    async fn drop_rest(&self, mut body: Body) {
-        let mut dropped = 0;
-        let reading = async {
-            while let Some(Ok(frame)) = body.frame().await {
-                dropped += frame.data_ref().map_or(0, Bytes::len);
-                if dropped > BODY_BYTES_DROPPED_MAX {
-                    break;
-                }
-            }
-        };
-        let _ = timeout(self.proxy.config.body_timeout, reading).await;
     }
 }
 

@@ -1,0 +1,91 @@
+//! The clients of the cluster that act for one user. Users share no connection, and nothing that is known of topics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dohle_client::{Admin, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, Properties};
+use tokio::sync::OnceCell;
+
+use crate::config::ClientSettings;
+use crate::limits::{BODY_BYTES_MAX, TOPIC_WAIT_MAX};
+
+/// So that an attempt to connect can tell itself why it has failed.
+const CONNECT_GRACE: Duration = Duration::from_millis(500);
+
+pub(crate) struct Clients {
+    settings: ClientSettings,
+    /// Connected by the first request that needs it, so that the proxy starts before its cluster.
+    cluster: OnceCell<Arc<Cluster>>,
+    /// Another one, because answers come in order: a produce request that takes its time holds up no reader.
+    consumers: OnceCell<Arc<Cluster>>,
+    producer: OnceCell<Producer>,
+}
+
+impl Clients {
+    pub(crate) fn new(settings: ClientSettings) -> Clients {
+        Clients {
+            settings,
+            cluster: OnceCell::new(),
+            consumers: OnceCell::new(),
+            producer: OnceCell::new(),
+        }
+    }
+
+    pub(crate) async fn cluster(&self) -> Result<&Arc<Cluster>, ClientError> {
+        self.reached(&self.cluster).await
+    }
+
+    /// For consumers of the cluster.
+    pub(crate) fn consumer_properties(&self) -> Properties {
+        self.settings.consumer.clone()
+    }
+
+    /// A consumer with these settings. All share connections, and what is known of the cluster.
+    pub(crate) async fn consumer(&self, config: ConsumerConfig) -> Result<Consumer, ClientError> {
+        let cluster = self.reached(&self.consumers).await?;
+        Ok(Consumer::new(cluster.clone(), config))
+    }
+
+    /// Requests that come while another one connects wait for it, but each no longer than it would wait itself.
+    async fn reached<'a>(&self, cluster: &'a OnceCell<Arc<Cluster>>) -> Result<&'a Arc<Cluster>, ClientError> {
+        let clients = &self.settings;
+        let connecting = cluster.get_or_try_init(|| Cluster::connect(clients.connection.clone()));
+        let connected = tokio::time::timeout(clients.wait_max + CONNECT_GRACE, connecting).await;
+        connected.unwrap_or_else(|_| {
+            Err(ClientError::Unreachable {
+                address: clients.admin.get("bootstrap.servers").unwrap_or_default().to_owned(),
+                reason: format!("no answer within {} ms", clients.wait_max.as_millis()),
+            })
+        })
+    }
+
+    pub(crate) async fn admin(&self) -> Result<Admin, ClientError> {
+        Ok(Admin::new(self.cluster().await?.clone()))
+    }
+
+    pub(crate) async fn producer(&self) -> Result<&Producer, ClientError> {
+        self.producer
+            .get_or_try_init(async || {
+                let mut properties = self.settings.producer.clone();
+                properties.set_default("linger.ms", "0");
+                properties.set_default("batch.size", "131072");
+                properties.set_default("max.request.size", BODY_BYTES_MAX.to_string());
+                properties.set_default("max.block.ms", TOPIC_WAIT_MAX.as_millis().to_string());
+                properties.set_default("buffer.memory", (2 * BODY_BYTES_MAX).to_string());
+                let config = ProducerConfig::from_properties(&properties).map_err(unusable)?;
+                Ok(Producer::new(self.cluster().await?.clone(), config))
+            })
+            .await
+    }
+
+    /// Delivers what is on its way.
+    pub(crate) async fn flush(&self) {
+        if let Some(producer) = self.producer.get() {
+            producer.flush().await;
+        }
+    }
+}
+
+fn unusable(error: impl std::fmt::Display) -> ClientError {
+    ClientError::Incomplete(error.to_string())
+}

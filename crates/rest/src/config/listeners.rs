@@ -1,0 +1,101 @@
+//! Where the proxy listens, and with which certificates.
+
+use std::collections::BTreeSet;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+
+use dohle_tls::{ServerTls, TlsSettings};
+
+use super::{RestConfigError, Settings, bad, list};
+
+const URLS: &str = "http://HOST:PORT or https://HOST:PORT, several between commas";
+
+/// One entry of `listeners`.
+#[derive(Debug, Clone)]
+pub struct Listener {
+    /// Empty: every interface.
+    pub host: String,
+    pub port: u16,
+    /// For `https://`.
+    pub(crate) tls: Option<Arc<ServerTls>>,
+}
+
+impl Settings {
+    /// `port` is what the original had before `listeners`.
+    pub(super) fn listeners(&mut self) -> Result<Vec<Listener>, RestConfigError> {
+        let port: u16 = self.number("port", 8082, "a port")?;
+        let text = self.text("listeners", &format!("http://localhost:{port}"));
+        let protocols = self.text("listener.protocol.map", "").to_ascii_lowercase();
+        let wrong = || bad("listeners", &text, URLS);
+        let (mut listeners, mut used) = (Vec::new(), BTreeSet::new());
+        for url in list(&text) {
+            let (name, address) = url.split_once("://").ok_or_else(wrong)?;
+            let (host, port) = address.trim_end_matches('/').rsplit_once(':').ok_or_else(wrong)?;
+            let name = name.to_ascii_lowercase();
+            let mapped = list(&protocols).find_map(|pair| pair.strip_prefix(&name)?.strip_prefix(':'));
+            listeners.push(Listener {
+                host: host.trim_matches(['[', ']']).to_owned(),
+                port: port.parse().map_err(|_| wrong())?,
+                tls: match mapped.unwrap_or(&name) {
+                    "http" => None,
+                    "https" => Some(Arc::new(self.tls(&name, &mut used)?)),
+                    _ => return Err(wrong()),
+                },
+            });
+        }
+        used.iter().for_each(|key| drop(self.0.remove(key)));
+        if listeners.is_empty() { Err(wrong()) } else { Ok(listeners) }
+    }
+
+    /// The original has Kafka's `ssl.*` but for two. Several listeners share keys, so those that were read are only noted in `used`.
+    fn tls(&self, listener: &str, used: &mut BTreeSet<String>) -> Result<ServerTls, RestConfigError> {
+        let mut first_of = |keys: &[&str]| {
+            let own = keys.iter().map(|key| format!("listener.name.{listener}.{key}"));
+            let mut names = own.chain(keys.iter().map(|key| (*key).to_owned()));
+            let key = names.find_map(|name| self.0.keys().find(|key| key.eq_ignore_ascii_case(&name)))?;
+            used.insert(key.to_owned());
+            self.0.get(key).map(|value| value.trim().to_owned())
+        };
+        let given = first_of(&["ssl.client.authentication", "ssl.client.auth"]).unwrap_or_default();
+        let client_auth = match given.to_ascii_lowercase().as_str() {
+            "" | "none" | "false" => "none",
+            "requested" => "requested",
+            "required" | "true" => "required",
+            _ => return Err(bad("ssl.client.authentication", &given, "NONE, REQUESTED or REQUIRED")),
+        };
+        // The system's authorities would vouch for anybody who owns a domain.
+        if client_auth != "none" && first_of(&["ssl.truststore.location", "ssl.truststore.certificates"]).is_none_or(|it| it.is_empty()) {
+            return Err(RestConfigError::Security(format!(
+                "ssl.client.authentication={given} needs ssl.truststore.location: it says whose certificates count"
+            )));
+        }
+        let settings = TlsSettings::read(&mut |key| match key {
+            "ssl.client.auth" => Some(client_auth.to_owned()),
+            "ssl.principal.mapping.rules" => first_of(&["confluent.rest.auth.ssl.principal.mapping.rules", key]),
+            _ => first_of(&[key]),
+        });
+        settings
+            .and_then(ServerTls::new)
+            .map_err(|error| RestConfigError::Security(error.to_string()))
+    }
+}
+
+impl Listener {
+    pub(crate) fn addresses(&self) -> std::io::Result<Vec<SocketAddr>> {
+        match self.host.as_str() {
+            "" => Ok(vec![SocketAddr::from(([0, 0, 0, 0], self.port))]),
+            host => Ok((host, self.port).to_socket_addrs()?.collect()),
+        }
+    }
+
+    /// An address that stands for every interface is no use to others: the name of the machine is.
+    pub(super) fn url_at(&self, host: &str) -> String {
+        let host = match host {
+            "" | "0.0.0.0" | "::" => rustix::system::uname().nodename().to_string_lossy().into_owned(),
+            host if host.contains(':') => format!("[{host}]"),
+            host => host.to_owned(),
+        };
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        format!("{scheme}://{host}:{}", self.port)
+    }
+}

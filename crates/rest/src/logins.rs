@@ -1,0 +1,187 @@
+//! The logins that the cluster has accepted lately. The proxy judges none itself: it logs in with what the caller has shown.
+//!
+//! A broker keeps a connection open when its password changes. So a login is trusted for a short time only, and then tried again on a
+//! new connection.
+
+mod proof;
+mod recent;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use dohle_client::{ClientConfig, ClientError, Cluster, Connection, Security, Stream};
+use dohle_protocol::ErrorCode;
+use futures_util::FutureExt;
+use futures_util::future::select_ok;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use crate::config::{ClientSettings, LoginConfig, Propagation};
+use crate::error::RestError;
+use crate::limits::{LOGIN_IDLE_MAX, LOGINS_MAX, NEW_LOGINS_MAX};
+use crate::user::{User, Validity};
+pub(crate) use proof::Proof;
+use recent::Recent;
+
+pub(crate) struct Logins {
+    pub(crate) config: Arc<LoginConfig>,
+    settings: ClientSettings,
+    /// Only what the cluster has accepted: wrong passwords push nobody out.
+    accepted: Mutex<Recent<Proof, Arc<Login>>>,
+    /// By their ids. Logins, requests and instances keep them.
+    users: Mutex<HashMap<String, Weak<User>>>,
+    newcomers: Semaphore,
+}
+
+/// A proof that the cluster has accepted.
+pub(crate) struct Login {
+    proof: Proof,
+    pub(crate) user: Arc<User>,
+    /// Locked while the cluster is asked again. `None`: it has refused.
+    trusted_until: tokio::sync::Mutex<Option<Instant>>,
+}
+
+/// Why a caller is not let in. The texts are for the log: a stranger learns nothing of users or brokers.
+pub(crate) enum NotIn {
+    Refused(String),
+    Unchecked(String),
+    Busy,
+}
+
+impl From<NotIn> for RestError {
+    fn from(reason: NotIn) -> RestError {
+        match reason {
+            NotIn::Refused(_) => RestError::unauthenticated(),
+            NotIn::Unchecked(_) => RestError::unavailable("The cluster cannot be asked about the login."),
+            NotIn::Busy => RestError::too_many("Too many logins are being checked."),
+        }
+    }
+}
+
+impl Logins {
+    pub(crate) fn new(config: Arc<LoginConfig>, settings: ClientSettings) -> Logins {
+        Logins {
+            config,
+            settings,
+            accepted: Mutex::new(Recent::new(LOGINS_MAX)),
+            users: Mutex::default(),
+            newcomers: Semaphore::new(NEW_LOGINS_MAX),
+        }
+    }
+
+    pub(crate) async fn log_in(&self, proof: Proof) -> Result<Arc<Login>, NotIn> {
+        let known = || self.accepted.lock().get(&proof, Instant::now());
+        if let Some(login) = known() {
+            return self.confirm(&login).await.map(|()| login);
+        }
+        let _turn = timeout(self.settings.wait_max, self.newcomers.acquire())
+            .await
+            .map_err(|_| NotIn::Busy)?;
+        if let Some(login) = known() {
+            return self.confirm(&login).await.map(|()| login);
+        }
+        let (user, until) = self.check(&proof, None).boxed().await?;
+        let login = Arc::new(Login {
+            proof: proof.clone(),
+            user,
+            trusted_until: Some(until).into(),
+        });
+        self.accepted.lock().insert(proof, login.clone(), Instant::now());
+        Ok(login)
+    }
+
+    /// Asks the cluster again if it is time for that.
+    pub(crate) async fn confirm(&self, login: &Login) -> Result<(), NotIn> {
+        let came = Instant::now();
+        let turn = timeout(self.settings.wait_max, login.trusted_until.lock()).await;
+        let mut trusted_until = turn.map_err(|_| NotIn::Unchecked("the cluster does not answer".to_owned()))?;
+        if came < trusted_until.ok_or_else(|| NotIn::Refused("its login has ended".to_owned()))? {
+            return Ok(());
+        }
+        let checked = self.check(&login.proof, Some(&login.user.id)).boxed().await;
+        if let Err(NotIn::Refused(_)) = checked {
+            *trusted_until = None;
+            self.accepted.lock().remove(&login.proof);
+        }
+        *trusted_until = Some(checked?.1);
+        Ok(())
+    }
+
+    /// Whom the cluster takes the caller for, and until when that is trusted. `known_id` is what an earlier check has found.
+    async fn check(&self, proof: &Proof, known_id: Option<&str>) -> Result<(Arc<User>, Instant), NotIn> {
+        let ends_s = proof.ends_s();
+        if time_left(ends_s).is_zero() {
+            return Err(NotIn::Refused("its token has ended".to_owned()));
+        }
+        let mut attempts = proof.attempts(&self.config).await.map_err(NotIn::Refused)?;
+        attempts.retain(|attempt| known_id.is_none_or(|id| id == attempt.id));
+        let mut reasons = Vec::new();
+        for attempt in attempts {
+            match Cluster::connect(self.connection(attempt.security.clone())).await {
+                Ok(_) => {
+                    let trusted_until = Instant::now() + self.config.trusted_for.min(time_left(ends_s));
+                    let user = self.user(attempt.id, attempt.security);
+                    if let Some(secret) = proof.secret() {
+                        user.renew(secret, Validity { trusted_until, ends_s });
+                    }
+                    return Ok((user, trusted_until));
+                }
+                Err(error) if error.code() == Some(ErrorCode::SaslAuthenticationFailed) => reasons.push(error.to_string()),
+                Err(error) => return Err(NotIn::Unchecked(error.to_string())),
+            }
+        }
+        reasons.dedup();
+        Err(NotIn::Refused(reasons.join("; ")))
+    }
+
+    fn connection(&self, security: Security) -> ClientConfig {
+        ClientConfig {
+            security,
+            ..self.settings.connection.clone()
+        }
+    }
+
+    fn user(&self, id: String, security: Security) -> Arc<User> {
+        let mut users = self.users.lock();
+        users.get(&id).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let mut settings = self.settings.clone();
+            settings.connection.security = security;
+            let user = User::new(id.clone(), settings);
+            users.insert(id, Arc::downgrade(&user));
+            user
+        })
+    }
+
+    pub(crate) fn users(&self) -> Vec<Arc<User>> {
+        self.users.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// A user's connections close with its last login, request and instance.
+    pub(crate) fn forget_idle(&self) {
+        self.accepted.lock().remove_idle(LOGIN_IDLE_MAX, Instant::now());
+        self.users.lock().retain(|_, user| user.strong_count() > 0);
+    }
+
+    /// Goes as far towards a bootstrap server as one can without being somebody.
+    pub(crate) async fn reach_cluster(&self) -> Result<(), ClientError> {
+        let config = &self.connection(Security {
+            tls: self.config.tls.clone(),
+            login: None,
+        });
+        let attempts = config.bootstrap_servers.iter().map(|server| match self.config.certificates {
+            Some(Propagation::Keys(_)) => async move { Stream::dial(server, config.connect_timeout, None).await.map(drop) }.boxed(),
+            _ => async move { Connection::open(server, config).await.map(drop) }.boxed(),
+        });
+        let attempts: Vec<_> = attempts.collect();
+        select_ok(attempts).await.map(drop)
+    }
+}
+
+fn time_left(ends_s: Option<i64>) -> Duration {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    ends_s.map_or(Duration::MAX, |ends_s| {
+        Duration::from_secs(u64::try_from(ends_s).unwrap_or_default()).saturating_sub(now)
+    })
+}

@@ -1,0 +1,140 @@
+//! What a caller shows, and as whom the proxy may try it at the cluster.
+
+use std::sync::Arc;
+
+use dohle_auth::{ClientLogin, HttpLogin, Mechanism, unverified_claims};
+use dohle_client::{LoginSource, Security};
+use dohle_tls::ClientTls;
+use serde_json::Value;
+
+use crate::config::{LoginConfig, Propagation};
+
+/// Tokens are of one user only if they agree in these too: a cluster may go by another claim than the proxy was told.
+const NAMING_CLAIMS: [&str; 11] = [
+    "iss",
+    "sub",
+    "azp",
+    "appid",
+    "client_id",
+    "clientId",
+    "email",
+    "preferred_username",
+    "username",
+    "upn",
+    "scope",
+];
+
+/// It has no `Debug`, so that it reaches no log.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Proof {
+    Header(HttpLogin),
+    /// The handshake has checked it. `user` is what the mapping rules make of the subject.
+    Certificate {
+        subject: String,
+        user: String,
+    },
+}
+
+/// One way to the cluster.
+pub(super) struct Attempt {
+    /// Of the user, if the cluster lets it in.
+    pub(super) id: String,
+    pub(super) security: Security,
+}
+
+impl Proof {
+    /// In the order in which they are made, or why there is none.
+    pub(super) async fn attempts(&self, config: &LoginConfig) -> Result<Vec<Attempt>, String> {
+        let by_sasl = |id, login| Attempt {
+            id,
+            security: Security {
+                tls: config.tls.clone(),
+                login: Some(LoginSource::Password(login)),
+            },
+        };
+        match (self, &config.user_claim, &config.certificates) {
+            (Proof::Header(HttpLogin::Basic { user, password }), ..) if !config.password_mechanisms.is_empty() => {
+                let logins = config
+                    .password_mechanisms
+                    .iter()
+                    .map(|mechanism| ClientLogin::new(*mechanism, user, password));
+                Ok(logins
+                    .map(|login| by_sasl(format!("{} {user}", login.mechanism), Arc::new(login)))
+                    .collect())
+            }
+            (Proof::Header(HttpLogin::Bearer(token)), Some(claim), _) => {
+                let login = ClientLogin::new(Mechanism::OAuthBearer, "the bearer of a token", token);
+                Ok(vec![by_sasl(bearer_of(token, claim), Arc::new(login))])
+            }
+            (Proof::Certificate { user, .. }, _, Some(Propagation::Logins(logins))) => {
+                let login = logins
+                    .get(user)
+                    .ok_or_else(|| format!("client.sasl.jaas.config has no login for {user}"))?;
+                Ok(vec![by_sasl(format!("certificate {user}"), login.clone())])
+            }
+            (Proof::Certificate { subject, .. }, _, Some(Propagation::Keys(settings))) => {
+                let (id, settings, subject) = (format!("certificate {subject}"), settings.clone(), subject.clone());
+                let read = tokio::task::spawn_blocking(move || ClientTls::of_subject(*settings, &subject)).await;
+                let tls = read
+                    .map_err(|error| error.to_string())?
+                    .map_err(|error| format!("client.{error}"))?;
+                let security = Security {
+                    tls: Some(Arc::new(tls)),
+                    login: None,
+                };
+                Ok(vec![Attempt { id, security }])
+            }
+            _ => Err("authentication.method does not have its kind of login".to_owned()),
+        }
+    }
+
+    /// The password or token.
+    pub(super) fn secret(&self) -> Option<&str> {
+        match self {
+            Proof::Header(HttpLogin::Basic { password: secret, .. } | HttpLogin::Bearer(secret)) => Some(secret),
+            Proof::Certificate { .. } => None,
+        }
+    }
+
+    /// The end of a token, in seconds since 1970.
+    pub(super) fn ends_s(&self) -> Option<i64> {
+        let Proof::Header(HttpLogin::Bearer(token)) = self else {
+            return None;
+        };
+        Some(unverified_claims(token)?.get("exp")?.as_f64()? as i64)
+    }
+}
+
+/// A token that does not say whose it is stands for a user of its own.
+fn bearer_of(token: &str, user_claim: &str) -> String {
+    match unverified_claims(token).filter(|claims| claims[user_claim].is_string()) {
+        Some(claims) => {
+            let names: Value = NAMING_CLAIMS
+                .into_iter()
+                .chain([user_claim])
+                .map(|name| claims[name].clone())
+                .collect();
+            format!("claims {names}")
+        }
+        None => format!("token {token}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+    use super::*;
+
+    #[test]
+    fn tokens_are_of_one_user_only_if_all_names_in_them_agree() {
+        let of = |claims: &str| bearer_of(&format!("e30.{}.", URL_SAFE_NO_PAD.encode(claims)), "uid");
+        assert_eq!(of(r#"{"uid":"a","exp":1,"jti":"x"}"#), of(r#"{"uid":"a","exp":2,"jti":"y"}"#));
+        for other in [r#"{"uid":"b"}"#, r#"{"uid":"a","iss":"other"}"#, r#"{"uid":"a","client_id":"c"}"#] {
+            assert_ne!(of(r#"{"uid":"a"}"#), of(other));
+        }
+        assert_ne!(of(r#"{"name":"a"}"#), of(r#"{"name":"b"}"#));
+        assert_ne!(bearer_of("opaque", "sub"), bearer_of("another", "sub"));
+    }
+}

@@ -1,0 +1,49 @@
+//! Lines in the log about callers that are not let in. They are few and short, so that a stranger cannot fill the disk.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::limits::{REFUSAL_CHARS_MAX, REFUSAL_LINES_MAX};
+
+/// When the present minute has begun, and the refusals in it.
+#[derive(Default)]
+pub(crate) struct Refusals(Mutex<Option<(Instant, usize)>>);
+
+impl Refusals {
+    pub(crate) fn tell(&self, peer: SocketAddr, reason: &str) {
+        let before = self.count(Instant::now());
+        if before < REFUSAL_LINES_MAX {
+            let reason: String = reason.escape_debug().take(REFUSAL_CHARS_MAX).collect();
+            tracing::warn!(%peer, "the REST proxy does not let a caller in: {reason}");
+        } else if before == REFUSAL_LINES_MAX {
+            tracing::warn!("the REST proxy turns more callers away; they get no line for up to a minute");
+        }
+    }
+
+    /// Returns how many came before this one in the same minute.
+    fn count(&self, now: Instant) -> usize {
+        let mut minute = self.0.lock();
+        let (began, before) = minute
+            .filter(|(began, _)| now < *began + Duration::from_mins(1))
+            .unwrap_or((now, 0));
+        *minute = Some((began, before + 1));
+        before
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_minute_is_counted_anew() {
+        let (refusals, start) = (Refusals::default(), Instant::now());
+        assert_eq!(
+            [0, 1, 59, 60, 61].map(|seconds| refusals.count(start + Duration::from_secs(seconds))),
+            [0, 1, 2, 0, 1]
+        );
+    }
+}
