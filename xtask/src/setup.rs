@@ -7,6 +7,7 @@ use std::path::PathBuf;
 /// Program that must be on the PATH, and the Debian package that brings it.
 const PROGRAMS: &[(&str, &str)] = &[
     ("kcat", "kcat"),
+    ("curl", "curl"),
     ("valgrind", "valgrind"),
     ("wrk", "wrk"),
     ("javac", "openjdk-17-jdk-headless"),

@@ -173,6 +173,8 @@ impl Broker {
         });
         if let Some(listener) = http_listener {
             let shown = http::Shown {
+                controller: Arc::clone(&state.controller),
+                rights: Arc::clone(&state.rights),
                 node: Arc::clone(&state.replica_node),
                 groups: Arc::clone(&state.groups),
                 transactions: Arc::clone(&state.transactions),

@@ -3,6 +3,7 @@
 mod directories;
 pub(crate) mod docs;
 mod given;
+mod http_ports;
 mod kafka_keys;
 mod known_keys;
 mod listeners;
@@ -136,6 +137,7 @@ impl NodeConfig {
         let (outgoing, of_certificates) = security::resolve(&config.values, &mut config.listeners)?;
         config.outgoing = outgoing;
         warnings.extend(of_certificates);
+        warnings.extend(http_ports::resolve(&mut config)?);
         config.not_enforced = given.not_enforced;
         warnings.extend(rules::doubts(&config.values));
         Ok((config, warnings))
@@ -144,7 +146,9 @@ impl NodeConfig {
     /// What was given under `rest.`, without that; nothing if no REST proxy is asked for.
     pub fn rest(&self) -> Option<BTreeMap<&str, &str>> {
         self.values.optional("rest.listeners")?;
-        let keys = self.values.as_map().iter().filter(|(_, value)| !value.trim().is_empty());
+        // An empty algorithm is a value of its own: the names of hosts are not checked.
+        let is_set = |(key, value): &(&String, &String)| !value.trim().is_empty() || key.ends_with(".identification.algorithm");
+        let keys = self.values.as_map().iter().filter(is_set);
         Some(
             keys.filter_map(|(key, value)| Some((key.strip_prefix("rest.")?, value.trim())))
                 .collect(),

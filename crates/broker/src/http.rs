@@ -1,18 +1,23 @@
 //! The HTTP port for operators: `/metrics` and `/health`. Closed unless `metrics.listener` is set.
 
+mod connections;
+mod door;
+mod health;
+
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use dohle_metadata::image::ClusterImage;
 use dohle_storage::PartitionLog;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock;
+use crate::cluster::controller_client::ControllerClient;
 use crate::config::NodeConfig;
 use crate::coordinator;
 use crate::coordinator::group_coordinator::GroupCoordinator;
@@ -25,6 +30,9 @@ use crate::metrics::{Gauges, TopicGauges};
 use crate::net::listener::ListenError;
 use crate::replica::cell::Cell;
 use crate::replica::replica_node::ReplicaNode;
+use crate::rights::Rights;
+use door::{Door, Visitor};
+use health::Health;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -48,42 +56,70 @@ pub(crate) struct Shown {
     pub(crate) node: Arc<ReplicaNode>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
+    pub(crate) controller: Arc<ControllerClient>,
+    pub(crate) rights: Arc<Rights>,
+}
+
+/// What all requests share.
+struct Port {
+    shown: Shown,
+    door: Arc<Door>,
+    health: Health,
 }
 
 /// Serves until `stop`.
 pub(crate) async fn serve(shown: Shown, listener: TcpListener, stop: CancellationToken) {
+    let door = Arc::new(Door::new(Arc::clone(&shown.node), Arc::clone(&shown.rights)));
+    let port = Port {
+        door: Arc::clone(&door),
+        health: Health::new(Arc::clone(&shown.node), Arc::clone(&shown.controller)),
+        shown,
+    };
     let router = Router::new()
         .route("/metrics", get(metrics))
         .route("/health", get(health))
-        .with_state(shown);
-    let served = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await;
-    if let Err(error) = served {
-        tracing::warn!(%error, "the HTTP port for metrics has ended");
-    }
+        .with_state(Arc::new(port));
+    stop.run_until_cancelled(connections::accept(listener, router, door)).await;
 }
 
-async fn metrics(State(shown): State<Shown>) -> Response {
-    match shown.node.metrics.render(&gauges(&shown)) {
+async fn metrics(State(port): State<Arc<Port>>, Extension(visitor): Extension<Visitor>, headers: HeaderMap) -> Response {
+    if let Err(status) = port.door.admit(&visitor, &headers).await {
+        return refusal(status);
+    }
+    match port.shown.node.metrics.render(&gauges(&port.shown)) {
         Ok(text) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
-/// Whether the node can do its work. A failed directory is a reason to look at the node, not to stop sending it requests.
-async fn health(State(Shown { node, .. }): State<Shown>) -> Response {
-    let failure = node.quorum.status().failure;
-    let works = failure.is_none() && node.replicas.directories().iter().any(|directory| !directory.is_offline());
-    let (status, word) = if works {
-        (StatusCode::OK, "ok")
-    } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "failed")
+/// Load balancers have no login. They get the status, and none of the details.
+async fn health(State(port): State<Arc<Port>>, Extension(visitor): Extension<Visitor>, headers: HeaderMap) -> Response {
+    let has_details = port.door.is_open() || visitor.certified.is_some() || headers.contains_key(header::AUTHORIZATION);
+    let has_details = has_details && port.door.admit(&visitor, &headers).await.is_ok();
+    let (node, problems) = (&port.shown.node, port.health.problems().await);
+    let (status, word) = match problems.is_empty() {
+        true => (StatusCode::OK, "ok"),
+        false => (StatusCode::SERVICE_UNAVAILABLE, "failed"),
     };
-    let offline = offline_directories(&node);
-    let body = format!(
-        "{{\"status\":\"{word}\",\"node_id\":{},\"offline_log_dirs\":{offline}}}\n",
-        node.config.node_id
-    );
-    (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    let mut fields = vec![format!(r#""status":"{word}""#)];
+    if has_details {
+        fields.push(format!(r#""node_id":{}"#, node.config.node_id));
+        fields.push(format!(r#""offline_log_dirs":{}"#, offline_directories(node)));
+        fields.extend((!problems.is_empty()).then(|| format!(r#""problems":{}"#, serde_json::json!(problems))));
+    }
+    (
+        status,
+        [(header::CONTENT_TYPE, "application/json")],
+        format!("{{{}}}\n", fields.join(",")),
+    )
+        .into_response()
+}
+
+fn refusal(status: StatusCode) -> Response {
+    match status {
+        StatusCode::UNAUTHORIZED => (status, [(header::WWW_AUTHENTICATE, r#"Basic realm="dohle""#)], "Unauthorized\n").into_response(),
+        _ => (status, "Metrics are for users who may describe the cluster.\n").into_response(),
+    }
 }
 
 fn offline_directories(node: &ReplicaNode) -> usize {

@@ -379,3 +379,15 @@ pub(crate) const REFUSED_CONNECTIONS_HELD_MAX: usize = 128;
 
 /// Addresses of other nodes that are remembered.
 pub(crate) const NODE_ADDRESSES_MAX: usize = 10_000;
+
+/// Connections to the port for metrics; one more waits to be accepted.
+pub(crate) const HTTP_CONNECTIONS_MAX: usize = 1024;
+
+/// The headers of a request there.
+pub(crate) const HTTP_HEADERS_BYTES_MAX: usize = 64 * 1024;
+
+/// For `/health`, a controller or voter that is silent for this long is away.
+pub(crate) const HEALTH_PATIENCE: Duration = Duration::from_secs(3);
+
+/// How long `/health` repeats what it has found out.
+pub(crate) const HEALTH_KEPT: Duration = Duration::from_millis(500);

@@ -74,7 +74,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("apis_page", &["dispatch"]),
-    ("http", &["net", "replica", "coordinator", "metadata_applier"]),
+    (
+        "http",
+        &[
+            "request_context",
+            "net",
+            "rights",
+            "cluster",
+            "replica",
+            "coordinator",
+            "metadata_applier",
+        ],
+    ),
     (
         "broker",
         &[

@@ -90,7 +90,8 @@ impl fmt::Display for UnknownKey {
 
 pub(super) fn look_up(name: &str) -> Known {
     // What a client of the cluster takes, the proxy judges.
-    if broker_key(name).is_some() || is_of_listener(name) || name.starts_with("rest.client.") {
+    let is_of_proxy = name.starts_with("rest.client.") || is_tls_of_proxy(name);
+    if broker_key(name).is_some() || is_of_listener(name) || is_of_proxy {
         return Known::Here;
     }
     let is_kafkas = kafka_key(name).is_some() || OF_EARLIER_VERSIONS.contains(&name) || super::not_enforced::is_named(name);
@@ -110,6 +111,11 @@ pub(super) fn look_up(name: &str) -> Known {
 fn is_of_listener(name: &str) -> bool {
     let of_all = without_listener(name);
     of_all != name && SECURITY_KEYS.iter().any(|key| key.name == of_all)
+}
+
+/// Whether it is a listener's setting of TLS, behind `rest.`.
+fn is_tls_of_proxy(name: &str) -> bool {
+    name.starts_with("rest.ssl.") && SECURITY_KEYS.iter().any(|key| name.strip_prefix("rest.") == Some(key.name))
 }
 
 /// Whether the value is not to be told. Nobody knows what a plug-in's key is for.

@@ -320,6 +320,12 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         None,
         "HOST:PORT of the HTTP port with /metrics and /health (not a key of Kafka); closed if it is not set.",
     ),
+    key(
+        "metrics.security.listener.name",
+        Text,
+        None,
+        "The listener whose TLS and users the port for metrics has (not a key of Kafka); open to everybody if it is not set.",
+    ),
     key("node.id", ConfigKind::int_from(0), Some("1"), "Number of this node in its cluster."),
     key(
         "num.partitions",
@@ -455,10 +461,47 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "URL that clients of the REST proxy are given for further requests; if it is not set, the first of rest.listeners.",
     ),
     key(
+        "rest.authentication.cache.ms",
+        ConfigKind::long_from(0),
+        Some("30000"),
+        "How long the REST proxy trusts a caller's login before it asks the cluster again.",
+    ),
+    key(
+        "rest.authentication.method",
+        List,
+        None,
+        "How callers of the REST proxy log in: BASIC, OAUTHBEARER, both, or NONE. If it is not set, they log in only where the proxy has \
+         neither a PLAINTEXT listener nor rest.client.security.protocol.",
+    ),
+    key(
+        "rest.authentication.realm",
+        Text,
+        Some("KafkaRest"),
+        "The realm that the REST proxy names when it asks for a login.",
+    ),
+    key(
+        "rest.authentication.skip.paths",
+        List,
+        Some("/healthz,/readyz"),
+        "Paths of the REST proxy that need no login; /, /metrics and /openapi.json may be among them too.",
+    ),
+    key(
         "rest.body.timeout.ms",
         ConfigKind::long_from(1),
         Some("10000"),
         "How long the body of a request to the REST proxy may take; one that arrives at 16 KiB/s or more may take longer.",
+    ),
+    key(
+        "rest.confluent.rest.auth.propagate.method",
+        Text,
+        None,
+        "SSL: callers of the REST proxy act as the users that their certificates name (docs/rest.md).",
+    ),
+    key(
+        "rest.confluent.rest.auth.ssl.principal.mapping.rules",
+        Text,
+        None,
+        "Like ssl.principal.mapping.rules, for the certificates of the REST proxy's callers.",
     ),
     key(
         "rest.consumer.instance.timeout.ms",
@@ -489,7 +532,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "rest.listeners",
         List,
         None,
-        "http://HOST:PORT of a REST proxy in this process; there is none if it is not set.",
+        "http://HOST:PORT or https://HOST:PORT of a REST proxy in this process; there is none if it is not set.",
+    ),
+    key(
+        "rest.ssl.client.authentication",
+        Text,
+        None,
+        "Whether the REST proxy asks callers for certificates: NONE, REQUESTED or REQUIRED. The other ssl.* keys may stand behind rest. too.",
     ),
     key(
         "socket.request.max.bytes",

@@ -121,9 +121,6 @@ pub(super) fn doubts(values: &StaticValues) -> Vec<String> {
     if let Some(Err(error)) = values.optional("zookeeper.connect").map(str::parse::<Ensemble>) {
         doubts.push(format!("zookeeper.connect: {error}; this node registers in no ZooKeeper"));
     }
-    if values.optional("authorizer.class.name").is_some() && values.optional("rest.listeners").is_some() {
-        doubts.push("rest.listeners: whoever reaches the REST proxy has the rights of the proxy's own user".to_owned());
-    }
     let idle_ms = values.number("connections.max.idle.ms");
     if (0..=AUTHENTICATION_DELAY_MS).contains(&idle_ms) {
         doubts.push(format!(

@@ -1,0 +1,67 @@
+//! The connections of the HTTP port: bounded in number and in time, and encrypted where that is asked for.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::{Extension, Router};
+use dohle_client::Stream;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::door::{Door, Visitor};
+use crate::limits::{ADMISSION_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX};
+
+/// Until it is dropped, and all connections with it.
+pub(super) async fn accept(mut listener: TcpListener, router: Router, door: Arc<Door>) {
+    let mut open = JoinSet::new();
+    loop {
+        tokio::select! {
+            Some(_) = open.join_next() => {}
+            // This one pauses and tries again after an error.
+            (stream, address) = axum::serve::Listener::accept(&mut listener), if open.len() < HTTP_CONNECTIONS_MAX => {
+                open.spawn(serve(stream, address, router.clone(), Arc::clone(&door)));
+            }
+        }
+    }
+}
+
+async fn serve(stream: TcpStream, address: SocketAddr, router: Router, door: Arc<Door>) {
+    let Ok(Some((stream, visitor))) = timeout(ADMISSION_MAX, Box::pin(open(stream, address, &door))).await else {
+        return;
+    };
+    let service = TowerToHyperService::new(router.layer(Extension(visitor)));
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new())
+        .header_read_timeout(ADMISSION_MAX)
+        .max_buf_size(HTTP_HEADERS_BYTES_MAX);
+    if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
+        tracing::debug!(peer = %address, "a connection to the port for metrics ended early: {error}");
+    }
+}
+
+async fn open(stream: TcpStream, address: SocketAddr, door: &Door) -> Option<(Stream, Visitor)> {
+    let Some(tls) = door.tls() else {
+        return Some((Stream::Plain(stream), Visitor { address, certified: None }));
+    };
+    let reason = match Stream::accept(stream, tls).await {
+        Ok(stream) => match stream.certificate().map(|certificate| tls.user(certificate)) {
+            Some(None) => "ssl.principal.mapping.rules has no rule for the subject of its certificate".to_owned(),
+            user => {
+                return Some((
+                    stream,
+                    Visitor {
+                        address,
+                        certified: user.flatten(),
+                    },
+                ));
+            }
+        },
+        Err(error) => dohle_tls::explain(&error)?.reason,
+    };
+    door.complain(address, &reason);
+    None
+}
