@@ -21,6 +21,7 @@ pub(crate) mod metadata_quorum;
 pub(crate) mod producer_perf_test;
 pub(crate) mod prove;
 pub(crate) mod reassign_partitions;
+pub(crate) mod security;
 pub(crate) mod server_stop;
 pub(crate) mod sim;
 pub(crate) mod status;

@@ -71,6 +71,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::acls::run,
     },
     Tool {
+        name: "security",
+        about: "report: open listeners, ACLs that never match, certificates that end",
+        run: commands::security::run,
+    },
+    Tool {
         name: "get-offsets",
         about: "print offsets of partitions, by time",
         run: commands::get_offsets::run,

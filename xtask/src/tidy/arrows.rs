@@ -75,6 +75,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-keeper-client",
             "dohle-storage",
             "dohle-text",
+            "dohle-tls",
         ],
     ),
     (

@@ -1,0 +1,98 @@
+//! `dohle security report`: which listeners are open to whom, which ACLs never match, and which certificates end soon.
+//!
+//! `collect` asks the cluster for its settings and ACLs, and `probe` comes to each listener as a stranger. `listeners` and `acls` judge
+//! what they have found, and `report` prints it.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Parser, ValueEnum};
+use dohle_client::{Admin, ClientConfig};
+
+use crate::arguments::run_tool;
+use crate::connect::{block_on, properties_of};
+use crate::output::stdout;
+
+mod acls;
+mod collect;
+mod listeners;
+mod node;
+mod probe;
+mod report;
+
+use report::Report;
+
+/// What the tool exits with if the cluster does not tell its settings or ACLs.
+const NOT_FOUND_OUT: u8 = 2;
+
+/// Look at how a cluster is protected.
+#[derive(Debug, Parser)]
+#[command(name = "dohle security", version)]
+enum SecurityArgs {
+    /// Tell which listeners are open to whom, which ACLs never match, and which certificates end soon.
+    ///
+    /// Exits with 0 if there is no problem, with 1 if there is one, and with 2 if that could not be found out.
+    Report(ReportArgs),
+}
+
+#[derive(Debug, Args)]
+struct ReportArgs {
+    /// The server(s) to connect to [default: bootstrap.servers of the property file, or localhost:9092]
+    #[arg(long, value_name = "HOST:PORT,...")]
+    bootstrap_server: Option<String>,
+    /// Property file with the login of a user who may describe the cluster and its configuration
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+    /// For people or for programs
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    format: Format,
+    /// A certificate that ends within so many days is a problem
+    #[arg(long, default_value_t = 21)]
+    days: u16,
+    /// How long to wait for each answer
+    #[arg(long, value_name = "MS", default_value_t = 5000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
+    timeout: u64,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Format {
+    Table,
+    Json,
+}
+
+pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
+    run_tool(arguments, |SecurityArgs::Report(args): &SecurityArgs| {
+        let report = match block_on(Box::pin(look(args))) {
+            Ok(report) => report,
+            Err(error) => {
+                eprintln!("Nobody could tell how the cluster is protected: {error:#}");
+                return Ok(ExitCode::from(NOT_FOUND_OUT));
+            }
+        };
+        let mut out = stdout();
+        match args.format {
+            Format::Table => report.write_text(&mut out)?,
+            Format::Json => writeln!(out, "{}", report.to_json())?,
+        }
+        out.flush()?;
+        Ok(ExitCode::from(u8::from(report.problems() > 0)))
+    })
+}
+
+async fn look(args: &ReportArgs) -> anyhow::Result<Report> {
+    let mut properties = properties_of(args.command_config.as_ref())?;
+    match &args.bootstrap_server {
+        Some(servers) => properties.set("bootstrap.servers", servers),
+        None => properties.set_default("bootstrap.servers", "localhost:9092"),
+    }
+    let wait_max = Duration::from_millis(args.timeout);
+    let config = ClientConfig {
+        api_timeout: wait_max,
+        request_timeout: wait_max,
+        connect_timeout: wait_max,
+        ..ClientConfig::from_properties(&properties)?
+    };
+    collect::collect(&Admin::connect(config).await?, args.days).await
+}

@@ -1,0 +1,117 @@
+//! Asks the cluster, and has the answers judged.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::Context;
+use dohle_client::Admin;
+use dohle_client::admin::configs::Resource;
+use dohle_client::cluster_metadata::Broker;
+use dohle_protocol::ErrorCode;
+use dohle_protocol::acl::AclFilter;
+use dohle_tls::Witness;
+use futures_util::future::{join_all, try_join_all};
+
+use super::node::Node;
+use super::probe::probe;
+use super::report::{Certificate, Report};
+use super::{acls, listeners};
+
+const DAY_S: i64 = 24 * 60 * 60;
+
+/// A certificate that ends within `days` is a problem.
+pub(super) async fn collect(admin: &Admin, days: u16) -> anyhow::Result<Report> {
+    let metadata = admin.cluster().metadata();
+    let nodes = try_join_all(metadata.brokers.values().map(|broker| describe(admin, broker))).await?;
+    anyhow::ensure!(!nodes.is_empty(), "the cluster lists no broker");
+    let rules = match admin.acls(&AclFilter::EVERYTHING).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
+        rules => rules.context("the ACLs, which need the right Describe on the cluster")?,
+    };
+    let topics = admin.list_topics().await?.iter().map(|topic| topic.name.to_string()).collect();
+    let mut report = Report {
+        cluster_id: metadata.cluster_id.clone(),
+        acls: rules.len(),
+        ..Report::default()
+    };
+    let visited = join_all(nodes.iter().map(|node| visit(admin, node))).await;
+    for (node, part) in nodes.iter().zip(visited) {
+        report.findings.extend(listeners::judge(node, &part.ports, &rules));
+        report.ports.extend(part.ports);
+        report.certificates.extend(part.certificates);
+        report.unknown.extend(part.unknown);
+    }
+    let ending = report
+        .certificates
+        .iter()
+        .filter_map(|certificate| listeners::judge_certificate(certificate, days));
+    report.findings.extend(ending);
+    report.findings.extend(acls::judge(&rules, &nodes, &topics));
+    report.findings.sort_by_key(|finding| !finding.is_problem);
+    report.unknown.extend(other_nodes(admin, &nodes).await);
+    Ok(report)
+}
+
+async fn describe(admin: &Admin, broker: &Broker) -> anyhow::Result<Node> {
+    let described = admin.describe_configs(&[Resource::Broker(broker.id)], false).await;
+    let entries = described.with_context(|| {
+        format!(
+            "the settings of node {}, which need the right DescribeConfigs on the cluster",
+            broker.id
+        )
+    })?;
+    let settings = entries.into_iter().flatten().filter_map(|entry| Some((entry.name, entry.value?)));
+    Ok(Node {
+        id: broker.id,
+        host: broker.host.clone(),
+        settings: settings.collect(),
+    })
+}
+
+/// The part of the report that is about the ports of one node.
+async fn visit(admin: &Admin, node: &Node) -> Report {
+    let now_s = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs() as i64);
+    let mut part = Report::default();
+    for mut port in node.ports() {
+        let witness = Arc::new(Witness::default());
+        if let Err(error) = Box::pin(probe(&mut port, &witness, admin.cluster().config())).await {
+            part.unknown.push(format!(
+                "the certificates and own settings of the listener {} of node {}: {error:#}",
+                port.name, node.id
+            ));
+        }
+        for seen in witness.chain() {
+            match part.certificates.iter_mut().find(|known| known.seen == *seen) {
+                Some(known) => known.listeners.push(port.name.clone()),
+                None => part.certificates.push(Certificate {
+                    node: node.id,
+                    listeners: vec![port.name.clone()],
+                    days_left: (seen.ends_s - now_s).div_euclid(DAY_S),
+                    seen: seen.clone(),
+                }),
+            }
+        }
+        part.ports.push(port);
+    }
+    part.ports.extend(node.metrics_port(&part.ports));
+    part
+}
+
+/// Names the nodes whose settings no broker can tell.
+async fn other_nodes(admin: &Admin, nodes: &[Node]) -> Vec<String> {
+    let (mut ids, mut unknown) = (BTreeSet::new(), Vec::new());
+    match admin.describe_quorum().await {
+        Ok(quorum) => ids.extend(quorum.voters.iter().map(|voter| voter.replica_id)),
+        Err(error) => unknown.push(format!("the controllers: {error}")),
+    }
+    match admin.describe_cluster(true).await {
+        Ok(cluster) => ids.extend(cluster.brokers.iter().map(|described| described.broker.id)),
+        Err(error) => unknown.push(format!("the brokers that are away: {error}")),
+    }
+    ids.retain(|id| nodes.iter().all(|node| node.id != *id));
+    unknown.extend(ids.iter().map(|id| format!("node {id}: it is away, or only a controller")));
+    unknown
+}

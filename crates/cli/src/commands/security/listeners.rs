@@ -1,0 +1,173 @@
+//! What is wrong with listeners and their certificates. What only the node's own machine reaches is a note, and no problem.
+
+use dohle_protocol::acl::{Acl, Permission};
+
+use super::node::{Node, Port, Serves};
+use super::report::{Certificate, Finding};
+
+const ANONYMOUS: &str = "User:ANONYMOUS";
+
+pub(super) fn judge(node: &Node, ports: &[Port], acls: &[Acl]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for port in ports {
+        let mut found = |kind, is_grave: bool, text: String| {
+            let subject = format!("listener {} of node {}", port.name, node.id);
+            findings.push(Finding {
+                kind,
+                is_problem: is_grave && !port.is_local(),
+                subject,
+                text,
+            });
+        };
+        if port.lets_strangers_in() {
+            let (is_grave, what, remedy) = match port.serves {
+                Serves::Kafka => {
+                    let rights = rights_of_strangers(node, acls);
+                    let is_grave = rights.is_some();
+                    (
+                        is_grave,
+                        rights.unwrap_or("may connect, and has no rights"),
+                        "Use SASL_SSL, or SSL with ssl.client.auth=required",
+                    )
+                }
+                Serves::Rest => (true, "has the rights of the proxy's own user", "Set rest.authentication.method"),
+                Serves::Metrics => (
+                    true,
+                    "may read the names of topics and groups",
+                    "Set metrics.security.listener.name to a listener with logins",
+                ),
+            };
+            found("open_listener", is_grave, format!("{} {what}. {remedy}", port.open_to()));
+        } else if !port.is_encrypted {
+            found(
+                "not_encrypted",
+                true,
+                "logins and data can be read on their way. Use TLS".to_owned(),
+            );
+        }
+    }
+    let mut found = |kind, text: &str| {
+        findings.push(Finding {
+            kind,
+            is_problem: !ports.iter().all(Port::is_local),
+            subject: format!("node {}", node.id),
+            text: text.to_owned(),
+        });
+    };
+    if !node.has_authorizer() {
+        found(
+            "no_authorizer",
+            "whoever gets in may do everything, and no ACL counts. Set authorizer.class.name",
+        );
+    } else if allows_everyone(node) {
+        found(
+            "allows_everyone",
+            "whoever gets in may do everything that no ACL is about. Remove allow.everyone.if.no.acl.found",
+        );
+    }
+    findings
+}
+
+fn allows_everyone(node: &Node) -> bool {
+    node.text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true")
+}
+
+fn rights_of_strangers(node: &Node, acls: &[Acl]) -> Option<&'static str> {
+    let is_for_strangers = |acl: &Acl| acl.permission == Permission::Allow && [ANONYMOUS, "User:*"].contains(&acl.principal.as_str());
+    if !node.has_authorizer() || node.is_super_user(ANONYMOUS) {
+        Some("may do everything")
+    } else if allows_everyone(node) {
+        Some("may do everything that no ACL is about")
+    } else {
+        acls.iter()
+            .any(is_for_strangers)
+            .then_some("may do what ACLs allow User:ANONYMOUS and User:*")
+    }
+}
+
+pub(super) fn judge_certificate(certificate: &Certificate, days: u16) -> Option<Finding> {
+    let (kind, text) = match certificate.days_left {
+        ..0 => ("certificate_ended", "it has ended, and clients refuse it".to_owned()),
+        left if left < i64::from(days) => ("certificate_ends_soon", format!("it ends in {left} days")),
+        _ => return None,
+    };
+    Some(Finding {
+        kind,
+        is_problem: true,
+        subject: format!("certificate {} of node {}", certificate.seen.subject, certificate.node),
+        text: format!("{text}. Replace it in the key store"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use dohle_tls::SeenCertificate;
+
+    use super::super::acls::tests::acl;
+    use super::super::node::tests::node;
+    use super::*;
+
+    fn problems(settings: &str, acls: &[Acl]) -> String {
+        let node = node(&format!("authorizer.class.name=some {settings}"));
+        let mut ports = node.ports();
+        ports.extend(node.metrics_port(&ports));
+        let found = judge(&node, &ports, acls).into_iter().filter(|finding| finding.is_problem);
+        found.map(|finding| finding.kind).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn what_strangers_on_other_machines_get_is_a_problem() {
+        for (settings, expected) in [
+            ("listeners=PLAINTEXT://:1 authorizer.class.name=", "open_listener no_authorizer"),
+            ("listeners=PLAINTEXT://localhost:1 authorizer.class.name=", ""),
+            ("listeners=SSL://:1", ""),
+            ("listeners=CONTROLLER://:1 super.users=User:a;User:ANONYMOUS", "open_listener"),
+            (
+                "listeners=SSL://:1 allow.everyone.if.no.acl.found=true",
+                "open_listener allows_everyone",
+            ),
+            ("listeners=SSL://:1 ssl.client.auth=required super.users=User:ANONYMOUS", ""),
+            ("listeners=A://:1 listener.security.protocol.map=A:SASL_PLAINTEXT", "not_encrypted"),
+            ("rest.listeners=https://:1", "open_listener"),
+            (
+                "rest.listeners=http://:1,https://:2 rest.authentication.method=BASIC",
+                "not_encrypted",
+            ),
+            ("listeners=SASL_SSL://:1 metrics.listener=:2", "open_listener"),
+            (
+                "listeners=SASL_SSL://:1 metrics.listener=:2 metrics.security.listener.name=sasl_ssl",
+                "",
+            ),
+        ] {
+            assert_eq!(problems(settings, &[]), expected, "{settings}");
+        }
+        assert_eq!(
+            problems("listeners=SSL://:1", &[acl("Allow User:* * Read Topic Literal t")]),
+            "open_listener"
+        );
+    }
+
+    #[test]
+    fn certificates_are_named_before_and_after_their_end() {
+        let kind = |days_left| {
+            let seen = SeenCertificate {
+                subject: "CN=a".into(),
+                ends_s: 0,
+            };
+            judge_certificate(
+                &Certificate {
+                    node: 1,
+                    listeners: Vec::new(),
+                    seen,
+                    days_left,
+                },
+                21,
+            )
+            .map(|finding| finding.kind)
+        };
+        assert_eq!(
+            [-1, 20, 21].map(kind),
+            [Some("certificate_ended"), Some("certificate_ends_soon"), None]
+        );
+    }
+}

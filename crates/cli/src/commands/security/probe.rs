@@ -1,0 +1,73 @@
+//! Comes to a listener as a stranger, with no login and no key. That shows what DescribeConfigs does not: the certificates, and the
+//! settings of that one listener.
+
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use dohle_client::{ClientConfig, Connection, ConnectionConfig, Security, Stream};
+use dohle_protocol::messages::sasl_handshake::SaslHandshakeRequest;
+use dohle_tls::{ClientTls, Witness};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::node::{Port, Serves};
+
+/// Corrects `port` by what it does. `witness` sees its certificates.
+pub(super) async fn probe(port: &mut Port, witness: &Arc<Witness>, client: &ClientConfig) -> anyhow::Result<()> {
+    let has_sasl = port.serves == Serves::Kafka && port.logins.is_some();
+    if !port.is_encrypted && !has_sasl {
+        return Ok(());
+    }
+    let address = port.dialled.as_deref().context("only its own machine reaches it")?;
+    let tls = port.is_encrypted.then(|| ClientTls::unverified(witness.clone()).map(Arc::new));
+    let stranger = ConnectionConfig {
+        security: Security {
+            tls: tls.transpose()?,
+            login: None,
+        },
+        ..client.into()
+    };
+    let asked = async {
+        match port.serves {
+            Serves::Kafka => ask_broker(address, stranger, has_sasl).await,
+            Serves::Rest | Serves::Metrics => ask_http(address, &stranger).await.map(|()| None),
+        }
+    };
+    // This time is over before that of any step, so that silence never counts as a refusal.
+    let deadline = tokio::time::sleep(client.request_timeout);
+    let answer = tokio::select! {
+        biased;
+        () = deadline => bail!("{address} does not answer within {} ms", client.request_timeout.as_millis()),
+        answer = asked => answer,
+    };
+    match answer {
+        Ok(mechanisms) => {
+            port.needs_certificate = false;
+            port.logins = mechanisms.or(port.logins.take());
+        }
+        Err(_) if witness.was_asked() => port.needs_certificate = true,
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}
+
+/// Returns its mechanisms, which a broker lists whichever one it is asked for.
+async fn ask_broker(address: &str, stranger: ConnectionConfig, has_sasl: bool) -> anyhow::Result<Option<String>> {
+    let connection = Connection::open(address, stranger).await?;
+    if !has_sasl {
+        return Ok(None);
+    }
+    let request = SaslHandshakeRequest {
+        mechanism: "PLAIN".to_owned(),
+    };
+    let answer = connection.call(&request).await;
+    Ok(answer.ok().map(|answer| answer.mechanisms.join(",")))
+}
+
+/// In TLS 1.3 only an answer shows that the server goes on without a certificate.
+async fn ask_http(address: &str, stranger: &ConnectionConfig) -> anyhow::Result<()> {
+    let mut stream = Stream::dial(address, stranger.connect_timeout, stranger.security.tls.as_ref()).await?;
+    stream.write_all(b"HEAD /healthz HTTP/1.0\r\n\r\n").await?;
+    stream.flush().await?;
+    stream.read_u8().await?;
+    Ok(())
+}
