@@ -1,0 +1,212 @@
+"""P20: what TLS, logins and ACLs cost, and how well quotas hold, beside Apache Kafka."""
+
+import base64
+import contextlib
+import functools
+import hashlib
+import hmac
+import operator
+import os
+import socket
+import struct
+import threading
+import time
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AclBinding, AclBindingFilter, AdminClient
+
+from harness.certificates import Authority
+from harness.node import dohle
+from harness.ports import free_port
+from peers import ApacheKafka, Dohle
+from rounds import DEAR_ROUNDS, QUICK, column, load, measured, per_gb, rate_mb
+from stage import KIB, names, produce
+from tables import Goal
+
+QUOTA = 2_000_000
+# Kafka lets a new client use ten seconds of its quota at once; the rate is taken after that.
+SETTLE_S, SECONDS = 12, 11 if QUICK else 33
+LOGINS = 200 if QUICK else 2000
+VALUE = os.urandom(16 * KIB)
+
+
+def configs(peer, *arguments):
+    dohle("configs", "--bootstrap-server", peer.address, "--alter", *arguments)
+
+
+@contextlib.contextmanager
+def quota(peer, client_id, key):
+    configs(peer, "--client", client_id, "--add-config", f"{key}={QUOTA}")
+    try:
+        yield {"bootstrap.servers": peer.address, "client.id": client_id}
+    finally:
+        configs(peer, "--client", client_id, "--delete-config", key)
+
+
+def deviation(arrivals):
+    """How far the rate is from the quota, in percent. `arrivals` are times with bytes."""
+    begin = arrivals[0][0] + SETTLE_S
+    return abs(sum(size for at, size in arrivals if begin <= at < begin + SECONDS) / SECONDS / QUOTA - 1) * 100
+
+
+def is_over(arrivals):
+    return bool(arrivals) and time.monotonic() > arrivals[0][0] + SETTLE_S + SECONDS
+
+
+def flood(settings, topic, arrivals, others_done):
+    producer = Producer({**settings, "queue.buffering.max.kbytes": 4096, "batch.size": 128 * KIB})
+    while not (is_over(arrivals) and others_done.is_set()):
+        try:
+            producer.produce(topic, VALUE, on_delivery=lambda error, _: arrivals.append((time.monotonic(), 0 if error else len(VALUE))))
+        except BufferError:
+            producer.poll(0.1)
+    producer.flush(60)
+
+
+def throttled_beside_another(peer, topic):
+    def free_rate():
+        return rate_mb(measured(peer, lambda: produce(peer, topic, KIB)))
+
+    before, written, read, done = free_rate(), [], [], threading.Event()
+    with quota(peer, topic, "producer_byte_rate") as settings:
+        greedy = threading.Thread(target=flood, args=(settings, topic, written, done), daemon=True)
+        greedy.start()
+        try:
+            time.sleep(SETTLE_S)
+            beside = free_rate()
+        finally:
+            done.set()
+            greedy.join()
+    alone = (before + free_rate()) / 2
+    with quota(peer, topic, "consumer_byte_rate") as settings:
+        consumer = Consumer({**settings, "group.id": topic, "enable.auto.commit": False})
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        while not is_over(read):
+            if messages := consumer.consume(500, 0.05):
+                read.append((time.monotonic(), sum(map(len, messages))))
+        consumer.close()
+    return {"producer": deviation(written), "consumer": deviation(read), "share": beside / alone}
+
+
+@pytest.mark.timeout(1800)
+def test_p20_quotas(stage, page):
+    reports = stage.turns(("dohle", "kafka"), throttled_beside_another, DEAR_ROUNDS)
+    for who in ("producer", "consumer"):
+        page.beside.add(f"P20 throttled {who}: distance from its quota", "%", column(reports, operator.itemgetter(who)), [Goal(10)])
+    what = "P20 rate beside a throttled producer, as a share of the rate alone"
+    page.beside.add(what, "", column(reports, lambda report: report["share"]), [Goal(0.9)], more_is_better=True)
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory):
+    """Both brokers with an authorizer, and with listeners for TLS and for logins beside the plain one."""
+    folder = tmp_path_factory.mktemp("secured")
+    authority = Authority(folder)
+    common = {
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": authority.sign("broker"),
+        "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+        "listener.name.logins.scram-sha-512.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL,LOGINS:SASL_PLAINTEXT",
+        "inter.broker.listener.name": "PLAINTEXT",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    ours, theirs = Dohle(folder / "dohle"), ApacheKafka(folder / "kafka")
+    controller = f",CONTROLLER://127.0.0.1:{theirs.kafka.port + 101}"
+    with contextlib.ExitStack() as running:
+        for peer, settings, more in ((ours, ours.node.settings, ""), (theirs, theirs.kafka.settings, controller)):
+            tls, peer.login_port = f"127.0.0.1:{free_port()}", free_port()
+            peer.tls = {"bootstrap.servers": tls, "security.protocol": "SSL", "ssl.ca.location": authority.path}
+            listeners = f"SSL://{tls},LOGINS://127.0.0.1:{peer.login_port},PLAINTEXT://{peer.address}"
+            settings |= {**common, "listeners": listeners + more, "advertised.listeners": listeners}
+            running.callback(peer.start().discard)
+            configs(peer, "--user", "alice", "--add-config", "SCRAM-SHA-512=[password=secret]")
+        yield ours, theirs
+
+
+def in_turns(peers, work):
+    """What `work` returns for each peer and a fresh topic. The first round warms Kafka's compiler, and does not count."""
+    values = {peer.name: [] for peer in peers}
+    for _ in range(1 + DEAR_ROUNDS):
+        for peer in peers:
+            topic = next(names)
+            peer.create(topic, file_delete_delay_ms=1000)
+            values[peer.name].append(work(peer, topic))
+            peer.delete(topic)
+    return {name: taken[1:] for name, taken in values.items()}
+
+
+def write(settings, topic):
+    """With the librdkafka of Python's client: that of the load program has no TLS."""
+    failed, count = [], 10_000 if QUICK else 30_000
+    producer = Producer({**settings, "delivery.report.only.error": True, "on_delivery": lambda error, _: failed.append(error)})
+    for _ in range(count):
+        producer.produce(topic, VALUE)
+    assert producer.flush(300) == 0 and not any(failed)
+    return {"bytes": count * len(VALUE)}
+
+
+@pytest.mark.timeout(1800)
+def test_p20_tls(secured, page):
+    def work(peer, topic):
+        plain = measured(peer, lambda: write({"bootstrap.servers": peer.address}, topic))
+        return per_gb(measured(peer, lambda: write(peer.tls, topic))) - per_gb(plain)
+
+    page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", in_turns(secured, work), [Goal(0.35)])
+
+
+@functools.cache
+def client_key(salt, iterations):
+    return hmac.digest(hashlib.pbkdf2_hmac("sha512", b"secret", base64.b64decode(salt), int(iterations)), b"Client Key", "sha512")
+
+
+def log_in(port):
+    """One connection that does nothing else: SaslHandshake 0, then the bare messages of RFC 5802."""
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection, connection.makefile("rb") as answers:
+
+        def ask(message):
+            connection.sendall(struct.pack(">i", len(message)) + message)
+            return answers.read(struct.unpack(">i", answers.read(4))[0])
+
+        ask(struct.pack(">hhihh", 17, 0, 1, 0, 13) + b"SCRAM-SHA-512")
+        first = b"n=alice,r=" + os.urandom(12).hex().encode()
+        challenge = ask(b"n,," + first)
+        nonce, salt, iterations = (part[2:] for part in challenge.split(b","))
+        key, final = client_key(salt, iterations), b"c=biws,r=" + nonce
+        signature = hmac.digest(hashlib.sha512(key).digest(), b",".join([first, challenge, final]), "sha512")
+        return ask(final + b",p=" + base64.b64encode(bytes(a ^ b for a, b in zip(key, signature)))).startswith(b"v=")
+
+
+@pytest.mark.timeout(1800)
+def test_p20_logins(secured, page):
+    def work(peer, _topic):
+        report = measured(peer, lambda: {"logins": sum(log_in(peer.login_port) for _ in range(LOGINS))})
+        assert report["logins"] == LOGINS
+        return report["broker_cpu_s"] / LOGINS * 1000
+
+    page.beside.add("P20 login by SCRAM-SHA-512: CPU", "ms", in_turns(secured, work), [Goal(20)])
+
+
+@pytest.mark.timeout(1800)
+def test_p20_acls(secured, page):
+    def work(peer, topic):
+        def cost():
+            arguments = ["--bootstrap-server", peer.address, "--topic", topic, "--depth", 8, "--seconds", 2 if QUICK else 5]
+            report = measured(peer, lambda: load("requests", *arguments))
+            return report["broker_cpu_s"] / report["requests"]
+
+        admin = AdminClient({"bootstrap.servers": peer.address})
+        patterns = [(f"other{number}", "PREFIXED" if number % 2 else "LITERAL") for number in range(9_999)] + [(topic, "LITERAL")]
+        acls = [AclBinding("TOPIC", *pattern, "User:ANONYMOUS", "*", "ALL", "ALLOW") for pattern in patterns]
+        before = cost()
+        for created in admin.create_acls(acls).values():
+            created.result()
+        with_acls = cost()
+        for pattern in ("LITERAL", "PREFIXED"):
+            (deleted,) = admin.delete_acls([AclBindingFilter("TOPIC", None, pattern, None, None, "ANY", "ANY")]).values()
+            deleted.result()
+        return with_acls / ((before + cost()) / 2)
+
+    page.beside.add("P20 CPU of a Produce request with 10,000 ACLs, as a multiple of none", "", in_turns(secured, work), [Goal(1.01)])
