@@ -1,11 +1,16 @@
 """While a destination is away, or says no, events are collected; when it is back, each of them arrives once."""
 
+import glob
 import json
 import os
+import ssl
+import subprocess
 import threading
 
 import pytest
 
+from harness.agent import append_lines, pipeline, tailing
+from harness.certificates import Authority
 from harness.search import Search, Trouble
 
 EVENTS = 20_000
@@ -96,3 +101,57 @@ def test_each_event_arrives_once_through_every_trouble(make_node, make_agent, se
     numbers = sorted(int(json.loads(document)["body"]) for document in search.documents.values())
     assert numbers == list(range(EVENTS))
     assert agent.stop() == 0
+
+
+def test_an_expired_certificate_is_an_outage(make_agent, soon, tmp_path):
+    authority = Authority(tmp_path)
+    valid, expired = authority.sign("search"), tmp_path / "expired.crt"
+    signing = ["openssl", "x509", "-req", "-in", "search.csr", "-extfile", "search.ext", "-CA", authority.path, "-CAkey", authority.key]
+    subprocess.run(["faketime", "-f", "-3d", *signing, "-days", "1", "-out", expired], cwd=tmp_path, check=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(expired, valid)
+    search = Search().start(tls)
+    try:
+        append_lines(tmp_path / "app.log", ["event"])
+        sink = {
+            "type": "opensearch",
+            "hostNames": f"https://127.0.0.1:{search.port}",
+            "truststore": authority.path,
+            "truststore-type": "PEM",
+        }
+        agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory"}, sink)).start()
+        soon(lambda: "will try again" in agent.log(), WAIT_S, agent)
+        assert "expired" in agent.log().split("will try again")[1] and search.documents == {}
+        tls.load_cert_chain(valid)
+        assert search.wait_for(1, WAIT_S), agent.log()
+    finally:
+        search.stop()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+def test_a_day_without_the_destination(make_node, make_agent, search, soon, tmp_path):
+    """The wall clocks of agent and broker jump by an hour at a time, and each hour brings 10 MB."""
+    clock, log, hourly = tmp_path / "clock", tmp_path / "app.log", 10_000
+    clock.write_text("+0")
+    [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    faked = {
+        "LD_PRELOAD": library,
+        "FAKETIME_TIMESTAMP_FILE": str(clock),
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "FAKETIME_CACHE_DURATION": "1",
+    }
+    node = make_node(log_retention_check_interval_ms=1000, offsets_retention_check_interval_ms=1000)
+    node.start(["env", *(f"{name}={value}" for name, value in faked.items())])
+    search.stop()
+    agent = make_agent(*lines(tmp_path, log, node, search), environment=faked).start()
+    for hour in range(24):
+        append_lines(log, (f"{number:01000}" for number in range(hour * hourly, (hour + 1) * hourly)))
+        soon(lambda: agent.counted("SOURCE.r1", f"Position.{log}") == log.stat().st_size, WAIT_S, agent)
+        (tmp_path / "next").write_text(f"+{hour + 1}h")
+        (tmp_path / "next").replace(clock)
+    soon(lambda: agent.counted("SINK.k1", "Lag") == 24 * hourly, WAIT_S, agent)
+    search.start()
+    assert search.wait_for(24 * hourly, 6 * WAIT_S), agent.log()
+    assert sorted(int(json.loads(document)["body"]) for document in search.documents.values()) == list(range(24 * hourly))
+    assert agent.peak_mib() <= 60

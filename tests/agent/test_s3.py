@@ -1,14 +1,14 @@
 """Events become objects in a real store that checks signatures, and leave their channel only then."""
 
 import gzip
-import json
 import shutil
 import signal
+import time
 
 import pytest
 import requests
 
-from harness.agent import append_lines, pipeline, tailing
+from harness.agent import append_lines, is_read, pipeline, tailing
 from harness.ports import free_port
 from harness.store import Store
 
@@ -44,8 +44,7 @@ class Archive:
     def write(self, count=PART):
         append_lines(self.log, map(str, range(self.written, self.written + count)))
         self.written += count
-        positions = self.log.with_name("positions.json")
-        self.wait(lambda: positions.exists() and [file["pos"] for file in json.loads(positions.read_text())] == [self.log.stat().st_size])
+        self.wait(lambda: is_read(self.log))
 
     def write_in_vain(self):
         failures = self.agent.counted("SINK.k1", "EventWriteFail")
@@ -88,6 +87,8 @@ def test_keys_that_expire_are_an_outage(store, make_agent, soon, tmp_path):
 
     def is_locked_out():
         archive.write(1)
+        # Each event is an object that has to be read in the end.
+        time.sleep(15)
         return "the store answers 40" in archive.agent.log()
 
     soon(is_locked_out, 900 + WAIT_S, archive.agent)
@@ -122,3 +123,19 @@ def test_flumes_hdfs_sink_writes_to_an_s3a_path(store, make_agent):
     found = {name.split("/FlumeData.")[0]: gzip.decompress(content).decode() for name, content in store.objects().items()}
     assert found == {f"day=2026-01-05/{host}": f"{host}\n" * 2 for host in good}
     assert sorted(letter["body"] for letter in agent.dead_letters()) == sorted(bad * 2)
+
+
+def test_a_topic_keeps_what_is_gathered_when_the_agent_is_killed(store, node, topic, make_agent, soon, tmp_path):
+    log = tmp_path / "app.log"
+    append_lines(log, map(str, range(5000)))
+    channel = {"type": "log", "kafka.bootstrap.servers": node.address, "kafka.topic": topic, "kafka.consumer.group.id": topic}
+    channel |= {"kafka.consumer.group.instance.id": "only"}
+    sink = {"type": "s3", "path": f"s3://{store.key}:{store.secret}@logs", "endpoint": store.address, "rollInterval": 0, "rollCount": 5500}
+    agent = make_agent(*pipeline(tailing(log), channel, sink)).start()
+    soon(lambda: is_read(log) and agent.counted("SINK.k1", "Lag") == 5000, WAIT_S, agent)
+    agent.kill()
+    append_lines(log, map(str, range(5000, 11_000)))
+    agent.start()
+    soon(lambda: agent.counted("SINK.k1", "EventDrainSuccessCount") == 11_000, WAIT_S, agent)
+    objects = sorted(list(map(int, content.split())) for content in store.objects().values())
+    assert objects == [list(range(5500)), list(range(5500, 11_000))]

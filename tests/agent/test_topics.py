@@ -72,4 +72,4 @@ def test_a_channel_tells_how_much_is_not_delivered_while_the_destination_is_away
             producer.poll(0)
         producer.flush(WAIT_S)
         total += count
-        soon(lambda: agent.counted("CHANNEL.c1", "ChannelSize") == total, WAIT_S, agent)
+        soon(lambda total=total: agent.counted("CHANNEL.c1", "ChannelSize") == total, WAIT_S, agent)

@@ -30,6 +30,12 @@ def tailing(log):
     return {"type": "TAILDIR", "filegroups": "f1", "filegroups.f1": log, "positionFile": log.with_name("positions.json")}
 
 
+def is_read(log):
+    """Whether the source of `tailing` has written down that its channel has all of the file."""
+    positions = log.with_name("positions.json")
+    return positions.exists() and [file["pos"] for file in json.loads(positions.read_text())] == [log.stat().st_size]
+
+
 def append_lines(path, lines):
     with open(path, "a") as file:
         file.writelines(f"{line}\n" for line in lines)

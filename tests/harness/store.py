@@ -52,6 +52,6 @@ class Store:
     def _ask(self, path, *options, service="s3", check=True):
         signed = ["--aws-sigv4", f"aws:amz:us-east-1:{service}", "--user", f"{self.key}:{self.secret}"]
         command = ["curl", "-sS", "--noproxy", "*", "--fail-with-body", *signed, *options, f"{self.address}/{path}"]
-        finished = subprocess.run(command, capture_output=True)
+        finished = subprocess.run(command, capture_output=True, check=False)
         assert finished.returncode == 0 or not check, finished
         return finished.stdout

@@ -1,0 +1,147 @@
+"""Real destinations are killed and paused, and agent and broker are killed: collection goes on, and every event arrives once.
+
+DOHLE_AGENT_EVENTS is the number of events, DOHLE_AGENT_PAUSE_S the length of the pause."""
+
+import hashlib
+import os
+import time
+
+import pytest
+import requests
+from confluent_kafka import Consumer, TopicPartition
+
+from harness.agent import Flume, append_lines, is_read, pipeline, tailing
+from harness.destinations import HBase, OpenSearch
+from harness.ports import free_port
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(7200)]
+
+EVENTS = int(os.environ.get("DOHLE_AGENT_EVENTS", "2000000"))
+PAUSE_S = int(os.environ.get("DOHLE_AGENT_PAUSE_S", "120"))
+MEMORY_MAX_MIB = 60
+WAIT_S = 1800
+
+
+@pytest.fixture
+def destination(request, tmp_path):
+    server = request.param(tmp_path / "destination")
+    try:
+        yield server.start()
+    finally:
+        server.kill()
+
+
+def events(first, end):
+    return (f"{number:010} {'x' * 89}" for number in range(first, end))
+
+
+def count_and_checksum(bodies):
+    """The same in any order."""
+    hashes = [int.from_bytes(hashlib.sha256(body.encode()).digest()[:8]) for body in bodies]
+    return len(hashes), sum(hashes)
+
+
+@pytest.mark.parametrize("destination", [OpenSearch, HBase], indirect=True)
+def test_every_event_arrives_once(destination, make_node, make_agent, soon, tmp_path):
+    node, log = make_node(num_partitions=3).start(), tmp_path / "app.log"
+    channel = {"type": "log", "kafka.bootstrap.servers": node.address, "kafka.consumer.session.timeout.ms": 10_000}
+    agent = make_agent(*pipeline(tailing(log) | {"idHeader": "id"}, channel, destination.create("events") | {"idHeader": "id"})).start()
+    parts = (events(EVENTS * part // 5, EVENTS * (part + 1) // 5) for part in range(5))
+
+    def wait_for_more(component, name):
+        before = max(0, agent.counted(component, name))
+        soon(lambda: agent.counted(component, name) > before, WAIT_S, agent)
+
+    def write_until_delivery_runs():
+        before = max(0, agent.counted("SINK.k1", "EventDrainSuccessCount"))
+        append_lines(log, next(parts))
+        soon(lambda: agent.counted("SINK.k1", "EventDrainSuccessCount") > before, WAIT_S, agent)
+
+    write_until_delivery_runs()
+    destination.kill()
+    append_lines(log, next(parts))
+    soon(lambda: is_read(log), WAIT_S, agent)
+    wait_for_more("SINK.k1", "EventWriteFail")
+    destination.start()
+    write_until_delivery_runs()
+    destination.do("pause")
+    pause_ends = time.monotonic() + PAUSE_S
+    append_lines(log, next(parts))
+    node.restart_after_kill()
+    soon(lambda: is_read(log) and time.monotonic() > pause_ends, PAUSE_S + WAIT_S, agent)
+    destination.do("resume")
+    if isinstance(destination, HBase):
+        # It gives up when it finds that its session with ZooKeeper has expired.
+        destination.kill()
+        destination.start()
+    write_until_delivery_runs()
+    peak_mib = agent.peak_mib()
+    agent.kill()
+    agent.start()
+    soon(lambda: is_read(log) and is_delivered(node), WAIT_S, agent)
+    peak_mib = max(peak_mib, agent.peak_mib())
+    arrived = count_and_checksum(destination.bodies("events"))
+    print(f"{destination.name}: {arrived[0]:,} of {EVENTS:,} events; the agent has had at most {peak_mib:.0f} MiB")
+    assert arrived == count_and_checksum(events(0, EVENTS))
+    assert agent.dead_letters() == [] and peak_mib <= MEMORY_MAX_MIB
+
+
+def is_delivered(node):
+    """Whether the group of the channel has committed all of its topic."""
+    with Consumer({"bootstrap.servers": node.address, "group.id": "a1.c1"}) as group:
+        committed = group.committed([TopicPartition("a1.c1", partition) for partition in range(3)], WAIT_S)
+        return all(max(0, place.offset) == group.get_watermark_offsets(place, WAIT_S)[1] for place in committed)
+
+
+@pytest.mark.parametrize("destination", [OpenSearch], indirect=True)
+def test_opensearch_refuses_some_documents_for_good_and_others_for_a_while(destination, make_agent, soon, tmp_path):
+    sink = destination.create("numbers", body="long")
+    destination.ask("PUT", "/numbers/_settings", {"index.blocks.write": True})
+    append_lines(tmp_path / "app.log", ["1", "no number", "3"])
+    agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory"}, sink)).start()
+    soon(lambda: "cluster_block_exception" in agent.log(), WAIT_S, agent)
+    destination.ask("PUT", "/numbers/_settings", {"index.blocks.write": False})
+    soon(lambda: agent.counted("CHANNEL.c1", "EventTakeSuccessCount") == 3, WAIT_S, agent)
+    assert sorted(destination.bodies("numbers")) == ["1", "3"]
+    [letter] = agent.dead_letters()
+    assert letter["body"] == "no number" and "mapper_parsing_exception" in letter["reason"]
+
+
+@pytest.mark.parametrize("destination", [HBase], indirect=True)
+def test_hbase_refuses_some_rows_for_good_and_others_for_a_while(destination, make_agent, soon):
+    port = free_port()
+    sink = {"type": "hbase2", "restGateway": destination.address, "table": "late", "columnFamily": "d", "idHeader": "id"}
+    agent = make_agent(*pipeline({"type": "http", "bind": "127.0.0.1", "port": port}, {"type": "memory"}, sink)).start()
+    agent.connect(port).close()
+    bad = [
+        {"body": "x" * 11_000_000},
+        {"body": "long key", "headers": {"id": "k" * 40_000}},
+        {"body": "1969", "headers": {"timestamp": "-5"}},
+    ]
+    requests.post(f"http://127.0.0.1:{port}", json=[{"body": "first"}, *bad, {"body": "last"}]).raise_for_status()
+    soon(lambda: "404" in agent.log(), WAIT_S, agent)
+    destination.create("late")
+    soon(lambda: agent.counted("CHANNEL.c1", "EventTakeSuccessCount") == 5, WAIT_S, agent)
+    assert list(destination.bodies("late")) == ["first", "last"]
+    assert sorted(letter["body"][:8] for letter in agent.dead_letters()) == ["1969", "long key", "x" * 8]
+
+
+@pytest.mark.parametrize("destination", [OpenSearch], indirect=True)
+def test_control_flume_with_a_memory_channel_stops_collecting(destination, make_agent, soon):
+    """Flume 1.11 has no sink for OpenSearch: its HTTP sink posts the documents."""
+    port, capacity = free_port(), 10_000
+    destination.create("events")
+    sink = {"type": "http", "endpoint": f"{destination.address}/events/_doc", "rollback.2XX": "false", "backoff.2XX": "false"}
+    sink |= {"contentTypeHeader": "application/json", "acceptHeader": "application/json"}
+    source = {"type": "http", "bind": "127.0.0.1", "port": port}
+    flume = make_agent(*pipeline(source, {"type": "memory", "capacity": capacity}, sink), kind=Flume).start()
+    flume.connect(port).close()
+
+    def post_100():
+        return requests.post(f"http://127.0.0.1:{port}", json=[{"body": '{"body":"event"}'}] * 100).status_code
+
+    assert post_100() == 200
+    soon(lambda: destination.count("events") >= 100, WAIT_S, flume)
+    destination.kill()
+    statuses = [post_100() for _ in range(capacity // 100 + 2)]
+    assert statuses[0] == 200 and statuses[-2:] == [503, 503]
