@@ -51,7 +51,19 @@ class Page:
             "A gap is the time without an acknowledgement that a librdkafka producer with acks=all and short back-offs sees, in the partition that waits "
             "longest. Each measure names its base.",
         )
-        self.tables = [self.beside, self.synced, self.against, self.three, self.many, self.alone]
+        self.keeper = Table(
+            "keeper",
+            "Keeper beside Apache ZooKeeper",
+            "Both sync a write before they answer. ZooKeeper has a heap of 1 GiB and the serial collector, and is warm where requests are counted. "
+            "They come from 8 sessions, 64 at a time from each.",
+        )
+        self.agent = Table(
+            "agent",
+            "The agent beside Apache Flume and rsyslog",
+            "Events have 100 bytes, and go with acks=all to a node that syncs them. CPU and memory are those of the collector, which is warm. "
+            "The agent has a `log` channel; Flume 1.11 a heap of 512 MiB, a memory or file channel and its Kafka sink; rsyslog omkafka.",
+        )
+        self.tables = [self.beside, self.synced, self.against, self.three, self.many, self.keeper, self.agent, self.alone]
 
     def save(self):
         tables = [table for table in self.tables if table.rows]

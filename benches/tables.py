@@ -4,7 +4,8 @@ import re
 
 from plot import ratios
 
-COLUMNS = {"floor": "floor", "base": "base", "dohle": "Dohle", "kafka": "Kafka 4"}
+COLUMNS = {"floor": "floor", "base": "base", "dohle": "Dohle", "kafka": "Kafka 4", "zookeeper": "ZooKeeper 3.9"}
+COLUMNS |= {"flume": "Flume", "flume file": "Flume, file channel", "rsyslog": "rsyslog"}
 OTHERS = [name for name in COLUMNS if name != "dohle"]
 
 

@@ -1,0 +1,173 @@
+"""The agent beside Apache Flume and rsyslog: what events cost on their way into a topic, how fast they reach OpenSearch, and memory."""
+
+import itertools
+import json
+import os
+import time
+
+import pytest
+import requests
+from confluent_kafka import Consumer, TopicPartition
+
+from harness.agent import Agent, Flume, Rsyslog, pipeline, tailing
+from harness.destinations import OpenSearch
+from harness.node import Node, dohle
+from harness.ports import free_port
+from rounds import DEAR_ROUNDS, QUICK, column, measured
+from tables import Goal
+
+pytestmark = pytest.mark.timeout(1800)
+
+EVENTS = 200_000 if QUICK else 1_000_000
+DOCUMENTS = 30_000 if QUICK else 500_000
+BATCH = 1000
+# 100 bytes, and a message for whoever expects syslog.
+LINE = b"<13>Jan  5 00:07:05 web1 app: ".ljust(100, b"x") + b"\n"
+MEMORY = Goal(60)
+names = (f"a{number}" for number in itertools.count())
+
+
+@pytest.fixture
+def node(tmp_path):
+    """It syncs before it acknowledges."""
+    own = Node(tmp_path / "node", group_initial_rebalance_delay_ms=0).start()
+    yield own
+    own.kill()
+
+
+def wait(is_so, collector):
+    while not is_so():
+        assert collector.process.poll() is None, collector.log()
+        time.sleep(0.02)
+
+
+class Intake:
+    """A collector between a folder, or a socket, and a topic of its own."""
+
+    def __init__(self, folder, node, way):
+        self.topic, self.port, self.node, self.way, self.sent = next(names), free_port(), node, way, 0
+        self.folder = folder / self.topic
+        self.spool = self.folder / "in"
+        self.spool.mkdir(parents=True)
+        dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", self.topic)
+        self.cluster = {"kafka.bootstrap.servers": node.address, "kafka.topic": self.topic}
+        self.source = {
+            "file": {"type": "spooldir", "spoolDir": self.spool, "batchSize": BATCH, "deletePolicy": "immediate", "pollDelay": 20},
+            "socket": {"type": "netcat", "bind": "127.0.0.1", "port": self.port, "ack-every-event": "false"},
+        }[way]
+
+    def dohle(self):
+        return Agent(self.folder, *pipeline(self.source, {"type": "log", **self.cluster}, None))
+
+    def flume(self, **channel):
+        channel = {"type": "memory", "capacity": 1_000_000, "transactionCapacity": BATCH, **channel}
+        sink = {"type": "org.apache.flume.sink.kafka.KafkaSink", "flumeBatchSize": BATCH, "kafka.producer.acks": "all", **self.cluster}
+        return Flume(self.folder, *pipeline(self.source, channel, sink))
+
+    def flume_file(self):
+        return self.flume(type="file", checkpointDir=self.folder / "checkpoint", dataDirs=self.folder / "data")
+
+    def rsyslog(self):
+        source = {
+            "file": f'module(load="imfile") input(type="imfile" file="{self.spool}/*" tag="app" ruleset="events")',
+            "socket": f'module(load="imptcp") input(type="imptcp" address="127.0.0.1" port="{self.port}" ruleset="events")',
+        }[self.way]
+        # It drops what the queue of its producer has no room for.
+        producer = '["acks=all", "queue.buffering.max.messages=10000000"]'
+        sink = f'action(type="omkafka" broker="{self.node.address}" topic="{self.topic}" template="raw" confParam={producer})'
+        raw = 'template(name="raw" type="string" string="%rawmsg%")'
+        lines = [f'global(workDirectory="{self.folder}")', 'module(load="omkafka")', raw, f'ruleset(name="events") {{ {sink} }}', source]
+        return Rsyslog(self.folder, *lines)
+
+    def send(self, collector, count):
+        """Returns when the topic has them."""
+        self.sent += count
+        if self.way == "socket":
+            with collector.connect(self.port) as connection:
+                connection.sendall(LINE * count)
+        else:
+            whole = self.folder / "whole"
+            whole.write_bytes(LINE * count)
+            # Nobody has to wait whether more is written.
+            os.utime(whole, (time.time() - 60,) * 2)
+            whole.rename(self.spool / str(self.sent))
+        with Consumer({"bootstrap.servers": self.node.address, "group.id": "bench"}) as client:
+            wait(lambda: client.get_watermark_offsets(TopicPartition(self.topic, 0), 60)[1] >= self.sent, collector)
+        return {"mib": collector.peak_mib()}
+
+    def measure(self, make):
+        collector = make(self).start()
+        try:
+            self.send(collector, EVENTS // 5)
+            return measured(collector, lambda: self.send(collector, EVENTS))
+        finally:
+            collector.kill()
+
+
+@pytest.mark.parametrize("way", ["file", "socket"])
+def test_agent_into_a_topic(way, node, tmp_path, page):
+    makers = {"dohle": Intake.dohle, "flume": Intake.flume, "rsyslog": Intake.rsyslog}
+    # From a socket, Flume syncs its file channel after each event, which takes too long.
+    if way == "file" and not QUICK:
+        makers["flume file"] = Intake.flume_file
+    reports = {name: [] for name in makers}
+    for _ in range(DEAR_ROUNDS):
+        for name, make in makers.items():
+            reports[name].append(Intake(tmp_path, node, way).measure(make))
+    cost = column(reports, lambda report: report["broker_cpu_s"] / EVENTS * 1e6)
+    page.agent.add(f"From a {way} into a topic: CPU per million events", "s", cost, [Goal(1)])
+    page.agent.add(f"From a {way} into a topic: most memory", "MiB", column(reports, lambda report: report["mib"]), [MEMORY])
+
+
+def load_bare(search):
+    """Documents per second of requests that are made beforehand: the agent's documents, with ids of the same length, one request at a time."""
+    index = next(names)
+    search.create(index, body="text")
+    document = json.dumps({"body": LINE.decode().strip()})
+    items = [f'{{"create":{{"_index":"{index}","_id":"{index}-{"0" * 32}-0-{number}"}}}}\n{document}\n' for number in range(DOCUMENTS)]
+    bodies = ["".join(items[first : first + BATCH]).encode() for first in range(0, DOCUMENTS, BATCH)]
+    with requests.Session() as session:
+        began = time.monotonic()
+        for body in bodies:
+            answer = session.post(f"{search.address}/_bulk?filter_path=errors", body, headers={"Content-Type": "application/x-ndjson"})
+            assert answer.json() == {"errors": False}
+        rate = DOCUMENTS / (time.monotonic() - began)
+    search.ask("DELETE", f"/{index}")
+    return rate
+
+
+def load_by_agent(search, node, folder):
+    """The agent collects while OpenSearch is paused. Returns the documents per second afterwards, and the most memory of it all."""
+    index = next(names)
+    log = folder / f"{index}.log"
+    log.write_bytes(LINE * DOCUMENTS)
+    channel = {"type": "log", "kafka.bootstrap.servers": node.address, "kafka.topic": index, "kafka.consumer.group.id": index}
+    agent = Agent(folder / index, *pipeline(tailing(log), channel, search.create(index, body="text") | {"requestTimeout": 600_000}))
+    search.do("pause")
+    try:
+        agent.start()
+        wait(lambda: agent.counted("SOURCE.r1", "EventAcceptedCount") == DOCUMENTS == agent.counted("SINK.k1", "Lag"), agent)
+        search.do("resume")
+        began = time.monotonic()
+        wait(lambda: agent.counted("SINK.k1", "EventDrainSuccessCount") >= DOCUMENTS, agent)
+        rate = DOCUMENTS / (time.monotonic() - began)
+        assert search.count(index) == DOCUMENTS
+        search.ask("DELETE", f"/{index}")
+        return rate, agent.peak_mib()
+    finally:
+        agent.kill()
+
+
+def test_agent_into_opensearch(node, tmp_path, page):
+    search = OpenSearch(tmp_path / "search")
+    try:
+        search.start()
+        # For its compiler.
+        for _ in range(2):
+            load_bare(search)
+        rates, memory, bare = zip(*[(*load_by_agent(search, node, tmp_path), load_bare(search)) for _ in range(DEAR_ROUNDS)])
+    finally:
+        search.kill()
+    measure = "From a topic into OpenSearch (base: a bare bulk loader)"
+    page.agent.add(measure, "events/s", {"base": bare, "dohle": rates}, [Goal(0.8, "base")], more_is_better=True)
+    page.agent.add("Most memory during an outage of OpenSearch, and after it", "MiB", {"dohle": memory}, [MEMORY])
