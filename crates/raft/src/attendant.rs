@@ -34,7 +34,7 @@ impl<R: Runtime> Attendant<R> {
         let mut metrics = self.raft.server_metrics();
         let (mut led, mut was_orphaned) = (None, false);
         loop {
-            let (leader, voters, term, is_halfway, is_orphaned) = {
+            let (leader, nodes, term, is_halfway, is_orphaned) = {
                 let metrics = metrics.borrow_watched();
                 let membership = metrics.membership_config.membership();
                 // A leader that was removed may take itself for one for ever.
@@ -42,12 +42,13 @@ impl<R: Runtime> Attendant<R> {
                     let address = membership.get_node(&node_id)?.addr.clone();
                     Some(Leader { node_id, address })
                 });
-                let (voters, term) = (membership.voter_ids().count(), metrics.vote.leader_id.term);
+                let (nodes, term) = (membership.nodes().count(), metrics.vote.leader_id.term);
                 let is_halfway = membership.get_joint_config().len() > 1;
-                (leader, voters, term, is_halfway, is_orphaned(&metrics))
+                (leader, nodes, term, is_halfway, is_orphaned(&metrics))
             };
-            // A node that votes alone has nobody to watch, and sleeps when nothing is asked of it.
-            self.raft.runtime_config().tick(voters > 1);
+            // A node that is alone has nobody to watch, and sleeps when nothing is asked of it.
+            // The only voter would depose its leader at the next tick, before that has ended the change and handed over.
+            self.raft.runtime_config().tick(nodes > 1 && !is_orphaned);
             let leads = leader.as_ref().is_some_and(|leader| leader.node_id == self.identity.node_id);
             self.leader.send_if_modified(|known| {
                 let is_news = *known != leader;

@@ -33,7 +33,7 @@ impl<R: Runtime> Voter<R> {
                 return Err(VoterChangeError::NotCaughtUp(node_id));
             }
         }
-        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node_id]))).await
+        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node_id])), false).await
     }
 
     /// A node that was formed alone need not have an address.
@@ -69,7 +69,7 @@ impl<R: Runtime> Voter<R> {
         if voters.len() == 1 {
             return Err(VoterChangeError::LastVoter(node_id));
         }
-        let warning = self.change(ChangeMembers::RemoveVoters(BTreeSet::from([node_id]))).await?;
+        let warning = self.change(ChangeMembers::RemoveVoters(BTreeSet::from([node_id])), false).await?;
         if node_id == self.identity.node_id {
             // It leads for a moment longer, but must not change anything any more. Who leads then it is not told.
             let is_done = |metrics: &RaftMetrics<TypeConfig<R>>| metrics.state != ServerState::Leader;
@@ -85,10 +85,11 @@ impl<R: Runtime> Voter<R> {
         Ok(warning)
     }
 
-    async fn change(&self, change: ChangeMembers<NodeId, BasicNode>) -> Result<Option<String>, VoterChangeError> {
+    /// With `retain`, nodes that lose their vote still get the log.
+    pub(crate) async fn change(&self, change: ChangeMembers<NodeId, BasicNode>, retain: bool) -> Result<Option<String>, VoterChangeError> {
         // It goes on when nobody waits any more: half-way, majorities of the voters before and of those after are needed.
         let raft = self.raft.clone();
-        let changing = R::Async::spawn(async move { raft.change_membership(change, false).await });
+        let changing = R::Async::spawn(async move { raft.change_membership(change, retain).await });
         match R::Async::timeout(limits::MEMBERSHIP_TIMEOUT, changing).await {
             Ok(Ok(outcome)) => {
                 let response = outcome.map_err(|error| self.change_error(error))?;

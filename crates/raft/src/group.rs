@@ -1,6 +1,6 @@
 //! One node of a group: start, voters, status, shutdown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ use crate::identity::{ClusterName, Identity};
 use crate::limits;
 use crate::log_store::LogStore;
 use crate::machine::{AnyMachine, Format, Machine};
+use crate::members::Members;
 use crate::network::{Caller, Network};
 use crate::peers::{ANYBODY, Peers};
 use crate::proposer::{Proposer, Writer};
@@ -72,6 +73,7 @@ pub struct Group<R: Runtime = Tokio> {
     failure: watch::Receiver<Option<String>>,
     pub(crate) member: Member<R>,
     was_alone: bool,
+    voters_at_start: Option<BTreeSet<NodeId>>,
     running: Mutex<Option<watch::Sender<()>>>,
 }
 
@@ -166,6 +168,7 @@ impl<R: Runtime> Group<R> {
             failure,
             member: Member::Voter(Box::new(voter)),
             was_alone: alone,
+            voters_at_start: known.map(|membership| membership.voter_ids().collect()),
             running: Mutex::new(Some(running)),
         })
     }
@@ -197,6 +200,7 @@ impl<R: Runtime> Group<R> {
             failure,
             member: Member::Observer(pulled),
             was_alone: false,
+            voters_at_start: None,
             running: Mutex::new(Some(running)),
         }
     }
@@ -204,6 +208,26 @@ impl<R: Runtime> Group<R> {
     /// Whether this node had the group for itself when it started, and so became the leader at once.
     pub fn was_alone(&self) -> bool {
         self.was_alone
+    }
+
+    /// The voters that the log named when this node started; `None` if it had no log.
+    pub fn voters_at_start(&self) -> Option<&BTreeSet<NodeId>> {
+        self.voters_at_start.as_ref()
+    }
+
+    /// Forms the group on a voter that was started without [`GroupConfig::voters`]. Has no effect if the group exists.
+    pub async fn form(&self, voters: BTreeMap<NodeId, String>) -> Result<(), StartError> {
+        match &self.member {
+            Member::Voter(voter) => form(&voter.raft, voters).await,
+            Member::Observer(_) => Err(StartError::NotAVoter(self.identity.node_id)),
+        }
+    }
+
+    /// The address of one of the [`Members`], according to the log of this node. An observer knows none.
+    pub fn address_of(&self, node_id: NodeId) -> Option<String> {
+        let Member::Voter(voter) = &self.member else { return None };
+        let stored = voter.raft.metrics().borrow_watched().membership_config.clone();
+        stored.membership().get_node(&node_id).map(|node| node.addr.clone())
     }
 
     /// Answers a request that a node made through its [`Peers`].
@@ -271,6 +295,17 @@ impl<R: Runtime> Group<R> {
     /// Ends the vote of a node. Returns what is unwise about the new number.
     pub async fn remove_voter(&self, node_id: NodeId) -> Result<Option<String>, VoterChangeError> {
         self.voter_for_change()?.remove(node_id).await
+    }
+
+    /// Sends the log to all these members. Their voters become the only ones when most of them have caught up. Earlier members still get the log, and this node
+    /// goes on leading, until [`Group::dismiss_others`].
+    pub async fn admit(&self, members: &Members) -> Result<(), VoterChangeError> {
+        self.voter_for_change()?.admit(members).await
+    }
+
+    /// Ends a change that [`Group::admit`] has made: only these members get the log. A leader without a vote hands over instead, and leaves that to the next one.
+    pub async fn dismiss_others(&self, members: &Members) -> Result<(), VoterChangeError> {
+        self.voter_for_change()?.dismiss_others(members).await
     }
 
     /// Makes another voter the leader.

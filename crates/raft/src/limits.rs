@@ -112,5 +112,8 @@ pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// A change of the voters is agreed upon within this time, or its outcome is unknown.
 pub const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Members have this time to learn what was committed last, before they are dismissed or their leader leaves.
+pub const DISMISSAL_PAUSE: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
+
 /// No batch that we write is larger; one that claims to be is damaged.
 pub const BATCH_RECORD_BYTES_MAX: usize = SEGMENT_BYTES as usize;

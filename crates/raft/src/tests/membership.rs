@@ -79,3 +79,21 @@ async fn a_change_that_its_leader_left_half_way_is_finished_by_the_next_one() {
     wait.metrics(is_finished, "the second step").await.unwrap();
     assert_eq!(next.voters(), [1, 2, 3, 4]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_has_removed_itself_admits_nobody() {
+    let mut cluster = Cluster::start(1).await;
+    let first = Arc::clone(&cluster.nodes[&1]);
+    cluster.start_unattached(2).await;
+    let only = |id: NodeId| crate::Members {
+        voters: [id].into(),
+        addresses: [(id, id.to_string())].into(),
+    };
+    first.add_voter(2, "2".to_owned()).await.unwrap();
+    let (id, leader) = cluster.leader().await;
+    let raft = leader.raft();
+    raft.change_membership(only(3 - id).voters, false).await.unwrap();
+    raft.wait(Some(PATIENCE)).voter_ids([3 - id], "its removal").await.unwrap();
+    let refusal = crate::VoterChangeError::NotLeader { leader: None };
+    assert_eq!(leader.admit(&only(id)).await, Err(refusal));
+}

@@ -1,0 +1,97 @@
+//! Changes of all members at once, for a group whose machine says who they are. Members without a vote have a log like voters, and can become voters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{AsyncRuntime, BasicNode, ChangeMembers, RaftMetrics};
+
+use crate::limits;
+use crate::runtime::Runtime;
+use crate::snapshot;
+use crate::type_config::{NodeId, TypeConfig};
+use crate::voter::Voter;
+use crate::voter_change_error::VoterChangeError;
+
+/// The nodes that the leader sends its log to. Each of them runs as [`Role::Voter`](crate::Role::Voter).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Members {
+    /// Those that vote.
+    pub voters: BTreeSet<NodeId>,
+    /// Of all members.
+    pub addresses: BTreeMap<NodeId, String>,
+}
+
+impl<R: Runtime> Voter<R> {
+    /// See [`Group::admit`](crate::Group::admit).
+    pub(crate) async fn admit(&self, wanted: &Members) -> Result<(), VoterChangeError> {
+        let _one_at_a_time = self.change_of_voters.try_lock().map_err(|_| VoterChangeError::UnderWay)?;
+        let present = self.settled_members()?;
+        let is_known = |(id, address): (&NodeId, &String)| present.addresses.get(id) == Some(address);
+        if present.voters == wanted.voters && wanted.addresses.iter().all(is_known) {
+            return Ok(());
+        }
+        // Written even if no node is new: whoever gets this entry is alive.
+        let nodes = wanted.addresses.iter().map(|(id, address)| (*id, BasicNode::new(address)));
+        self.change(ChangeMembers::SetNodes(nodes.collect()), true).await?;
+        if present.voters != wanted.voters {
+            self.teach_majority(&wanted.voters).await?;
+            self.change(ChangeMembers::ReplaceAllVoters(wanted.voters.clone()), true).await?;
+        }
+        Ok(())
+    }
+
+    /// See [`Group::dismiss_others`](crate::Group::dismiss_others).
+    pub(crate) async fn dismiss_others(&self, wanted: &Members) -> Result<(), VoterChangeError> {
+        let _one_at_a_time = self.change_of_voters.try_lock().map_err(|_| VoterChangeError::UnderWay)?;
+        let present = self.settled_members()?;
+        if !present.voters.contains(&self.identity.node_id) {
+            R::Async::sleep(limits::DISMISSAL_PAUSE).await;
+            let voters = present.voters.iter().map(|id| self.contacts.voter(*id));
+            if let Some(next) = voters.max_by_key(|voter| (voter.log_end_offset, voter.last_fetch_ms)) {
+                let asked = self.raft.trigger().transfer_leader(next.node_id).await;
+                asked.map_err(|error| VoterChangeError::Failed(error.to_string()))?;
+            }
+            return Ok(());
+        }
+        let others = present.addresses.into_keys().filter(|id| !wanted.addresses.contains_key(id));
+        let others: BTreeSet<NodeId> = others.collect();
+        if !others.is_empty() {
+            R::Async::sleep(limits::DISMISSAL_PAUSE).await;
+            self.change(ChangeMembers::RemoveNodes(others), true).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails between the two steps of a change, and on a node that is no member.
+    fn settled_members(&self) -> Result<Members, VoterChangeError> {
+        let stored = self.raft.metrics().borrow_watched().membership_config.clone();
+        let membership = stored.membership();
+        if membership.get_node(&self.identity.node_id).is_none() {
+            // It has finished a change that removes it, and is about to hand over. openraft allows it no further one.
+            return Err(VoterChangeError::NotLeader { leader: None });
+        }
+        if membership.get_joint_config().len() > 1 {
+            return Err(VoterChangeError::UnderWay);
+        }
+        Ok(Members {
+            voters: membership.voter_ids().collect(),
+            addresses: membership.nodes().map(|(id, node)| (*id, node.addr.clone())).collect(),
+        })
+    }
+
+    /// Returns when most of these nodes have the log up to the last change of members.
+    async fn teach_majority(&self, voters: &BTreeSet<NodeId>) -> Result<(), VoterChangeError> {
+        // One of those that lag, if they are too many. If somebody else leads, the next step is told so.
+        let missed = |metrics: &RaftMetrics<TypeConfig<R>>| {
+            let replication = metrics.replication.as_ref()?;
+            let lags = |id: &NodeId| *id != metrics.id && replication.get(id).copied().flatten() < *metrics.membership_config.log_id();
+            voters.iter().copied().filter(lags).nth(voters.len().saturating_sub(1) / 2)
+        };
+        let timeout = limits::CATCH_UP_TIMEOUT + snapshot::time_on_slow_disk(self.progress.snapshot_bytes());
+        let wait = self.raft.wait(Some(timeout));
+        // The outcome is looked at below.
+        let _ = wait.metrics(|metrics| missed(metrics).is_none(), "new voters to catch up").await;
+        let missed = missed(&self.raft.metrics().borrow_watched());
+        missed.map_or(Ok(()), |id| Err(VoterChangeError::NotCaughtUp(id)))
+    }
+}
