@@ -221,7 +221,13 @@ impl Random {
             ),
             _ => {
                 let count = 1 + self.below(REQUESTS_AT_ONCE_MAX);
-                Step::Calls(client, (0..count).map(|_| self.request()).collect())
+                let mut requests: Vec<Request> = (0..count).map(|_| self.request()).collect();
+                // ZooKeeper may judge what comes right behind a `setACL` by the old rights. Keeper never does.
+                let sets_acl = |request: &Request| matches!(request, Request::Write(Write::SetAcl { .. }));
+                if let Some(at) = requests.iter().position(sets_acl) {
+                    requests.truncate(at + 1);
+                }
+                Step::Calls(client, requests)
             }
         }
     }
