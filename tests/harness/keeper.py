@@ -2,7 +2,9 @@
 
 import os
 import pathlib
+import re
 import signal
+import socket
 import subprocess
 import time
 
@@ -11,10 +13,22 @@ from harness.ports import free_ports
 
 # Longer than a busy machine stands still.
 WAIT_S = 60
+SERVERS = pathlib.Path(__file__).resolve().parents[1] / "servers"
+
+
+def wait_until(what, condition, pause_s=0.02):
+    """Returns what `condition` returns when that is true."""
+    deadline = time.monotonic() + WAIT_S
+    while not (outcome := condition()):
+        assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
+        time.sleep(pause_s)
+    return outcome
 
 
 class Member:
-    """One process. `lines` stand in its zoo.cfg."""
+    """One process. `lines` stand in its zoo.cfg. The two ports behind `port` are for other members."""
+
+    command = (BINARY, "zookeeper", "start")
 
     def __init__(self, folder, number, port, lines):
         self.folder, self.number, self.port = pathlib.Path(folder), number, port
@@ -26,18 +40,39 @@ class Member:
     def address(self):
         return f"127.0.0.1:{self.port}"
 
-    def start(self, wait=True):
+    def line(self, role="participant"):
+        """Its `server.N`."""
+        return f"server.{self.number}=127.0.0.1:{self.port + 1}:{self.port + 2}:{role};{self.address}"
+
+    def word(self, letters, timeout_s=WAIT_S):
+        """The answer to a four-letter word; empty if there is none."""
+        try:
+            with socket.create_connection(("127.0.0.1", self.port), timeout_s) as connection:
+                connection.sendall(letters.encode())
+                return connection.makefile().read()
+        except OSError:
+            return ""
+
+    def mode(self):
+        """standalone, leader, follower or observer; None while it does not serve. ZooKeeper never answers a question that comes too early."""
+        found = re.search("^Mode: (.*)", self.word("srvr", timeout_s=2), re.MULTILINE)
+        return found and found[1]
+
+    def configure(self):
+        """Writes `myid` and zoo.cfg, and returns the path of the latter."""
         data = self.folder / "data"
         data.mkdir(parents=True, exist_ok=True)
         (data / "myid").write_text(f"{self.number}\n")
         config = self.folder / "zoo.cfg"
         lines = [f"dataDir={data}", f"clientPort={self.port}", "clientPortAddress=127.0.0.1", "admin.enableServer=false", *self.lines]
         config.write_text("\n".join(lines) + "\n")
+        return config
+
+    def start(self, wait=True):
+        config = self.configure()
         self.said_before = self.log_path.stat().st_size if self.log_path.exists() else 0
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(
-                [BINARY, "zookeeper", "start", str(config)], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+            self.process = subprocess.Popen([*self.command, str(config)], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         if wait:
             self.wait_until_ready()
         return self
@@ -82,19 +117,31 @@ class Member:
         os.kill(self.process.pid, signal.SIGCONT)
 
 
+class ApacheMember(Member):
+    """The same of Apache ZooKeeper."""
+
+    command = (SERVERS / "zookeeper", "start")
+
+    def wait_until_ready(self):
+        wait_until(f"ZooKeeper {self.number} serves", self.mode)
+
+
 class Ensemble:
     """So many members, one without `server.N`. `settings` are keys of zoo.cfg, with `_` for a dot."""
 
-    def __init__(self, folder, count=1, **settings):
+    def __init__(self, folder, count=1, kind=Member, **settings):
         ports = free_ports(3 * count)
         lines = [f"{key.replace('_', '.')}={value}" for key, value in settings.items()]
         if count > 1:
             lines += [f"server.{n}=127.0.0.1:{ports + 3 * n - 2}:{ports + 3 * n - 1}" for n in range(1, count + 1)]
-        self.members = [Member(pathlib.Path(folder) / f"member-{n}", n, ports + 3 * n - 3, lines) for n in range(1, count + 1)]
+        self.members = [kind(pathlib.Path(folder) / f"member-{n}", n, ports + 3 * n - 3, lines) for n in range(1, count + 1)]
 
     @property
     def hosts(self):
         return ",".join(member.address for member in self.members)
+
+    def leader(self):
+        return wait_until("a member leads", lambda: next((member for member in self.members if member.mode() == "leader"), None))
 
     def start(self):
         for member in self.members:

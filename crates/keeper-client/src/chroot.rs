@@ -6,7 +6,7 @@ use crate::SessionError;
 
 /// Checks every path of the request, and puts the root before it. Returns the first path as the caller has written it.
 pub(crate) fn enter(request: &mut Request, chroot: &str) -> Result<String, SessionError> {
-    let mut first = None;
+    let mut first = matches!(request, Request::Write(Write::Reconfig(_))).then(|| "/zookeeper/config".to_owned());
     let mut wrong = None;
     each_path(request, &mut |path, may_end_open| {
         first.get_or_insert_with(|| path.clone());

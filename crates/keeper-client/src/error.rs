@@ -42,6 +42,9 @@ fn refusal(code: i32, path: &str) -> String {
         Some(Code::BadArguments) => format!("Arguments are not valid : {path}"),
         Some(Code::BadVersion) => format!("version No is not valid : {path}"),
         Some(Code::QuotaExceeded) => format!("Quota has exceeded : {path}"),
+        Some(Code::ReconfigDisabled) => "KeeperErrorCode = Reconfig is disabled: the members need reconfigEnabled=true".to_owned(),
+        Some(Code::ReconfigInProgress) => "Another reconfiguration is in progress".to_owned(),
+        Some(Code::NewConfigNoQuorum) => "No quorum of new config is connected and up-to-date: start the new members first".to_owned(),
         Some(other) => format!("KeeperErrorCode = {other:?} for {path}"),
         None => format!("KeeperErrorCode = {code} for {path}"),
     }

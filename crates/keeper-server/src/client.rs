@@ -7,7 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use dohle_keeper::jute::{Jute, Reader};
 use dohle_keeper::messages::{self, ReplyHeader, RequestHeader, Response, WatcherEvent, framed, xid};
-use dohle_keeper::{Code, Outcome, Zxid, answer};
+use dohle_keeper::{Code, Outcome, Zxid, answer, op};
 
 use crate::limits;
 use crate::metrics::{Head, Meter, Traffic};
@@ -72,6 +72,8 @@ pub(crate) struct Client {
     passed: usize,
     /// So many of those wait for the leader.
     at_leader: usize,
+    /// One of those is a `reconfig`. The leader takes its time with it, so a later write would overtake it.
+    reconfigures: bool,
     last_number: i32,
     /// The leader will be told that it was heard.
     pub(crate) was_heard: bool,
@@ -91,6 +93,7 @@ impl Client {
             asked_bytes: 0,
             passed: 0,
             at_leader: 0,
+            reconfigures: false,
             last_number: 0,
             was_heard: false,
             is_held_up: false,
@@ -131,6 +134,9 @@ impl Client {
 
     /// The next request that the leader has not got yet, with its number. It stays here while many before it are unanswered.
     pub(crate) fn next_for_leader(&mut self) -> Option<(i32, &Request)> {
+        if self.reconfigures {
+            return None;
+        }
         while let Some(asked) = self.asked.get(self.passed) {
             if matches!(asked.turn, Turn::Leader { .. }) {
                 break;
@@ -153,6 +159,7 @@ impl Client {
 
     /// The leader has got it.
     pub(crate) fn passed_on(&mut self) {
+        self.reconfigures = self.asked[self.passed].head.op == op::RECONFIG;
         self.passed += 1;
         self.at_leader += 1;
     }
@@ -184,6 +191,7 @@ impl Client {
         {
             *turn = Turn::Answered(reply(request));
             self.at_leader -= 1;
+            self.reconfigures &= self.at_leader > 0;
         }
     }
 

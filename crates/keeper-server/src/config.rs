@@ -5,8 +5,8 @@ mod given;
 mod keys;
 mod members;
 mod resolve;
+mod roster;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,6 +17,7 @@ use crate::words::Allowed;
 
 pub use address::Address;
 pub use members::{MemberAddresses, PeerAddress, Role};
+pub use roster::Roster;
 
 /// The configuration of one member, checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,10 +53,10 @@ pub struct KeeperConfig {
     /// What the machine is told.
     pub machine: dohle_keeper::KeeperConfig,
     /// `server.N`, also those of `dynamicConfigFile`. Empty if this member serves alone.
-    pub members: BTreeMap<u64, MemberAddresses>,
-    /// The version of `members`, from the end of the name of `dynamicConfigFile`.
-    pub members_version: i64,
-    /// `quorumListenOnAllIPs`: members listen for each other on every interface, and not only on the addresses in `members`.
+    pub roster: Roster,
+    /// `standaloneEnabled`: a single participant is no ensemble.
+    pub may_stand_alone: bool,
+    /// `quorumListenOnAllIPs`: members listen for each other on every interface, and not only on the addresses in `roster`.
     pub peers_on_all_interfaces: bool,
 }
 
@@ -100,13 +101,7 @@ impl KeeperConfig {
 
     /// Whether members have to find a majority. A single participant serves alone, unless `standaloneEnabled=false`.
     pub fn is_ensemble(&self) -> bool {
-        !self.members.is_empty()
-    }
-
-    /// The text of the node `/zookeeper/config`.
-    pub fn members_text(&self) -> String {
-        let members = self.members.iter().map(|(number, member)| format!("server.{number}={member}\n"));
-        members.collect::<String>() + &format!("version={:x}", self.members_version)
+        !self.roster.members.is_empty()
     }
 }
 

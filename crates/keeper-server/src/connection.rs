@@ -79,6 +79,9 @@ async fn answer(
 
 /// Opens or resumes the session, and answers. `None` if the client is told that there is no such session.
 async fn greet(service: &Service, request: &ConnectRequest, from: SocketAddr, outgoing: Outgoing) -> io::Result<Option<Ticket>> {
+    if service.is_outside() {
+        return Err(io::Error::other("this is not a member of the ensemble"));
+    }
     if request.last_zxid_seen > service.zxid() {
         see_everything(service, request).await?;
     }

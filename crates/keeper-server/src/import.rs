@@ -29,7 +29,9 @@ pub(crate) enum ImportError {
     NoLogs(PathBuf),
     #[error("keeper has data in {} already", .0.display())]
     Occupied(PathBuf),
-    #[error("the members of an ensemble cannot be given data yet: ZOO.CFG must be that of a single member")]
+    #[error(
+        "ZOO.CFG must be that of a single member. With standaloneEnabled=false and reconfigEnabled=true, reconfig adds the others afterwards"
+    )]
     Ensemble,
     #[error("the node {path} has {bytes} bytes, but keeper takes at most {max}")]
     TooLarge { path: String, bytes: usize, max: usize },

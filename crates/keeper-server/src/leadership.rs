@@ -15,6 +15,7 @@ use crate::config::KeeperConfig;
 use crate::leading::Batch;
 use crate::limits;
 use crate::question::Verdict;
+use crate::reconfiguration::Reconfiguration;
 use crate::replica::Replica;
 use crate::service::Service;
 
@@ -24,6 +25,7 @@ pub(crate) struct Leadership {
     pub(crate) proposer: Proposer<Replica>,
     pub(crate) leader: watch::Receiver<Option<Leader>>,
     pub(crate) disk: Arc<DirDisk>,
+    pub(crate) reconfiguration: Reconfiguration,
 }
 
 impl Leadership {
@@ -61,9 +63,16 @@ impl Leadership {
     }
 
     async fn lead(&self, term: u64) -> Result<(), ProposeError> {
-        let mut leader = self.leader.clone();
         self.ensure(term).await?;
         self.service.lead(&self.config, term, &self.disk);
+        tokio::select! {
+            ended = self.write_log(term) => ended,
+            never = self.reconfiguration.run() => match never {},
+        }
+    }
+
+    async fn write_log(&self, term: u64) -> Result<(), ProposeError> {
+        let mut leader = self.leader.clone();
         while let Some(next) = self.service.next_batch() {
             match next {
                 Ok(batch) => self.commit(term, batch).await?,

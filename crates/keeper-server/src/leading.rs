@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use dohle_keeper::messages::Response;
-use dohle_keeper::{Code, Decision, Leader, Now, SessionId, State, Transaction};
+use dohle_keeper::messages::{Reconfig, Response};
+use dohle_keeper::{Caller, Code, Decision, Leader, Now, SessionId, State, Transaction};
 use dohle_storage::DirDisk;
 use tokio::sync::Notify;
 
+use crate::config::Roster;
 use crate::limits;
 use crate::question::{Asker, Question, Request, Verdict};
 
@@ -17,7 +18,17 @@ pub(crate) struct Leading {
     decided: VecDeque<Decided>,
     /// Tells whoever writes the log.
     work: Arc<Notify>,
+    reconfig: Option<Reconfiguring>,
+    /// Tells whoever changes the members.
+    reconfig_asked: Arc<Notify>,
     disk: Arc<DirDisk>,
+}
+
+/// A `reconfig` that is allowed and not decided yet.
+struct Reconfiguring {
+    request: Reconfig,
+    caller: Caller<'static>,
+    asker: Asker,
 }
 
 struct Decided {
@@ -34,11 +45,13 @@ pub(crate) struct Batch {
 }
 
 impl Leading {
-    pub(crate) fn new(leader: Leader, work: Arc<Notify>, disk: Arc<DirDisk>) -> Leading {
+    pub(crate) fn new(leader: Leader, work: Arc<Notify>, reconfig_asked: Arc<Notify>, disk: Arc<DirDisk>) -> Leading {
         Leading {
             leader,
             decided: VecDeque::new(),
             work,
+            reconfig: None,
+            reconfig_asked,
             disk,
         }
     }
@@ -67,7 +80,20 @@ impl Leading {
                 Some(resumed) => Decision::Propose(resumed),
                 None => refused(leader, Err(Code::SessionExpired)),
             },
-            Question::Request(caller, Request::Write(write)) => leader.decide(state, now, caller, write),
+            Question::Request(caller, Request::Write(write)) => match leader.decide(state, now, caller, write) {
+                Decision::ChangeMembers(request) if self.reconfig.is_none() => {
+                    let caller = Caller {
+                        session: caller.session,
+                        attached: caller.attached,
+                        xid: caller.xid,
+                        ids: &[],
+                    };
+                    self.reconfig = Some(Reconfiguring { request, caller, asker });
+                    self.reconfig_asked.notify_one();
+                    return Ok(());
+                }
+                decision => decision,
+            },
             Question::Request(caller, Request::Close) => leader.close(state, now, caller),
             Question::Heard(sessions) => {
                 self.hear(state, now, sessions);
@@ -93,7 +119,7 @@ impl Leading {
             Decision::Refuse { after, response } => (None, Verdict::Settled { after, response }),
             Decision::ChangeMembers(_) => {
                 let after = self.leader.decided();
-                let response = Err(Code::ReconfigDisabled);
+                let response = Err(Code::ReconfigInProgress);
                 (None, Verdict::Settled { after, response })
             }
         };
@@ -117,9 +143,34 @@ impl Leading {
     }
 
     /// The ensemble consists of these members.
-    pub(crate) fn set_members(&mut self, state: &State, now: Now, text: String) {
-        let changed = self.leader.set_members(state, now, SessionId(0), 0, text.into());
-        self.note(Decision::Propose(changed), Asker::Nobody);
+    pub(crate) fn set_members(&mut self, state: &State, now: Now, roster: Roster) {
+        let decision = self.decide_members(state, now, None, roster);
+        self.note(decision, Asker::Nobody);
+    }
+
+    fn decide_members(&mut self, state: &State, now: Now, caller: Option<&Caller<'_>>, mut roster: Roster) -> Decision {
+        Decision::Propose(self.leader.set_members(state, now, caller, |version| {
+            roster.version = version.0;
+            roster.to_string()
+        }))
+    }
+
+    /// The request that waits for [`Leading::end_reconfig`].
+    pub(crate) fn reconfig(&self) -> Option<&Reconfig> {
+        self.reconfig.as_ref().map(|waiting| &waiting.request)
+    }
+
+    /// The request has led to these members, or is refused.
+    pub(crate) fn end_reconfig(&mut self, state: &State, now: Now, outcome: Result<Roster, Code>) {
+        let Some(waiting) = self.reconfig.take() else { return };
+        let decision = match outcome {
+            Ok(roster) => self.decide_members(state, now, Some(&waiting.caller), roster),
+            Err(code) => Decision::Refuse {
+                after: self.leader.decided(),
+                response: Err(code),
+            },
+        };
+        self.note(decision, waiting.asker);
     }
 
     /// Also decides what is due by now.
@@ -150,6 +201,7 @@ impl Leading {
 
     /// Whoever still waits for a verdict when this member no longer leads.
     pub(crate) fn into_askers(self) -> impl Iterator<Item = Asker> {
-        self.decided.into_iter().map(|decided| decided.asker)
+        let decided = self.decided.into_iter().map(|decided| decided.asker);
+        decided.chain(self.reconfig.map(|waiting| waiting.asker))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Start with [`KeeperServer`], then `service`: what one member knows and does, under one lock. `connection` brings it what clients ask, `replica` what the
 //! members have agreed upon, and `leadership` takes to the log what the leader has decided. `peers` is the way
-//! between members.
+//! between members, and `reconfiguration` changes who they are.
 
 pub mod admin;
 mod chair;
@@ -19,6 +19,7 @@ pub mod metrics;
 mod outgoing;
 mod peers;
 mod question;
+mod reconfiguration;
 mod replica;
 mod server;
 mod service;

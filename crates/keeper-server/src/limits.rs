@@ -46,9 +46,21 @@ pub(crate) const ENTRY_BYTES_ENOUGH: usize = 1 << 20;
 /// A node that is to lead but cannot yet looks again after this time.
 pub(crate) const LEAD_RETRY: Duration = Duration::from_millis(50);
 
-/// A member that starts looks so often, and for so long, whether its group has read who votes.
-pub(crate) const VOTERS_LOOK_PAUSE: Duration = Duration::from_millis(1);
-pub(crate) const VOTERS_WAIT: Duration = Duration::from_secs(5);
+/// A member that the leader has refused asks again after this time.
+pub(crate) const REFUSED_RETRY: Duration = Duration::from_secs(2);
+
+/// Members that a `reconfig` may lead to, and the bytes of one `server.N` in it.
+pub(crate) const MEMBERS_MAX: usize = 255;
+pub(crate) const MEMBER_BYTES_MAX: usize = 1 << 10;
+
+/// Connections of other members: each has one of three kinds.
+pub(crate) const PEER_CONNECTIONS_MAX: usize = 3 * MEMBERS_MAX;
+
+/// A member that is asked whether it is there has answered within this time.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A leader that could not give its group the members of `/zookeeper/config` tries again after this time.
+pub(crate) const SETTLE_RETRY: Duration = Duration::from_secs(1);
 
 /// Another member is connected, and has introduced itself, within this time.
 pub(crate) const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,6 +2,7 @@
 //!
 //! A member that leads takes questions. When it no longer does, it closes the connection, and whoever waits for a verdict learns that it is lost.
 
+mod directory;
 mod following;
 mod hello;
 mod link;
@@ -19,12 +20,12 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
 
-use crate::config::KeeperConfig;
 use crate::question::Verdict;
 
-use hello::{Hello, Purpose};
+use hello::Purpose;
 use link::Link;
 
+pub(crate) use directory::Directory;
 pub(crate) use following::{LeaderLink, follow};
 pub(crate) use listener::Reception;
 
@@ -39,55 +40,11 @@ pub(crate) fn framed_verdict(number: i64, verdict: &Verdict) -> Bytes {
 /// The name of the ensemble, once it is known.
 pub(crate) type EnsembleName = Arc<OnceLock<[u8; 16]>>;
 
-/// How to reach the other members.
-pub(crate) struct Directory {
-    own: u64,
-    addresses: HashMap<u64, Vec<(String, u16)>>,
-    pub(crate) ensemble: EnsembleName,
-}
-
-impl Directory {
-    pub(crate) fn new(config: &KeeperConfig, ensemble: EnsembleName) -> Directory {
-        let addresses = config.members.iter().map(|(number, member)| {
-            let peers = member.peers.iter().map(|peer| (peer.host.clone(), peer.port));
-            (*number, peers.collect())
-        });
-        Directory {
-            own: config.member,
-            addresses: addresses.collect(),
-            ensemble,
-        }
-    }
-
-    /// Why this member does not speak with the one that has introduced itself, if it does not.
-    fn check(&self, hello: &Hello) -> Result<(), String> {
-        hello.check(self.own, self.ensemble.get().copied())?;
-        if hello.from == self.own || !self.addresses.contains_key(&hello.from) {
-            return Err(format!(
-                "member {} knows no other member {}: look at the server.N lines of both",
-                self.own, hello.from
-            ));
-        }
-        Ok(())
-    }
-
-    fn hello(&self, to: u64, purpose: Purpose) -> Hello {
-        Hello {
-            purpose,
-            ensemble: self.ensemble.get().copied(),
-            from: self.own,
-            to,
-        }
-    }
-
-    async fn open<W: Send + 'static>(
-        &self,
-        to: u64,
-        purpose: Purpose,
-        answer: impl Fn(W, Option<Bytes>) + Send + Sync + 'static,
-    ) -> std::io::Result<Link<W>> {
-        let addresses = self.addresses.get(&to).map_or(&[][..], Vec::as_slice);
-        Link::open(addresses, &self.hello(to, purpose), answer).await
+/// Gives a task the answer to its call.
+fn pass_on(waiter: oneshot::Sender<Bytes>, answer: Option<Bytes>) {
+    if let Some(answer) = answer {
+        // Whoever asked may have given up.
+        let _ = waiter.send(answer);
     }
 }
 
@@ -98,33 +55,40 @@ pub(crate) struct RaftLinks(Arc<Links>);
 
 struct Links {
     directory: Arc<Directory>,
-    /// Each is locked while it is opened.
-    open: HashMap<u64, Mutex<Option<RaftLink>>>,
+    /// By the number of a member and its address in the log.
+    open: parking_lot::Mutex<HashMap<(u64, Option<String>), Slot>>,
 }
+
+/// Locked while its connection is opened.
+type Slot = Arc<Mutex<Option<RaftLink>>>;
 
 impl RaftLinks {
     pub(crate) fn new(directory: Arc<Directory>) -> RaftLinks {
-        let open = directory.addresses.keys().map(|number| (*number, Mutex::default())).collect();
+        let open = parking_lot::Mutex::default();
         RaftLinks(Arc::new(Links { directory, open }))
     }
 }
 
 impl Links {
+    fn slot(&self, to: u64) -> Slot {
+        let key = (to, self.directory.logged(to));
+        let mut open = self.open.lock();
+        if !open.contains_key(&key) {
+            // Members have left or moved.
+            open.retain(|(number, address), _| self.directory.logged(*number) == *address);
+        }
+        Arc::clone(open.entry(key).or_default())
+    }
+
     async fn link(&self, to: u64) -> Result<RaftLink, String> {
-        let slot = self.open.get(&to).ok_or_else(|| format!("there is no server.{to}"))?;
+        let slot = self.slot(to);
         let mut slot = slot.lock().await;
         if let Some(open) = slot.as_ref().filter(|link| link.is_of_use()) {
             return Ok(open.clone());
         }
-        let answer = |waiter: oneshot::Sender<Bytes>, answer: Option<Bytes>| {
-            if let Some(answer) = answer {
-                // Whoever asked may have given up.
-                let _ = waiter.send(answer);
-            }
-        };
         let opened = self
             .directory
-            .open(to, Purpose::Raft, answer)
+            .open(to, Purpose::Raft, pass_on)
             .await
             .map_err(|error| error.to_string())?;
         Ok(slot.insert(opened).clone())

@@ -1,6 +1,6 @@
 //! One member of keeper: what it consists of, from its start to its end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_keeper::State;
-use dohle_raft::{Group, GroupConfig, Role};
+use dohle_raft::{Group, GroupConfig, Members, Role};
 use dohle_storage::{DirDisk, Disk, LockedDir, LogDir, LogDirError, RealDisk};
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpStream};
@@ -18,12 +18,13 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use crate::admin::{self, Reporter};
-use crate::config::{self, Address, KeeperConfig};
+use crate::config::{Address, KeeperConfig};
 use crate::connection;
 use crate::leadership::Leadership;
 use crate::limits;
 use crate::listening::{ListenError, Open, accept, listen};
 use crate::peers::{self, Directory, EnsembleName, RaftLinks, Reception};
+use crate::reconfiguration::Reconfiguration;
 use crate::replica::{KEEPER, Replica, seed};
 use crate::service::{Reporting, Service};
 
@@ -42,7 +43,7 @@ pub enum StartError {
     )]
     ZooKeepersData(PathBuf),
     #[error(
-        "the data in {} belong to an ensemble with the members {known}, but server.N names {stated}. The members of an ensemble cannot be changed yet",
+        "the data in {} belong to an ensemble with the members {known}, but server.N names {stated}. Name those members, and change them with reconfig",
         dir.display()
     )]
     OtherMembers { dir: PathBuf, known: String, stated: String },
@@ -73,19 +74,28 @@ impl KeeperServer {
         let dir = LogDir::lock(Arc::new(RealDisk::new()), &path)?;
         let disk = Arc::clone(dir.disk());
         let ensemble = EnsembleName::default();
-        let directory = Arc::new(Directory::new(&config, Arc::clone(&ensemble)));
-        let service = Arc::new(Service::new(State::new(seed()), config.super_digest.clone(), ensemble));
-        let peer_listeners = listen_to_peers(&config)?;
+        let directory = Arc::new(Directory::new(Arc::clone(&config), Arc::clone(&ensemble)));
+        let service = Arc::new(Service::new(State::new(seed()), &config, ensemble));
         let group = group_config(&config, &directory, path.join(LOG_DIR));
         let (group, proposer) = Group::start(group, Replica(Arc::clone(&service)), Arc::clone(&disk) as Arc<dyn Disk>).await?;
-        refuse_other_members(&config, &group).await?;
         let group = Arc::new(group);
+        directory.attach(&group);
+        match group.voters_at_start() {
+            Some(known) => refuse_other_members(&config, known, group.was_alone() && service.roster().is_none())?,
+            None => form_or_wait(&config, &group, &directory, &service).await?,
+        }
         let leadership = Leadership {
             service: Arc::clone(&service),
             config: Arc::clone(&config),
             proposer,
             leader: group.watch_leader(),
             disk: Arc::clone(&disk),
+            reconfiguration: Reconfiguration {
+                service: Arc::clone(&service),
+                config: Arc::clone(&config),
+                group: Arc::clone(&group),
+                directory: Arc::clone(&directory),
+            },
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(leadership.run());
@@ -93,7 +103,7 @@ impl KeeperServer {
         tasks.spawn(look_for_room(disk));
         let reception = Reception::new(Arc::clone(&service), Arc::clone(&group), Arc::clone(&directory));
         let reception = Arc::new(reception);
-        for listener in peer_listeners {
+        for listener in listen_to_peers(&config)? {
             tasks.spawn(serve_peers(listener, Arc::clone(&reception)));
         }
         if config.is_ensemble() {
@@ -134,19 +144,28 @@ impl KeeperServer {
     }
 }
 
+/// The voters according to the file, with their addresses.
+fn stated_voters(config: &KeeperConfig) -> BTreeMap<u64, String> {
+    let Members { voters, mut addresses } = Members::from(&config.roster);
+    addresses.retain(|number, _| voters.contains(number));
+    if addresses.is_empty() {
+        addresses.insert(config.member, String::new());
+    }
+    addresses
+}
+
 fn group_config(config: &KeeperConfig, directory: &Arc<Directory>, dir: PathBuf) -> GroupConfig {
-    let own = config.members.get(&config.member);
-    let is_observer = own.is_some_and(|own| own.role == config::Role::Observer);
-    let participants = config.members.iter().filter(|(_, member)| member.role == config::Role::Participant);
-    let mut voters: BTreeMap<u64, String> = participants.map(|(number, member)| (*number, member.to_string())).collect();
-    if voters.is_empty() {
-        voters.insert(config.member, String::new());
+    let mut voters = stated_voters(config);
+    if voters.keys().any(|number| *number != config.member) {
+        // See `form_or_wait`.
+        voters.clear();
     }
     let ensemble = Arc::clone(&directory.ensemble);
     GroupConfig {
         group: KEEPER,
         node_id: config.member,
-        role: if is_observer { Role::Observer } else { Role::Voter },
+        // Observers have a log too, so that they can become participants.
+        role: Role::Voter,
         cluster: Arc::new(move || ensemble.get().map(|name| Uuid::from_bytes(*name).to_string())),
         dir,
         voters,
@@ -155,40 +174,45 @@ fn group_config(config: &KeeperConfig, directory: &Arc<Directory>, dir: PathBuf)
     }
 }
 
-/// Who votes stands in the log. If the file says something else, two majorities could decide without each other.
-async fn refuse_other_members(config: &KeeperConfig, group: &Group) -> Result<(), StartError> {
-    let participants = config.members.iter().filter(|(_, member)| member.role == config::Role::Participant);
-    let mut stated: Vec<u64> = participants.map(|(number, _)| *number).collect();
-    if stated.is_empty() {
-        stated.push(config.member);
+/// A participant without data forms an ensemble with the others in its file, unless one of them is in one already: several that are about to join could
+/// otherwise be a majority of their own. The leader sends it the log as soon as it is a member.
+async fn form_or_wait(config: &KeeperConfig, group: &Group, directory: &Directory, service: &Service) -> Result<(), StartError> {
+    if group.was_alone() {
+        return Ok(());
     }
-    let voters = || group.status().voters.iter().map(|voter| voter.node_id).collect::<Vec<u64>>();
-    // The group tells a moment after its start. An observer learns it from others, and decides nothing.
-    let told = async {
-        while voters().is_empty() && stated.contains(&config.member) {
-            sleep(limits::VOTERS_LOOK_PAUSE).await;
+    let voters = stated_voters(config);
+    let answers = directory.probe(&config.roster).await;
+    match answers.iter().find(|(_, answer)| matches!(answer, Ok(true))) {
+        Some((number, _)) => {
+            tracing::info!("this member has no data, and waits for those of the ensemble of member {number}");
+            service.join();
         }
-    };
-    // Without a log that says so, there is nothing to compare.
-    let _ = timeout(limits::VOTERS_WAIT, told).await;
-    let known = voters();
-    if known.is_empty() || known == stated {
+        None if voters.contains_key(&config.member) => group.form(voters).await?,
+        None => {}
+    }
+    Ok(())
+}
+
+/// Who votes stands in the log. The file may only say something else where a `reconfig` can have outdated it.
+fn refuse_other_members(config: &KeeperConfig, known: &BTreeSet<u64>, was_standalone: bool) -> Result<(), StartError> {
+    let stated: BTreeSet<u64> = stated_voters(config).into_keys().collect();
+    if *known == stated || (config.machine.reconfig && config.is_ensemble() && !was_standalone) {
         return Ok(());
     }
     Err(StartError::OtherMembers {
         dir: config.data_log_dir.clone(),
-        known: listed(&known),
+        known: listed(known),
         stated: listed(&stated),
     })
 }
 
-fn listed(members: &[u64]) -> String {
+fn listed(members: &BTreeSet<u64>) -> String {
     members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 fn listen_to_peers(config: &KeeperConfig) -> Result<Vec<TcpListener>, ListenError> {
     let mut listeners = Vec::new();
-    for peer in config.members.get(&config.member).iter().flat_map(|own| &own.peers) {
+    for peer in config.roster.members.get(&config.member).iter().flat_map(|own| &own.peers) {
         let host = if config.peers_on_all_interfaces { "" } else { &peer.host };
         listeners.extend(listen(&Address::new(host, peer.port), "server.N")?);
         if config.peers_on_all_interfaces {

@@ -1,6 +1,7 @@
 //! What one member knows and does: its state, the clients that are connected to it, and what waits for the leader. Everything happens under one lock,
 //! which nobody holds while waiting.
 
+mod members;
 mod report;
 
 use std::collections::{BTreeMap, HashMap};
@@ -8,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use dohle_keeper::messages::{Id, Read, Response};
+use dohle_keeper::messages::Response;
 use dohle_keeper::{Applied, Caller, Code, Contradiction, Leader, Member, Now, Outcome, Session, SessionId, State, Transaction, Zxid};
 use dohle_storage::DirDisk;
 use parking_lot::{Mutex, MutexGuard};
@@ -17,7 +18,7 @@ use uuid::Uuid;
 
 use crate::chair::Chair;
 use crate::client::{Asked, Client, Reply, Turn, is_last};
-use crate::config::KeeperConfig;
+use crate::config::{KeeperConfig, Roster};
 use crate::leading::{Batch, Leading};
 use crate::metrics::Traffic;
 use crate::outgoing::Outgoing;
@@ -30,6 +31,8 @@ pub(crate) struct Service {
     inner: Mutex<Inner>,
     /// The leader has decided something.
     pub(crate) work: Arc<Notify>,
+    /// A `reconfig` waits at the leader.
+    pub(crate) reconfig_asked: Arc<Notify>,
     /// A client was heard, which the leader does not know yet.
     pub(crate) heard: Notify,
     /// Changes with the leader.
@@ -38,6 +41,12 @@ pub(crate) struct Service {
 
 struct Inner {
     started: Instant,
+    /// Of this member.
+    number: u64,
+    /// What `/zookeeper/config` says.
+    roster: Option<Roster>,
+    /// It was started without data beside an ensemble that exists.
+    joins: bool,
     /// Known to whoever speaks with other members.
     ensemble: EnsembleName,
     state: State,
@@ -76,12 +85,15 @@ pub(crate) enum Flow {
 }
 
 impl Service {
-    pub(crate) fn new(state: State, super_digest: Option<String>, ensemble: EnsembleName) -> Service {
+    pub(crate) fn new(state: State, config: &KeeperConfig, ensemble: EnsembleName) -> Service {
         let inner = Inner {
             started: Instant::now(),
+            number: config.member,
+            roster: None,
+            joins: false,
             ensemble,
             state,
-            member: Member::new(super_digest),
+            member: Member::new(config.super_digest.clone()),
             clients: HashMap::new(),
             chair: Chair::Vacant,
             other: None,
@@ -92,6 +104,7 @@ impl Service {
         Service {
             inner: Mutex::new(inner),
             work: Arc::default(),
+            reconfig_asked: Arc::default(),
             heard: Notify::new(),
             chairs: watch::Sender::default(),
         }
@@ -117,6 +130,7 @@ impl Service {
         inner.end_all();
         let before = std::mem::replace(&mut inner.state, state);
         inner.learn_name();
+        inner.learn_members();
         inner.on_reached();
         drop(inner);
         // A large one takes its time, in which nobody has to wait.
@@ -249,15 +263,12 @@ impl Service {
         let mut inner = self.lock();
         let now = inner.now();
         let leader = Leader::new(config.machine.clone(), &inner.state, term, now);
-        let mut leading = Leading::new(leader, Arc::clone(&self.work), Arc::clone(disk));
+        let mut leading = Leading::new(leader, Arc::clone(&self.work), Arc::clone(&self.reconfig_asked), Arc::clone(disk));
         if inner.state.ensemble().is_none() {
             leading.name_ensemble(now, Uuid::new_v4().into_bytes());
         }
-        if config.is_ensemble() {
-            let text = config.members_text();
-            if inner.members_text().as_deref() != Some(text.as_bytes()) {
-                leading.set_members(&inner.state, now, text);
-            }
+        if inner.has_news_in(config) {
+            leading.set_members(&inner.state, now, config.roster.clone());
         }
         inner.take_chair(Chair::Here(Box::new(leading)));
         drop(inner);
@@ -441,6 +452,7 @@ impl Inner {
             self.learn_name();
         }
         self.notify(&applied);
+        let sets_members = matches!(applied.outcomes[..], [Outcome::MembersSet { .. }]);
         for outcome in &applied.outcomes {
             match outcome {
                 // Its client has connected again, here or elsewhere.
@@ -459,6 +471,9 @@ impl Inner {
         {
             client.carried_out(applied.xid, applied.outcomes);
             self.serve(applied.session);
+        }
+        if sets_members {
+            self.learn_members();
         }
         self.on_reached();
         Ok(())
@@ -611,18 +626,6 @@ impl Inner {
         let is_refused = !refused.is_empty();
         refused.into_iter().for_each(|(number, code)| client.settled(number, Err(code)));
         is_refused
-    }
-
-    /// The text of `/zookeeper/config`.
-    fn members_text(&self) -> Option<bytes::Bytes> {
-        let read = Read::GetData {
-            path: "/zookeeper/config".to_owned(),
-            watch: false,
-        };
-        match self.state.read(SessionId(0), &[Id::new("super", "")], &read) {
-            Ok(Response::Data { data, .. }) => data,
-            _ => None,
-        }
     }
 }
 

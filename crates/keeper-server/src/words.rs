@@ -58,7 +58,7 @@ pub fn answer(word: Word, operand: i64, report: &Report, config: &KeeperConfig) 
         _ => {}
     }
     match word {
-        Word::Conf => text::configuration_text(config),
+        Word::Conf => text::configuration_text(report, config),
         Word::Cons => text::connections(&report.connections, text::Form::Full) + "\n",
         Word::Crst => "Connection stats reset.\n".to_owned(),
         Word::Dirs => {

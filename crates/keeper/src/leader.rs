@@ -266,10 +266,13 @@ impl Leader {
         }
     }
 
-    /// The ensemble has these members now. The session and the number of the request are those of the client that asked for it, if one did.
-    pub fn set_members(&mut self, state: &State, now: Now, session: SessionId, xid: i32, text: bytes::Bytes) -> Transaction {
+    /// The ensemble has other members now. `text` is given their version. The transaction answers the caller, if it still has the same connection.
+    pub fn set_members(&mut self, state: &State, now: Now, caller: Option<&Caller<'_>>, text: impl FnOnce(Zxid) -> String) -> Transaction {
         self.ahead.applied(state.zxid());
+        let caller = caller.filter(|caller| self.admit(state, now, caller).is_ok());
+        let (session, xid) = caller.map_or((SessionId(0), 0), |caller| (caller.session, caller.xid));
         let zxid = self.next_zxid();
+        let text = text(zxid).into();
         self.ahead.touch(state, own::CONFIG, zxid);
         self.transaction(now, session, xid, vec![Change::SetMembers { text }])
     }

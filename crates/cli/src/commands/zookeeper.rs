@@ -16,6 +16,7 @@ use crate::limits;
 use crate::zookeeper::connect;
 
 mod command;
+mod members;
 mod print;
 mod words;
 

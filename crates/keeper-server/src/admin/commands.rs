@@ -123,7 +123,11 @@ fn body(command: Command, report: &Report, config: &KeeperConfig) -> Value {
             stats
         }
         Command::VotingView => {
-            let voters = config.members.iter().filter(|(_, member)| member.role == Role::Participant);
+            let voters = report
+                .members(config)
+                .members
+                .iter()
+                .filter(|(_, member)| member.role == Role::Participant);
             let voters: Map<String, Value> = voters.map(|(number, member)| (number.to_string(), view(member))).collect();
             json!({ "current_config": voters })
         }
@@ -260,10 +264,7 @@ fn zab_state(report: &Report, config: &KeeperConfig) -> Value {
     if report.ensemble.is_none() {
         return json!({ "voting": false, "zabstate": "" });
     }
-    let is_voter = config
-        .members
-        .get(&config.member)
-        .is_some_and(|member| member.role == Role::Participant);
+    let is_voter = report.members(config).voters().contains(&config.member);
     let state = if report.mode == Mode::NotServing { "election" } else { "broadcast" };
     json!({
         "myid": config.member,

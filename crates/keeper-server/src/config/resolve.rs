@@ -10,7 +10,7 @@ use dohle_keeper::limits::{JUTE_MAXBUFFER_DEFAULT, JUTE_MAXBUFFER_MAX};
 
 use super::address::parse_host;
 use super::given::Given;
-use super::{Address, Admin, ConfigError, KeeperConfig, Loaded, MemberAddresses, Role};
+use super::{Address, Admin, ConfigError, KeeperConfig, Loaded, MemberAddresses, Role, Roster};
 use crate::words::Allowed;
 
 const ANY: RangeInclusive<i64> = 0..=i32::MAX as i64;
@@ -28,14 +28,15 @@ type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
 pub(super) fn resolve(text: &[u8], name: &str, read: ReadFile<'_>) -> Result<Loaded, ConfigError> {
     let mut given = Given::default();
     given.add(text, name, |_| true);
-    let members_version = add_dynamic_file(&mut given, read);
+    let version = add_dynamic_file(&mut given, read);
     let data_dir = directory(&mut given, "dataDir").unwrap_or_default();
     let data_log_dir = directory(&mut given, "dataLogDir");
     if data_dir.as_os_str().is_empty() {
         given.faults.push(format!("{name}: dataDir is not set"));
     }
     let number = member_number(&mut given, &data_dir, read);
-    let (mut members, stands_alone) = members(&mut given, number);
+    let may_stand_alone = given.flag("standaloneEnabled", true);
+    let (mut members, stands_alone) = members(&mut given, number, may_stand_alone);
     let client = client(&mut given, name, number.and_then(|number| members.get(&number)));
     if stands_alone {
         members.clear();
@@ -58,8 +59,8 @@ pub(super) fn resolve(text: &[u8], name: &str, read: ReadFile<'_>) -> Result<Loa
         metrics: metrics(&mut given),
         super_digest: given.text("DigestAuthenticationProvider.superDigest").map(str::to_owned),
         machine: machine(&mut given, tick_ms),
-        members,
-        members_version,
+        roster: Roster { members, version },
+        may_stand_alone,
         peers_on_all_interfaces: given.flag("quorumListenOnAllIPs", false),
     };
     if given.has("electionAlg") && given.number("electionAlg", &ANY) != Some(3) {
@@ -127,7 +128,7 @@ fn member_number(given: &mut Given, data_dir: &Path, read: ReadFile<'_>) -> Opti
 }
 
 /// Also returns whether this member serves alone.
-fn members(given: &mut Given, own: Option<u64>) -> (BTreeMap<u64, MemberAddresses>, bool) {
+fn members(given: &mut Given, own: Option<u64>, may_stand_alone: bool) -> (BTreeMap<u64, MemberAddresses>, bool) {
     let mut members = BTreeMap::new();
     for (name, value) in given.family("server.") {
         let key = format!("server.{name}");
@@ -139,7 +140,6 @@ fn members(given: &mut Given, own: Option<u64>) -> (BTreeMap<u64, MemberAddresse
             },
         }
     }
-    let may_stand_alone = given.flag("standaloneEnabled", true);
     let voters = members.values().filter(|member| member.role == Role::Participant).count();
     match voters {
         0 if members.is_empty() && may_stand_alone => {}

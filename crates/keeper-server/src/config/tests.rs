@@ -47,7 +47,7 @@ fn defaults_are_those_of_zookeeper() {
     assert_eq!(timeouts, (4_000, 40_000));
     let words: Vec<Word> = Word::ALL.iter().copied().filter(|word| config.words.has(*word)).collect();
     assert_eq!(words, [Word::Srvr]);
-    assert_eq!(config.members, BTreeMap::new());
+    assert_eq!(config.roster, Roster::default());
 }
 
 #[test]
@@ -130,8 +130,8 @@ server.2=[::1]:2889:3889:participant;127.0.0.1:2182
 server.3=a:2888:3888|b:2888:3888:participant;0.0.0.0:2181
 server.10=zoo4:2888:3888:observer
 version=0";
-    assert_eq!(config.members_text(), shown);
-    for (number, member) in &config.members {
+    assert_eq!(config.roster.to_string(), shown);
+    for (number, member) in &config.roster.members {
         let again = MemberAddresses::parse(&member.to_string()).unwrap();
         assert_eq!(again.to_string(), member.to_string(), "server.{number}");
     }
@@ -197,8 +197,8 @@ fn members_may_be_in_a_file_of_their_own() {
     let members = "server.1=a:1:2:participant;2181\nserver.2=b:1:2\nserver.3=c:1:2\n";
     let files = [("/data/myid", "1"), ("/etc/zoo.cfg.dynamic.10000000a", members)];
     let config = read_with(text, &files).unwrap().config;
-    assert_eq!((config.members.len(), config.members_version), (3, 0x1_0000_000a));
-    assert!(config.members_text().ends_with("version=10000000a"));
+    assert_eq!((config.roster.members.len(), config.roster.version), (3, 0x1_0000_000a));
+    assert!(config.roster.to_string().ends_with("version=10000000a"));
     let both = format!("{text}server.1=a:1:2\n");
     let error = read_with(&both, &files).unwrap_err().to_string();
     assert!(

@@ -28,7 +28,7 @@ const MEMBERS: &str = "/zookeeper/config";
 /// Writes everything under another name first.
 pub(super) async fn carry(nodes: Nodes, config: &KeeperConfig) -> Result<(), ImportError> {
     let target = config.data_log_dir.join(DIR);
-    if config.is_ensemble() {
+    if config.is_ensemble() && config.roster.voters() != [config.member].into() {
         return Err(ImportError::Ensemble);
     }
     if target.exists() {
@@ -42,15 +42,16 @@ pub(super) async fn carry(nodes: Nodes, config: &KeeperConfig) -> Result<(), Imp
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).map_err(failed(&unfinished))?;
     }
-    write(nodes, &unfinished, config.member).await?;
+    write(nodes, &unfinished, config).await?;
     fs::rename(&unfinished, &target).map_err(failed(&target))?;
     let above = &config.data_log_dir;
     File::open(above).and_then(|dir| dir.sync_all()).map_err(failed(above))
 }
 
-async fn write(nodes: Nodes, dir: &Path, member: u64) -> Result<(), ImportError> {
+async fn write(nodes: Nodes, dir: &Path, config: &KeeperConfig) -> Result<(), ImportError> {
+    let member = config.member;
     let locked = LogDir::lock(Arc::new(RealDisk::new()), dir)?;
-    let service = Arc::new(Service::new(State::new(seed()), None, EnsembleName::default()));
+    let service = Arc::new(Service::new(State::new(seed()), config, EnsembleName::default()));
     let group = GroupConfig {
         group: KEEPER,
         node_id: member,

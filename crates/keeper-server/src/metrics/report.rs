@@ -6,6 +6,7 @@ use std::time::Duration;
 use dohle_keeper::{SessionId, Zxid};
 
 use super::{Latency, Traffic};
+use crate::config::{KeeperConfig, Roster};
 
 /// The numbers are always filled. The lists may be long, and are only filled if [`Details`] asks for them.
 #[derive(Debug, Clone, Default)]
@@ -30,6 +31,8 @@ pub struct Report {
     pub outstanding: usize,
     /// `None` for a member that serves alone.
     pub ensemble: Option<Ensemble>,
+    /// The members according to `/zookeeper/config`; `None` if it names none.
+    pub roster: Option<Roster>,
     pub connections: Vec<Connection>,
     /// By number.
     pub session_list: Vec<SessionReport>,
@@ -111,6 +114,11 @@ pub struct SessionReport {
 }
 
 impl Report {
+    /// The present members, or those of the file as long as none are known.
+    pub fn members<'a>(&'a self, config: &'a KeeperConfig) -> &'a Roster {
+        self.roster.as_ref().unwrap_or(&config.roster)
+    }
+
     /// Whoever asks by a word has a connection too.
     pub(crate) fn add_asker(&mut self, from: SocketAddr) {
         self.connections_open += 1;

@@ -59,6 +59,7 @@ pub(crate) fn leader() -> Report {
         connections_open: 2,
         outstanding: 1,
         ensemble: Some(Ensemble { voters: 3 }),
+        roster: None,
         connections: vec![asker, client],
         session_list: vec![
             session(ANN, 1_797_999_795_100, &["/a/e0000000001"]),

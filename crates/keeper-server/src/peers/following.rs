@@ -63,7 +63,9 @@ async fn keep(service: &Arc<Service>, group: &Group, directory: &Directory, lead
             if error.kind() == io::ErrorKind::ConnectionRefused && group.leader_is_gone(leader).await {
                 tracing::info!("member {leader}, which led, has ended: this one stands for election");
             }
-            sleep(limits::LEAD_RETRY).await;
+            // This member may have been removed.
+            let is_refused = error.kind() == io::ErrorKind::PermissionDenied;
+            sleep(if is_refused { limits::REFUSED_RETRY } else { limits::LEAD_RETRY }).await;
         }
     }
 }

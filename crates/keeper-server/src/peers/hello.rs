@@ -16,6 +16,8 @@ pub(super) enum Purpose {
     Raft = 0,
     /// Questions to the leader.
     Leader = 1,
+    /// Whether the member is there, and belongs to an ensemble that has had a leader.
+    Probe = 2,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +56,7 @@ impl Hello {
         let purpose = match u8::read(&mut from).map_err(malformed)? {
             0 => Purpose::Raft,
             1 => Purpose::Leader,
+            2 => Purpose::Probe,
             other => return Err(format!("connections of kind {other} are unknown")),
         };
         let ensemble = <[u8; 16]>::read(&mut from).map_err(malformed)?;

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use super::hello::{Hello, framed, read_answer};
+use crate::config::PeerAddress;
 use crate::incoming::{First, Incoming};
 use crate::limits;
 use crate::outgoing::{Outgoing, outgoing};
@@ -43,7 +44,7 @@ struct Calls<W> {
 impl<W: Send + 'static> Link<W> {
     /// Connects to the first address that answers. `answer` gets what is said to each call, or `None` if nobody knows whether it has arrived.
     pub(super) async fn open(
-        addresses: &[(String, u16)],
+        addresses: &[PeerAddress],
         hello: &Hello,
         answer: impl Fn(W, Option<Bytes>) + Send + Sync + 'static,
     ) -> io::Result<Link<W>> {
@@ -108,9 +109,9 @@ impl<W: Send + 'static> Link<W> {
     }
 }
 
-async fn connect(addresses: &[(String, u16)]) -> io::Result<TcpStream> {
+async fn connect(addresses: &[PeerAddress]) -> io::Result<TcpStream> {
     let mut last = io::Error::from(io::ErrorKind::AddrNotAvailable);
-    for (host, port) in addresses {
+    for PeerAddress { host, port, .. } in addresses {
         match timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect((host.as_str(), *port))).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => last = error,

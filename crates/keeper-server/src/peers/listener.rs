@@ -68,7 +68,7 @@ impl Reception {
                 return Err(denied(refusal));
             }
         };
-        let replaced = self.admit(&hello);
+        let replaced = self.admit(&hello)?;
         drop(stranger);
         if hello.purpose == Purpose::Leader {
             // It knows earlier than this member itself that this one leads.
@@ -77,44 +77,55 @@ impl Reception {
         outgoing.send(framed_answer(&Ok(())));
         let outgoing = Arc::new(outgoing);
         tokio::select! {
-            outcome = take_calls(&self.service, &self.group, hello.purpose, &mut incoming, &outgoing) => outcome,
+            outcome = self.take_calls(&hello, &mut incoming, &outgoing) => outcome,
             outcome = frames.write_to(&mut writer) => outcome,
             _ = replaced => Err(io::Error::other("the member has a new one")),
         }
     }
 
     /// What this returns ends when the member comes with a new connection.
-    fn admit(&self, hello: &Hello) -> oneshot::Receiver<()> {
+    fn admit(&self, hello: &Hello) -> io::Result<oneshot::Receiver<()>> {
         let (sender, replaced) = oneshot::channel();
-        self.members.lock().insert((hello.from, hello.purpose), sender);
-        replaced
+        let mut members = self.members.lock();
+        members.retain(|_, connection| !connection.is_closed());
+        if members.len() >= limits::PEER_CONNECTIONS_MAX && self.directory.logged(hello.from).is_none() {
+            return Err(denied("too many members are connected"));
+        }
+        members.insert((hello.from, hello.purpose), sender);
+        Ok(replaced)
+    }
+
+    async fn take_calls(&self, hello: &Hello, incoming: &mut Incoming<'_>, outgoing: &Arc<Outgoing>) -> io::Result<()> {
+        loop {
+            let calls = incoming.frames(limits::PEER_FRAME_BYTES_MAX).await?;
+            if calls.is_empty() {
+                return Ok(());
+            }
+            if hello.purpose == Purpose::Leader {
+                // A member that has missed its removal must not keep its clients.
+                self.directory.check(hello).map_err(denied)?;
+            }
+            for call in calls {
+                let (number, body) = numbered(&call)?;
+                match hello.purpose {
+                    Purpose::Raft => answer(&self.group, number, body, outgoing),
+                    Purpose::Leader => ask(&self.service, number, body, outgoing)?,
+                    Purpose::Probe => {
+                        outgoing.send(framed(|to| {
+                            number.write(to);
+                            self.directory.ensemble.get().is_some().write(to);
+                        }));
+                        // There is one call. Its answer leaves, and the other side closes the connection.
+                        return timeout(limits::PROBE_TIMEOUT, incoming.frames(0)).await?.map(drop);
+                    }
+                }
+            }
+        }
     }
 }
 
 fn denied(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, why)
-}
-
-async fn take_calls(
-    service: &Service,
-    group: &Arc<Group>,
-    purpose: Purpose,
-    incoming: &mut Incoming<'_>,
-    outgoing: &Arc<Outgoing>,
-) -> io::Result<()> {
-    loop {
-        let calls = incoming.frames(limits::PEER_FRAME_BYTES_MAX).await?;
-        if calls.is_empty() {
-            return Ok(());
-        }
-        for call in calls {
-            let (number, body) = numbered(&call)?;
-            match purpose {
-                Purpose::Raft => answer(group, number, body, outgoing),
-                Purpose::Leader => ask(service, number, body, outgoing)?,
-            }
-        }
-    }
 }
 
 /// Beside others: some answers have to wait for the disk.

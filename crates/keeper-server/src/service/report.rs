@@ -46,8 +46,9 @@ impl Service {
             connections_open: inner.clients.len(),
             outstanding: inner.clients.values().map(super::Client::asked_count).sum(),
             ensemble: config.is_ensemble().then(|| Ensemble {
-                voters: config.members.values().filter(|member| member.role == Role::Participant).count(),
+                voters: inner.roster.as_ref().unwrap_or(&config.roster).voters().len(),
             }),
+            roster: inner.roster.clone().filter(|_| config.is_ensemble()),
             ..Report::default()
         };
         if details.connections {
@@ -77,8 +78,9 @@ impl Service {
 impl Inner {
     fn mode(&self, config: &KeeperConfig) -> Mode {
         let leads = matches!(self.chair, Chair::Here(_));
-        let is_observer = config.members.get(&config.member).is_some_and(|own| own.role == Role::Observer);
-        if matches!(self.chair, Chair::Vacant) {
+        let roster = self.roster.as_ref().unwrap_or(&config.roster);
+        let is_observer = roster.members.get(&config.member).is_some_and(|own| own.role == Role::Observer);
+        if matches!(self.chair, Chair::Vacant) || self.is_outside() {
             Mode::NotServing
         } else if !leads {
             if is_observer { Mode::Observer } else { Mode::Follower }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use dohle_keeper::jute::{Jute, Reader};
-use dohle_keeper::messages::{Create, CreateForm, ReplyHeader, Request, RequestHeader, Write};
+use dohle_keeper::messages::{Create, CreateForm, Read, ReplyHeader, Request, RequestHeader, Write};
 use dohle_keeper::{Change, open_acl};
 use dohle_storage::{LockedDir, LogDir, RealDisk};
 use tempfile::TempDir;
@@ -32,7 +32,7 @@ impl Bench {
         let config = KeeperConfig::read(text, "zoo.cfg", |_| Err(io::ErrorKind::NotFound.into()))
             .unwrap()
             .config;
-        let service = Service::new(State::new(1), None, EnsembleName::default());
+        let service = Service::new(State::new(1), &config, EnsembleName::default());
         service.lead(&config, 1, dir.disk());
         let question = Question::Open {
             timeout_ms: 4_000,

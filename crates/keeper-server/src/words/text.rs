@@ -130,12 +130,13 @@ fn configuration(config: &KeeperConfig) -> Vec<(&'static str, String)> {
     ]
 }
 
-pub(super) fn configuration_text(config: &KeeperConfig) -> String {
+pub(super) fn configuration_text(report: &Report, config: &KeeperConfig) -> String {
     let mut text = String::new();
     for (key, value) in configuration(config) {
         add!(text, "{key}={value}");
     }
-    let Some(own) = config.members.get(&config.member) else {
+    let roster = report.members(config);
+    let Some(own) = roster.members.get(&config.member) else {
         return text;
     };
     let tick_ms = config.tick.as_millis().max(1);
@@ -149,7 +150,7 @@ pub(super) fn configuration_text(config: &KeeperConfig) -> String {
     add!(text, "electionPort={}", ports(|peer| peer.election_port));
     add!(text, "quorumPort={}", ports(|peer| peer.port));
     add!(text, "peerType={}", i32::from(own.role == Role::Observer));
-    text + "membership: \n" + &config.members_text()
+    text + "membership: \n" + &roster.to_string()
 }
 
 pub(super) fn environment(environment: &Environment) -> String {

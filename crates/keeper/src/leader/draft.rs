@@ -30,6 +30,10 @@ impl Draft<'_> {
             Write::SetData { path, data, version } => {
                 path::check(path)?;
                 let node = self.permitted(path, perms::WRITE)?;
+                if path == path::own::CONFIG {
+                    // It says who the members are, and only a `reconfig` changes them.
+                    return Err(Code::BadArguments);
+                }
                 let length = data.as_ref().map_or(0, |data| data.len());
                 self.use_quota(
                     path,

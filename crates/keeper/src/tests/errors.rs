@@ -162,7 +162,8 @@ fn the_super_user_may_change_the_members() {
     };
     world.ask(ann, &admin).unwrap();
     assert!(matches!(world.decide(ann, &request), Decision::ChangeMembers(_)));
-    let done = world.leader.set_members(&world.state, world.now, ann, 9, "server.1=one".into());
+    assert_eq!(world.write(ann, &set("/zookeeper/config", "", -1)), Err(Code::BadArguments));
+    let done = world.leader.set_members(&world.state, world.now, None, |_| "server.1=one".into());
     let outcomes = world.apply(done);
     let crate::messages::Response::Data { data, stat } = crate::answer(&request, outcomes) else {
         panic!("the new configuration is the answer")

@@ -4,20 +4,22 @@ use bytes::Bytes;
 use dohle_keeper_client::messages::{Create, CreateForm, Read, Request, Response, Stat, Write};
 use dohle_keeper_client::{Session, SessionError};
 
-use super::print;
 use super::words::Line;
+use super::{members, print};
 
 /// Name, options (see [`Line::parse`]), the least number of arguments, usage.
 type Form = (&'static str, &'static str, usize, &'static str);
 
-const FORMS: [Form; 12] = [
+const FORMS: [Form; 14] = [
     ("addauth", "", 2, "addauth scheme auth"),
+    ("config", "cws", 0, "config [-c] [-w] [-s]"),
     ("create", "sect:", 1, "create [-s] [-e] [-c] [-t ttl] path [data] [acl]"),
     ("delete", "v:", 1, "delete [-v version] path"),
     ("deleteall", "", 1, "deleteall path"),
     ("get", "sw", 1, "get [-s] [-w] path"),
     ("getAcl", "s", 1, "getAcl [-s] path"),
     ("ls", "swR", 1, "ls [-s] [-w] [-R] path"),
+    ("reconfig", "", 0, members::USAGE),
     ("set", "sv:", 2, "set [-s] [-v version] path data"),
     ("setAcl", "sv:R", 2, "setAcl [-s] [-v version] [-R] path acl"),
     ("stat", "w", 1, "stat [-w] path"),
@@ -28,12 +30,14 @@ const FORMS: [Form; 12] = [
 /// Must have the usage of every command; a test compares them.
 pub(super) const HELP: &str = "Commands:
   addauth scheme auth
+  config [-c] [-w] [-s]
   create [-s] [-e] [-c] [-t ttl] path [data] [acl]
   delete [-v version] path
   deleteall path
   get [-s] [-w] path
   getAcl [-s] path
   ls [-s] [-w] [-R] path
+  reconfig [-s] [-v version] [-file path | -members server.N=...,... | [-add N=host:port1:port2;port3,...] [-remove N,...]]
   set [-s] [-v version] path data
   setAcl [-s] [-v version] [-R] path acl
   stat [-w] path
@@ -43,7 +47,8 @@ pub(super) const HELP: &str = "Commands:
 
 -s with create: a number behind the name; elsewhere: also print the node's numbers and times
 -e ephemeral, -c container, -t time to live in ms, -v only if this is the version
--w say when it changes, -R with all nodes below";
+-w say when it changes, -R with all nodes below
+-c with config: only the version and the addresses for clients";
 
 /// Why a command has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -85,6 +90,10 @@ impl Shell {
         };
         let form = FORMS.iter().find(|form| form.0 == name);
         let (name, options, least, usage) = form.ok_or_else(|| Failure::NoSuchCommand(name.to_owned()))?;
+        if *name == "reconfig" {
+            // Its options are words, not letters.
+            return self.reconfig(rest).await;
+        }
         let rest: Vec<String> = rest.iter().cloned().chain(extra).collect();
         let line = Line::parse(&rest, options).map_err(|error| format!("{error}\n{usage}"))?;
         if line.arguments.len() < *least {
@@ -92,10 +101,11 @@ impl Shell {
         }
         match *name {
             "addauth" => self.add_auth(&line).await,
+            "config" => self.get("/zookeeper/config", &line).await,
             "create" => self.create(&line).await,
             "delete" => self.delete(&line).await,
             "deleteall" => self.delete_all(&line).await,
-            "get" => self.get(&line).await,
+            "get" => self.get(&line.arguments[0], &line).await,
             "getAcl" => self.get_acl(&line).await,
             "ls" => self.list(&line).await,
             "set" => self.set(&line).await,
@@ -153,14 +163,29 @@ impl Shell {
         Ok(nodes)
     }
 
-    async fn get(&self, line: &Line) -> Answer {
-        let (path, watch) = (line.arguments[0].clone(), line.has('w'));
+    async fn get(&self, path: &str, line: &Line) -> Answer {
+        let (path, watch) = (path.to_owned(), line.has('w'));
         match self.read(Read::GetData { path, watch }, watch).await? {
             Response::Data { data, stat } => {
                 let mut answer = data.unwrap_or(Bytes::from_static(b"null")).to_vec();
+                if line.has('c') {
+                    answer = members::for_clients(&String::from_utf8_lossy(&answer)).into_bytes();
+                }
                 answer.push(b'\n');
                 answer.extend(stat_if_asked(line, &stat).into_bytes());
                 Ok(answer)
+            }
+            _ => Err(SessionError::Unexpected.into()),
+        }
+    }
+
+    async fn reconfig(&self, words: &[String]) -> Answer {
+        let (request, shows_stat) = members::parse_reconfig(words).map_err(|error| format!("{error}\n{}", members::USAGE))?;
+        match self.session.call(Request::Write(Write::Reconfig(request))).await? {
+            Response::Data { data, stat } => {
+                let text = String::from_utf8_lossy(data.as_deref().unwrap_or_default());
+                let stat = if shows_stat { print::stat(&stat) } else { String::new() };
+                Ok(format!("Committed new configuration:\n{text}\n{stat}").into_bytes())
             }
             _ => Err(SessionError::Unexpected.into()),
         }
