@@ -1,19 +1,22 @@
 """Keeper as its clients meet it."""
 
 import itertools
+import os
 
 import pytest
 from kazoo.client import KazooClient
 
-from harness.keeper import WAIT_S, Ensemble
+from harness.keeper import WAIT_S, ApacheMember, Ensemble, Member
 
+# A test of clients that fails with Apache ZooKeeper too is wrong.
+KIND = ApacheMember if os.environ.get("DOHLE_TEST_SERVER") == "zookeeper" else Member
 _numbers = itertools.count(1)
 
 
 @pytest.fixture(scope="session")
 def shared(tmp_path_factory):
     """A member that the tests share and none of them stops."""
-    ensemble = Ensemble(tmp_path_factory.mktemp("keeper")).start()
+    ensemble = Ensemble(tmp_path_factory.mktemp("keeper"), kind=KIND).start()
     yield ensemble
     ensemble.kill()
 
@@ -23,7 +26,7 @@ def make_ensemble(tmp_path):
     made = []
 
     def make(count=1, **settings):
-        made.append(Ensemble(tmp_path / f"ensemble-{len(made)}", count, **settings))
+        made.append(Ensemble(tmp_path / f"ensemble-{len(made)}", count, KIND, **settings))
         return made[-1]
 
     yield make

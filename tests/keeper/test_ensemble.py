@@ -1,61 +1,17 @@
 """Three members, of which one after the other fails: what was acknowledged stays, and nobody goes back in time."""
 
+import functools
+import itertools
 import threading
 
 import pytest
 from kazoo.client import KazooState
-from kazoo.exceptions import BadVersionError, ConnectionLoss, NoNodeError, SessionExpiredError
+from kazoo.exceptions import NoNodeError
 
-from harness.keeper import WAIT_S
-
-# Of each writer. One beside the leader is ahead of the others as a rule.
-PROGRESS = 3
-
-
-class Writer:
-    """Raises one register by turns with others, and notes each success and what it has read."""
-
-    def __init__(self, client, path):
-        self.client, self.path = client, path
-        self.written, self.unknown, self.failure = {}, 0, None
-        self.last_seen = 0
-        self.progress = threading.Semaphore(0)
-        self.ends = threading.Event()
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.thread.start()
-
-    def run(self):
-        try:
-            while not self.ends.is_set():
-                self.write()
-        except Exception as failure:
-            self.failure = failure
-
-    def write(self):
-        asked = False
-        try:
-            data, stat = self.client.retry(self.client.get, self.path)
-            assert stat.mzxid >= self.last_seen, f"{stat} after {self.last_seen:x}"
-            self.last_seen = stat.mzxid
-            asked = True
-            new = self.client.set(self.path, b"%d" % (int(data) + 1), version=stat.version)
-            assert new.mzxid > self.last_seen and new.version == stat.version + 1
-            self.last_seen = new.mzxid
-            self.written[new.version] = int(data) + 1
-            self.progress.release()
-        except BadVersionError:
-            pass
-        except (ConnectionLoss, SessionExpiredError):
-            self.unknown += asked
-
-    def wait_for_progress(self):
-        for _ in range(PROGRESS):
-            assert self.progress.acquire(timeout=WAIT_S), f"no progress: {self.failure}"
-
-    def finish(self):
-        self.ends.set()
-        self.thread.join(WAIT_S)
-        assert not self.thread.is_alive() and self.failure is None, self.failure
+from harness import jute
+from harness.keeper import WAIT_S, wait_until
+from harness.register import Writer, assert_linearizable
+from harness.relay import Relay
 
 
 @pytest.mark.parametrize("way", ["kill", "stop"])
@@ -70,24 +26,62 @@ def test_writes_are_linearizable_while_members_fail(make_ensemble, connect, way)
         else:
             assert member.stop() == 0
         for writer in writers:
-            while writer.progress.acquire(blocking=False):
-                pass
             writer.wait_for_progress()
         member.start()
-    for writer in writers:
-        writer.finish()
-    written = {}
-    for writer in writers:
-        assert not written.keys() & writer.written.keys(), "two writes of one version"
-        written.update(writer.written)
+    assert_linearizable(writers, [connect(member.address) for member in ensemble.members])
+
+
+@pytest.fixture
+def relayed(make_ensemble):
+    """Three members, and the relay for each pair of caller and called."""
+    ensemble = make_ensemble(3, tickTime=500)
+    relays = {(one, other): Relay(other.port + 1) for one, other in itertools.permutations(ensemble.members, 2)}
+    for (one, other), relay in relays.items():
+        one.lines = [line.replace(f":{other.port + 1}:", f":{relay.port}:") for line in one.lines]
+    yield ensemble.start(), relays
+    for relay in relays.values():
+        relay.close()
+
+
+@pytest.mark.parametrize("way", ["pause", "cut"])
+def test_writes_are_linearizable_while_the_leader_is_silent(relayed, connect, way):
+    ensemble, relays = relayed
+    connect(ensemble.hosts).create("/register", b"0")
+    writers = {member: Writer(connect(member.address), "/register") for member in ensemble.members}
+    leader = ensemble.leader()
+    silenced = [leader] if way == "pause" else [relay for pair, relay in relays.items() if leader in pair]
+    for part in silenced:
+        part.pause()
+    others = [member for member in ensemble.members if member is not leader]
+    wait_until("another member leads", lambda: any(member.mode() == "leader" for member in others))
+    for member in others:
+        writers[member].wait_for_progress()
+    for part in silenced:
+        part.go_on()
+    for member in others:
+        writers[member].finish()
+    writers[leader].wait_for_progress()
+    assert_linearizable(list(writers.values()), [connect(member.address) for member in ensemble.members])
+
+
+def test_an_event_comes_before_the_read_that_shows_its_change(make_ensemble, connect):
+    ensemble = make_ensemble(3).start()
+    writer = connect(ensemble.hosts)
     for member in ensemble.members:
-        reader = connect(member.address)
-        reader.retry(reader.sync, "/register")
-        data, stat = reader.retry(reader.get, "/register")
-        # Each write has raised both by one, also those of which nobody knows the outcome.
-        assert int(data) == stat.version
-        assert all(value == version for version, value in written.items())
-        assert len(written) <= stat.version <= len(written) + sum(writer.unknown for writer in writers)
+        path = f"/{member.number}"
+        writer.retry(writer.ensure_path, path)
+        with wait_until("a session is open", functools.partial(jute.session_at, member.port)) as reader:
+            reader.sendall(jute.request(jute.GET_DATA, path, b"\1"))
+            assert jute.reply_from(reader)[1] == 0
+            change = threading.Thread(target=writer.retry, args=(writer.set, path, b"new"))
+            change.start()
+            xid = None
+            while xid != jute.EVENT:
+                reader.sendall(jute.request(jute.GET_DATA, path, b"\0"))
+                xid, _, body = jute.reply_from(reader)
+                assert not body.startswith(jute.string("new"))
+            assert jute.reply_from(reader)[2].startswith(jute.string("new"))
+            change.join()
 
 
 def test_a_session_moves_with_its_nodes_and_watches(make_ensemble, connect):

@@ -1,5 +1,6 @@
 """kazoo's recipes, as its users have them."""
 
+import datetime
 import threading
 
 from kazoo.recipe.barrier import Barrier, DoubleBarrier
@@ -53,7 +54,9 @@ def test_a_lock_is_free_when_its_owner_is_gone(shared, connect, path):
 
 def test_an_election_has_one_leader_after_the_other(shared, connect, path):
     led = []
-    each([connect(shared.hosts) for _ in range(3)], lambda client: client.Election(path, str(id(client))).run(lambda: led.append(id(client))))
+    each(
+        [connect(shared.hosts) for _ in range(3)], lambda client: client.Election(path, str(id(client))).run(lambda: led.append(id(client)))
+    )
     assert len(set(led)) == 3
 
 
@@ -176,3 +179,25 @@ def test_a_transaction_changes_all_or_nothing(shared, connect, path):
     results = transaction.commit()
     assert [type(result).__name__ for result in results] == ["RolledBackError", "BadVersionError"]
     assert client.exists(f"{path}/a") is None
+
+
+def test_readers_share_a_lock_and_a_writer_waits_for_them(shared, connect, path):
+    readers, writer = [connect(shared.hosts).ReadLock(path) for _ in range(2)], connect(shared.hosts).WriteLock(path)
+    assert all(reader.acquire(blocking=False) for reader in readers)
+    for reader in readers:
+        assert not writer.acquire(blocking=False)
+        reader.release()
+    assert writer.acquire(timeout=WAIT_S) and not readers[0].acquire(blocking=False)
+
+
+def test_a_semaphore_has_as_many_owners_as_it_allows(shared, connect, path):
+    semaphores = [connect(shared.hosts).Semaphore(path, max_leases=2) for _ in range(3)]
+    assert [semaphore.acquire(blocking=False) for semaphore in semaphores] == [True, True, False]
+    semaphores[0].client.stop()
+    assert semaphores[2].acquire(timeout=WAIT_S)
+
+
+def test_a_lease_is_renewed_by_its_holder_only(shared, connect, path):
+    client, hour = connect(shared.hosts), datetime.timedelta(hours=1)
+    assert [bool(client.NonBlockingLease(path, hour, name)) for name in "aba"] == [True, False, True]
+    assert [bool(client.MultiNonBlockingLease(2, f"{path}-two", hour, name)) for name in "abc"] == [True, True, False]

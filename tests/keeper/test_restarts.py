@@ -3,11 +3,13 @@
 import socket
 import struct
 import threading
+import time
 
 import pytest
 from kazoo.client import KazooState
 from kazoo.exceptions import NoNodeError
 
+from harness import jute
 from harness.keeper import WAIT_S
 
 SESSION_EXPIRED = -112
@@ -59,11 +61,13 @@ def test_an_ephemeral_node_leaves_after_the_timeout_of_a_client_that_is_gone(mak
     ensemble = make_ensemble(tickTime=500, maxSessionTimeout=60_000).start()
     watcher = connect(ensemble.hosts)
     gone = threading.Event()
+    begin = time.monotonic()
     mute, session = leave_a_node(ensemble.members[0].port, "/mute")
     with mute:
         stat = watcher.exists("/mute", watch=lambda _event: gone.set())
         assert stat is None or stat.ephemeralOwner == session
         assert stat is None or gone.wait(WAIT_S)
+        assert time.monotonic() - begin >= 1
         # The session ends the connection, too.
         assert mute.recv(1) == b""
     assert watcher.exists("/mute") is None
@@ -73,13 +77,9 @@ def leave_a_node(port, path):
     """A client of its own making: it connects, creates an ephemeral node, and is never heard again, although its connection stays open.
 
     Both requests leave together. On a machine that stands still, the session may end between them all the same; then another one tries."""
-    connect_request = struct.pack(">iqiqi", 0, 0, 1000, 0, 16) + bytes(16)
-    acl = struct.pack(">ii", 1, 31) + string("world") + string("anyone")
-    create = struct.pack(">ii", 1, 1) + string(path) + struct.pack(">i", 0) + acl + struct.pack(">i", 1)
     while True:
-        mute = socket.create_connection(("127.0.0.1", port))
-        mute.sendall(b"".join(struct.pack(">i", len(frame)) + frame for frame in (connect_request, create)))
-        greeting, answer = frame_from(mute), frame_from(mute)
+        mute = jute.dial(port, jute.greeting(1000) + jute.create_ephemeral(path))
+        greeting, answer = jute.frame_from(mute), jute.frame_from(mute)
         if greeting and answer:
             _, timeout_ms, session = struct.unpack_from(">iiq", greeting)
             assert timeout_ms == 1000 and session != 0
@@ -90,20 +90,7 @@ def leave_a_node(port, path):
         mute.close()
 
 
-def frame_from(connection):
-    """Empty if the connection ends before it."""
-    try:
-        length = connection.recv(4, socket.MSG_WAITALL)
-        return connection.recv(struct.unpack(">i", length)[0], socket.MSG_WAITALL) if length else b""
-    except ConnectionResetError:
-        return b""
-
-
-def string(text):
-    return struct.pack(">i", len(text)) + text.encode()
-
-
-def test_a_client_that_has_seen_more_is_refused(make_ensemble, connect):
+def test_z3_a_client_that_has_seen_more_is_refused(make_ensemble, connect):
     """As after the loss of a directory: it would go back in time."""
     ensemble = make_ensemble().start()
     with socket.create_connection(("127.0.0.1", ensemble.members[0].port)) as ahead:
@@ -118,7 +105,7 @@ def test_a_client_that_has_seen_more_is_refused(make_ensemble, connect):
     [b"\xff\xff\xff\xff", b"\x7f\xff\xff\xff", b"\x00\x00\x00\x05abcde", b"GET / HTTP/1.1\r\n\r\n", struct.pack(">i", 44) + b"\xff" * 44],
     ids=["negative length", "endless frame", "short frame", "http", "garbage"],
 )
-def test_garbage_closes_its_own_connection_only(shared, connect, path, bytes_sent):
+def test_z1_garbage_closes_its_own_connection_only(shared, connect, path, bytes_sent):
     client = connect(shared.hosts)
     with socket.create_connection(("127.0.0.1", shared.members[0].port)) as stranger:
         stranger.sendall(bytes_sent)

@@ -33,6 +33,7 @@ pub(crate) fn run(long: bool) -> Result<()> {
     } else {
         clusters(&binary, TESTS_TIME_MAX, &[])?;
     }
+    pytest_on(1, TIME_MAX, &binary, &["tests/keeper", "-m", "long"])?;
     pytest_on(3, TIME_MAX, &binary, CLIENTS_ON_THREE_NODES)
 }
 

@@ -45,6 +45,9 @@ fn debian_packages() -> Result<()> {
     if on_path("python3") && output(command("python3", &["-c", "import ensurepip"])).is_err() {
         missing.push("python3-venv");
     }
+    if !std::path::Path::new("/usr/include/zookeeper/zookeeper.h").exists() {
+        missing.push("libzookeeper-mt-dev");
+    }
     if missing.is_empty() {
         return Ok(());
     }

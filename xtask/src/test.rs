@@ -162,7 +162,7 @@ fn clusters() -> Result<()> {
 
 /// Clients of ZooKeeper with one member of keeper, and with three of which some fail.
 fn keeper() -> Result<()> {
-    pytest(&ci_binary()?, &["tests/keeper"])
+    pytest(&ci_binary()?, &["tests/keeper", "-m", "not long"])
 }
 
 /// Agents between senders and destinations that fail.

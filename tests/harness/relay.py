@@ -1,0 +1,50 @@
+"""A way to a port on loopback that can fall silent, like a network that is cut."""
+
+import contextlib
+import socket
+import threading
+
+from harness.ports import free_port
+
+
+class Relay:
+    """Passes on the connections to `port` to `target`."""
+
+    def __init__(self, target):
+        self.port, self._target = free_port(), target
+        self._listener = socket.create_server(("127.0.0.1", self.port))
+        self._passes = threading.Event()
+        self.go_on()
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def pause(self):
+        self._passes.clear()
+
+    def go_on(self):
+        self._passes.set()
+
+    def close(self):
+        self.go_on()
+        self._listener.shutdown(socket.SHUT_RDWR)
+
+    def _accept(self):
+        with self._listener, contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=self._listener.accept()[:1], daemon=True).start()
+
+    def _serve(self, near):
+        with near, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self._target)) as far:
+            back = threading.Thread(target=self._copy, args=(far, near), daemon=True)
+            back.start()
+            self._copy(near, far)
+            back.join()
+
+    def _copy(self, source, sink):
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while content := source.recv(1 << 16):
+                self._passes.wait()
+                sink.sendall(content)
+        self._passes.wait()
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
