@@ -12,6 +12,7 @@ mod requests;
 mod topics;
 mod transactions;
 mod wire;
+mod znodes;
 
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
@@ -48,6 +49,8 @@ enum Load {
     Transactions(transactions::Transactions),
     /// Keeps one commit of an offset in flight on each of many connections.
     Commits(groups::Commits),
+    /// Creates, sets or gets nodes of a ZooKeeper.
+    Znodes(znodes::Znodes),
 }
 
 /// Whom to load, and with which settings of librdkafka.
@@ -89,6 +92,7 @@ fn main() -> Result<()> {
         Load::Offsets(offsets) => offsets.run()?,
         Load::Commits(commits) => commits.run()?,
         Load::Transactions(transactions) => transactions.run()?,
+        Load::Znodes(znodes) => znodes.run()?,
     };
     println!("{report}");
     Ok(())

@@ -94,7 +94,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("dohle-floor", &["dohle-protocol"]),
-    ("dohle-load", &["dohle-protocol"]),
+    ("dohle-load", &["dohle-keeper", "dohle-protocol"]),
     ("dohle-instructions", &["dohle-protocol", "dohle-storage"]),
     ("xtask", &[]),
 ];
