@@ -20,6 +20,8 @@ pub(super) struct LogTaker {
     /// Read, or given back.
     ready: VecDeque<Taken>,
     reader: Option<Link>,
+    /// The cluster syncs one commit while the sink delivers the next batch.
+    committing: Option<oneshot::Receiver<Result<(), Failure>>>,
 }
 
 /// The way to the task that reads.
@@ -35,7 +37,14 @@ impl LogTaker {
             unstarted,
             ready: VecDeque::new(),
             reader: None,
+            committing: None,
         }
+    }
+
+    /// Waits for the last commit.
+    async fn committed(&mut self) -> Result<(), Failure> {
+        let Some(outcome) = self.committing.take() else { return Ok(()) };
+        outcome.await.map_err(|_| ended())?
     }
 
     /// The reader begins with the first take: a channel that nobody empties joins no group.
@@ -53,13 +62,17 @@ impl LogTaker {
     }
 }
 
+fn ended() -> Failure {
+    Failure::new("the reader of the topic has ended")
+}
+
 impl Taker for LogTaker {
     fn take(&mut self, events_max: usize) -> BoxFuture<'_, Result<Vec<Taken>, Failure>> {
         Box::pin(async move {
             while self.ready.is_empty() {
                 let Some(events) = self.link().events.recv().await else {
                     self.reader = None;
-                    return Err(Failure::new("the reader of the topic has ended"));
+                    return Err(ended());
                 };
                 self.ready.extend(events);
             }
@@ -83,10 +96,11 @@ impl Taker for LogTaker {
             offsets.insert(partition, OffsetAndMetadata::new(taken.id.offset + 1));
         }
         Box::pin(async move {
+            let before = self.committed().await;
             let (done, outcome) = oneshot::channel();
-            let ended = |_| Failure::new("the reader of the topic has ended");
-            self.link().commits.send(Commit { offsets, done }).await.map_err(|_| ended(()))?;
-            outcome.await.map_err(|_| ended(()))?
+            self.link().commits.send(Commit { offsets, done }).await.map_err(|_| ended())?;
+            self.committing = Some(outcome);
+            before
         })
     }
 
@@ -100,6 +114,9 @@ impl Taker for LogTaker {
     fn close(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             self.ready.clear();
+            if let Err(failure) = self.committed().await {
+                tracing::warn!("events that are delivered may be delivered again: {failure}");
+            }
             if let Some(Link { commits, task, events }) = self.reader.take() {
                 drop((commits, events));
                 // One that panicked has left the group in its own way.
