@@ -34,7 +34,8 @@ pub(crate) async fn follow(service: Arc<Service>, group: Arc<Group>, directory: 
         let changed = match other {
             None => leader.changed().await,
             Some(Leader { node_id, .. }) => tokio::select! {
-                changed = leader.changed() => changed,
+                // A `reconfig` may change the address of the leader, while its client waits on this connection.
+                changed = leader.wait_for(|now| now.as_ref().is_none_or(|now| now.node_id != node_id)) => changed.map(drop),
                 () = keep(&service, &group, &directory, node_id) => Ok(()),
             },
         };
