@@ -7,6 +7,7 @@ import hashlib
 import itertools
 import os
 import pathlib
+import random
 import re
 import signal
 import subprocess
@@ -217,7 +218,11 @@ class Cluster:
         return self.wait(f"somebody describes {topic}", lambda: [self._partitions(topic, via)])[0]
 
     def _partitions(self, topic, via=None):
-        told = self.admin(via).list_topics(topic, timeout=2).topics[topic].partitions
+        if via:
+            # A client asks whichever broker it has heard of, and stays with one that is cut off from the others.
+            with contextlib.closing(Connection(self.members[random.choice(list(via))], timeout_s=2)) as connection:
+                return {number: Partition(*at) for number, at in connection.partitions(topic).items()}
+        told = self.admin().list_topics(topic, timeout=2).topics[topic].partitions
         return {number: Partition(at.leader, tuple(at.replicas), frozenset(at.isrs)) for number, at in told.items()}
 
     def leader(self, topic, partition=0):

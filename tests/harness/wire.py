@@ -1,5 +1,6 @@
 """Requests made byte by byte, for what no client would do: to talk to one broker whatever the metadata say, and to send without reading."""
 
+import io
 import socket
 import struct
 import time
@@ -7,6 +8,7 @@ import time
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
 PRODUCE, PRODUCE_VERSION = 0, 8
+METADATA, METADATA_VERSION = 3, 4
 RETRIABLE = {3, 5, 6, 7, 19, 20}
 
 
@@ -25,8 +27,11 @@ class Connection:
         name = topic.encode()
         body = struct.pack(">hhi", -1, acks, timeout_ms) + struct.pack(">i h", 1, len(name)) + name
         body += struct.pack(">iii", 1, partition, len(records)) + records
+        self._send(PRODUCE, PRODUCE_VERSION, body)
+
+    def _send(self, key, version, body):
         self._sent += 1
-        head = struct.pack(">hhih", PRODUCE, PRODUCE_VERSION, self._sent, -1)
+        head = struct.pack(">hhih", key, version, self._sent, -1)
         self.socket.sendall(struct.pack(">i", len(head) + len(body)) + head + body)
 
     def produce_answer(self):
@@ -48,6 +53,26 @@ class Connection:
     def produce(self, topic, partition, value, acks=-1, timeout_ms=5000):
         self.send_produce(topic, partition, value, acks, timeout_ms)
         return self.produce_answer()
+
+    def partitions(self, topic):
+        """Partition -> (leader, replicas, ISR), as this very broker knows them."""
+        name = topic.encode()
+        self._send(METADATA, METADATA_VERSION, struct.pack(">ih", 1, len(name)) + name + b"\0")
+        answer = io.BytesIO(self._exactly(struct.unpack(">i", self._exactly(4))[0]))
+
+        def number(size=4):
+            return int.from_bytes(answer.read(size), "big", signed=True)
+
+        def text():
+            return answer.read(max(number(2), 0))
+
+        def array(item):
+            return [item() for _ in range(number())]
+
+        _correlation, _throttle, _brokers = number(), number(), array(lambda: (number(), text(), number(), text()))
+        _cluster, _controller, _topics, _error, _name, _is_internal = text(), number(), number(), number(2), text(), number(1)
+        found = array(lambda: (number(2), number(), number(), array(number), array(number)))
+        return {index: (leader, tuple(replicas), frozenset(isr)) for _, index, leader, replicas, isr in found}
 
     def close(self):
         self.socket.close()
