@@ -163,12 +163,8 @@ async fn serve(
     began: Instant,
     secured: Option<Arc<Secured>>,
 ) -> Result<(), MainError> {
-    let data = config
-        .log_dirs
-        .iter()
-        .map(|dir| dir.display().to_string())
-        .collect::<Vec<_>>()
-        .join(", ");
+    let data: Vec<String> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
+    let data = data.join(", ");
     let node_id = config.node_id;
     let broker = tokio::select! {
         started = Broker::start(config.clone()) => started?,
@@ -179,11 +175,7 @@ async fn serve(
         }
     };
     if let Some(secured) = secured.clone() {
-        broker.follow_voters(move |voters| {
-            if let Err(error) = secured.write_token(voters) {
-                tracing::warn!("the token for further nodes does not name the present controllers: {error}");
-            }
-        });
+        keep_token_current(&broker, secured);
     }
     if let Some(address) = own_address(&broker, &config)
         && let Err(reason) = companion.start(&config, &address).await
@@ -230,6 +222,14 @@ async fn serve(
     broker.shutdown().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+fn keep_token_current(broker: &Broker, secured: Arc<Secured>) {
+    broker.follow_voters(move |voters| {
+        if let Err(error) = secured.write_token(voters) {
+            tracing::warn!("the token for further nodes does not name the present controllers: {error}");
+        }
+    });
 }
 
 /// What to say of the listeners that other machines reach without encryption and login, if there are any.
