@@ -80,3 +80,10 @@ pub(crate) const SCRAM_ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=16384;
 
 /// Of name, salt and password of a user together; the metadata hold no longer name or salt.
 pub(crate) const SCRAM_USER_BYTES_MAX: usize = i16::MAX as usize;
+
+/// How often a tool that moves replicas looks how far they are, and how often it says so.
+pub(crate) const MOVES_LOOK_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const MOVES_SAID_EVERY: Duration = Duration::from_secs(5);
+
+/// A move that the controller has taken, and that so many looks in a row do not show, was taken back by somebody.
+pub(crate) const MOVE_LOOKS_UNSEEN_MAX: u32 = 60;

@@ -97,7 +97,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     },
     Tool {
         name: "cluster",
-        about: "print the cluster id or its endpoints, unregister a broker",
+        about: "print the cluster id or its endpoints, balance it, retire a broker",
         run: commands::cluster::run,
     },
     Tool {

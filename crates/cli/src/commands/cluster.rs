@@ -1,4 +1,4 @@
-//! `dohle cluster`: the cluster id, where the brokers listen, and the end of a registration.
+//! `dohle cluster`: the cluster id, where the brokers listen, and brokers that get their share or leave.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -7,13 +7,20 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use dohle_client::admin::cluster_info::DescribedBroker;
-use dohle_client::{Admin, ClientError};
 
-use crate::arguments::run_tool;
+use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
 use crate::output::stdout;
 
-/// Print facts about a cluster.
+mod balance;
+mod layout;
+mod mover;
+mod retire;
+mod survey;
+
+use mover::Pace;
+
+/// Print facts about a cluster, balance its replicas, or retire a broker.
 #[derive(Debug, Parser)]
 #[command(name = "dohle cluster", version)]
 struct ClusterArgs {
@@ -40,6 +47,32 @@ enum Action {
         /// The id of the broker
         #[arg(long, short, value_name = "ID")]
         id: i32,
+        /// Also if it is in service and has replicas
+        #[arg(long)]
+        force: bool,
+    },
+    /// Move all replicas away from a broker, and unregister it when it has stopped; may be interrupted and run again
+    Decommission {
+        #[command(flatten)]
+        server: Server,
+        /// The id of the broker
+        #[arg(long, short, value_name = "ID")]
+        id: i32,
+        /// Only show what would move
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        pace: Pace,
+    },
+    /// Propose moves that give all brokers as many replicas and leaderships as each other
+    Balance {
+        #[command(flatten)]
+        server: Server,
+        /// Carry them out; may be interrupted and run again
+        #[arg(long)]
+        execute: bool,
+        #[command(flatten)]
+        pace: Pace,
     },
 }
 
@@ -61,7 +94,14 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 }
 
 fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
-    let (Action::ClusterId(server) | Action::ListEndpoints { server, .. } | Action::Unregister { server, .. }) = &args.action;
+    let (Action::ClusterId(server)
+    | Action::ListEndpoints { server, .. }
+    | Action::Unregister { server, .. }
+    | Action::Decommission { server, .. }
+    | Action::Balance { server, .. }) = &args.action;
+    if server.bootstrap_controller.is_some() && matches!(args.action, Action::Decommission { .. } | Action::Balance { .. }) {
+        return usage("Only brokers tell where replicas are: use --bootstrap-server");
+    }
     block_on(async {
         let bootstrap = Bootstrap::of(&server.bootstrap_server, server.bootstrap_controller.as_deref());
         let admin = connect_admin(bootstrap, server.command_config.as_ref()).await?;
@@ -77,22 +117,18 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
                 let described = admin.describe_cluster(*include_fenced_brokers).await?;
                 write_endpoints(&mut out, &described.brokers)?;
             }
-            Action::Unregister { id, .. } => unregister(&admin, *id, &mut out).await?,
+            Action::Unregister { id, force, .. } => {
+                if !force && server.bootstrap_controller.is_none() {
+                    retire::must_be_unused(&admin, *id).await?;
+                }
+                retire::unregister(&admin, *id).await?;
+            }
+            Action::Decommission { id, dry_run, pace, .. } => retire::decommission(&admin, *id, pace, *dry_run).await?,
+            Action::Balance { execute, pace, .. } => balance::balance(&admin, pace, *execute).await?,
         }
         out.flush()?;
         Ok(ExitCode::SUCCESS)
     })
-}
-
-async fn unregister(admin: &Admin, id: i32, out: &mut impl Write) -> anyhow::Result<()> {
-    match admin.unregister_broker(id).await {
-        Ok(()) => writeln!(out, "Broker {id} is no longer registered.")?,
-        Err(ClientError::Unsupported { .. }) => {
-            writeln!(out, "The target cluster does not support the broker unregistration API.")?;
-        }
-        Err(error) => return Err(error.into()),
-    }
-    Ok(())
 }
 
 fn write_endpoints(out: &mut impl Write, brokers: &[DescribedBroker]) -> io::Result<()> {

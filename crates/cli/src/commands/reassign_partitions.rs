@@ -17,8 +17,8 @@ use crate::limits::PARTITIONS_PER_ANSWER;
 
 mod moves;
 mod placement;
-mod plan;
-mod throttles;
+pub(super) mod plan;
+pub(super) mod throttles;
 
 use moves::Directories;
 use placement::Candidate;
@@ -381,7 +381,7 @@ fn listed(ongoing: &Reassignments) -> String {
     text
 }
 
-fn join<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+pub(super) fn join<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
 }
 

@@ -24,6 +24,20 @@ pub struct Reassignment {
 impl Admin {
     /// Begins to move the replicas of each partition to the given brokers; `None` cancels what goes on.
     pub async fn alter_reassignments(&self, targets: &BTreeMap<TopicPartition, Option<Vec<i32>>>) -> Result<PerPartition, ClientError> {
+        self.reassign(targets, true).await
+    }
+
+    /// The same, but a partition whose number of replicas would change is refused with INVALID_REPLICATION_FACTOR (KIP-860).
+    pub async fn move_replicas(&self, targets: &BTreeMap<TopicPartition, Vec<i32>>) -> Result<PerPartition, ClientError> {
+        let targets = targets.iter().map(|(tp, replicas)| (tp.clone(), Some(replicas.clone())));
+        self.reassign(&targets.collect(), false).await
+    }
+
+    async fn reassign(
+        &self,
+        targets: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+        allow_replication_factor_change: bool,
+    ) -> Result<PerPartition, ClientError> {
         let mut topics: BTreeMap<Arc<str>, Vec<ReassignablePartition>> = BTreeMap::new();
         for (tp, replicas) in targets {
             topics.entry(Arc::clone(&tp.topic)).or_default().push(ReassignablePartition {
@@ -39,6 +53,7 @@ impl Admin {
         });
         let request = AlterPartitionReassignmentsRequest {
             timeout_ms: self.timeout_ms(),
+            allow_replication_factor_change,
             topics: topics.collect(),
             ..Default::default()
         };

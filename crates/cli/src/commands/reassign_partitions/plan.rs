@@ -10,7 +10,7 @@ use super::moves::{Directories, Replica};
 use crate::input_file::{field, json_list, partition_of, whole_number};
 
 /// The brokers of each partition, the preferred leader first.
-pub(super) type Plan = BTreeMap<TopicPartition, Vec<i32>>;
+pub(crate) type Plan = BTreeMap<TopicPartition, Vec<i32>>;
 
 /// A replica may be anywhere on its broker.
 const ANY_LOG_DIR: &str = "any";

@@ -25,10 +25,10 @@ struct Move {
     destinations: BTreeSet<i32>,
 }
 
-pub(super) type Reassignments = BTreeMap<TopicPartition, Reassignment>;
+pub(crate) type Reassignments = BTreeMap<TopicPartition, Reassignment>;
 
 /// Slows down what goes on and what is about to begin.
-pub(super) async fn set(
+pub(crate) async fn set(
     admin: &Admin,
     bytes_per_second: i64,
     ongoing: &Reassignments,
@@ -75,7 +75,7 @@ pub(super) async fn set_between_dirs(admin: &Admin, bytes_per_second: i64, direc
 }
 
 /// Of all brokers, since nobody knows any more which ones had a part in it.
-pub(super) async fn clear(admin: &Admin, targets: &Plan) -> anyhow::Result<()> {
+pub(crate) async fn clear(admin: &Admin, targets: &Plan) -> anyhow::Result<()> {
     let mut brokers: BTreeSet<i32> = admin
         .describe_cluster(false)
         .await?

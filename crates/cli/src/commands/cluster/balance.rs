@@ -1,0 +1,35 @@
+//! `dohle cluster balance`: as many replicas and preferred leaderships for each broker as for the others.
+
+use anyhow::ensure;
+use dohle_client::Admin;
+
+use super::mover::{Mover, Pace, look};
+use super::survey::Survey;
+use crate::commands::reassign_partitions::join;
+use crate::commands::reassign_partitions::plan::Plan;
+
+pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool) -> anyhow::Result<()> {
+    let before = &Survey::take(admin).await?;
+    let away = join(before.away(&before.layout.replicas));
+    ensure!(
+        away.is_empty(),
+        "These brokers have replicas and are away: {away}. Start them, or move their replicas with `dohle cluster decommission --id ID`."
+    );
+    let plan: &Plan = &before.begun().into_iter().chain(before.layout.balanced()).collect();
+    let mover = Mover { admin, before, plan };
+    mover.show().await?;
+    if !executes && !plan.is_empty() {
+        println!("Nothing was changed; --execute moves them.");
+        return Ok(());
+    }
+    if executes {
+        let is_whole = plan.is_empty() || mover.carry_out(pace).await?;
+        pace.remove_throttles(admin, &look(admin).await?).await?;
+        ensure!(
+            is_whole,
+            "Some partitions have changed meanwhile, and were not moved. Run this again for a new plan."
+        );
+    }
+    println!("The cluster is balanced.");
+    Ok(())
+}
