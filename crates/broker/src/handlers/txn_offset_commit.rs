@@ -116,6 +116,11 @@ fn told(api_version: i16, error: ErrorCode) -> ErrorCode {
         // All clients abort their transaction after this one. Older ones end after most others, and Kafka Streams after TRANSACTION_ABORTABLE.
         ErrorCode::TransactionAbortable => ErrorCode::IllegalGeneration,
         ErrorCode::CoordinatorLoadInProgress if api_version < LOADING_FROM => ErrorCode::CoordinatorNotAvailable,
+        // The log of the group has said so. Clients know nothing of it, and would abort or end instead of asking again.
+        ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch | ErrorCode::KafkaStorageError => {
+            ErrorCode::NotCoordinator
+        }
+        ErrorCode::NotEnoughReplicas => ErrorCode::CoordinatorNotAvailable,
         _ => error,
     }
 }
@@ -153,6 +158,13 @@ fn to_response(topic: OffsetCommitResponseTopic) -> TxnOffsetCommitResponseTopic
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_client_looks_for_the_coordinator_when_the_log_of_its_group_has_another_leader() {
+        for error in [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch] {
+            assert_eq!([3, 5].map(|version| told(version, error)), [ErrorCode::NotCoordinator; 2]);
+        }
+    }
 
     #[test]
     fn who_has_only_lost_a_transaction_may_go_on() {
