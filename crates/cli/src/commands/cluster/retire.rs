@@ -7,7 +7,7 @@ use super::mover::{Mover, Pace, look};
 use super::survey::Survey;
 use crate::commands::reassign_partitions::join;
 use crate::commands::reassign_partitions::plan::Plan;
-use crate::limits::MOVES_LOOK_PAUSE;
+use crate::limits::{MOVES_LOOK_PAUSE, SIGN_OF_LIFE_TIMEOUT};
 
 /// Moves all replicas away from a broker, and unregisters it when it has stopped: one that runs would register again. Until then new topics may
 /// get replicas there, which are moved, too.
@@ -32,6 +32,7 @@ pub(super) async fn decommission(admin: &Admin, id: i32, pace: &Pace, is_dry_run
             let runs = now.layout.brokers.contains_key(&id);
             if !std::mem::replace(&mut is_said, true) {
                 pace.remove_throttles(admin, &now).await?;
+                must_hide_nothing(admin, id, &now).await?;
                 say_next_steps(admin, id, runs).await?;
             }
             if !runs {
@@ -64,6 +65,21 @@ fn plan(now: &Survey, id: i32) -> anyhow::Result<Plan> {
     Ok(plan)
 }
 
+/// Metadata leave out the topics that a user may not describe. The log directories of the broker do not.
+async fn must_hide_nothing(admin: &Admin, id: i32, now: &Survey) -> anyhow::Result<()> {
+    if !now.layout.brokers.contains_key(&id) {
+        eprintln!("Broker {id} is away, so only the topics that this user may describe were looked at.");
+        return Ok(());
+    }
+    let stored = admin.describe_log_dirs(id, None).await?.into_iter().flat_map(|dir| dir.replicas);
+    let hidden = stored.filter(|it| !now.layout.replicas.contains_key(&it.partition)).count();
+    ensure!(
+        hidden == 0,
+        "Broker {id} still has replicas ({hidden}) of topics that this user does not see. Run this again as one who may describe all topics."
+    );
+    Ok(())
+}
+
 async fn say_next_steps(admin: &Admin, id: i32, runs: bool) -> anyhow::Result<()> {
     println!("Broker {id} has no replicas.");
     if admin.describe_quorum().await?.voters.iter().any(|voter| voter.replica_id == id) {
@@ -82,7 +98,9 @@ pub(super) async fn must_be_unused(admin: &Admin, id: i32) -> anyhow::Result<()>
     let count = now.layout.replicas_on(id) + now.moving.values().filter(|one| one.removing.contains(&id)).count();
     let advice = format!("`dohle cluster decommission --id {id}` moves them to other brokers");
     if count > 0 {
-        let runs = now.layout.brokers.contains_key(&id);
+        // One that has just died may not be fenced yet.
+        let answer = tokio::time::timeout(SIGN_OF_LIFE_TIMEOUT, admin.describe_log_dirs(id, None));
+        let runs = now.layout.brokers.contains_key(&id) && matches!(answer.await, Ok(Ok(_)));
         ensure!(
             !runs,
             "Broker {id} is in service and has replicas ({count}). {advice}; --force unregisters it with them."
