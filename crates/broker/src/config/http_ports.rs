@@ -102,7 +102,8 @@ fn way_to_cluster(config: &NodeConfig) -> Option<Values> {
     let fitting = listeners
         .iter()
         .filter(|listener| wanted.map_or(listener.protocol.has_login(), |wanted| wanted == listener.protocol));
-    let listener = fitting.min_by_key(|listener| listener.name == config.listeners.inter_broker)?;
+    // Passwords that have come encrypted go on so.
+    let listener = fitting.min_by_key(|listener| (!listener.protocol.is_encrypted(), listener.name == config.listeners.inter_broker))?;
     let mut found = trust(values, &listener.name);
     let mut set = |key: &str, value: String| found.insert(key.to_owned(), value);
     set(PROTOCOL, listener.protocol.to_string());

@@ -95,10 +95,11 @@ impl Secured {
         let node_id = is_id_given.then_some(open.node_id).or(stored_id);
         let place = Place::new(node_id.unwrap_or(open.node_id), listener.clone(), is_controller(&given)?, &voters)?;
         if joins && (node_id.is_none() || !place.knows_others()) {
-            let next = voters.keys().max().map_or(1, |last| last + 1);
-            return Err(ConfigError::Rule(format!(
-                "--join: this node needs an id that no other has, as in --set node.id={next}"
-            )));
+            return Err(ConfigError::Rule(
+                "--join: this node needs an id that no other has: add --set node.id=N. `dohle cluster list-endpoints \
+                 --include-fenced-brokers` shows those that are taken"
+                    .to_owned(),
+            ));
         }
         // A node that runs there shows its clients what this start writes.
         let _lock = LogDir::lock(Arc::new(RealDisk::default()), data)?;

@@ -187,7 +187,7 @@ fn a_node_that_has_joined_needs_neither_token_nor_id_again() {
     for name in SHARED {
         assert_eq!(second.folder.read(name).unwrap(), first.folder.read(name).unwrap());
     }
-    assert!(refused(&data, &[]).contains("node.id=2"), "a join that was cut off founds nothing");
+    assert!(refused(&data, &[]).contains("node.id=N"), "a join that was cut off founds nothing");
     has_run(&data, 2);
     let (again, _, _) = load(&overrides(&data, &[])).unwrap();
     assert_eq!(again.values.as_map(), config.values.as_map());
@@ -213,8 +213,8 @@ fn a_join_that_cannot_work_is_refused_before_anything_is_made() {
     let [one, other, data] = ["one", "other", "new"].map(|name| folder.path().join(name));
     let (first, local) = (founded(&one, "1@one.example:9093"), founded(&other, "1@127.0.0.1:9093,2@b:1"));
     let said = |outcome: Loaded| outcome.err().expect("it is refused").to_string();
-    assert!(said(join(&first, &data, &[])).contains("--set node.id=2"));
-    assert!(said(join(&first, &data, &[("node.id", "1")])).contains("--set node.id=2"));
+    assert!(said(join(&first, &data, &[])).contains("--set node.id=N"));
+    assert!(said(join(&first, &data, &[("node.id", "1")])).contains("--set node.id=N"));
     assert!(said(join(&local, &data, &[("node.id", "3")])).contains("127.0.0.1:9093 is the address"));
     assert!(said(join(&first, &other, &[])).contains("another cluster"));
     let token = first.folder.read(TOKEN).unwrap().unwrap();
