@@ -1,2 +1,2 @@
 #!/bin/sh
-dohle="${DOHLE_BINARY:-$(dirname "$0")/../target/release/dohle}"; [ -x "$dohle" ] || dohle=dohle; exec "$dohle" leader-election "$@"
+run="$(dirname "$(readlink -f "$0")")/run-dohle.sh"; [ -x "$run" ] || run="${DOHLE_BINARY:-dohle}"; exec "$run" leader-election "$@"

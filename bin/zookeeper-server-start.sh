@@ -1,2 +1,2 @@
 #!/bin/sh
-export LOG_DIR="${LOG_DIR:-$(dirname "$0")/../logs}"; dohle="${DOHLE_BINARY:-$(dirname "$0")/../target/release/dohle}"; [ -x "$dohle" ] || dohle=dohle; exec "$dohle" zookeeper start "$@"
+run="$(dirname "$(readlink -f "$0")")/run-dohle.sh"; [ -x "$run" ] || run="${DOHLE_BINARY:-dohle}"; exec "$run" zookeeper start "$@"
