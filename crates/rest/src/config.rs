@@ -8,6 +8,7 @@ use std::time::Duration;
 use dohle_client::config::ConfigError;
 use dohle_client::{ClientConfig, ConsumerConfig, ProducerConfig, Properties};
 
+use crate::console::Hosts;
 use crate::cors::CorsConfig;
 use crate::limits;
 
@@ -28,6 +29,8 @@ pub struct RestConfig {
     pub clients: ClientSettings,
     /// `None`: nobody logs in, and callers have the rights of the user in `clients`.
     pub(crate) logins: Option<Arc<LoginConfig>>,
+    /// If it is set, the listeners serve the console instead of the endpoints.
+    pub(crate) console: Option<Hosts>,
     pub instance_timeout: Duration,
     pub request_timeout: Duration,
     pub instances_max: usize,
@@ -77,10 +80,25 @@ const MS: &str = "a number of milliseconds";
 
 impl RestConfig {
     pub fn from_properties(properties: &Properties) -> Result<RestConfig, RestConfigError> {
+        RestConfig::read(Settings(properties.clone()), None)
+    }
+
+    /// Of a server for the console. It has the keys of a proxy, and `allowed.hosts`: further names that browsers may know it by.
+    pub fn of_console(properties: &Properties) -> Result<RestConfig, RestConfigError> {
         let mut left = Settings(properties.clone());
+        left.0.set_default("client.client.id", "dohle-console");
+        let names = list(&left.text("allowed.hosts", "")).map(str::to_owned).collect::<Vec<_>>();
+        if let Some(wrong) = names.iter().find(|name| name.contains([':', '/', '*'])) {
+            return Err(bad("allowed.hosts", wrong, "names of hosts, without scheme, port or star"));
+        }
+        RestConfig::read(left, Some(names))
+    }
+
+    fn read(mut left: Settings, console_names: Option<Vec<String>>) -> Result<RestConfig, RestConfigError> {
         let listeners = left.listeners()?;
         let mut config = RestConfig {
             logins: left.logins(&listeners)?.map(Arc::new),
+            console: console_names.map(|names| Hosts(names.into_iter().chain(listeners.iter().map(Listener::name)).collect())),
             advertised: left.advertised(&listeners[0])?,
             id: Some(left.text("id", "")).filter(|id| !id.is_empty()),
             instance_timeout: left.millis("consumer.instance.timeout.ms", Duration::from_mins(5))?,
@@ -125,9 +143,11 @@ impl RestConfig {
         let consequence = match self.logins {
             Some(_) => "others can read the passwords and tokens of its callers",
             None if encrypted.any(|tls| tls.asks_for_certificates()) => "its callers need no certificate",
+            None if self.console.is_some() => return Some(format!("whoever reaches the console's port {port} may read and change all")),
             None => return None,
         };
-        Some(format!("the REST proxy's port {port} is http:// and not https://: {consequence}"))
+        let whose = if self.console.is_some() { "the console" } else { "the REST proxy" };
+        Some(format!("{whose}'s port {port} is http:// and not https://: {consequence}"))
     }
 }
 

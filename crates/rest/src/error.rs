@@ -62,6 +62,10 @@ impl RestError {
         RestError::new(StatusCode::UNAUTHORIZED, 40101, "Unauthorized")
     }
 
+    pub(crate) fn forbidden(message: impl Into<String>) -> RestError {
+        RestError::new(StatusCode::FORBIDDEN, 403, message)
+    }
+
     pub(crate) fn bad_request(message: impl Into<String>) -> RestError {
         RestError::new(StatusCode::BAD_REQUEST, 400, message)
     }

@@ -5,6 +5,7 @@
 //!
 //! Start at [`RestServer`] (listeners, connections, the end), then `routes` (every endpoint), any file under `v2` or `v3`, and
 //! `instance` with `reader`: a consumer that lives between requests. `caller` and `logins` say with whose rights a request acts.
+//! `console` is the page for people, which the same server serves on a port of its own.
 
 mod answer;
 mod base64_text;
@@ -13,6 +14,7 @@ mod byte_budget;
 mod caller;
 mod clients;
 pub mod config;
+mod console;
 mod cors;
 mod delivered;
 mod error;

@@ -142,3 +142,30 @@ pub const REFUSAL_CHARS_MAX: usize = 500;
 
 /// How often an instance that the cluster has refused tries again, before a read answers 401 or 403.
 pub const REJOINS_MAX: u32 = 2;
+
+/// Partitions that are offline or lack a replica, and that the console's first page names; it counts all.
+pub const CONSOLE_TROUBLES_MAX: usize = 100;
+
+/// Messages in one step of the console's search.
+pub const CONSOLE_PAGE_MAX: usize = 100;
+
+/// How long such a step reads before it answers with what it has.
+pub const CONSOLE_STEP_TIME: Duration = Duration::from_secs(2);
+
+/// What one fetch of the console takes of each partition: the more partitions, the less.
+pub const CONSOLE_PARTITION_BYTES: std::ops::RangeInclusive<usize> = 32 * 1024..=1024 * 1024;
+
+/// Of each key, value and header in the console's list of messages. The page asks for the rest of a key or value when it is opened.
+pub const CONSOLE_PREVIEW_BYTES: usize = 1024;
+
+/// Headers of one message that the console shows; it counts and searches all.
+pub const CONSOLE_HEADERS_MAX: usize = 100;
+
+/// The last records of a partition of `__consumer_offsets` that are read for the past of a group.
+pub const CONSOLE_HISTORY_RECORDS_MAX: i64 = 200_000;
+
+/// The last generations of a group that the console shows.
+pub const CONSOLE_GENERATIONS_MAX: usize = 100;
+
+/// Times in the past at which the lag of a group is worked out; each costs a ListOffsets.
+pub const CONSOLE_LAG_POINTS: i64 = 60;

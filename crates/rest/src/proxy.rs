@@ -10,7 +10,7 @@ use crate::byte_budget::ByteBudget;
 use crate::config::RestConfig;
 use crate::error::RestError;
 use crate::instances::Instances;
-use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, READS_IN_FLIGHT_MAX, REAPER_INTERVAL, STREAMS_MAX};
+use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, LOGIN_IDLE_MAX, READS_IN_FLIGHT_MAX, REAPER_INTERVAL, STREAMS_MAX};
 use crate::logins::Logins;
 use crate::metrics::Metrics;
 use crate::refusals::Refusals;
@@ -82,7 +82,13 @@ impl Proxy {
 
     /// Lets go of instances and logins that nobody uses; until `stop`.
     pub(crate) async fn expire_idle(&self, stop: CancellationToken) {
-        while stop.run_until_cancelled(tokio::time::sleep(REAPER_INTERVAL)).await.is_some() {
+        let interval = match (&self.config.console, &self.access) {
+            (None, _) => REAPER_INTERVAL,
+            // A console has no instances.
+            (Some(_), Access::Logins(_)) => LOGIN_IDLE_MAX,
+            (Some(_), Access::Open(_)) => return,
+        };
+        while stop.run_until_cancelled(tokio::time::sleep(interval)).await.is_some() {
             self.instances.close_idle();
             if let Access::Logins(logins) = &self.access {
                 logins.forget_idle();

@@ -15,9 +15,12 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::error::RestError;
 use crate::media::{Accepted, JSON};
 use crate::proxy::Proxy;
-use crate::{caller, metrics, operations, v2, v3};
+use crate::{caller, console, metrics, operations, v2, v3};
 
 pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
+    if proxy.config.console.is_some() {
+        return console::router(proxy, Router::from(v3::routes()));
+    }
     let (operations, mut document) = OpenApiRouter::with_openapi(Document::openapi())
         .merge(operations::routes())
         .split_for_parts();

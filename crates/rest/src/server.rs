@@ -63,6 +63,9 @@ impl RestServer {
                 listeners.push((TcpListener::bind(address).await.map_err(failed)?, listener.tls.clone()));
             }
         }
+        if config.console.is_some() {
+            tracing::info!("the console is at {}", config.advertised);
+        }
         let proxy = Proxy::new(config);
         let server = RestServer {
             addresses: listeners.iter().filter_map(|(listener, _)| listener.local_addr().ok()).collect(),

@@ -88,14 +88,22 @@ impl Listener {
         }
     }
 
-    /// An address that stands for every interface is no use to others: the name of the machine is.
+    /// As it stands in a URL.
+    pub(super) fn name(&self) -> String {
+        in_url(&self.host)
+    }
+
     pub(super) fn url_at(&self, host: &str) -> String {
-        let host = match host {
-            "" | "0.0.0.0" | "::" => rustix::system::uname().nodename().to_string_lossy().into_owned(),
-            host if host.contains(':') => format!("[{host}]"),
-            host => host.to_owned(),
-        };
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        format!("{scheme}://{host}:{}", self.port)
+        format!("{scheme}://{}:{}", in_url(host), self.port)
+    }
+}
+
+/// An address that stands for every interface is no use to others: the name of the machine is.
+fn in_url(host: &str) -> String {
+    match host {
+        "" | "0.0.0.0" | "::" => rustix::system::uname().nodename().to_string_lossy().into_owned(),
+        host if host.contains(':') => format!("[{host}]"),
+        host => host.to_owned(),
     }
 }

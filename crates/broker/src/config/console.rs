@@ -1,0 +1,115 @@
+//! The settings of the console, which is a REST proxy with a page. They follow from `console.…` and the listeners, and never from `rest.…`.
+//!
+//! Where the node knows users, the console has none of its own: people log in, and the cluster decides what they may do.
+
+use std::collections::BTreeMap;
+
+use dohle_client::SecurityProtocol;
+
+use super::http_ports::{key_store, login_methods, way_through};
+use super::security::setting;
+use super::{ConfigError, Endpoint, Listener, NodeConfig, bad_value};
+
+const LISTENER: &str = "console.listener";
+
+impl NodeConfig {
+    /// The settings of the proxy that serves the console, as one in a process of its own takes them; nothing if no console is asked for.
+    pub fn console(&self) -> Option<BTreeMap<String, String>> {
+        let given = self.values.optional(LISTENER)?;
+        let url = if given.contains("://") {
+            given.to_owned()
+        } else {
+            format!("http://{given}")
+        };
+        let listener = way_in(self).ok()?;
+        let mut found = way_through(&self.values, listener);
+        found.insert("authentication.method".to_owned(), login_methods(listener));
+        let own = self.values.as_map().iter().filter(|(key, _)| key.starts_with("console.ssl."));
+        found.extend(own.map(|(key, value)| (key["console.".len()..].to_owned(), value.clone())));
+        if url.to_ascii_lowercase().starts_with("https://") && !found.keys().any(|key| key.starts_with("ssl.keystore.")) {
+            found.extend(key_store(self));
+        }
+        found.insert("listeners".to_owned(), url);
+        found.insert("allowed.hosts".to_owned(), self.values.text("console.allowed.hosts").to_owned());
+        Some(found)
+    }
+}
+
+/// Refuses a console that could not be served, or only with the rights of the node.
+pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
+    let Some(given) = config.values.optional(LISTENER) else {
+        return Ok(());
+    };
+    let (scheme, address) = given.split_once("://").unwrap_or(("http", given));
+    let is_http = ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
+    if !is_http || address.contains(',') || Endpoint::parse(address.trim_end_matches('/')).is_none() {
+        return Err(bad_value(LISTENER, given, "HOST:PORT or https://HOST:PORT"));
+    }
+    way_in(config)
+        .map(drop)
+        .map_err(|reason| ConfigError::Rule(format!("{LISTENER}: {reason}")))
+}
+
+/// The listener by which the console reaches the cluster.
+fn way_in(config: &NodeConfig) -> Result<&Listener, &'static str> {
+    let listeners = &config.listeners.clients;
+    let with_logins = listeners.iter().filter(|listener| !login_methods(listener).is_empty());
+    // Passwords go on encrypted, if they can.
+    let best = with_logins.min_by_key(|listener| (!listener.protocol.is_encrypted(), listener.name == config.listeners.inter_broker));
+    if let Some(listener) = best {
+        return Ok(listener);
+    }
+    let knows_users = |listener: &Listener| {
+        let asks = setting(&config.values, &listener.name, "ssl.client.auth").is_some_and(|asks| asks.eq_ignore_ascii_case("required"));
+        listener.protocol.has_login() || listener.protocol == SecurityProtocol::Ssl && asks
+    };
+    let open = listeners.iter().min_by_key(|listener| listener.protocol.is_encrypted());
+    let open = open.ok_or("a node that is no broker has no console; set it on a broker")?;
+    if config.values.optional("authorizer.class.name").is_some() || listeners.iter().any(knows_users) {
+        return Err("this node has ACLs or asks for certificates, so people must log in at the console; add a listener with SASL_SSL");
+    }
+    Ok(open)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Overrides;
+
+    const ACLS: (&str, &str) = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+
+    fn console(set: &[(&str, &str)]) -> Result<Option<BTreeMap<String, String>>, String> {
+        let overrides = Overrides {
+            set: set.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(),
+            ..Overrides::default()
+        };
+        let (config, _) = NodeConfig::load(None, &overrides).map_err(|error| error.to_string())?;
+        Ok(config.console())
+    }
+
+    #[test]
+    fn there_is_none_unless_it_is_set_and_a_wrong_address_is_named() {
+        assert_eq!(console(&[]), Ok(None));
+        assert_eq!(console(&[(LISTENER, "h:1")]).unwrap().unwrap()["listeners"], "http://h:1");
+        for wrong in ["8080", "ftp://h:1", "h:1,h:2", "h:http"] {
+            assert!(console(&[(LISTENER, wrong)]).unwrap_err().contains("HOST:PORT"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn it_never_has_the_rights_of_the_node_or_of_the_proxy() {
+        assert!(console(&[(LISTENER, "h:1"), ACLS]).unwrap_err().contains("must log in"));
+        let users = "org.apache.kafka.common.security.plain.PlainLoginModule required username=n password=hidden user_n=hidden;";
+        let set = [
+            (LISTENER, "h:1"),
+            ("listeners", "PLAINTEXT://h:2,SASL_PLAINTEXT://h:3"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("sasl.jaas.config", users),
+            ("rest.authentication.method", "NONE"),
+            ("rest.client.sasl.jaas.config", users),
+        ];
+        let found = console(&set).unwrap().unwrap();
+        assert_eq!([&found["authentication.method"], &found["bootstrap.servers"]], ["BASIC", "h:3"]);
+        assert!(!format!("{found:?}").contains("hidden"));
+    }
+}

@@ -1,0 +1,48 @@
+// The dialog of every change: its fields, the command that does the same, and what the cluster says to it.
+
+import { button, copyButton, dialog, field, h, input, notice, replace, toast } from "./dom.js";
+
+/**
+ * `command` and `run` get the values of the fields by name; `run` returns the sentence to show when it is done.
+ * `danger` says what is lost, and `confirm` is a name that has to be typed first.
+ */
+export function change({ title, verb, fields, command, run, danger, confirm }) {
+  const [preview, problem] = [h("code"), h("div")];
+  const submit = h("button", { class: danger ? "danger solid" : "primary" }, verb);
+  const form = h(
+    "form",
+    { oninput: update, onsubmit },
+    danger && notice("warn", danger),
+    fields,
+    confirm && field(`Type ${confirm} to confirm`, input("confirm")),
+    h("div", { class: "command" }, h("div", null, "The same on the command line", copyButton(preview, "Copy the command")), preview),
+    problem,
+    h("div", { class: "actions" }, button("Cancel", () => shown.close()), submit),
+  );
+  const values = () => Object.fromEntries(new FormData(form));
+  let isRunning = false;
+
+  function update() {
+    preview.textContent = command(values());
+    submit.disabled = Boolean(confirm) && values().confirm !== confirm;
+  }
+
+  async function onsubmit(event) {
+    event.preventDefault();
+    if (isRunning) return;
+    isRunning = true;
+    replace(problem, h("p", { class: "loading" }, "Waiting for the cluster…"));
+    try {
+      toast(await run(values()));
+      shown.close();
+      dispatchEvent(new Event("changed"));
+    } catch (error) {
+      replace(problem, notice("bad", error.message));
+      if (!shown.open) toast(error.message);
+    }
+    isRunning = false;
+  }
+
+  update();
+  const shown = dialog(title, "", form);
+}

@@ -1,0 +1,142 @@
+// One group: its lag over time, partitions, members and rebalances, and what changes it.
+
+import { call, live } from "./api.js";
+import { change } from "./change.js";
+import { chart } from "./chart.js";
+import { command } from "./command.js";
+import { bar, button, field, figures, h, heading, href, input, muted, replace, section, select, topicLink } from "./dom.js";
+import { count, partitionList, sum, visible } from "./format.js";
+import { stateBadge } from "./groups.js";
+import { hostOf, memberName, rebalances } from "./rebalances.js";
+import { numbers, table } from "./table.js";
+
+const SAMPLE_MS = 2000;
+const WINDOWS = [["15", "15 minutes"], ["60", "1 hour"], ["360", "6 hours"], ["1440", "24 hours"]];
+
+export function group(parameters, signal) {
+  const { name = "" } = parameters;
+  const [summary, timeline, source] = [h("div"), h("div", { class: "card past", tabindex: 0 }), h("p", { class: "muted" })];
+  const plot = chart("Lag over time");
+  const minutes = select("minutes", "Time shown", WINDOWS, "60");
+  const past = { lag: [], generations: [], next: undefined, minutes: null, lacking: null };
+  // Samples of the lag and changes of the members, as this page has seen them.
+  let [samples, seen, now] = [[], [], null];
+  const [partitions, members] = [partitionTable(() => now), memberTable()];
+
+  /** The first answer has the past; each later one only the generations that have come since. */
+  async function readPast() {
+    const asked = minutes.value;
+    const isNew = past.minutes !== asked;
+    try {
+      const told = await call("api/group/history", { query: { group: name, ...(isNew ? { minutes: asked } : { from: past.next }) }, signal });
+      const generations = isNew ? told.generations : [...past.generations, ...told.generations].slice(-100);
+      Object.assign(past, { generations, next: told.next, minutes: asked, lacking: null }, isNew && { lag: told.lag });
+    } catch (error) {
+      past.lacking = error;
+    }
+    draw();
+  }
+
+  function draw() {
+    const begin = now.time_ms - minutes.value * 60_000;
+    const before = past.lag.filter(([ms]) => ms >= begin && !(ms >= samples[0]?.[0]));
+    const events = past.lacking && !past.generations.length ? seen : past.generations;
+    plot.set(before, samples.filter(([ms]) => ms >= begin), events.filter((event) => event.members.length).map((event) => event.time_ms));
+    const why = past.lacking?.status === 403 ? "The past needs the right to read __consumer_offsets." : past.lacking?.message;
+    source.textContent = why
+      ? `${why} Lag and rebalances are what this page has seen since it was opened.`
+      : "The dashed line is worked out from commits and the timestamps of messages; the solid one is measured. Triangles mark rebalances.";
+    replace(timeline, rebalances(events));
+  }
+
+  let reading = null;
+  const update = async () => {
+    now = await call("api/group", { query: { group: name }, signal });
+    const lag = now.partitions.some((partition) => partition.lag !== null) ? sum(now.partitions, (partition) => partition.lag) : null;
+    if (lag !== null) samples.push([now.time_ms, lag]);
+    // A page that stays open keeps every second one of its older samples.
+    if (samples.length > 2000) samples = samples.filter((_, index) => index % 2 === 0 || index > 1000);
+    const isSettled = !now.state.endsWith("Rebalance");
+    if (isSettled && JSON.stringify(seen.at(-1)?.members) !== JSON.stringify(now.members)) seen = [...seen.slice(-99), now];
+    const facts = [["Members", count(now.members.length)], ["Total lag", count(lag)], ["Assignor", visible(now.assignor) || "–"]];
+    replace(summary, figures(["State", stateBadge(now.state)], ...facts, ["Coordinator", `Node ${now.coordinator}`]));
+    partitions.set(now.partitions);
+    members.set(now.members);
+    draw();
+    if (past.lacking?.status !== 403) reading ??= readPast().then(() => (reading = null));
+  };
+  minutes.addEventListener("change", () => dispatchEvent(new Event("changed")));
+  const lag = section("Lag", h("div", { class: "card plot" }, h("div", { class: "tools" }, plot.reading, minutes), plot.node, source));
+  const content = [summary, lag, section("Rebalances", timeline), section("Partitions", partitions.node), section("Members", members.node)];
+  const topics = () => [...new Set(now?.partitions.map((partition) => partition.topic))];
+  const actions = [button("Reset offsets", () => reset(name, topics())), button("Delete", () => remove(name), "danger")];
+  return [heading("Groups", visible(name), actions), live(signal, SAMPLE_MS, content, update)];
+}
+
+function partitionTable(group) {
+  const largest = () => group().partitions.reduce((most, partition) => Math.max(most, partition.lag), 1);
+  const member = (id) => group().members.find((member) => member.id === id);
+  return table({
+    label: "Partitions",
+    empty: "The group has neither partitions nor offsets.",
+    pageRows: 20,
+    columns: [
+      { title: "Topic", value: (partition) => partition.topic, cell: (partition) => topicLink(partition.topic) },
+      { title: "Partition", value: (partition) => String(partition.partition) },
+      { title: "Member", cell: (partition) => (partition.member ? memberName(member(partition.member)) : muted("none")) },
+      numbers("Committed", (partition) => partition.committed),
+      numbers("End", (partition) => partition.end),
+      numbers("Lag", (partition) => partition.lag, (lag) => [count(lag), bar(lag / largest(), "Share of the largest lag")]),
+    ],
+  });
+}
+
+function memberTable() {
+  const text = (title, of) => ({ title, class: "data", value: (member) => visible(of(member) ?? "–") });
+  return table({
+    label: "Members",
+    empty: "The group has no members.",
+    pageRows: 20,
+    columns: [
+      text("Member", (member) => member.id),
+      text("Instance", (member) => member.instance),
+      text("Host", hostOf),
+      text("Partitions", (member) => partitionList(member.partitions)),
+    ],
+  });
+}
+
+function reset(group, topics) {
+  const to = select("to", "Move to", Object.entries({ earliest: "The start", latest: "The end", time: "A time" }));
+  const when = input("when", { type: "datetime-local", step: 1, required: true, min: "1970-01-02T00:00", disabled: true });
+  to.addEventListener("input", () => (when.disabled = to.value !== "time"));
+  const topic = Object.assign(select("topic", "Topic", topics.map((topic) => [topic, topic])), { required: true });
+  change({
+    title: `Reset the offsets of ${visible(group)}`,
+    verb: "Reset",
+    danger: "The group will read messages again, or pass over some. Its consumers must be stopped.",
+    fields: [field("Topic", topic), h("div", { class: "pair" }, field("Move to", to), field("Time", when))],
+    command: ({ topic, to, when }) => {
+      const target = to === "time" ? ["--to-datetime", when && new Date(when).toISOString()] : `--to-${to}`;
+      return command("consumer-groups", "--reset-offsets", ["--group", group], ["--topic", topic], target, "--execute");
+    },
+    run: async ({ topic, to, when }) => {
+      await call("api/group/reset", { body: { group, topic, time: { earliest: -2, latest: -1 }[to] ?? new Date(when).getTime() } });
+      return `The offsets for ${topic} are reset.`;
+    },
+  });
+}
+
+function remove(group) {
+  change({
+    title: `Delete ${visible(group)}`,
+    verb: "Delete",
+    danger: "All offsets that the group has committed are lost.",
+    command: () => command("consumer-groups", "--delete", ["--group", group]),
+    run: async () => {
+      await call("api/group", { method: "DELETE", query: { group } });
+      location.hash = href("groups");
+      return `Group ${visible(group)} is deleted.`;
+    },
+  });
+}

@@ -1,0 +1,88 @@
+// The frame of the console: which page the address means, the login, and the theme.
+
+import { call, loadCluster, session } from "./api.js";
+import { button, h, notice } from "./dom.js";
+import { visible } from "./format.js";
+import { group } from "./group.js";
+import { groups } from "./groups.js";
+import { help, jump, onKey } from "./keys.js";
+import { loginForm } from "./login.js";
+import { node, nodes } from "./nodes.js";
+import { overview } from "./overview.js";
+import { topic } from "./topic.js";
+import { topics } from "./topics.js";
+
+/** A page gets the parameters of the address, and a signal that ends its calls when it is left. It returns its elements. */
+const PAGES = { overview, topics, topic, groups, group, nodes, node };
+
+const element = (selector) => document.querySelector(selector);
+const main = element("main");
+let shown = new AbortController();
+let about;
+
+function show(content) {
+  shown.abort();
+  shown = new AbortController();
+  for (const open of document.querySelectorAll("dialog")) open.close();
+  const wasOnTab = document.activeElement.closest(".tabs");
+  main.replaceChildren(h("div", null, content(shown.signal)));
+  document.title = [element("h1")?.textContent, "Dohle"].filter(Boolean).join(" · ");
+  scrollTo(0, 0);
+  (element(".login input") ?? (wasOnTab && element(".tabs [aria-current]")) ?? main).focus({ preventScroll: true });
+}
+
+function route() {
+  if (!document.body.classList.contains("in")) return;
+  const [path, query] = location.hash.slice(2).split("?");
+  const name = Object.hasOwn(PAGES, path) ? path : "overview";
+  for (const link of document.querySelectorAll("[data-section]")) link.ariaCurrent = link.dataset.section.startsWith(name) ? "page" : null;
+  show((signal) => PAGES[name](Object.fromEntries(new URLSearchParams(query)), signal));
+}
+
+function enter() {
+  const login = session.get();
+  Object.assign(element("#leave"), { hidden: !login, textContent: `Log out ${visible(login?.user ?? "")}` });
+  document.body.classList.add("in");
+  route();
+}
+
+function askForLogin() {
+  if (element(".login")) return;
+  session.set(null);
+  element("#leave").hidden = true;
+  document.body.classList.remove("in");
+  show(() => loginForm(about, enter));
+}
+
+async function start() {
+  try {
+    about = await call("api/about");
+    if (!about.passwords && !about.tokens) session.set(null);
+    else if (!session.get()) return askForLogin();
+    await loadCluster();
+    enter();
+  } catch (error) {
+    if (error.status !== 401) show(() => [notice("bad", error.message), button("Try again", start)]);
+  }
+}
+
+/** The page follows the system until the other theme is chosen, and again when that choice is taken back. */
+function switchTheme() {
+  const ofSystem = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const next = (localStorage.getItem("theme") || ofSystem) === "dark" ? "light" : "dark";
+  localStorage.setItem("theme", next === ofSystem ? "" : next);
+  applyTheme();
+}
+
+const applyTheme = () => (document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "");
+
+applyTheme();
+element("#skip").onclick = () => main.focus();
+element("#jump").onclick = jump;
+element("#help").onclick = help;
+element("#theme").onclick = switchTheme;
+element("#leave").onclick = askForLogin;
+addEventListener("hashchange", route);
+addEventListener("unauthorized", askForLogin);
+addEventListener("keydown", onKey);
+start();

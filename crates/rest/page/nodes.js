@@ -1,0 +1,105 @@
+// Brokers, the quorum and the disks; and the configuration of one broker.
+
+import { call, live, liveTable, loadCluster } from "./api.js";
+import { configs } from "./configs.js";
+import { badge, bar, figures, h, heading, href, muted, replace, section } from "./dom.js";
+import { count, duration, size, visible } from "./format.js";
+import { numbers, table } from "./table.js";
+
+/** From this share on a disk counts as nearly full. */
+export const FULL = 0.9;
+/** A voter that the leader has not heard of for so long counts as silent. */
+const SILENT_MS = 5000;
+
+export const usedShare = (disk) => (disk.total > 0 && disk.free !== null ? 1 - disk.free / disk.total : null);
+
+/** How long the leader has not heard of a member, by its own clock; null if it never has. */
+function silence(quorum, member) {
+  const leader = quorum.members.find(({ id }) => id === quorum.leader);
+  if (member === leader) return 0;
+  return member.fetched_ms < 0 ? null : Math.max(0, (leader?.fetched_ms ?? 0) - member.fetched_ms);
+}
+
+export const isSilent = (quorum, member) => (silence(quorum, member) ?? Infinity) > SILENT_MS;
+
+export function brokerTable() {
+  const link = ({ id, is_fenced }) => (is_fenced ? `Node ${id}` : h("a", { href: href("node", { name: id }) }, `Node ${id}`));
+  const list = table({
+    label: "Brokers",
+    columns: [
+      { title: "Broker", class: "name", value: (broker) => String(broker.id), cell: link },
+      { title: "State", cell: (broker) => (broker.is_fenced ? badge("Down", "bad") : badge("Up", "good")) },
+      { title: "Address", class: "data", value: (broker) => broker.address },
+      { title: "Rack", value: (broker) => visible(broker.rack ?? "–") },
+      numbers("Leads", (broker) => broker.leads),
+      numbers("Replicas", (broker) => broker.replicas),
+    ],
+  });
+  const row = (health) => (broker) => ({ ...broker, leads: health.leaders[broker.id] ?? 0, replicas: health.replicas[broker.id] ?? 0 });
+  return { node: list.node, set: ([cluster, health]) => list.set(cluster.brokers.map(row(health)).sort((a, b) => a.id - b.id)) };
+}
+
+export const loadBrokers = (signal) => Promise.all([loadCluster({ signal }), call("api/health", { signal })]);
+
+function quorumView(signal) {
+  const summary = h("div");
+  let quorum;
+  const role = (member) => (member.id === quorum.leader ? badge("Leader", "accent") : badge(member.votes ? "Voter" : "Observer"));
+  const heard = (member) => {
+    const ms = silence(quorum, member);
+    return isSilent(quorum, member) ? badge(ms === null ? "Not heard of" : `Silent for ${duration(ms)}`, "bad") : badge("In touch", "good");
+  };
+  const end = (member) => (member.end < 0 ? null : member.end);
+  const list = table({
+    label: "Quorum",
+    columns: [
+      { title: "Node", value: (member) => `Node ${member.id}` },
+      { title: "Role", cell: role },
+      { title: "State", cell: heard },
+      { title: "Address", class: "data", cell: (member) => member.address ?? "–" },
+      numbers("Log end", end),
+      numbers("Lag", (member) => (member.end < 0 ? null : Math.max(0, quorum.high_watermark - member.end))),
+    ],
+  });
+  return live(signal, 5000, [summary, list.node], async () => {
+    quorum = await call("api/quorum", { signal });
+    const voters = quorum.members.filter((member) => member.votes);
+    const inTouch = voters.filter((member) => !isSilent(quorum, member)).length;
+    const facts = [["Leader", `Node ${quorum.leader}`], ["Epoch", count(quorum.epoch)], ["High watermark", count(quorum.high_watermark)]];
+    replace(summary, figures(...facts, ["Voters in touch", `${inTouch} of ${voters.length}`, inTouch < voters.length ? "warn" : ""]));
+    list.set(quorum.members);
+  });
+}
+
+function diskView(signal) {
+  const used = (disk) => {
+    const share = usedShare(disk);
+    if (disk.error) return badge(disk.error, "bad");
+    return share === null ? "–" : [`${Math.round(100 * share)} %`, muted(` of ${size(disk.total)}`), bar(share, "Used", share >= FULL ? "bad" : "")];
+  };
+  const list = table({
+    label: "Disks",
+    empty: "No broker has told its directories.",
+    columns: [
+      { title: "Node", value: (disk) => `Node ${disk.broker}` },
+      { title: "Directory", class: "data", value: (disk) => visible(disk.path ?? "–") },
+      numbers("Replicas", (disk) => disk.replicas),
+      numbers("Logs", (disk) => disk.size, size),
+      numbers("Free", (disk) => disk.free, size),
+      { title: "Volume used", number: true, value: usedShare, cell: used },
+    ],
+  });
+  return liveTable(signal, 10_000, list, () => call("api/disks", { signal }));
+}
+
+export const nodes = (_, signal) => [
+  heading(null, "Nodes and disks"),
+  section("Brokers", liveTable(signal, 5000, brokerTable(), () => loadBrokers(signal))),
+  section("Quorum", quorumView(signal)),
+  section("Disks", diskView(signal)),
+];
+
+export function node(parameters, signal) {
+  const id = String(Number(parameters.name));
+  return [heading("Nodes", `Node ${id}`), configs("brokers", id, parameters, signal)];
+}

@@ -1,0 +1,94 @@
+// The first page: whether the cluster is well, its brokers, and the groups that lag most.
+
+import { call, cluster, live, liveTable, pause } from "./api.js";
+import { figures, h, heading, muted, replace, section, topicLink } from "./dom.js";
+import { count, counted } from "./format.js";
+import { groupColumns } from "./groups.js";
+import { FULL, brokerTable, isSilent, loadBrokers, usedShare } from "./nodes.js";
+import { table } from "./table.js";
+import { placementColumns } from "./topic.js";
+
+const GROUPS_SHOWN = 5;
+
+export function overview(_, signal) {
+  const [verdict, summary, brokers] = [h("div", { role: "status" }), h("div"), brokerTable()];
+  const topic = { title: "Topic", value: (partition) => partition.topic, cell: (partition) => topicLink(partition.topic, "partitions") };
+  const troubles = table({ label: "Partitions in trouble", pageRows: 10, columns: [topic, ...placementColumns] });
+  const troubled = section("Partitions in trouble", troubles.node);
+  // What is amiss, by subject; null while it is not known, and false if the user may not know.
+  const findings = { brokers: null, quorum: null, disks: null };
+  const found = (subject, sentences) => {
+    findings[subject] = sentences;
+    replace(verdict, verdictOf(findings));
+  };
+  // These two may take long exactly when something is wrong, and hold nothing else up.
+  const watch = async (subject, judge) => {
+    while (!signal.aborted && findings[subject] !== false) {
+      const failed = (error) => error.status !== 403 && [["bad", `The ${subject} cannot be asked: ${error.message}`]];
+      found(subject, await call(`api/${subject}`, { signal }).then(judge, failed));
+      await pause(10_000, signal);
+    }
+  };
+  const update = async () => {
+    const [, health] = await loadBrokers(signal).catch((error) => {
+      found("brokers", [["bad", "What this page shows may be out of date."]]);
+      throw error;
+    });
+    const up = cluster.brokers.filter((broker) => !broker.is_fenced).length;
+    const shown = figures(
+      ["Brokers up", `${up} of ${cluster.brokers.length}`, up < cluster.brokers.length ? "bad" : ""],
+      ["Topics", count(health.topics)],
+      ["Partitions", count(health.partitions)],
+      ["Under-replicated", count(health.under_replicated), health.under_replicated ? "warn" : ""],
+      ["Offline", count(health.offline), health.offline ? "bad" : ""],
+    );
+    replace(summary, shown);
+    brokers.set([cluster, health]);
+    troubles.set(health.troubles);
+    troubled.hidden = !health.troubles.length;
+    found("brokers", ofBrokers(health));
+  };
+  const lagging = table({ label: "Groups that lag most", empty: "No group lags.", columns: groupColumns });
+  const loadLagging = async () => {
+    const groups = (await call("api/groups", { signal })).filter((group) => group.lag > 0);
+    return groups.sort((a, b) => b.lag - a.lag).slice(0, GROUPS_SHOWN);
+  };
+  const content = live(signal, 5000, [verdict, summary, troubled, section("Brokers", brokers.node)], update);
+  watch("quorum", ofQuorum);
+  watch("disks", ofDisks);
+  const about = muted(`Cluster ${cluster.id} · Dohle ${cluster.version}`);
+  return [heading(null, "Overview", about), content, section("Groups that lag most", liveTable(signal, 10_000, lagging, loadLagging))];
+}
+
+function ofBrokers({ offline, under_replicated }) {
+  return [
+    ...cluster.brokers.filter((broker) => broker.is_fenced).map(({ id }) => ["warn", `Node ${id} is down. Start it again, or read its log.`]),
+    offline > 0 && ["bad", `${counted(offline, "partition")} without a leader can be neither read nor written.`],
+    under_replicated > 0 && ["warn", `A replica is not in sync in ${counted(under_replicated, "partition")}.`],
+  ].filter(Boolean);
+}
+
+function ofQuorum(quorum) {
+  const silent = quorum.members.filter((member) => member.votes && isSilent(quorum, member));
+  return silent.map(({ id }) => ["warn", `Voter ${id} of the quorum is silent.`]);
+}
+
+function ofDisks(disks) {
+  return disks.flatMap((disk) => {
+    const where = `${disk.path ?? "The disks"} of node ${disk.broker}`;
+    if (disk.error) return [["bad", `${where}: ${disk.error}.`]];
+    return usedShare(disk) >= FULL ? [["warn", `${where} is on a volume that is ${Math.round(100 * usedShare(disk))} % full.`]] : [];
+  });
+}
+
+function verdictOf(findings) {
+  const all = Object.values(findings).filter(Boolean).flat();
+  const box = (tone, title, ...more) => h("div", { class: `verdict ${tone}` }, h("strong", null, title), more);
+  if (all.length) {
+    const tone = all.some(([tone]) => tone === "bad") ? "bad" : "warn";
+    return box(tone, "The cluster needs attention", h("ul", null, all.map(([, sentence]) => h("li", null, sentence))));
+  }
+  if (Object.values(findings).includes(null)) return box("", "Checking the cluster", h("p", null, "The quorum or the disks have not answered yet."));
+  if (Object.values(findings).includes(false)) return box("good", "What you may see is well", h("p", null, "Quorum and disks need a right on the cluster."));
+  return box("good", "The cluster is well", h("p", null, "All brokers are up, all replicas are in sync, and the disks have room."));
+}

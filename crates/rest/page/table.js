@@ -1,0 +1,79 @@
+// A table that sorts, filters and pages in the browser. Only the rows of one page are elements.
+
+import { FOCUSABLE, button, h, input, muted, remember, replace } from "./dom.js";
+import { count } from "./format.js";
+
+const order = new Intl.Collator("en", { numeric: true }).compare;
+
+/**
+ * A column has a `title`, and a `value` to sort by, a `cell` to show, or both; `number` aligns it right.
+ * `filter` has a `label`, the `text` of a row, and what is `typed` at first.
+ */
+export function table({ label, columns, filter, tools, empty, pageRows = 50 }) {
+  const state = { rows: [], page: 0, by: null, sign: 1, matching: [] };
+  const [head, body, foot] = [h("tr"), h("tbody", { onclick: openRow }), h("div", { class: "pager" })];
+  const box = filter && input("filter", { type: "search", placeholder: filter.label, "aria-label": filter.label, value: filter.typed });
+
+  function draw() {
+    const words = box?.value.toLowerCase().split(/\s+/).filter(Boolean) ?? [];
+    const matching = state.rows.filter((row) => words.every((word) => filter.text(row).toLowerCase().includes(word)));
+    if (state.by) {
+      const compare = state.by.number ? (a, b) => (a ?? -1) - (b ?? -1) : order;
+      matching.sort((a, b) => state.sign * compare(state.by.value(a), state.by.value(b)));
+    }
+    const pages = Math.max(1, Math.ceil(matching.length / pageRows));
+    state.page = Math.min(state.page, pages - 1);
+    const first = state.page * pageRows;
+    const shown = matching.slice(first, first + pageRows);
+    const cell = (row) => (column) => h("td", { class: column.number ? "number" : column.class }, (column.cell ?? column.value)(row));
+    const none = h("tr", null, h("td", { class: "empty", colspan: columns.length }, words.length ? "Nothing matches the filter." : empty));
+    replace(head, columns.map(title));
+    replace(body, shown.length ? shown.map((row) => h("tr", null, columns.map(cell(row)))) : empty && none);
+    const range = muted(`${count(first + 1)}–${count(first + shown.length)} of ${count(matching.length)}`);
+    replace(foot, pages > 1 && [range, turn("Previous", -1, state.page > 0), turn("Next", 1, state.page < pages - 1)]);
+  }
+
+  function turn(text, step, isPossible) {
+    const onclick = () => {
+      state.page += step;
+      draw();
+    };
+    return h("button", { type: "button", class: "small", disabled: !isPossible, onclick }, text);
+  }
+
+  function title(column) {
+    const sort = () => {
+      Object.assign(state, { sign: state.by === column ? -state.sign : column.number ? -1 : 1, by: column, page: 0 });
+      draw();
+    };
+    const direction = state.by === column && (state.sign > 0 ? "ascending" : "descending");
+    return h("th", { scope: "col", class: column.number && "number", "aria-sort": direction }, column.value ? button(column.title, sort) : column.title);
+  }
+
+  box?.addEventListener("input", () => {
+    state.page = 0;
+    draw();
+    remember({ filter: box.value });
+  });
+  box?.addEventListener("keydown", (event) => {
+    if (event.key !== "Enter" && event.key !== "ArrowDown") return;
+    event.preventDefault();
+    body.querySelector(FOCUSABLE)?.[event.key === "Enter" ? "click" : "focus"]();
+  });
+  const grid = h("div", { class: "card scrolls" }, h("table", { "aria-label": label }, h("thead", null, head), body));
+  return {
+    node: h("div", null, (box || tools) && h("div", { class: "tools" }, box, tools), grid, foot),
+    set(rows) {
+      state.rows = rows;
+      draw();
+    },
+  };
+}
+
+/** A click anywhere in a row is one on the control in its first cell. */
+function openRow({ target }) {
+  if (!target.closest(FOCUSABLE) && getSelection().isCollapsed) target.closest("tr")?.cells[0].querySelector(FOCUSABLE)?.click();
+}
+
+/** A column of numbers. */
+export const numbers = (title, value, format = count) => ({ title, value, cell: (row) => format(value(row)), number: true });

@@ -1,0 +1,114 @@
+// One topic: messages, partitions, configuration and readers, and what changes it.
+
+import { call, live, v3 } from "./api.js";
+import { change } from "./change.js";
+import { command, onlyTopic, piped } from "./command.js";
+import { configs } from "./configs.js";
+import { badge, button, field, figures, h, heading, href, input, replace, tabs } from "./dom.js";
+import { count, size, sum, visible } from "./format.js";
+import { groupList } from "./groups.js";
+import { messages } from "./messages.js";
+import { numbers, table } from "./table.js";
+
+export function topic(parameters, signal) {
+  const { name = "" } = parameters;
+  const [tab, links] = tabs("topic", parameters, { messages: "Messages", partitions: "Partitions", configs: "Configuration", groups: "Groups" });
+  const [summary, actions, view] = [h("div"), h("div", { class: "actions" }), h("div")];
+  const offsets = (partition) => (partition.end === null ? null : partition.end - partition.start);
+  const list = table({
+    label: "Partitions",
+    columns: [
+      ...placementColumns,
+      numbers("Start", (partition) => partition.start),
+      numbers("End", (partition) => partition.end),
+      numbers("Offsets", offsets),
+      numbers("Size", (partition) => partition.size, size),
+    ],
+  });
+  const views = {
+    messages: () => messages(name, parameters, signal),
+    partitions: () => list.node,
+    configs: () => configs("topics", name, parameters, signal),
+    groups: () => groupList(parameters, signal, name),
+  };
+  let partitions = [];
+  const update = async () => {
+    const described = await call("api/topic", { query: { topic: name }, signal });
+    partitions = described.partitions;
+    const amiss = partitions.filter((partition) => partition.leader < 0 || partition.in_sync.length < partition.replicas.length).length;
+    const hasSizes = partitions.some((partition) => partition.size !== null);
+    const shown = figures(
+      ["Partitions", count(partitions.length)],
+      ["Replicas", count(partitions[0]?.replicas.length)],
+      ["Partitions not in sync", count(amiss), amiss ? "warn" : ""],
+      ["Offsets kept", count(sum(partitions, offsets))],
+      ["Size of one copy", size(hasSizes ? sum(partitions, (partition) => partition.size) : null)],
+    );
+    replace(summary, shown);
+    list.set(partitions);
+    // Only a topic that exists gets its view, and can be changed.
+    if (!view.firstChild) view.append(views[tab]());
+    const grow = button("Add partitions", () => addPartitions(name, partitions.length));
+    replace(actions, !described.is_internal && [button("Produce", () => produce(name)), grow, button("Delete", () => remove(name), "danger")]);
+  };
+  return [heading("Topics", visible(name), actions), links, live(signal, 5000, summary, update), view];
+}
+
+/** Where a partition lies. */
+export const placementColumns = [
+  { title: "Partition", value: (partition) => String(partition.partition) },
+  { title: "Leader", value: ({ leader }) => String(leader), cell: ({ leader }) => (leader < 0 ? badge("offline", "bad") : String(leader)) },
+  { title: "Replicas", cell: ({ replicas, in_sync }) => replicas.map((id) => (in_sync.includes(id) ? badge(id) : badge(`${id} not in sync`, "warn"))) },
+];
+
+function produce(name) {
+  change({
+    title: `Produce to ${name}`,
+    verb: "Produce",
+    fields: [field("Key", input("key"), "Without a key it is null."), field("Value", input("value", { required: true }))],
+    command: ({ key, value }) => {
+      const producer = (...flags) => command("console-producer", ["--topic", name], ...flags.map((flag) => ["--reader-property", flag]));
+      if (!key) return piped(value, producer());
+      // The first place of the separator must be the end of the key.
+      let separator = ":";
+      while ((key + separator).indexOf(separator) < key.length) separator += "|";
+      return piped(key + separator + value, producer("parse.key=true", `key.separator=${separator}`));
+    },
+    run: async ({ key, value }) => {
+      const entry = { id: "1", key: key ? { type: "STRING", data: key } : null, value: { type: "STRING", data: value } };
+      const { successes, failures } = await call(v3("topics", name, "records:batch"), { body: { entries: [entry] } });
+      if (failures.length) throw new Error(failures[0].message);
+      dispatchEvent(new Event("produced"));
+      return `The message has offset ${successes[0].offset} in partition ${successes[0].partition_id}.`;
+    },
+  });
+}
+
+function addPartitions(name, now) {
+  const total = input("total", { type: "number", required: true, min: now + 1, max: 2 ** 31 - 1, value: now + 1 });
+  change({
+    title: `Add partitions to ${name}`,
+    verb: "Add",
+    fields: field("Partitions in all", total, `It has ${count(now)}. Keys then go to other partitions than before, and there is no way back.`),
+    command: ({ total }) => command("topics", "--alter", onlyTopic(name), ["--partitions", Number(total)]),
+    run: async ({ total }) => {
+      await call(v3("topics", name), { method: "PATCH", body: { partitions_count: Number(total) } });
+      return `Topic ${name} has ${total} partitions.`;
+    },
+  });
+}
+
+function remove(name) {
+  change({
+    title: `Delete ${name}`,
+    verb: "Delete",
+    danger: "All messages of the topic are lost for good.",
+    confirm: name,
+    command: () => command("topics", "--delete", onlyTopic(name)),
+    run: async () => {
+      await call(v3("topics", name), { method: "DELETE" });
+      location.hash = href("topics");
+      return `Topic ${name} is deleted.`;
+    },
+  });
+}

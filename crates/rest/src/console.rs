@@ -1,0 +1,69 @@
+//! The console: a page for people, and what it asks that version 3 has no short answer for. This is the list of its routes.
+//!
+//! The page is the folder `page` of this crate, as it stands. Its routes below `/api` are for it alone, and change with it. Nothing is
+//! gathered or kept between requests, so a console that nobody looks at does no work.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use axum::routing::{get, post};
+use axum::{Router, middleware};
+use serde_json::json;
+
+use crate::answer::json;
+use crate::caller;
+use crate::error::RestError;
+use crate::proxy::Proxy;
+
+mod cluster;
+mod files;
+mod groups;
+mod guard;
+mod gzip;
+mod history;
+mod messages;
+mod scan;
+mod search;
+mod topics;
+
+pub(crate) use guard::Hosts;
+
+/// `v3`: the routes of version 3, by which the page reads configurations and changes topics.
+pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
+    let own = Router::new()
+        .route("/api/cluster", get(cluster::brokers))
+        .route("/api/health", get(cluster::health))
+        .route("/api/quorum", get(cluster::quorum))
+        .route("/api/disks", get(cluster::disks))
+        .route("/api/topics", get(topics::list))
+        .route("/api/sizes", get(topics::sizes))
+        .route("/api/topic", get(topics::get))
+        .route("/api/messages", post(messages::find))
+        .route("/api/groups", get(groups::list))
+        .route("/api/group", get(groups::get).delete(groups::delete))
+        .route("/api/group/reset", post(groups::reset))
+        .route("/api/group/history", get(history::get))
+        .layer(middleware::from_fn(gzip::compress));
+    let mut calls = own.route("/api/bytes", get(messages::bytes)).merge(v3);
+    if proxy.config.logins.is_some() {
+        calls = calls.route_layer(middleware::from_fn_with_state(proxy.clone(), caller::admit));
+    }
+    calls
+        .route("/api/about", get(about))
+        .route_layer(middleware::from_fn(guard::only_from_page))
+        .merge(files::routes().layer(middleware::from_fn(gzip::compress)))
+        .fallback(async || RestError::http(StatusCode::NOT_FOUND))
+        .layer(middleware::from_fn_with_state(proxy.clone(), guard::confine))
+        .with_state(proxy.clone())
+}
+
+/// What the page must know before anybody has logged in.
+async fn about(State(proxy): State<Arc<Proxy>>) -> Response {
+    let logins = proxy.config.logins.as_ref();
+    json(&json!({
+        "passwords": logins.is_some_and(|logins| !logins.password_mechanisms.is_empty()),
+        "tokens": logins.is_some_and(|logins| logins.user_claim.is_some()),
+    }))
+}

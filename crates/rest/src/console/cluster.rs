@@ -1,0 +1,132 @@
+//! The cluster as a whole: its brokers, what is amiss with partitions, the quorum, and the disks.
+
+use std::collections::BTreeMap;
+
+use dohle_client::admin::log_dirs::LogDirDescription;
+use dohle_client::cluster::Topics;
+use dohle_client::{Admin, ClientError, TopicPartition};
+use dohle_protocol::ErrorCode;
+use dohle_protocol::messages::describe_quorum::ReplicaState;
+use futures_util::future::join_all;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::answer::{Answer, json};
+use crate::caller::Caller;
+use crate::error::RestError;
+use crate::limits::CONSOLE_TROUBLES_MAX;
+
+pub(super) async fn brokers(caller: Caller) -> Answer {
+    let admin = caller.clients().admin().await?;
+    let cluster = admin.describe_cluster(true).await?;
+    let brokers = cluster.brokers.iter().map(|described| {
+        let broker = &described.broker;
+        json!({"id": broker.id, "address": broker.address(), "rack": broker.rack, "is_fenced": described.is_fenced})
+    });
+    let security = &admin.cluster().config().security;
+    Ok(json(&json!({
+        "id": cluster.cluster_id,
+        "version": env!("CARGO_PKG_VERSION"),
+        "brokers": brokers.collect::<Value>(),
+        "tools_need_settings": security.tls.is_some() || security.login.is_some(),
+    })))
+}
+
+#[derive(Default, Serialize)]
+struct Health {
+    topics: usize,
+    partitions: usize,
+    offline: usize,
+    under_replicated: usize,
+    /// By broker, as is the next.
+    leaders: BTreeMap<i32, usize>,
+    replicas: BTreeMap<i32, usize>,
+    /// Some of the partitions that are counted above, the offline ones first.
+    troubles: Vec<Value>,
+}
+
+pub(super) async fn health(caller: Caller) -> Answer {
+    let metadata = caller.clients().cluster().await?.refresh_patiently(Topics::All).await?;
+    let mut health = Health::default();
+    let mut troubles = Vec::new();
+    for topic in metadata.topics.values() {
+        health.topics += usize::from(!topic.is_internal);
+        for partition in &topic.partitions {
+            health.partitions += 1;
+            *health.leaders.entry(partition.leader).or_default() += 1;
+            for &broker in &partition.replicas {
+                *health.replicas.entry(broker).or_default() += 1;
+            }
+            if partition.leader < 0 {
+                health.offline += 1;
+            } else if partition.in_sync.len() < partition.replicas.len() {
+                health.under_replicated += 1;
+            } else {
+                continue;
+            }
+            troubles.push((topic, partition));
+        }
+    }
+    troubles.sort_by_key(|(topic, partition)| (partition.leader >= 0, topic.is_internal));
+    let shown = troubles.iter().take(CONSOLE_TROUBLES_MAX).map(|(topic, partition)| {
+        json!({
+            "topic": &*topic.name, "partition": partition.index,
+            "leader": partition.leader, "replicas": partition.replicas, "in_sync": partition.in_sync,
+        })
+    });
+    health.troubles = shown.collect();
+    Ok(json(&health))
+}
+
+pub(super) async fn quorum(caller: Caller) -> Answer {
+    let quorum = caller.clients().admin().await?.describe_quorum().await?;
+    let member = |replica: &ReplicaState, votes: bool| {
+        let node = quorum.nodes.iter().find(|node| node.node_id == replica.replica_id);
+        let listener = node.and_then(|node| node.listeners.first());
+        json!({
+            "id": replica.replica_id, "votes": votes, "end": replica.log_end_offset,
+            "address": listener.map(|listener| format!("{}:{}", listener.host, listener.port)),
+            "fetched_ms": replica.last_fetch_timestamp, "caught_up_ms": replica.last_caught_up_timestamp,
+        })
+    };
+    let voters = quorum.voters.iter().map(|replica| member(replica, true));
+    let observers = quorum.observers.iter().map(|replica| member(replica, false));
+    Ok(json(&json!({
+        "leader": quorum.leader_id, "epoch": quorum.leader_epoch, "high_watermark": quorum.high_watermark,
+        "members": voters.chain(observers).collect::<Value>(),
+    })))
+}
+
+pub(super) async fn disks(caller: Caller) -> Answer {
+    let mut shown = Vec::new();
+    for (broker, dirs) in log_dirs(&caller.clients().admin().await?, None).await? {
+        match dirs {
+            Err(error) => shown.push(json!({"broker": broker, "error": error.to_string()})),
+            Ok(dirs) => shown.extend(dirs.iter().map(|dir| {
+                json!({
+                    "broker": broker, "path": dir.path, "total": dir.total_bytes, "free": dir.usable_bytes,
+                    "error": (dir.error != ErrorCode::None).then_some("the directory is offline"),
+                    "replicas": dir.replicas.len(),
+                    "size": dir.replicas.iter().map(|replica| replica.size_bytes).sum::<i64>(),
+                })
+            })),
+        }
+    }
+    Ok(json(&shown))
+}
+
+/// What a broker says of its directories.
+pub(super) type LogDirs = (i32, Result<Vec<LogDirDescription>, ClientError>);
+
+/// Asks all brokers that are not fenced at once. One that fails hides no other, but a missing right is the error of all.
+pub(super) async fn log_dirs(admin: &Admin, partitions: Option<&[TopicPartition]>) -> Result<Vec<LogDirs>, RestError> {
+    let metadata = admin.cluster().refresh_patiently(Topics::None).await?;
+    let brokers: Vec<i32> = metadata.brokers.keys().copied().collect();
+    let asked: Vec<_> = brokers.iter().map(|&broker| admin.describe_log_dirs(broker, partitions)).collect();
+    let answers = join_all(asked).await;
+    let mut errors = answers.iter().filter_map(|answer| answer.as_ref().err());
+    match errors.find(|error| error.code() == Some(ErrorCode::ClusterAuthorizationFailed)) {
+        Some(error) => Err(error.clone().into()),
+        None => Ok(brokers.into_iter().zip(answers).collect()),
+    }
+}

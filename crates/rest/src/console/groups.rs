@@ -1,0 +1,167 @@
+//! Groups with their lag: all, or one with members and partitions. Deleting one, and moving its offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use dohle_client::admin::group_offsets::GroupOffsets;
+use dohle_client::admin::groups::GroupDescription;
+use dohle_client::admin::offsets::at;
+use dohle_client::cluster::Topics;
+use dohle_client::config::IsolationLevel::ReadUncommitted;
+use dohle_client::consumer::OffsetAndMetadata;
+use dohle_client::{Admin, ConsumerConfig, TopicPartition};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::topics::{self, offsets, with_leader};
+use crate::answer::{Answer, Parameters, json, no_content};
+use crate::body::RequestBody;
+use crate::caller::Caller;
+use crate::error::RestError;
+
+/// Names of groups stand in the query: a browser takes `..` out of a path.
+#[derive(Deserialize)]
+pub(super) struct Named {
+    group: String,
+}
+
+pub(super) async fn list(caller: Caller) -> Answer {
+    let admin = caller.clients().admin().await?;
+    // Groups are asked of the brokers that are known.
+    admin.cluster().refresh_patiently(Topics::None).await?;
+    let listed = admin.list_groups(&[], &[]).await?;
+    let names: Vec<String> = listed.iter().map(|listing| listing.id.clone()).collect();
+    let described = admin.describe_groups(&names).await?;
+    let committed = admin.list_group_offsets(&names).await?;
+    let partitions = committed.values().flatten().flat_map(GroupOffsets::keys).cloned().collect();
+    let ends = ends(&admin, partitions).await?;
+    let rows = listed.iter().map(|listing| {
+        let members = described.get(&listing.id).and_then(|group| Some(&group.as_ref().ok()?.members));
+        let offsets = committed.get(&listing.id).into_iter().flatten().flatten();
+        let assigned = members.into_iter().flatten().flat_map(|member| &member.assignment);
+        let topics: BTreeSet<&str> = offsets.clone().map(|(tp, _)| tp).chain(assigned).map(|tp| &*tp.topic).collect();
+        let lags = offsets.filter_map(|(tp, committed)| Some(lag(*ends.get(tp)?, committed.offset)));
+        json!({
+            "name": listing.id, "state": listing.state, "members": members.map(Vec::len),
+            "topics": topics, "lag": lags.reduce(i64::saturating_add),
+        })
+    });
+    Ok(json(&rows.collect::<Value>()))
+}
+
+pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<Named>) -> Answer {
+    let admin = caller.clients().admin().await?;
+    let description = describe(&admin, &group).await?;
+    let committed = committed(&admin, &group).await?;
+    let mut readers = BTreeMap::new();
+    for member in &description.members {
+        readers.extend(member.assignment.iter().map(|tp| (tp.clone(), &member.id)));
+    }
+    let all: BTreeSet<TopicPartition> = committed.keys().chain(readers.keys()).cloned().collect();
+    let ends = ends(&admin, all.clone()).await?;
+    let partitions = all.iter().map(|tp| {
+        let (offset, end) = (committed.get(tp).map(|committed| committed.offset), ends.get(tp).copied());
+        json!({
+            "topic": &*tp.topic, "partition": tp.partition, "committed": offset, "end": end,
+            "lag": end.zip(offset).map(|(end, offset)| lag(end, offset)), "member": readers.get(tp),
+        })
+    });
+    let members = description.members.iter().map(|member| {
+        json!({
+            "id": member.id, "instance": member.instance_id, "client": member.client_id, "host": member.host,
+            "partitions": member.assignment.iter().map(|tp| json!([&*tp.topic, tp.partition])).collect::<Value>(),
+        })
+    });
+    Ok(json(&json!({
+        "time_ms": now_ms(), "state": description.state, "assignor": description.assignor, "coordinator": description.coordinator,
+        "members": members.collect::<Value>(), "partitions": partitions.collect::<Value>(),
+    })))
+}
+
+pub(super) async fn delete(caller: Caller, Parameters(Named { group }): Parameters<Named>) -> Answer {
+    let admin = caller.clients().admin().await?;
+    must_be_empty(&admin, &group).await?;
+    let mut deleted = admin.delete_groups(std::slice::from_ref(&group)).await?;
+    deleted.remove(&group).ok_or_else(RestError::no_group)??;
+    Ok(no_content())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Reset {
+    group: String,
+    topic: String,
+    /// Milliseconds since 1970, -1 for the end, or -2 for the start.
+    time: i64,
+}
+
+/// All partitions of the topic, or none.
+pub(super) async fn reset(caller: Caller, body: RequestBody) -> Answer {
+    let reset: Reset = body.parse()?;
+    if reset.time < at::EARLIEST {
+        return Err(RestError::unprocessable("time must be milliseconds since 1970, -1 or -2"));
+    }
+    let admin = caller.clients().admin().await?;
+    must_be_empty(&admin, &reset.group).await?;
+    let topic = topics::describe(&admin, &reset.topic).await?;
+    let led = with_leader(&topic);
+    let mut found = offsets(&admin, &led, at::LATEST, ReadUncommitted).await?;
+    if found.len() < topic.partitions.len() {
+        return Err(RestError::unavailable(
+            "Some partitions of the topic have no leader. Nothing is changed.",
+        ));
+    }
+    let at_time = crate::offsets::offsets_at(&admin, &led.iter().map(|tp| (tp.clone(), reset.time)).collect()).await?;
+    found.extend(at_time.into_iter().filter(|(_, offset)| *offset >= 0));
+    let mut properties = caller.clients().consumer_properties();
+    properties.set("group.id", reset.group);
+    let config = ConsumerConfig::from_properties(&properties).map_err(RestError::kafka)?;
+    let offsets = found.into_iter().map(|(tp, offset)| (tp, OffsetAndMetadata::new(offset))).collect();
+    caller.clients().consumer(config).await?.commit_offsets(offsets).await?;
+    Ok(no_content())
+}
+
+async fn must_be_empty(admin: &Admin, group: &str) -> Result<(), RestError> {
+    if describe(admin, group).await?.members.is_empty() {
+        return Ok(());
+    }
+    Err(RestError::invalid_request("The group has members. Stop its consumers first."))
+}
+
+pub(super) async fn describe(admin: &Admin, group: &str) -> Result<GroupDescription, RestError> {
+    let mut described = admin.describe_groups(&[group.to_owned()]).await?;
+    let description = described.remove(group).ok_or_else(RestError::no_group)??;
+    Some(description).filter(|it| it.state != "Dead").ok_or_else(RestError::no_group)
+}
+
+pub(super) async fn committed(admin: &Admin, group: &str) -> Result<GroupOffsets, RestError> {
+    let mut committed = admin.list_group_offsets(&[group.to_owned()]).await?;
+    Ok(committed.remove(group).ok_or_else(RestError::no_group)??)
+}
+
+/// Of those among the partitions that exist and have a leader.
+pub(super) async fn ends(admin: &Admin, partitions: BTreeSet<TopicPartition>) -> Result<BTreeMap<TopicPartition, i64>, RestError> {
+    let mut names: Vec<Arc<str>> = partitions.iter().map(|tp| tp.topic.clone()).collect();
+    names.dedup();
+    if names.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let named = Topics::Named {
+        names: &names,
+        create_missing: false,
+    };
+    let metadata = admin.cluster().refresh_patiently(named).await?;
+    let led: Vec<TopicPartition> = partitions.into_iter().filter(|tp| metadata.leader(tp).is_some()).collect();
+    offsets(admin, &led, at::LATEST, ReadUncommitted).await
+}
+
+/// A client may commit any number.
+pub(super) fn lag(end: i64, committed: i64) -> i64 {
+    end.saturating_sub(committed).max(0)
+}
+
+pub(super) fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}

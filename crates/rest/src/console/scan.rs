@@ -1,0 +1,102 @@
+//! Reads a stretch of each of some partitions of one topic, for a limited time.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dohle_client::config::IsolationLevel;
+use dohle_client::consumer::StartAt;
+use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+use crate::caller::Caller;
+use crate::error::RestError;
+use crate::limits::{CONSOLE_PARTITION_BYTES, FETCH_BYTES_MAX};
+
+/// A stretch may end in markers of transactions, which wake no poll.
+const LOOK_AGAIN: Duration = Duration::from_millis(25);
+
+/// Offsets by the index of their partition.
+pub(super) type Stretches = BTreeMap<i32, Range<i64>>;
+
+pub(super) struct Scan {
+    consumer: Consumer,
+    topic: Arc<str>,
+    /// What is not read yet; no stretch is empty.
+    left: Stretches,
+    deadline: Instant,
+    _read: OwnedSemaphorePermit,
+}
+
+impl Scan {
+    pub(super) async fn begin(
+        caller: &Caller,
+        topic: Arc<str>,
+        mut stretches: Stretches,
+        isolation: IsolationLevel,
+        time_max: Duration,
+    ) -> Result<Scan, RestError> {
+        let read = caller.proxy.begin_read()?;
+        stretches.retain(|_, stretch| !stretch.is_empty());
+        let mut properties = caller.clients().consumer_properties();
+        // Retention may take the start of a stretch away.
+        properties.set("auto.offset.reset", "earliest");
+        properties.set("fetch.max.bytes", FETCH_BYTES_MAX.to_string());
+        // A fetch ahead of the last record ends at once, and leaves its connection to the next scan.
+        properties.set("fetch.max.wait.ms", "10");
+        let share = (FETCH_BYTES_MAX / stretches.len().max(1)).clamp(*CONSOLE_PARTITION_BYTES.start(), *CONSOLE_PARTITION_BYTES.end());
+        properties.set("max.partition.fetch.bytes", share.to_string());
+        let config = ConsumerConfig::from_properties(&properties).map_err(RestError::kafka)?;
+        let mut consumer = caller.clients().consumer(ConsumerConfig { isolation, ..config }).await?;
+        let starts = stretches.iter();
+        consumer.assign(starts.map(|(&index, stretch)| (TopicPartition::new(topic.clone(), index), StartAt::Offset(stretch.start))));
+        Ok(Scan {
+            consumer,
+            topic,
+            left: stretches,
+            deadline: Instant::now() + time_max,
+            _read: read,
+        })
+    }
+
+    /// More records, in order within each partition; `None` when all are read, or the time is up.
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<ConsumerRecord>>, RestError> {
+        if self.left.is_empty() || Instant::now() >= self.deadline {
+            return Ok(None);
+        }
+        // Records that are fetched already come without a wait, and the node's other tasks share this thread.
+        tokio::task::yield_now().await;
+        let mut records = self.consumer.poll(LOOK_AGAIN).await?;
+        records.retain(|record| {
+            self.left
+                .get(&record.partition)
+                .is_some_and(|stretch| stretch.contains(&record.offset))
+        });
+        let mut finished = Vec::new();
+        for (&index, stretch) in &mut self.left {
+            let position = self.consumer.position(&TopicPartition::new(self.topic.clone(), index));
+            stretch.start = stretch.start.max(position.unwrap_or_default());
+            finished.extend(stretch.is_empty().then_some(index));
+        }
+        self.give_up(&finished);
+        Ok(Some(records))
+    }
+
+    /// Reads no more of these partitions.
+    pub(super) fn give_up(&mut self, partitions: &[i32]) {
+        let before = self.left.len();
+        partitions.iter().for_each(|index| drop(self.left.remove(index)));
+        if self.left.len() < before {
+            let kept = self.left.iter();
+            let kept = kept.map(|(&index, stretch)| (TopicPartition::new(self.topic.clone(), index), StartAt::Offset(stretch.start)));
+            self.consumer.change_assignment(kept);
+        }
+    }
+
+    /// What is neither read nor given up.
+    pub(super) fn left(&self) -> &Stretches {
+        &self.left
+    }
+}

@@ -1,0 +1,189 @@
+//! One step of a search through several partitions: which matches make the page, and what is left for the next step.
+//!
+//! No match is lost or given twice: whatever does not fit into the page stays in the stretches that are left.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::scan::Stretches;
+
+/// A match, and what is shown of it.
+pub(super) struct Found<T> {
+    pub(super) partition: i32,
+    pub(super) offset: i64,
+    pub(super) time_ms: i64,
+    pub(super) shown: T,
+}
+
+pub(super) struct Search<T> {
+    /// All that is still to be searched.
+    all: Stretches,
+    /// The part of it that this step reads.
+    step: Stretches,
+    newest_first: bool,
+    page: usize,
+    /// By partition, in the order of offsets.
+    found: BTreeMap<i32, VecDeque<Found<T>>>,
+    count: usize,
+    /// By partition, the match next to the page that did not fit.
+    dropped: BTreeMap<i32, i64>,
+}
+
+impl<T> Search<T> {
+    /// Logs are read forwards. So a search for the newest reads the last `span` offsets of each partition, and then those before.
+    pub(super) fn new(all: Stretches, newest_first: bool, span: i64, page: usize) -> Search<T> {
+        let mut step = all.clone();
+        if newest_first {
+            for stretch in step.values_mut() {
+                stretch.start = stretch.start.max(stretch.end.saturating_sub(span));
+            }
+        }
+        Search {
+            all,
+            step,
+            newest_first,
+            page,
+            found: BTreeMap::new(),
+            count: 0,
+            dropped: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn step(&self) -> &Stretches {
+        &self.step
+    }
+
+    /// Matches come in order within each partition. A few pages of them are held at most.
+    pub(super) fn add(&mut self, found: Found<T>) {
+        if self.newest_first || !self.dropped.contains_key(&found.partition) {
+            self.found.entry(found.partition).or_default().push_back(found);
+            self.count += 1;
+        }
+        if self.count >= 4 * self.page {
+            for kept in self.take_page() {
+                let of_partition = self.found.entry(kept.partition).or_default();
+                if self.newest_first {
+                    of_partition.push_front(kept);
+                } else {
+                    of_partition.push_back(kept);
+                }
+                self.count += 1;
+            }
+        }
+    }
+
+    /// Partitions whose further records cannot get into the page.
+    pub(super) fn satisfied(&self) -> Vec<i32> {
+        self.dropped.keys().copied().filter(|_| !self.newest_first).collect()
+    }
+
+    /// The page, and what is left to search. `unread` is what the step had no time for.
+    pub(super) fn finish(mut self, unread: &Stretches) -> (Vec<Found<T>>, Stretches) {
+        if self.newest_first {
+            // Newer matches may follow these.
+            self.found.retain(|index, _| !unread.contains_key(index));
+        }
+        let page = self.take_page();
+        for (index, stretch) in &mut self.all {
+            let dropped = self.dropped.get(index).copied();
+            if !self.newest_first {
+                stretch.start = dropped.or(unread.get(index).map(|unread| unread.start)).unwrap_or(stretch.end);
+            } else if !unread.contains_key(index) {
+                stretch.end = dropped.map_or(self.step[index].start, |offset| offset + 1);
+            }
+        }
+        self.all.retain(|_, stretch| !stretch.is_empty());
+        (page, self.all)
+    }
+
+    /// Merges the partitions by time, and drops the rest.
+    fn take_page(&mut self) -> Vec<Found<T>> {
+        let newest_first = self.newest_first;
+        let pop = |found: &mut VecDeque<Found<T>>| if newest_first { found.pop_back() } else { found.pop_front() };
+        let mut page = Vec::new();
+        while page.len() < self.page {
+            let lists = self.found.values_mut().filter(|found| !found.is_empty());
+            let first = if newest_first {
+                lists.max_by_key(|found| found.back().map(|next| next.time_ms))
+            } else {
+                lists.min_by_key(|found| found.front().map(|next| next.time_ms))
+            };
+            let Some(next) = first.and_then(pop) else { break };
+            page.push(next);
+        }
+        for (index, mut rest) in std::mem::take(&mut self.found) {
+            self.dropped.extend(pop(&mut rest).map(|next| (index, next.offset)));
+        }
+        self.count = 0;
+        page
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    /// For each offset of each partition the time of its record, if that matches.
+    type Logs = Vec<Vec<Option<i64>>>;
+
+    /// All pages, where a step has time for `patience` offsets.
+    fn pages(logs: &Logs, newest_first: bool, span: i64, page: usize, patience: usize) -> Vec<(i32, i64)> {
+        let mut left: Stretches = (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
+        let mut all = Vec::new();
+        while !left.is_empty() {
+            let mut search = Search::new(left, newest_first, span, page);
+            let mut unread = search.step().clone();
+            for _ in 0..patience {
+                unread.retain(|index, stretch| !stretch.is_empty() && !search.satisfied().contains(index));
+                let Some((&partition, stretch)) = unread.iter_mut().next() else {
+                    break;
+                };
+                let offset = stretch.next().unwrap();
+                if let Some(time_ms) = logs[partition as usize][offset as usize] {
+                    search.add(Found {
+                        partition,
+                        offset,
+                        time_ms,
+                        shown: (),
+                    });
+                }
+            }
+            unread.retain(|_, stretch| !stretch.is_empty());
+            let (found, rest) = search.finish(&unread);
+            assert!(found.len() <= page);
+            all.extend(found.iter().map(|found| (found.partition, found.offset)));
+            left = rest;
+        }
+        all
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+        #[test]
+        fn every_match_comes_once_and_in_the_order_of_its_partition(
+            logs in prop::collection::vec(prop::collection::vec(prop::option::of(0..20i64), 0..40), 1..5),
+            newest_first: bool, span in 1..30usize, page in 1..6usize, spare in 0..80usize,
+        ) {
+            let found = pages(&logs, newest_first, span as i64, page, span + spare);
+            for (index, log) in (0..).zip(&logs) {
+                let mut expected: Vec<i64> = (0..).zip(log).filter_map(|(offset, time)| time.map(|_| offset)).collect();
+                if newest_first {
+                    expected.reverse();
+                }
+                let of_partition: Vec<i64> = found.iter().filter(|found| found.0 == index).map(|found| found.1).collect();
+                prop_assert_eq!(of_partition, expected);
+            }
+        }
+    }
+
+    #[test]
+    fn partitions_are_merged_by_time() {
+        let logs = vec![vec![Some(1), Some(4), Some(5)], vec![Some(2), Some(3), Some(6)]];
+        let mut oldest_first = vec![(0, 0), (1, 0), (1, 1), (0, 1), (0, 2), (1, 2)];
+        assert_eq!(pages(&logs, false, 2, 2, 100), oldest_first);
+        oldest_first.reverse();
+        assert_eq!(pages(&logs, true, 2, 2, 100), oldest_first);
+    }
+}

@@ -1,0 +1,119 @@
+//! Topics: all of them in few bytes, their sizes, and the partitions of one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use dohle_client::admin::offsets::at;
+use dohle_client::cluster::Topics;
+use dohle_client::cluster_metadata::Topic;
+use dohle_client::config::IsolationLevel;
+use dohle_client::{Admin, ClientError, TopicPartition};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::cluster::{LogDirs, log_dirs};
+use crate::answer::{Answer, Parameters, check_topic, json};
+use crate::caller::Caller;
+use crate::error::RestError;
+
+/// A row for each: name, whether it is internal, partitions, replicas, partitions that are offline, and those that lack a replica.
+pub(super) async fn list(caller: Caller) -> Answer {
+    let metadata = caller.clients().cluster().await?.refresh_patiently(Topics::All).await?;
+    let rows = metadata.topics.values().map(|topic| {
+        let partitions = &topic.partitions;
+        let led = || partitions.iter().filter(|partition| partition.leader >= 0);
+        let lacking = led().filter(|partition| partition.in_sync.len() < partition.replicas.len());
+        let replicas = partitions.first().map_or(0, |partition| partition.replicas.len());
+        let offline = partitions.len() - led().count();
+        (
+            &*topic.name,
+            topic.is_internal,
+            partitions.len(),
+            replicas,
+            offline,
+            lacking.count(),
+        )
+    });
+    Ok(json(&rows.collect::<Vec<_>>()))
+}
+
+/// Pairs of a name and the bytes of one copy of the topic.
+pub(super) async fn sizes(caller: Caller) -> Answer {
+    let partitions = largest_replicas(log_dirs(&caller.clients().admin().await?, None).await?);
+    let mut topics: BTreeMap<&str, i64> = BTreeMap::new();
+    for (tp, bytes) in &partitions {
+        *topics.entry(&tp.topic).or_default() += bytes;
+    }
+    Ok(json(&Vec::from_iter(topics)))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Named {
+    topic: String,
+}
+
+pub(super) async fn get(caller: Caller, Parameters(named): Parameters<Named>) -> Answer {
+    let admin = caller.clients().admin().await?;
+    let topic = describe(&admin, &named.topic).await?;
+    let led = with_leader(&topic);
+    let starts = offsets(&admin, &led, at::EARLIEST, IsolationLevel::ReadUncommitted).await?;
+    let ends = offsets(&admin, &led, at::LATEST, IsolationLevel::ReadUncommitted).await?;
+    // Sizes need a right on the cluster, which the reader of a topic may lack.
+    let sizes = largest_replicas(log_dirs(&admin, Some(&led)).await.unwrap_or_default());
+    let partitions = topic.partitions.iter().map(|partition| {
+        let tp = TopicPartition::new(topic.name.clone(), partition.index);
+        json!({
+            "partition": partition.index, "leader": partition.leader, "replicas": partition.replicas, "in_sync": partition.in_sync,
+            "start": starts.get(&tp), "end": ends.get(&tp), "size": sizes.get(&tp),
+        })
+    });
+    Ok(json(
+        &json!({"is_internal": topic.is_internal, "partitions": partitions.collect::<Value>()}),
+    ))
+}
+
+/// As the cluster has it now.
+pub(super) async fn describe(admin: &Admin, name: &str) -> Result<Topic, RestError> {
+    check_topic(name)?;
+    let names = [Arc::from(name)];
+    let named = Topics::Named {
+        names: &names,
+        create_missing: false,
+    };
+    let metadata = admin.cluster().refresh_patiently(named).await?;
+    let topic = metadata.topics.get(name).ok_or_else(RestError::topic_not_hosted)?;
+    if topic.partitions.is_empty() {
+        ClientError::check(topic.error.code(), None)?;
+    }
+    Ok(topic.clone())
+}
+
+/// A question about one of the others would wait for its leader.
+pub(super) fn with_leader(topic: &Topic) -> Vec<TopicPartition> {
+    let led = topic.partitions.iter().filter(|partition| partition.leader >= 0);
+    led.map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
+        .collect()
+}
+
+/// At a time, or at one of [`at`]. Partitions without an answer are left out, and so are those where no record is that late.
+pub(super) async fn offsets(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+    time_ms: i64,
+    isolation: IsolationLevel,
+) -> Result<BTreeMap<TopicPartition, i64>, RestError> {
+    let wanted = partitions.iter().map(|tp| (tp.clone(), time_ms)).collect();
+    let found = admin.list_offsets(&wanted, isolation).await?.into_iter();
+    let found = found.filter_map(|(tp, found)| Some((tp, found.ok()?.offset)));
+    Ok(found.filter(|(_, offset)| *offset >= 0).collect())
+}
+
+fn largest_replicas(brokers: Vec<LogDirs>) -> BTreeMap<TopicPartition, i64> {
+    let dirs = brokers.into_iter().flat_map(|(_, dirs)| dirs.unwrap_or_default());
+    let mut sizes = BTreeMap::new();
+    for replica in dirs.flat_map(|dir| dir.replicas) {
+        let size = sizes.entry(replica.partition).or_default();
+        *size = replica.size_bytes.max(*size);
+    }
+    sizes
+}
