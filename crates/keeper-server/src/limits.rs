@@ -59,9 +59,6 @@ pub(crate) const PEER_CONNECTIONS_MAX: usize = 3 * MEMBERS_MAX;
 /// A member that is asked whether it is there has answered within this time.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A leader that could not give its group the members of `/zookeeper/config` tries again after this time.
-pub(crate) const SETTLE_RETRY: Duration = Duration::from_secs(1);
-
 /// Another member is connected, and has introduced itself, within this time.
 pub(crate) const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 

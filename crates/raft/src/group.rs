@@ -299,12 +299,12 @@ impl<R: Runtime> Group<R> {
 
     /// Sends the log to all these members. Their voters become the only ones when most of them have caught up. Earlier members still get the log, and this node
     /// goes on leading, until [`Group::dismiss_others`].
-    pub async fn admit(&self, members: &Members) -> Result<(), VoterChangeError> {
+    pub(crate) async fn admit(&self, members: &Members) -> Result<(), VoterChangeError> {
         self.voter_for_change()?.admit(members).await
     }
 
     /// Ends a change that [`Group::admit`] has made: only these members get the log. A leader without a vote hands over instead, and leaves that to the next one.
-    pub async fn dismiss_others(&self, members: &Members) -> Result<(), VoterChangeError> {
+    pub(crate) async fn dismiss_others(&self, members: &Members) -> Result<(), VoterChangeError> {
         self.voter_for_change()?.dismiss_others(members).await
     }
 

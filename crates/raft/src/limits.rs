@@ -115,5 +115,8 @@ pub const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Members have this time to learn what was committed last, before they are dismissed or their leader leaves.
 pub const DISMISSAL_PAUSE: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
 
+/// A leader that could not give its group the members that the machine names tries again after this time.
+pub const SETTLE_RETRY: Duration = Duration::from_secs(1);
+
 /// No batch that we write is larger; one that claims to be is damaged.
 pub const BATCH_RECORD_BYTES_MAX: usize = SEGMENT_BYTES as usize;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{AsyncRuntime, BasicNode, ChangeMembers, RaftMetrics};
+use openraft::{BasicNode, ChangeMembers, RaftMetrics};
 
 use crate::limits;
 use crate::runtime::Runtime;
@@ -45,7 +45,6 @@ impl<R: Runtime> Voter<R> {
         let _one_at_a_time = self.change_of_voters.try_lock().map_err(|_| VoterChangeError::UnderWay)?;
         let present = self.settled_members()?;
         if !present.voters.contains(&self.identity.node_id) {
-            R::Async::sleep(limits::DISMISSAL_PAUSE).await;
             let voters = present.voters.iter().map(|id| self.contacts.voter(*id));
             if let Some(next) = voters.max_by_key(|voter| (voter.log_end_offset, voter.last_fetch_ms)) {
                 let asked = self.raft.trigger().transfer_leader(next.node_id).await;
@@ -56,7 +55,6 @@ impl<R: Runtime> Voter<R> {
         let others = present.addresses.into_keys().filter(|id| !wanted.addresses.contains_key(id));
         let others: BTreeSet<NodeId> = others.collect();
         if !others.is_empty() {
-            R::Async::sleep(limits::DISMISSAL_PAUSE).await;
             self.change(ChangeMembers::RemoveNodes(others), true).await?;
         }
         Ok(())
