@@ -20,6 +20,8 @@ enum World {
     Keeper(Machines),
     /// The metadata quorum: the real code, on simulated networks and disks
     Quorum(Quorum),
+    /// Keeper's changes of members: the real Raft group, on the same networks and disks
+    Reconfig(Quorum),
 }
 
 #[derive(Debug, Args)]
@@ -60,16 +62,17 @@ fn main() -> Result<()> {
         World::Cluster(arguments) => run_cluster(&arguments),
         World::Transactions(arguments) => run_transactions(&arguments),
         World::Keeper(arguments) => run_keeper(&arguments),
-        World::Quorum(arguments) => run_quorum(&arguments),
+        World::Quorum(arguments) => run_quorum(&arguments, quorum::run, quorum::replay_command),
+        World::Reconfig(arguments) => run_quorum(&arguments, quorum::reconfig::run, quorum::reconfig::replay_command),
     }
 }
 
-fn run_quorum(arguments: &Quorum) -> Result<()> {
+fn run_quorum(arguments: &Quorum, run: fn(u64, bool) -> Outcome, replay_command: fn(u64) -> String) -> Result<()> {
     if let Some(seed) = arguments.seed {
-        return report_seed(seed, quorum::run(seed, arguments.trace));
+        return report_seed(seed, run(seed, arguments.trace));
     }
-    let summary = seeds::run(0..arguments.seeds, |seed| quorum::run(seed, false));
-    report(&summary, quorum::replay_command)
+    let summary = seeds::run(0..arguments.seeds, |seed| run(seed, false));
+    report(&summary, replay_command)
 }
 
 fn run_cluster(arguments: &Machines) -> Result<()> {

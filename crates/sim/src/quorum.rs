@@ -9,22 +9,28 @@ use openraft::AsyncRuntime;
 use openraft_rt_sim::SimRuntime;
 
 use crate::outcome::Outcome;
+use crate::violation::Violation;
 use check::Checker;
 use world::World;
 
 mod check;
 mod client;
 mod network;
+pub mod reconfig;
 mod surroundings;
 mod world;
 
 /// Runs the world of one seed.
 pub fn run(seed: u64, print: bool) -> Outcome {
+    simulate(seed, print, |checker| World::new(seed, checker).run())
+}
+
+fn simulate<F: Future<Output = Result<(), Violation>>>(seed: u64, print: bool, world: impl FnOnce(Checker) -> F) -> Outcome {
     surroundings::reseed(seed);
     let checker = Checker::new(print);
     // The runtime ends last: what the nodes have left behind belongs to it.
     let mut runtime = SimRuntime::with_seed(seed);
-    let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(World::new(seed, checker.clone()).run())));
+    let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(world(checker.clone()))));
     let (mut outcome, violation) = checker.outcome();
     outcome.violation = match result {
         Ok(result) => violation.or(result.err().map(|violation| violation.0)),

@@ -1,13 +1,31 @@
 //! The world of the quorum: slower than the others, because real code runs in it. `DOHLE_QUORUM_SEEDS` says how many seeds.
 
+use dohle_sim::quorum::reconfig;
 use dohle_sim::{quorum, seeds};
 
 const SEEDS: u64 = 60;
 
+fn seed_count() -> u64 {
+    std::env::var("DOHLE_QUORUM_SEEDS").map_or(SEEDS, |text| text.parse().expect("DOHLE_QUORUM_SEEDS is a number"))
+}
+
+#[test]
+fn no_change_of_members_breaks_a_promise() {
+    let summary = seeds::run(0..seed_count(), |seed| reconfig::run(seed, false));
+    for (seed, violation) in &summary.failures {
+        println!("seed {seed}: {violation}\n  replay: {}", reconfig::replay_command(*seed));
+    }
+    assert!(summary.failures.is_empty(), "{:#?}", summary.failures);
+    // A run that never comes to these would prove little: changes that are made, and others whose leader ends.
+    for outcome in [("Reconfig", 0), ("Reconfig", 2), ("Write", 0), ("Kill", 0), ("Cut", 0)] {
+        assert!(summary.seen.contains_key(&outcome), "{outcome:?} was never seen");
+    }
+    assert_eq!(reconfig::run(1, false), reconfig::run(1, false));
+}
+
 #[test]
 fn i13_no_seed_breaks_a_promise() {
-    let count = std::env::var("DOHLE_QUORUM_SEEDS").map_or(SEEDS, |text| text.parse().expect("DOHLE_QUORUM_SEEDS is a number"));
-    let summary = seeds::run(0..count, |seed| quorum::run(seed, false));
+    let summary = seeds::run(0..seed_count(), |seed| quorum::run(seed, false));
     for (seed, violation) in &summary.failures {
         println!("seed {seed}: {violation}\n  replay: {}", quorum::replay_command(*seed));
     }

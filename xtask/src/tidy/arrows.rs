@@ -28,6 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-metadata",
             "dohle-storage",
             "dohle-quorum",
+            "dohle-raft",
             "dohle-replication",
         ],
     ),
@@ -35,7 +36,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-raft", &["dohle-protocol", "dohle-storage"]),
     (
         "dohle-keeper-server",
-        &["dohle-keeper", "dohle-protocol", "dohle-raft", "dohle-storage", "dohle-text"],
+        &[
+            "dohle-keeper",
+            "dohle-protocol",
+            "dohle-raft",
+            "dohle-storage",
+            "dohle-text",
+            "dohle-tls",
+        ],
     ),
     ("dohle-quorum", &["dohle-protocol", "dohle-storage", "dohle-metadata", "dohle-raft"]),
     (

@@ -52,7 +52,7 @@ impl Checker {
         seen.trace.line(elapsed_ms(), format_args!("{what} {details}"));
     }
 
-    fn violated(&self, what: String) {
+    pub(super) fn violated(&self, what: String) {
         let mut seen = self.0.lock();
         seen.trace.line(elapsed_ms(), format_args!("VIOLATION {what}"));
         seen.violation.get_or_insert(what);

@@ -13,13 +13,25 @@ use openraft_rt_sim::SimRuntime;
 use parking_lot::Mutex;
 
 use super::surroundings::{Simulated, chance};
+use crate::random::Random;
+
+/// A node, as others reach it.
+pub(super) trait Served: Send + Sync + 'static {
+    fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes>;
+}
+
+impl Served for Quorum<Simulated> {
+    fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(self.serve(request))
+    }
+}
 
 #[derive(Clone, Default)]
 pub(super) struct Network(Arc<Mutex<Links>>);
 
 #[derive(Default)]
 struct Links {
-    nodes: BTreeMap<NodeId, (Weak<Quorum<Simulated>>, Life)>,
+    nodes: BTreeMap<NodeId, (Weak<dyn Served>, Life)>,
     cut: BTreeSet<(NodeId, NodeId)>,
     loss_per_mille: u32,
     delay_us_max: i64,
@@ -52,12 +64,28 @@ impl Network {
         })
     }
 
-    pub(super) fn connect(&self, node_id: NodeId, quorum: &Arc<Quorum<Simulated>>, life: &Life) {
-        self.0.lock().nodes.insert(node_id, (Arc::downgrade(quorum), life.clone()));
+    pub(super) fn connect(&self, node_id: NodeId, node: &Arc<impl Served>, life: &Life) {
+        let node = Arc::downgrade(node);
+        self.0.lock().nodes.insert(node_id, (node, life.clone()));
     }
 
-    pub(super) fn cut(&self, from: NodeId, to: NodeId) {
-        self.0.lock().cut.insert((from, to));
+    /// Cuts the links of a node: both `ways` (0), those to it (1), or those from it (2).
+    pub(super) fn isolate(&self, id: NodeId, everybody: &[NodeId], ways: usize) {
+        let cut = &mut self.0.lock().cut;
+        for other in everybody.iter().filter(|other| **other != id) {
+            if ways != 1 {
+                cut.insert((id, *other));
+            }
+            if ways != 2 {
+                cut.insert((*other, id));
+            }
+        }
+    }
+
+    pub(super) fn draw_quality(&self, random: &mut Random) {
+        let loss = *random.pick(&[0, 0, 10, 50]);
+        let delay_us_max = *random.pick(&[500, 2_000, 10_000, 40_000]);
+        self.set_quality(loss, delay_us_max);
     }
 
     pub(super) fn set_quality(&self, loss_per_mille: u32, delay_us_max: i64) {
@@ -70,7 +98,7 @@ impl Network {
     }
 
     /// Takes the time of one way; nothing if the message is lost.
-    async fn travel(&self, from: NodeId, to: NodeId) -> Option<(Arc<Quorum<Simulated>>, Life)> {
+    async fn travel(&self, from: NodeId, to: NodeId) -> Option<(Arc<dyn Served>, Life)> {
         let (loss, delay_us_max) = {
             let links = self.0.lock();
             (links.loss_per_mille, links.delay_us_max)
@@ -109,11 +137,11 @@ impl Peers for Exit {
                 let (node, request, network) = (Arc::clone(&node), request.clone(), network.clone());
                 drop(SimRuntime::spawn(async move {
                     network.travel(from, to).await;
-                    node.serve(request).await;
+                    node.answer(request).await;
                 }));
             }
             // What has arrived is carried out although nobody waits any more.
-            let answer = SimRuntime::spawn(async move { node.serve(request).await }).await;
+            let answer = SimRuntime::spawn(async move { node.answer(request).await }).await;
             let answer = answer.map_err(|error| PeerError::Unreachable(error.to_string()))?;
             if !other_life.goes_on() || network.travel(to, from).await.is_none() {
                 SimRuntime::sleep(timeout).await;

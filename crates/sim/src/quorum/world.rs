@@ -49,7 +49,7 @@ impl World {
     }
 
     pub(super) async fn run(mut self) -> Result<(), Violation> {
-        self.set_quality();
+        self.network.draw_quality(&mut self.random);
         for id in self.everybody() {
             self.start(id).await?;
         }
@@ -130,12 +130,6 @@ impl World {
         self.checker.line("kill", 0, format_args!("{id}"), "Kill");
     }
 
-    fn set_quality(&mut self) {
-        let loss = *self.random.pick(&[0, 0, 10, 50]);
-        let delay_us_max = *self.random.pick(&[500, 2_000, 10_000, 40_000]);
-        self.network.set_quality(loss, delay_us_max);
-    }
-
     async fn break_something(&mut self) -> Result<(), Violation> {
         let everybody = self.everybody();
         let id = *self.random.pick(&everybody);
@@ -153,7 +147,7 @@ impl World {
                 self.network.heal();
                 self.checker.line("heal", 0, format_args!(""), "Heal");
             }
-            9 => self.set_quality(),
+            9 => self.network.draw_quality(&mut self.random),
             10 => self.change_voters(id),
             _ if self.random.chance(100) => everybody.into_iter().for_each(|id| self.kill(id)),
             _ => self.transfer(id),
@@ -163,14 +157,7 @@ impl World {
 
     fn cut(&mut self, id: NodeId, everybody: &[NodeId]) {
         let ways = self.random.below(3);
-        for other in everybody.iter().filter(|other| **other != id) {
-            if ways != 1 {
-                self.network.cut(id, *other);
-            }
-            if ways != 2 {
-                self.network.cut(*other, id);
-            }
-        }
+        self.network.isolate(id, everybody, ways);
         self.checker.line("cut", ways as i16, format_args!("{id} {ways}"), "Cut");
     }
 

@@ -1,0 +1,28 @@
+//! The world of keeper's `reconfig`: the real `dohle-raft` exchanges any members for any others, on the network and disks of the quorum's world.
+//!
+//! Start with `world.rs`. `member.rs` is what keeper's service does around the group, `ledger.rs` the machine, `clients.rs` the operator.
+
+use std::ops::RangeInclusive;
+
+use dohle_raft::NodeId;
+
+use crate::outcome::Outcome;
+use world::World;
+
+mod clients;
+mod ledger;
+mod member;
+mod world;
+
+/// All that may become members.
+const NODES: RangeInclusive<NodeId> = 1..=6;
+
+/// Runs the world of one seed.
+pub fn run(seed: u64, print: bool) -> Outcome {
+    super::simulate(seed, print, |checker| World::new(seed, checker).run())
+}
+
+/// How to see it again.
+pub fn replay_command(seed: u64) -> String {
+    format!("cargo run -p dohle-sim -- reconfig --seed {seed} --trace")
+}

@@ -1,0 +1,140 @@
+//! Somebody who writes, an operator who changes the members, and what they were told.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use dohle_raft::NodeId;
+use openraft::AsyncRuntime;
+use openraft_rt_sim::SimRuntime;
+use parking_lot::Mutex;
+
+use super::NODES;
+use super::ledger::{Record, Roster};
+use super::member::{Answer, LOOK_MS, Member};
+use crate::quorum::check::Checker;
+use crate::quorum::network::Life;
+use crate::quorum::surroundings::{chance, sleep_ms};
+
+/// Long enough for a leader that has lost its vote to have handed over.
+const HANDED_OVER_MS: i64 = 3_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Told {
+    numbers: u16,
+    pub(super) committed: Vec<Record>,
+    pub(super) refused: Vec<Record>,
+    /// The nodes that the operator must keep, with a bit for each: those of the last change that was answered, and of all requests since.
+    pub(super) needed: u8,
+    /// The operator waits for an answer.
+    pub(super) is_waiting: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Clients {
+    /// Those that run.
+    pub(super) nodes: Arc<Mutex<BTreeMap<NodeId, Arc<Member>>>>,
+    pub(super) told: Arc<Mutex<Told>>,
+    pub(super) checker: Checker,
+    pub(super) enough: Life,
+    /// Nothing fails in this world, so no change may.
+    pub(super) is_calm: bool,
+}
+
+impl Clients {
+    /// The newest of those that take themselves for it.
+    pub(super) fn leader(&self) -> Option<(NodeId, Arc<Member>)> {
+        let nodes = self.nodes.lock();
+        let leaders = nodes.iter().filter_map(|(id, node)| Some((node.term()?, *id, Arc::clone(node))));
+        leaders.max_by_key(|(term, ..)| *term).map(|(_, id, node)| (id, node))
+    }
+
+    fn record(&self, roster: Option<Roster>) -> Record {
+        let mut told = self.told.lock();
+        told.numbers += 1;
+        let number = told.numbers;
+        Record { number, roster }
+    }
+
+    /// Whether it is committed.
+    pub(super) async fn write(&self) -> bool {
+        let Some((_, leader)) = self.leader() else { return false };
+        let record = self.record(None);
+        let written = SimRuntime::timeout(std::time::Duration::from_secs(1), leader.write(record)).await;
+        let is_committed = matches!(written, Ok(true));
+        if is_committed {
+            self.told.lock().committed.push(record);
+        }
+        let code = i16::from(!is_committed);
+        self.checker
+            .line("write", code, format_args!("{} {is_committed}", record.number), "Write");
+        is_committed
+    }
+
+    pub(super) async fn keep_writing(self) {
+        while self.enough.goes_on() {
+            self.write().await;
+            sleep_ms(chance(|random| random.between(20..=300))).await;
+        }
+    }
+
+    /// One change after the other: as a script asks for them, or a person.
+    pub(super) async fn operate(self) {
+        let mut is_script = false;
+        while self.enough.goes_on() {
+            let Some((id, leader)) = self.leader() else {
+                sleep_ms(LOOK_MS).await;
+                continue;
+            };
+            self.change(id, &leader).await;
+            drop(leader);
+            is_script = !is_script && chance(|random| random.chance(700));
+            let pause_ms = chance(|random| match (is_script, self.is_calm) {
+                (true, _) => random.between(0..=300),
+                (false, true) => HANDED_OVER_MS,
+                (false, false) => random.between(0..=HANDED_OVER_MS),
+            });
+            sleep_ms(pause_ms).await;
+        }
+    }
+
+    async fn change(&self, id: NodeId, leader: &Member) {
+        let roster = draw_roster();
+        let record = self.record(Some(roster));
+        {
+            let mut told = self.told.lock();
+            told.needed |= roster.members;
+            told.is_waiting = true;
+        }
+        let asked = roster.members();
+        let shown = format!("voters {:?} of {:?} at {id}", asked.voters, asked.addresses.keys());
+        self.checker.line("ask", 0, format_args!("{shown}"), "Ask");
+        let answer = leader.reconfig(record).await;
+        self.checker.line("answer", answer as i16, format_args!("{answer:?}"), "Reconfig");
+        if self.is_calm && answer != Answer::Done {
+            self.checker
+                .violated(format!("nothing has failed, and the change to {shown} is {answer:?}"));
+        }
+        let mut told = self.told.lock();
+        told.is_waiting = false;
+        match answer {
+            Answer::Done => {
+                told.committed.push(record);
+                told.needed = roster.members;
+            }
+            Answer::Refused => told.refused.push(record),
+            Answer::Lost => {}
+        }
+    }
+}
+
+/// Any voters, and now and then observers.
+fn draw_roster() -> Roster {
+    chance(|random| {
+        let mut some = |per_mille| NODES.filter(|_| random.chance(per_mille)).fold(0, |set, id| set | 1 << id);
+        let voters = std::iter::repeat_with(|| some(450))
+            .find(|set| *set != 0)
+            .expect("there is no end to them");
+        let members = voters | some(150);
+        Roster { voters, members }
+    })
+}
