@@ -202,4 +202,6 @@ def test_the_chain_of_franz_go(tmp_path, own, request):
 def test_the_last_epochs_of_a_producer(nodes):
     """More than 32,000 of them come before."""
     done = dohle("prove", nodes.bootstrap, "--only", "T9", check=False, timeout=700)
-    assert done.returncode == 0, done.stdout + done.stderr
+    print(done.stdout, done.stderr)
+    assert "2 held, 0 broken" in done.stdout
+    assert done.stdout.count("after an election" if len(nodes.members) > 1 else "with one coordinator") == 2

@@ -53,6 +53,10 @@ struct ProveArgs {
     /// Shell command that kills the broker whose id is in $BROKER_ID, and starts it again; for schedules that need a crash
     #[arg(long, value_name = "COMMAND")]
     restart_command: Option<String>,
+    /// Shell command that stops the broker whose id is in $BROKER_ID, damages the *.snapshot files in its directory $PARTITION, and starts it
+    /// again; for T12
+    #[arg(long, value_name = "COMMAND")]
+    damage_command: Option<String>,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -84,6 +88,7 @@ async fn prove(args: &ProveArgs, schedules: &[&'static Schedule]) -> anyhow::Res
         name: format!("{PREFIX}-{}-{}-{generation}", &run[..8], schedule.name.to_lowercase()).into(),
         patience: Duration::from_secs(args.timeout),
         restart_command: args.restart_command.as_deref().map(Arc::from),
+        damage_command: args.damage_command.as_deref().map(Arc::from),
         is_asked_for: !args.only.is_empty(),
     };
     let tried = schedules

@@ -73,6 +73,37 @@ async fn begin_until(producer: &mut Producer, is_over: &Cell<bool>) -> Result<()
     }
 }
 
+/// T12: each replica of a partition starts with damaged snapshots of its producers. What they said is in the log, too.
+pub(super) async fn damaged_snapshot(stage: Stage) -> Trial {
+    let Some(command) = stage.damage_command.clone() else {
+        return Failure::not_applicable("the protocol does not reach the files of a broker: there is no --damage-command");
+    };
+    let (assignment, tp) = (replicated(&stage.brokers().await?), stage.partition(0));
+    stage.set_up(assignment.clone()).await?;
+    let mut producer = stage.producer("a", LONG).await?;
+    producer.write(0, "committed").await?;
+    producer.commit().await?;
+    producer.write(0, "aborted").await?;
+    producer.abort().await?;
+    stage.settled().await?;
+    let open_since = stage.ends(0).await?.high_watermark;
+    producer.write(0, "open").await?;
+    let repeated = producer.record(0, "repeated");
+    producer.send(0, &repeated).await?;
+    for broker in &assignment[0] {
+        stage.crash(*broker, &tp, &command).await?;
+        stage.wait_in_sync(&tp).await?;
+    }
+    // Its answer was lost.
+    producer.send(0, &repeated).await?;
+    if stage.ends(0).await?.last_stable > open_since {
+        return Failure::broken("readers see a transaction that is open");
+    }
+    producer.write(0, "last").await?;
+    producer.commit().await?;
+    stage.expect([&["committed", "open", "repeated", "last"], &[]]).await
+}
+
 /// T13: a partition has no leader when transactions with its records are committed.
 pub(super) async fn commit_without_a_leader(stage: Stage) -> Trial {
     let Some(command) = stage.restart_command.clone() else {
@@ -84,7 +115,7 @@ pub(super) async fn commit_without_a_leader(stage: Stage) -> Trial {
         return Failure::not_applicable("the cluster lists no brokers");
     };
     stage.set_up(vec![vec![first], vec![last]]).await?;
-    let crash = async { stage.crash(last, &command).await.map(|()| "after a crash") };
+    let crash = async { stage.crash(last, &stage.partition(1), &command).await.map(|()| "after a crash") };
     let (how, _) = commit_during(&stage, crash).await?;
     Ok(format!("{how}, readers see what was committed, whole, and nothing else"))
 }
@@ -92,8 +123,8 @@ pub(super) async fn commit_without_a_leader(stage: Stage) -> Trial {
 /// T14: the coordinator changes while transactions are committed.
 pub(super) async fn coordinator_lost_at_the_end(stage: Stage) -> Trial {
     let brokers = stage.brokers().await?;
-    if brokers.len() == 1 {
-        return Failure::not_applicable("there is one broker, see T13");
+    if brokers.len() == 1 && stage.restart_command.is_none() {
+        return Failure::not_applicable("there is one broker, and no --restart-command");
     }
     // Readers are to wait for the coordinator only.
     stage.set_up(replicated(&brokers)).await?;

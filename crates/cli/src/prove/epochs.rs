@@ -7,6 +7,8 @@ use tokio::time::Instant;
 use super::Trial;
 use super::dialect::Generation;
 use super::failure::Failure;
+use super::leaders::TRANSACTION_STATE;
+use super::producer::Producer;
 use super::stage::{LONG, SHORT, Stage};
 
 /// The last epoch that a producer is given. Then it gets another id.
@@ -18,7 +20,7 @@ const WEAR_OUT_MAX: Duration = Duration::from_secs(60);
 /// So many are tried before it is foreseen how long they take.
 const TRIED: i16 = 1000;
 
-/// T9: the last epochs of a producer meet a timeout, a new client, and answers that are lost.
+/// T9: the last epochs of a producer meet a timeout, a new client, answers that are lost, and another coordinator.
 pub(super) async fn last_epochs(stage: Stage) -> Trial {
     stage.set_up(Vec::new()).await?;
     let mut producer = stage.producer("a", SHORT).await?;
@@ -37,11 +39,16 @@ pub(super) async fn last_epochs(stage: Stage) -> Trial {
     producer.restart().await?;
     let worn_out = producer.identity().id;
     let committed = ["1", "2", "3", "4", "5", "6"];
+    let mut moved = None;
     for value in committed {
+        let is_last = producer.identity().epoch == LAST_EPOCH;
         producer.write(0, value).await?;
         let end = producer.end_request(true);
         producer.end(&end).await?;
         let told = producer.identity();
+        if is_last {
+            moved = move_coordinator(&stage, &producer).await?;
+        }
         // The answer was lost, so the client asks once more.
         producer.end(&end).await?;
         if producer.identity() != told {
@@ -63,5 +70,18 @@ pub(super) async fn last_epochs(stage: Stage) -> Trial {
             producer.identity().epoch
         ));
     }
-    stage.expect([&committed, &[]]).await
+    let seen = stage.expect([&committed, &[]]).await?;
+    Ok(format!("{}, {seen}", moved.unwrap_or("with one coordinator")))
+}
+
+/// Says how; `None` if the cluster has no other one to offer.
+async fn move_coordinator(stage: &Stage, producer: &Producer) -> Result<Option<&'static str>, Failure> {
+    let moving = async {
+        let coordinated = stage.coordinated_in(TRANSACTION_STATE, producer.transactional_id()).await?;
+        stage.unseat(&coordinated).await
+    };
+    match moving.await {
+        Err(Failure::NotApplicable(_)) => Ok(None),
+        moved => moved.map(Some),
+    }
 }

@@ -24,6 +24,9 @@ pub(super) const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 /// The command gets the id of the broker under this name.
 const BROKER_ID: &str = "BROKER_ID";
 
+/// And the name of a partition's directory under this one.
+const PARTITION: &str = "PARTITION";
+
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 impl Stage {
@@ -61,35 +64,49 @@ impl Stage {
     pub(super) async fn unseat(&self, tp: &TopicPartition) -> Result<&'static str, Failure> {
         if let Some(command) = &self.restart_command {
             let leader = self.state_of(tp).await?.leader;
-            self.crash(leader, command).await?;
+            self.crash(leader, tp, command).await?;
             return Ok("after a crash");
         }
         self.elect_another(tp).await?;
         Ok("after an election")
     }
 
-    /// Runs the user's command, which kills the broker and starts it again.
-    pub(super) async fn crash(&self, broker: i32, command: &str) -> Result<(), Failure> {
+    /// Returns when the partition has a leader, and all its replicas are in sync.
+    pub(super) async fn wait_in_sync(&self, tp: &TopicPartition) -> Result<(), Failure> {
+        let begun = Instant::now();
+        while begun.elapsed() < self.patience {
+            let state = self.state_of(tp).await;
+            if state.is_ok_and(|state| state.leader >= 0 && state.in_sync.len() == state.replicas.len()) {
+                return Ok(());
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+        Failure::broken(format!("the replicas of {tp} are not back after {} s", self.patience.as_secs()))
+    }
+
+    /// Runs a command of the user, which ends the broker and starts it again. The partition is the one that this is about.
+    pub(super) async fn crash(&self, broker: i32, tp: &TopicPartition, command: &str) -> Result<(), Failure> {
         let mut shell = Command::new("sh");
         shell.args(["-c", command]).env(BROKER_ID, broker.to_string());
+        shell.env(PARTITION, tp.to_string());
         // Ctrl-C ends this tool, and not the broker that the command has started.
         shell.process_group(0);
         let started = shell.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-        let mut child = started.map_err(|error| Failure::NotApplicable(format!("the restart command cannot be run: {error}")))?;
+        let mut child = started.map_err(|error| Failure::NotApplicable(format!("the command cannot be run: {error}")))?;
         let begun = Instant::now();
         loop {
             match child.try_wait() {
                 Ok(Some(status)) if status.success() => return Ok(()),
-                Ok(Some(status)) => return Failure::not_applicable(format!("the restart command has failed: {status}")),
+                Ok(Some(status)) => return Failure::not_applicable(format!("the command has failed: {status}")),
                 Ok(None) if begun.elapsed() < self.patience => tokio::time::sleep(LOOK_EVERY).await,
                 Ok(None) => {
                     // It may end in this moment.
                     let _ = child.kill();
                     let _ = child.wait();
                     let waited = self.patience.as_secs();
-                    return Failure::not_applicable(format!("the restart command has not ended within {waited} s"));
+                    return Failure::not_applicable(format!("the command has not ended within {waited} s"));
                 }
-                Err(error) => return Failure::not_applicable(format!("the restart command is lost: {error}")),
+                Err(error) => return Failure::not_applicable(format!("the command is lost: {error}")),
             }
         }
     }

@@ -162,7 +162,12 @@ impl Producer {
             self.added.insert(partition);
         }
         let request = self.record(partition, value);
-        self.ask(To::Leader(partition), &request).await.map(drop)
+        self.send(partition, &request).await
+    }
+
+    /// Sends what [`Producer::record`] has made, for the first time or again.
+    pub(super) async fn send(&mut self, partition: i32, request: &ProduceRequest) -> Result<(), Failure> {
+        self.ask(To::Leader(partition), request).await.map(drop)
     }
 
     /// The coordinator is to know that the transaction has the partition (v1).

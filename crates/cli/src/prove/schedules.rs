@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use super::{Failure, Stage, Trial, crashes, epochs, late, markers, offsets, timeouts, versions};
+use super::{Stage, Trial, crashes, epochs, late, markers, offsets, timeouts, versions};
 
 pub(crate) struct Schedule {
     pub(crate) name: &'static str,
@@ -73,7 +73,7 @@ pub(crate) const SCHEDULES: &[Schedule] = &[
     },
     Schedule {
         name: "T9",
-        tried: "the last epochs of a producer meet a timeout, a restart and lost answers",
+        tried: "the last epochs of a producer meet a timeout, a restart, lost answers and another coordinator",
         expected: "it must get another id and go on",
         is_alone: true,
         run: |stage| epochs::last_epochs(stage).boxed_local(),
@@ -96,8 +96,8 @@ pub(crate) const SCHEDULES: &[Schedule] = &[
         name: "T12",
         tried: "a snapshot of a broker's producers is damaged",
         expected: "the broker must start, and make it anew from the log",
-        is_alone: false,
-        run: |_| async { Failure::not_applicable("the protocol does not reach the files of a broker") }.boxed_local(),
+        is_alone: true,
+        run: |stage| crashes::damaged_snapshot(stage).boxed_local(),
     },
     Schedule {
         name: "T13",

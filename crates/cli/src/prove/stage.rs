@@ -29,6 +29,8 @@ pub(crate) struct Stage {
     pub(crate) patience: Duration,
     /// A shell command that kills a broker and starts it again.
     pub(crate) restart_command: Option<Arc<str>>,
+    /// One that damages a broker's snapshots of the producers of a partition before it starts it again.
+    pub(crate) damage_command: Option<Arc<str>>,
     /// It has been asked for, so it may take minutes.
     pub(crate) is_asked_for: bool,
 }
