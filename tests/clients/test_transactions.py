@@ -4,11 +4,13 @@ import functools
 import threading
 
 import pytest
+import requests
 from confluent_kafka import OFFSET_BEGINNING, Consumer, IsolationLevel, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
 from harness.load import eventually
-from harness.node import dohle
+from harness.node import Node, dohle
+from harness.ports import free_port
 from harness.server import make_ours
 from transactional_producers import TIMEOUT_S, Aiokafka, Java, KafkaPython, Librdkafka, Refused
 
@@ -136,6 +138,30 @@ def test_offsets_count_with_their_transaction(made, topic):
         # librdkafka asks for stable offsets, and waits for the marker.
         assert committed(node, f"group-{topic}", topic) == expected
     assert read(node, topic, 2) == ["7", "11"]
+
+
+def test_metrics_show_what_is_open_and_for_how_long(tmp_path, request):
+    address = f"127.0.0.1:{free_port()}"
+    node = Node(tmp_path, metrics_listener=address).start()
+    request.addfinalizer(node.kill)
+    create(node, "t", partitions=2)
+
+    def shown():
+        """The transactions that are open, and the ages of the oldest: at its coordinator, and in each partition."""
+        lines = requests.get(f"http://{address}/metrics", timeout=TIMEOUT_S).text.splitlines()
+        values = dict(line.rsplit(" ", 1) for line in lines if line.startswith("dohle_"))
+        in_partitions = (f'dohle_partition_oldest_transaction_seconds{{topic="t",partition="{number}"}}' for number in range(2))
+        names = ['dohle_transactions{state="Ongoing"}', "dohle_transaction_oldest_open_seconds", *in_partitions]
+        return [name in values and min(1, int(values[name])) for name in names]
+
+    producer = Librdkafka(node.address, "x")
+    producer.init()
+    producer.begin()
+    producer.send("t", "open", partition=1)
+    eventually(lambda: shown() == [1, 1, 0, 1])
+    producer.commit()
+    eventually(lambda: not any(shown()))
+    producer.close()
 
 
 @pytest.mark.parametrize("kind", [Java, Librdkafka], ids=lambda kind: kind.__name__)

@@ -31,6 +31,19 @@ def test_writes_are_linearizable_while_members_fail(make_ensemble, connect, way)
     assert_linearizable(writers, [connect(member.address) for member in ensemble.members])
 
 
+def test_five_members_go_on_without_their_leader_and_another_one(make_ensemble, connect):
+    ensemble = make_ensemble(5, tickTime=500).start()
+    connect(ensemble.hosts).create("/register", b"0")
+    writer = Writer(connect(ensemble.hosts, timeout=5), "/register")
+    for _ in range(2):
+        ensemble.leader().kill()
+        writer.wait_for_progress()
+    for member in ensemble.members:
+        if not member.runs:
+            member.start()
+    assert_linearizable([writer], [connect(member.address) for member in ensemble.members])
+
+
 @pytest.fixture
 def relayed(make_ensemble):
     """Three members, and the relay for each pair of caller and called."""
