@@ -1,0 +1,44 @@
+//! `dohle man-pages`: a page for `man` of every server and tool.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::Context;
+use clap::{Command, Parser};
+use clap_mangen::Man;
+
+use crate::arguments::run_tool;
+use crate::manual::command_line;
+
+/// Write the man pages of all servers and tools.
+#[derive(Debug, Parser)]
+#[command(name = "dohle man-pages", version)]
+struct ManPagesArgs {
+    /// Where they go, such as ~/.local/share/man/man1; it is made if it is not there
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+}
+
+pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
+    run_tool(arguments, |ManPagesArgs { directory }: &ManPagesArgs| {
+        let mut dohle = command_line()?;
+        // Gives each subcommand its whole name.
+        dohle.build();
+        let written = fs::create_dir_all(directory).and_then(|()| write(&dohle, directory));
+        written.with_context(|| format!("{} cannot be written", directory.display()))?;
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+/// The page of the command, and those of all below it.
+fn write(command: &Command, directory: &Path) -> std::io::Result<()> {
+    // An empty date would be left out, and what follows it would move up.
+    let page = Man::new(command.clone())
+        .date("\"\"")
+        .source(concat!("dohle ", env!("CARGO_PKG_VERSION")));
+    page.manual("Dohle Manual").generate_to(directory)?;
+    let mut shown = command.get_subcommands().filter(|command| !command.is_hide_set());
+    shown.try_for_each(|command| write(command, directory))
+}

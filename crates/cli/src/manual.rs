@@ -1,0 +1,113 @@
+//! The whole command line as one tree, from which completion and man pages are made.
+//!
+//! Nothing is written down twice: a tool gives the flags that it parses, a server the text of its `--help` ([`help_text`]).
+
+use std::cell::RefCell;
+use std::process;
+
+use anyhow::{Context, ensure};
+use clap::Command;
+
+use crate::tool::TOOLS;
+
+mod help_text;
+
+/// What the binary routes past the tools.
+const SERVERS: &[&[&str]] = &[
+    &["start"],
+    &["agent"],
+    &["rest", "start"],
+    &["zookeeper", "start"],
+    &["zookeeper", "import"],
+];
+
+/// Its flags are those of another program, which no package has.
+const WITHOUT_FLAGS: &str = "sim";
+
+/// Between [`flags_of`] and [`hand_over`].
+enum Question {
+    Open,
+    Answered(Box<Command>),
+}
+
+thread_local! {
+    static QUESTION: RefCell<Option<Question>> = const { RefCell::new(None) };
+}
+
+/// Every tool calls this before it reads its arguments. `true`: it was only asked for its flags, and has nothing more to do.
+pub(crate) fn hand_over(flags: impl FnOnce() -> Command) -> bool {
+    QUESTION.with_borrow_mut(|question| {
+        let Some(question) = question else { return false };
+        *question = Question::Answered(Box::new(flags()));
+        true
+    })
+}
+
+/// `run` starts a tool.
+fn flags_of<T>(run: impl FnOnce() -> T) -> Option<Command> {
+    QUESTION.set(Some(Question::Open));
+    run();
+    match QUESTION.take()? {
+        Question::Answered(flags) => Some(*flags),
+        Question::Open => None,
+    }
+}
+
+/// `dohle` with its servers and tools as subcommands. Fails if this program cannot be run for the help of its servers.
+pub(crate) fn command_line() -> anyhow::Result<Command> {
+    let mut dohle = tools()?;
+    let program = std::env::current_exe().context("this program cannot be found")?;
+    for words in SERVERS {
+        let asked = || format!("{} {} --help", program.display(), words.join(" "));
+        let help = process::Command::new(&program)
+            .args(*words)
+            .arg("--help")
+            .output()
+            .with_context(asked)?;
+        ensure!(help.status.success(), "{} ended with {}", asked(), help.status);
+        dohle = with_server(dohle, words, String::from_utf8(help.stdout)?.leak());
+    }
+    Ok(dohle)
+}
+
+fn tools() -> anyhow::Result<Command> {
+    let mut dohle = Command::new("dohle")
+        .version(env!("CARGO_PKG_VERSION"))
+        .about("Distributed event log that speaks the Apache Kafka protocol: its servers and its tools")
+        .disable_help_subcommand(true);
+    for tool in TOOLS.iter().filter(|tool| tool.name != WITHOUT_FLAGS) {
+        let flags = flags_of(|| tool.run(&["--help".into()])).with_context(|| format!("{} does not tell its flags", tool.name))?;
+        dohle = dohle.subcommand(flags.name(tool.name));
+    }
+    Ok(dohle)
+}
+
+fn with_server(parent: Command, words: &[&'static str], help: &'static str) -> Command {
+    match words {
+        [] => parent,
+        // Servers stand before tools.
+        [name] => parent.subcommand(help_text::parse(name, help).display_order(0)),
+        [group, rest @ ..] if parent.find_subcommand(group).is_some() => {
+            parent.mut_subcommand(group, |group| with_server(group, rest, help))
+        }
+        [group, rest @ ..] => {
+            let group = Command::new(group).about(help_text::summary(help)).subcommand_required(true);
+            parent.subcommand(with_server(group, rest, help).display_order(0))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_tool_tells_its_flags_and_runs_as_usual_afterwards() {
+        let dohle = tools().unwrap();
+        assert_eq!(dohle.get_subcommands().count(), TOOLS.len() - 1);
+        let topics = dohle.find_subcommand("topics").unwrap();
+        assert!(topics.get_arguments().any(|flag| flag.get_long() == Some("replication-factor")));
+        assert!(!hand_over(|| topics.clone()));
+        dohle.debug_assert();
+    }
+}
