@@ -91,6 +91,10 @@ impl ScriptOptions {
         let path = folder.join(&self.name).with_added_extension("out");
         let opened = fs::create_dir_all(&folder).and_then(|()| OpenOptions::new().create(true).append(true).open(&path));
         let log = opened.with_context(|| format!("{} cannot be written (LOG_DIR names another directory)", path.display()))?;
+        if self.name == Server::Node.name() {
+            // Where guides look for the log. If there is one of that name, it stays.
+            let _ = std::os::unix::fs::symlink(Path::new(&self.name).with_added_extension("out"), folder.join("server.log"));
+        }
         let said_before = log.metadata()?.len();
         let program = std::env::current_exe().context("this program cannot be found")?;
         let mut node = Command::new(program)
