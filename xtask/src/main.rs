@@ -7,6 +7,7 @@ mod faults;
 mod fix;
 mod fuzz;
 mod instructions;
+mod package;
 mod process;
 mod setup;
 mod subjects;
@@ -24,7 +25,9 @@ usage: cargo xtask NAME
   verify            tidy, rustfmt --check, clippy, commit subjects; writes nothing
   fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/
   setup             install what the tests need (Debian, PyPI, Maven Central); `test` does it by itself
-  test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, powercut, faults, fuzz, instructions, lints
+  test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, packages, powercut, faults, fuzz, instructions, lints
+  package [--profile NAME | --binary FILE] [--out DIR]
+                    a static binary, a Debian package, an archive and a container file, in target/packages
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
   bench [--quick] [--only NAME] [--json FILE]
                     measure speed and memory and rewrite docs/benchmarks.md; with --quick (minutes) or --only (p7_, rest, ...)
@@ -59,6 +62,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "fix" => fix::run()?,
         "setup" => setup::run()?,
         "test" => test::run(option(rest, "--only"))?,
+        "package" => package::run(rest)?,
         "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?)?,
         "bench" => bench::run(&bench::Bench {
             only: option(rest, "--only"),

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 const PROGRAMS: &[(&str, &str)] = &[
     ("kcat", "kcat"),
     ("curl", "curl"),
+    ("chromium", "chromium"),
     ("valgrind", "valgrind"),
     ("wrk", "wrk"),
     ("javac", "openjdk-17-jdk-headless"),
@@ -21,6 +22,8 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("mkfs.ext4", "e2fsprogs"),
     ("cc", "build-essential"),
     ("cmake", "cmake"),
+    ("mmdebstrap", "mmdebstrap"),
+    ("systemd-nspawn", "systemd-container"),
 ];
 
 pub(crate) fn run() -> Result<()> {

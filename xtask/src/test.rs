@@ -3,7 +3,7 @@
 //! Tests wait a lot. What only computes (lints, fuzzing, counts of instructions) runs beside them, on the processor time that they leave.
 
 use crate::process::{cargo, command, line, root, run as run_command, run_within};
-use crate::{faults, fuzz, instructions, setup, verify};
+use crate::{faults, fuzz, instructions, package, setup, verify};
 use anyhow::{Context, Result, bail};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -48,6 +48,8 @@ const TESTS: &[Part] = &[
     ("clusters", clusters),
     ("keeper", keeper),
     ("agent", agent),
+    ("console", console),
+    ("packages", packages),
     ("powercut", power_cut),
     ("faults", cluster_faults),
 ];
@@ -170,6 +172,20 @@ fn agent() -> Result<()> {
     pytest(&ci_binary()?, &["tests/agent", "-m", "not long"])
 }
 
+/// Each package in a clean root. They are made of what the tests have compiled, and kept apart from those for users.
+fn packages() -> Result<()> {
+    let (binary, folder) = (ci_binary()?, root().join("target/ci/packages"));
+    // Those of another version would be found, too.
+    let _ = fs::remove_dir_all(&folder);
+    package::make(&package::Source::Profile("ci".to_owned()), &folder)?;
+    pytest(&binary, &["tests/packages", &format!("--packages={}", folder.display())])
+}
+
+/// The console's page in Chromium.
+fn console() -> Result<()> {
+    pytest(&ci_binary()?, &["tests/console"])
+}
+
 fn cluster_faults() -> Result<()> {
     faults::clusters(&ci_binary()?, TESTS_TIME_MAX, &["-m", "not long"])
 }
@@ -182,10 +198,15 @@ fn power_cut() -> Result<()> {
 fn ci_binary() -> Result<PathBuf> {
     static BUILT: OnceLock<()> = OnceLock::new();
     if BUILT.get().is_none() {
-        run_command(ci_cargo("test", &["--workspace", "--no-run"]))?;
+        run_command(ci_build())?;
         BUILT.get_or_init(|| ());
     }
     Ok(root().join("target/ci/dohle"))
+}
+
+/// The one build of CI. Any other choice of packages or targets would compile libraries again, with other features.
+pub(crate) fn ci_build() -> Command {
+    ci_cargo("test", &["--workspace", "--no-run"])
 }
 
 /// Optimised a little, and with the system's allocator: jemalloc alone builds for minutes.

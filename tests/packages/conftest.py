@@ -1,0 +1,37 @@
+"""The packages that `cargo xtask package` has made, and roots to install them in."""
+
+import os
+import pathlib
+
+import pytest
+from roots import Container, Machine
+
+from harness.node import ROOT
+
+
+def pytest_addoption(parser):
+    parser.addoption("--packages", default=ROOT / "target/packages", help="the directory with the packages")
+
+
+@pytest.fixture
+def packages(request):
+    if os.geteuid() != 0:
+        pytest.skip("clean roots need root")
+    return pathlib.Path(request.config.getoption("--packages")).resolve()
+
+
+@pytest.fixture
+def machine(tmp_path, packages):
+    made = Machine(tmp_path, packages)
+    try:
+        made.wait_for_boot()
+        yield made
+    finally:
+        made.kill()
+
+
+@pytest.fixture
+def container(tmp_path, packages):
+    made = Container(tmp_path, packages / "container")
+    yield made
+    made.kill()

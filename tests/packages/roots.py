@@ -1,0 +1,196 @@
+"""Clean roots for packages: a Debian that boots, and what a container engine would make of a container file. Each has a network of
+its own that leads nowhere, so the default ports are free. Needs root."""
+
+import contextlib
+import json
+import os
+import pathlib
+import platform
+import shutil
+import signal
+import subprocess
+import time
+import zlib
+
+from harness.node import ROOT
+
+WAIT_S = 120
+NAME = f"dohle-test-{os.getpid()}"
+# myhostname is a module that a static glibc must not load.
+BESIDE_ESSENTIAL = "systemd,passwd,libnss-myhostname"
+HOSTS = "127.0.0.1 localhost\n::1 localhost\n127.0.0.2 broker.example\n"
+ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+
+
+def until(what, look):
+    """Returns the first true value of `look`."""
+    deadline = time.monotonic() + WAIT_S
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"waited in vain for {what}"
+        time.sleep(0.05)
+    return found
+
+
+def children(pid):
+    return [int(child) for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
+def finish(command, stdin=None, status=0):
+    """Returns both outputs as one text. `status` is what it must end with; None: anything."""
+    done = subprocess.run(
+        command,
+        input=stdin or "",
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=WAIT_S,
+        env=ENVIRONMENT,
+        check=False,
+    )
+    assert status in (None, done.returncode), f"{command} ended with {done.returncode}:\n{done.stdout}"
+    return done.stdout
+
+
+def in_memory(folder, *steps):
+    """What comes before a command that sees an empty file system in `folder`, after these steps in it. Thousands of files come and go
+    much sooner there than on a disk."""
+    steps = [f"mount -t tmpfs -o mode=755 memory '{folder}'", f"cd '{folder}'", *steps, 'exec "$@"']
+    return ["unshare", "--mount", "sh", "-ec", "\n".join(steps), "sh"]
+
+
+def debian(scratch):
+    """The least of this machine's release that boots, from this machine's sources of packages. Made once."""
+    release = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    made = ROOT / f"target/clean-{release}-{zlib.crc32(BESIDE_ESSENTIAL.encode()):x}.tar"
+    if not made.exists():
+        apt = pathlib.Path("/etc/apt")
+        sources = [apt / "sources.list", *apt.glob("sources.list.d/debian.sources"), *apt.glob("sources.list.d/ubuntu.sources")]
+        sources = [source for source in sources if source.exists() and source.stat().st_size]
+        partial = made.with_suffix(".partial.tar")
+        options = ["--quiet", "--variant=essential", f"--include={BESIDE_ESSENTIAL}"]
+        command = [*in_memory(scratch, "export TMPDIR=$PWD"), "mmdebstrap", *options, release, partial, *sources]
+        subprocess.run(command, check=True, stdin=subprocess.DEVNULL)
+        partial.rename(made)
+    return made
+
+
+class Machine:
+    """A fresh Debian under its own systemd, with the packages in /packages."""
+
+    def __init__(self, folder, packages):
+        self.root = folder / "machine"
+        self.root.mkdir()
+        # Debian's installer writes /etc/hosts, and no package.
+        steps = [f"tar -xf '{debian(self.root)}' --exclude='./dev/*'", f"echo '{HOSTS}' > etc/hosts"]
+        # Where no systemd hands out control groups, the machine gets its own in the hierarchies that only keep track of processes.
+        self.groups = []
+        has_systemd = os.path.exists("/run/systemd/system")
+        for line in [] if has_systemd else pathlib.Path("/proc/self/cgroup").read_text().splitlines():
+            _, controllers, own = line.split(":", 2)
+            mounts = {"name=systemd": ["/sys/fs/cgroup/systemd"], "": ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]}.get(controllers, [])
+            parents = [pathlib.Path(mount + own) for mount in mounts if os.path.exists(f"{mount}{own}/cgroup.procs")]
+            self.groups += [parent / NAME for parent in parents[:1]]
+        for group in self.groups:
+            group.mkdir()
+            steps.append(f"echo $$ > '{group}/cgroup.procs'")
+        options = ["--quiet", "--boot", "--private-network", "--register=no", "--link-journal=no", "--console=read-only"]
+        options += [f"--directory={self.root}", f"--bind-ro={packages}:/packages", f"--machine={NAME}"]
+        options += [] if has_systemd else ["--keep-unit"]
+        options += ["--", "systemd.show_status=false"]
+        self.log = folder / "log"
+        with open(self.log, "w") as log:
+            command = [*in_memory(self.root, *steps), "systemd-nspawn", *options]
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.init = None
+
+    def wait_for_boot(self):
+        self.init = until("the first process", self._find_init)
+        until("the boot", lambda: self.run("systemctl is-system-running", status=None).strip() in ("running", "degraded"))
+
+    def _find_init(self):
+        assert self.process.poll() is None, self.log.read_text()
+        for child in children(self.process.pid):
+            with contextlib.suppress(OSError):
+                if pathlib.Path(f"/proc/{child}/comm").read_text() == "systemd\n":
+                    return child
+        return None
+
+    def run(self, line, stdin=None, status=0):
+        """A line of bash, as root."""
+        return finish(["nsenter", f"--target={self.init}", "--all", "bash", "-c", line], stdin, status)
+
+    def kill(self):
+        if self.init and self.process.poll() is None:
+            os.kill(self.init, signal.SIGKILL)
+        else:
+            self.process.terminate()
+        self.process.wait()
+        for group in self.groups:
+            for inner, _, _ in os.walk(group, topdown=False):
+                os.rmdir(inner)
+
+
+class Container:
+    """Carries out a container file in an empty directory, and adds what every engine adds: /proc, devices, and /etc/hosts."""
+
+    def __init__(self, folder, context):
+        self.root = folder / "image"
+        self.log = folder / "log"
+        self.process = None
+        self.said = {}
+        for line in (context / "Dockerfile").read_text().splitlines():
+            instruction, _, rest = line.partition(" ")
+            if instruction == "FROM":
+                assert rest == "scratch"
+                self.root.mkdir()
+            elif instruction == "COPY":
+                self._copy(context, *rest.split())
+            elif instruction != "#":
+                assert instruction in ("USER", "WORKDIR", "VOLUME", "EXPOSE", "ENTRYPOINT", "CMD"), f"{line}: not carried out here"
+                self.said[instruction] = rest
+        for name in ("proc", "dev", "etc"):
+            (self.root / name).mkdir()
+        (self.root / "etc/hosts").write_text(HOSTS)
+
+    def _copy(self, context, *words):
+        *flags, source, target = words
+        source, target = context / source, self.root / target.lstrip("/")
+        target.parent.mkdir(parents=True, exist_ok=True)
+        (shutil.copytree if source.is_dir() else shutil.copy)(source, target)
+        for flag in flags:
+            assert flag.startswith("--chown=")
+            subprocess.run(["chown", "-R", flag.removeprefix("--chown="), target], check=True)
+
+    def _as_its_user(self, arguments):
+        user, group = self.said["USER"].split(":")
+        enter = ["unshare", f"--root={self.root}", f"--wd={self.said['WORKDIR']}", f"--setgid={group}", f"--setuid={user}"]
+        return enter + json.loads(self.said["ENTRYPOINT"]) + list(arguments)
+
+    def start(self, *arguments):
+        """As `docker run --read-only`: the node is process 1, and only the volume can be written."""
+        volume = self.said["VOLUME"].lstrip("/")
+        steps = ["ip link set lo up", f"mount --bind {self.root} {self.root}", f"cd {self.root}", f"mount --bind {volume} {volume}"]
+        steps += ["mount -t proc proc proc", "mount -t tmpfs -o mode=755 dev dev"]
+        steps += [f"touch dev/{name}; mount --bind /dev/{name} dev/{name}" for name in ("null", "random", "urandom")]
+        steps += [f"mount -o remount,bind,ro {self.root}", 'exec "$@"']
+        spaces = ["unshare", "--mount", "--net", "--pid", "--kill-child", "sh", "-ec", "\n".join(steps), "sh"]
+        with open(self.log, "w") as log:
+            command = spaces + self._as_its_user(arguments or json.loads(self.said["CMD"]))
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=ENVIRONMENT)
+        until("the node", lambda: " is ready after " in self.log.read_text() or self.process.poll() is not None)
+        assert self.process.poll() is None, self.log.read_text()
+
+    def run(self, *arguments, stdin=None, status=0):
+        """As `docker exec NAME dohle ...`."""
+        [node] = children(self.process.pid)
+        return finish(["nsenter", f"--target={node}", "--mount", "--net", "--pid", *self._as_its_user(arguments)], stdin, status)
+
+    def stop(self, how=signal.SIGTERM):
+        """As `docker stop`; returns the exit status."""
+        for node in children(self.process.pid):
+            os.kill(node, how)
+        return self.process.wait(WAIT_S)
+
+    def kill(self):
+        if self.process and self.process.poll() is None:
+            self.stop(signal.SIGKILL)

@@ -1,0 +1,84 @@
+//! `cargo xtask package`: a static binary, and around it an archive, a Debian package and what a container is built from.
+//!
+//! The files that are not made here are under `packaging/`. docs/install.md says what users get.
+
+mod archive;
+mod binary;
+mod container;
+mod debian;
+mod tree;
+
+use crate::process::{command, output, root};
+use anyhow::{Context, Result, bail};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The goal for the binary that users get.
+const BINARY_BYTES_MAX: u64 = 25_000_000;
+
+/// Where the binary comes from.
+pub(crate) enum Source {
+    /// The profile `dist`.
+    Dist,
+    /// What another profile has compiled.
+    Profile(String),
+    /// A static binary for this machine.
+    Ready(PathBuf),
+}
+
+/// What all packages are made of.
+struct Contents {
+    /// Static and stripped.
+    binary: PathBuf,
+    version: String,
+    /// Hardly compressed, which is good enough for the tests.
+    is_quick: bool,
+}
+
+impl Contents {
+    /// What the binary prints.
+    fn ask(&self, arguments: &[&str]) -> Result<String> {
+        output(command(&self.binary.to_string_lossy(), arguments))
+    }
+}
+
+/// `arguments` are those after `package`.
+pub(crate) fn run(arguments: &[String]) -> Result<()> {
+    let (mut source, mut folder) = (Source::Dist, root().join("target/packages"));
+    let mut words = arguments.iter();
+    while let Some(flag) = words.next() {
+        let mut value = || words.next().with_context(|| format!("{flag} needs a value"));
+        match (flag.as_str(), &source) {
+            ("--out", _) => folder = std::path::absolute(value()?)?,
+            ("--profile", Source::Dist) => source = Source::Profile(value()?.clone()),
+            ("--binary", Source::Dist) => source = Source::Ready(std::path::absolute(value()?)?),
+            _ => bail!("{flag} is not expected here; there are --out DIR, and one of --profile NAME and --binary FILE"),
+        }
+    }
+    make(&source, &folder)
+}
+
+/// Replaces the packages in `folder`, and leaves other files there alone.
+pub(crate) fn make(source: &Source, folder: &Path) -> Result<()> {
+    fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
+    let mut contents = Contents {
+        binary: folder.join("dohle"),
+        version: String::new(),
+        is_quick: matches!(source, Source::Profile(name) if name == "ci" || name == "dev"),
+    };
+    binary::make(source, &contents.binary)?;
+    let version = contents.ask(&["--version"])?;
+    contents.version = version.trim().strip_prefix("dohle ").context("the binary is not dohle")?.to_owned();
+    let made = [
+        archive::make(&contents, folder)?,
+        debian::make(&contents, folder)?,
+        container::make(&contents, folder)?,
+    ];
+    for path in [&contents.binary].into_iter().chain(&made) {
+        println!("{:>8.1} MB  {}", fs::metadata(path)?.len() as f64 / 1e6, path.display());
+    }
+    if matches!(source, Source::Dist) && fs::metadata(&contents.binary)?.len() > BINARY_BYTES_MAX {
+        eprintln!("warning: the binary is above its goal of {} MB", BINARY_BYTES_MAX / 1_000_000);
+    }
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! The archive, laid out as Kafka's: `bin/` and `config/` in one directory.
+
+use super::Contents;
+use super::tree::{PAGES, Tree};
+use anyhow::Result;
+use std::path::{Path, PathBuf};
+
+pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
+    let name = format!("dohle-{}", contents.version);
+    let tree = Tree::new(folder)?;
+    tree.copy(&contents.binary, &format!("{name}/bin/dohle"))?;
+    tree.copy_tracked(&[&["bin", "config"], PAGES].concat(), &name)?;
+    tree.add_help(contents, &format!("{name}/share"))?;
+    tree.set_modes()?;
+    let archive = folder.join(format!("{name}-linux-{}.tar.gz", std::env::consts::ARCH));
+    let gzip = if contents.is_quick { "gzip -n -1" } else { "gzip -n -9" };
+    let file = archive.to_string_lossy();
+    tree.run(
+        "tar",
+        &[
+            "--sort=name",
+            "--owner=0",
+            "--group=0",
+            "--numeric-owner",
+            "-I",
+            gzip,
+            "-cf",
+            &file,
+            &name,
+        ],
+    )?;
+    Ok(archive)
+}

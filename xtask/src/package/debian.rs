@@ -1,0 +1,56 @@
+//! The Debian package, of the files under `packaging/debian`.
+
+use super::Contents;
+use super::tree::{PAGES, Tree};
+use crate::process::root;
+use anyhow::{Context, Result};
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+/// Each file of `packaging/debian` that is taken as it is, and where it goes.
+const FILES: &[(&str, &str)] = &[
+    ("conffiles", "DEBIAN/conffiles"),
+    ("postinst", "DEBIAN/postinst"),
+    ("prerm", "DEBIAN/prerm"),
+    ("postrm", "DEBIAN/postrm"),
+    ("default", "etc/default/dohle"),
+    ("server.properties", "etc/dohle/server.properties"),
+    ("dohle.service", "usr/lib/systemd/system/dohle.service"),
+    ("copyright", "usr/share/doc/dohle/copyright"),
+];
+
+pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
+    let tree = Tree::new(folder)?;
+    for (name, place) in FILES {
+        tree.copy(format!("packaging/debian/{name}"), place)?;
+    }
+    tree.copy(&contents.binary, "usr/bin/dohle")?;
+    // Not on the PATH, where Kafka's own scripts may be.
+    tree.copy_tracked(&["bin"], "usr/share/dohle")?;
+    symlink("../../../bin/dohle", tree.place("usr/share/dohle/bin/dohle")?)?;
+    tree.copy_tracked(PAGES, "usr/share/doc/dohle")?;
+    tree.add_help(contents, "usr/share")?;
+    tree.run("gzip", &["-9nr", "usr/share/man"])?;
+
+    // For dpkg a version with a tilde comes before the one without, as one with a hyphen does for cargo.
+    let version = contents.version.replace('-', "~");
+    let architecture = tree.run("dpkg", &["--print-architecture"])?;
+    let size = tree.run("du", &["-sk", "--apparent-size", "."])?;
+    let control = fs::read_to_string(root().join("packaging/debian/control"))?
+        .replace("@VERSION@", &version)
+        .replace("@ARCHITECTURE@", architecture.trim())
+        .replace("@SIZE@", size.split_whitespace().next().context("du says nothing")?);
+    fs::write(tree.place("DEBIAN/control")?, control)?;
+    let sums = tree.run("find", &["usr", "-type", "f", "-exec", "md5sum", "{}", "+"])?;
+    fs::write(tree.place("DEBIAN/md5sums")?, sums)?;
+    tree.set_modes()?;
+
+    let package = folder.join(format!("dohle_{version}_{}.deb", architecture.trim()));
+    let compression = if contents.is_quick { "-Znone" } else { "-Zxz" };
+    tree.run(
+        "dpkg-deb",
+        &["--root-owner-group", compression, "--build", ".", &package.to_string_lossy()],
+    )?;
+    Ok(package)
+}

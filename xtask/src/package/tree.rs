@@ -1,0 +1,80 @@
+//! A directory that is filled to be packed, and removed afterwards.
+
+use super::Contents;
+use crate::process::{command, output, root, tracked_files};
+use anyhow::{Context, Result};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Each shell, and where it looks for completions below `share/`.
+const COMPLETIONS: &[(&str, &str)] = &[
+    ("bash", "bash-completion/completions/dohle"),
+    ("zsh", "zsh/vendor-completions/_dohle"),
+    ("fish", "fish/vendor_completions.d/dohle.fish"),
+];
+
+/// The manual, with the pages that it links to.
+pub(super) const PAGES: &[&str] = &["README.md", "CHANGELOG.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "LICENSE", "docs"];
+
+pub(super) struct Tree {
+    pub(super) top: PathBuf,
+}
+
+impl Tree {
+    /// An empty one in `folder`.
+    pub(super) fn new(folder: &Path) -> Result<Tree> {
+        let top = folder.join(format!(".packing-{}", std::process::id()));
+        fs::create_dir(&top).with_context(|| top.display().to_string())?;
+        Ok(Tree { top })
+    }
+
+    /// Where a file goes; the directories above it are made.
+    pub(super) fn place(&self, path: &str) -> Result<PathBuf> {
+        let place = self.top.join(path);
+        fs::create_dir_all(place.parent().context("a file lies in a directory")?)?;
+        Ok(place)
+    }
+
+    /// `from` is absolute, or relative to the repository.
+    pub(super) fn copy(&self, from: impl AsRef<Path>, to: &str) -> Result<()> {
+        let from = root().join(from);
+        fs::copy(&from, self.place(to)?).with_context(|| from.display().to_string())?;
+        Ok(())
+    }
+
+    /// Files and directories of the repository, under their names below `to`. What git does not track, such as keys, stays out.
+    pub(super) fn copy_tracked(&self, names: &[&str], to: &str) -> Result<()> {
+        let mut files = tracked_files()?
+            .into_iter()
+            .filter(|file| names.iter().any(|name| file.starts_with(name)));
+        files.try_for_each(|file| self.copy(&file, &format!("{to}/{}", file.display())))
+    }
+
+    /// Man pages and completions, which the binary makes of its flags.
+    pub(super) fn add_help(&self, contents: &Contents, share: &str) -> Result<()> {
+        contents.ask(&["man-pages", &self.top.join(share).join("man/man1").to_string_lossy()])?;
+        for (shell, file) in COMPLETIONS {
+            fs::write(self.place(&format!("{share}/{file}"))?, contents.ask(&["completion", shell])?)?;
+        }
+        Ok(())
+    }
+
+    /// Runs a program in the tree, and returns what it prints.
+    pub(super) fn run(&self, program: &str, arguments: &[&str]) -> Result<String> {
+        let mut command = command(program, arguments);
+        command.current_dir(&self.top);
+        output(command)
+    }
+
+    /// Everybody may read, whatever the umask is.
+    pub(super) fn set_modes(&self) -> Result<()> {
+        self.run("chmod", &["-R", "u=rwX,go=rX,a-s", "."]).map(drop)
+    }
+}
+
+impl Drop for Tree {
+    fn drop(&mut self) {
+        // What is left does no harm.
+        let _ = fs::remove_dir_all(&self.top);
+    }
+}
