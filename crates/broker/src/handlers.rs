@@ -56,6 +56,7 @@ pub(crate) mod list_partition_reassignments;
 pub(crate) mod list_transactions;
 pub(crate) mod look_for_clients;
 pub(crate) mod metadata;
+mod node_report;
 pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;
 pub(crate) mod offset_fetch;

@@ -24,8 +24,10 @@ use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::transaction_coordinator::TransactionCoordinator;
 use crate::limits;
 use crate::metadata_applier::assignments::Assignments;
+use crate::metrics::node::{NodeGauges, Room};
 use crate::metrics::open_transactions::{OldestTransaction, OpenTransactionGauges};
 use crate::metrics::replication::ReplicationGauges;
+use crate::metrics::traffic::Amounts;
 use crate::metrics::{Gauges, TopicGauges};
 use crate::net::listener::ListenError;
 use crate::replica::cell::Cell;
@@ -65,6 +67,7 @@ struct Port {
     shown: Shown,
     door: Arc<Door>,
     health: Health,
+    scraping: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Serves until `stop`.
@@ -73,6 +76,7 @@ pub(crate) async fn serve(shown: Shown, listener: TcpListener, stop: Cancellatio
     let port = Port {
         door: Arc::clone(&door),
         health: Health::new(Arc::clone(&shown.node), Arc::clone(&shown.controller)),
+        scraping: Arc::default(),
         shown,
     };
     let router = Router::new()
@@ -86,9 +90,15 @@ async fn metrics(State(port): State<Arc<Port>>, Extension(visitor): Extension<Vi
     if let Err(status) = port.door.admit(&visitor, &headers).await {
         return refusal(status);
     }
-    match port.shown.node.metrics.render(&gauges(&port.shown)) {
-        Ok(text) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    // Disks are asked for their room. One that does not answer holds one thread, however many ask.
+    let turn = Arc::clone(&port.scraping).lock_owned().await;
+    let rendered = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        port.shown.node.metrics.render(&gauges(&port.shown))
+    });
+    match rendered.await {
+        Ok(Ok(text)) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
+        Ok(Err(_)) | Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The metrics could not be written.\n").into_response(),
     }
 }
 
@@ -118,6 +128,7 @@ async fn health(State(port): State<Arc<Port>>, Extension(visitor): Extension<Vis
 fn refusal(status: StatusCode) -> Response {
     match status {
         StatusCode::UNAUTHORIZED => (status, [(header::WWW_AUTHENTICATE, r#"Basic realm="dohle""#)], "Unauthorized\n").into_response(),
+        StatusCode::BAD_REQUEST => (status, "Metrics are served by https://.\n").into_response(),
         _ => (status, "Metrics are for users who may describe the cluster.\n").into_response(),
     }
 }
@@ -137,6 +148,7 @@ fn gauges(shown: &Shown) -> Gauges {
     let image = node.quorum.image();
     let assignments = Assignments::new(&image, &node.config);
     let mut gauges = Gauges {
+        node: node_gauges(node),
         offline_log_dirs: offline_directories(node),
         groups: coordinator::gauges::of_groups(&shown.groups),
         transactions: coordinator::gauges::of_transactions(&shown.transactions),
@@ -145,7 +157,9 @@ fn gauges(shown: &Shown) -> Gauges {
     };
     for topic in node.replicas.topics() {
         gauges.partitions += topic.cells().count();
+        let mut news = Amounts::default();
         for cell in topic.cells() {
+            cell.traffic.add_news_to(&mut news);
             gauges.cleaner.dirty_ratio_max = gauges.cleaner.dirty_ratio_max.max(cell.dirty_ratio());
             gauges.cleaner.uncleanable_partitions += usize::from(cell.is_uncleanable());
             add_oldest_transaction(&mut gauges.open_transactions, cell);
@@ -154,9 +168,39 @@ fn gauges(shown: &Shown) -> Gauges {
             log_bytes: topic.cells().map(|cell| cell.inspect(PartitionLog::size_in_bytes)).sum(),
             flush_policy: assignments.flush_policy(&topic.name).name(),
             topic: topic.name.to_string(),
+            news,
         });
     }
     gauges
+}
+
+fn node_gauges(node: &ReplicaNode) -> NodeGauges {
+    let (metadata, quorum) = (node.quorum.version(), node.quorum.status());
+    let brokers = |is_fenced| metadata.image.brokers().iter().filter(|broker| broker.fenced == is_fenced).count();
+    let online = node.replicas.directories().iter().filter(|directory| !directory.is_offline());
+    let rooms = online.filter_map(|directory| {
+        let volume = directory.volume()?;
+        Some(Room {
+            path: std::path::absolute(directory.path()).ok()?.display().to_string(),
+            free_bytes: volume.usable_bytes,
+            total_bytes: volume.total_bytes,
+        })
+    });
+    NodeGauges {
+        cluster_id: metadata.image.cluster_id().unwrap_or_default().to_owned(),
+        node_id: node.config.node_id,
+        roles: match (node.config.roles.broker, node.config.roles.controller) {
+            (true, true) => "broker,controller",
+            (true, false) => "broker",
+            (false, _) => "controller",
+        },
+        is_active_controller: quorum.leader == Some(node.config.node_id as u64),
+        controller_epoch: quorum.leader_epoch.0,
+        metadata_offset: metadata.offset.0,
+        brokers_in_service: brokers(false),
+        brokers_fenced: brokers(true),
+        rooms: rooms.collect(),
+    }
 }
 
 fn add_oldest_transaction(gauges: &mut OpenTransactionGauges, cell: &Cell) {

@@ -357,6 +357,15 @@ pub(crate) const KNOWN_RIGHTS_NAME_BYTES_MAX: usize = 256;
 /// Addresses of a machine that are written into the certificate that a node makes for itself. Java's clients take 32 KiB in a handshake.
 pub(crate) const CERTIFICATE_ADDRESSES_MAX: usize = 500;
 
+/// How long a token lets nodes join, and how often a node writes a new one.
+pub(crate) const JOIN_TOKEN_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const JOIN_TOKEN_RENEWAL: Duration = Duration::from_secs(10 * 60);
+
+/// A node that joins waits so long for one controller, between two rounds of all, and altogether.
+pub(crate) const JOIN_ANSWER_MAX: Duration = Duration::from_secs(10);
+pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
+pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(60);
+
 /// Accounts of quotas that a node keeps apart, and how often it forgets those that are not in use.
 pub(crate) const QUOTA_ACCOUNTS_MAX: usize = 100_000;
 pub(crate) const QUOTA_SWEEP_PAUSE: Duration = Duration::from_secs(10);
@@ -379,6 +388,13 @@ pub(crate) const REFUSED_CONNECTIONS_HELD_MAX: usize = 128;
 
 /// Addresses of other nodes that are remembered.
 pub(crate) const NODE_ADDRESSES_MAX: usize = 10_000;
+
+/// Producers that are told apart while `dohle waste` watches, each with one topic; so much is kept of a client id.
+pub(crate) const SENDERS_MAX: usize = 10_000;
+pub(crate) const SENDER_ID_BYTES_MAX: usize = 256;
+
+/// One request watches them no longer.
+pub(crate) const SENDERS_WATCH_MAX: Duration = Duration::from_secs(300);
 
 /// Connections to the port for metrics; one more waits to be accepted.
 pub(crate) const HTTP_CONNECTIONS_MAX: usize = 1024;

@@ -5,9 +5,13 @@
 
 pub(crate) mod cleaner;
 pub(crate) mod groups;
+pub(crate) mod node;
 pub(crate) mod open_transactions;
+pub(crate) mod process;
 pub(crate) mod quotas;
 pub(crate) mod replication;
+pub(crate) mod senders;
+pub(crate) mod traffic;
 pub(crate) mod transactions;
 
 use dohle_protocol::ApiKey;
@@ -24,9 +28,13 @@ use std::time::Duration;
 
 use cleaner::{CleanerGauges, CleanerMetrics};
 use groups::{GroupGauges, GroupMetrics};
+use node::{NodeGauges, NodeMetrics};
 use open_transactions::{OpenTransactionGauges, OpenTransactionMetrics};
+use process::Process;
 use quotas::QuotaMetrics;
 use replication::{ReplicationGauges, ReplicationMetrics};
+use senders::Senders;
+use traffic::{Amounts, TrafficMetrics};
 use transactions::{TransactionGauges, TransactionMetrics};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -57,11 +65,14 @@ pub(crate) struct TopicGauges {
     pub(crate) topic: String,
     pub(crate) log_bytes: u64,
     pub(crate) flush_policy: &'static str,
+    /// Its traffic since the last scrape.
+    pub(crate) news: Amounts,
 }
 
 /// What is true of the broker at the moment of a scrape.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Gauges {
+    pub(crate) node: NodeGauges,
     pub(crate) partitions: usize,
     pub(crate) offline_log_dirs: usize,
     pub(crate) topics: Vec<TopicGauges>,
@@ -79,6 +90,10 @@ pub(crate) struct Metrics {
     pub(crate) transactions: TransactionMetrics,
     pub(crate) cleaner: CleanerMetrics,
     pub(crate) quotas: QuotaMetrics,
+    pub(crate) process: Process,
+    pub(crate) senders: Senders,
+    node: NodeMetrics,
+    traffic: TrafficMetrics,
     replication: ReplicationMetrics,
     open_transactions: OpenTransactionMetrics,
     registry: Mutex<Registry>,
@@ -107,6 +122,10 @@ impl Metrics {
             transactions: TransactionMetrics::default(),
             cleaner: CleanerMetrics::default(),
             quotas: QuotaMetrics::default(),
+            process: Process::new(),
+            senders: Senders::default(),
+            node: NodeMetrics::default(),
+            traffic: TrafficMetrics::default(),
             replication: ReplicationMetrics::default(),
             open_transactions: OpenTransactionMetrics::default(),
             registry: Mutex::new(Registry::with_prefix("dohle")),
@@ -167,6 +186,8 @@ impl Metrics {
             self.offline_log_dirs.clone(),
         );
         registry.register("log_size_bytes", "Size of a topic's logs on this broker", self.log_bytes.clone());
+        self.node.register(&mut registry);
+        self.traffic.register(&mut registry);
         self.groups.register(&mut registry);
         self.transactions.register(&mut registry);
         self.cleaner.register(&mut registry);
@@ -252,12 +273,15 @@ impl Metrics {
                 })
                 .set(1);
         }
+        self.node.set(&gauges.node);
+        self.traffic.add(&gauges.topics);
         self.groups.set(&gauges.groups);
         self.transactions.set(&gauges.transactions);
         self.cleaner.set(&gauges.cleaner);
         self.replication.set(&gauges.replication);
         self.open_transactions.set(&gauges.open_transactions);
         let mut text = String::new();
+        self.process.write(&mut text)?;
         prometheus_client::encoding::text::encode(&mut text, &registry)?;
         Ok(text)
     }
@@ -279,6 +303,7 @@ mod tests {
             topic: "logs".to_string(),
             log_bytes: 42,
             flush_policy: "commit",
+            news: [70, 1, 3, 0],
         };
         let open_transactions = OpenTransactionGauges {
             oldest: vec![OldestTransaction {
@@ -303,6 +328,7 @@ mod tests {
             "dohle_syncs_total 1",
             "dohle_sync_records_sum 3.0",
             "dohle_partitions 2",
+            "dohle_topic_written_records_total{topic=\"logs\"} 3",
             "dohle_log_size_bytes{topic=\"logs\"} 42",
             "dohle_flush_policy{topic=\"logs\",policy=\"commit\"} 1",
             "dohle_partition_oldest_transaction_seconds{topic=\"logs\",partition=\"3\"} 4",

@@ -24,6 +24,7 @@ pub mod id;
 pub mod limits;
 pub mod message;
 pub mod messages;
+pub mod node_report;
 pub mod quota;
 pub mod record;
 mod record_shape;

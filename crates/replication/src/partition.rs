@@ -363,6 +363,11 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         (end == seen).then(|| self.fetches.park(reader, parked))
     }
 
+    /// Whether a consumer waits for the next record.
+    pub fn is_awaited(&self) -> bool {
+        self.fetches.has_consumer()
+    }
+
     /// Records were deleted at the beginning of the log: followers do the same when they hear of it.
     pub fn on_log_start(&self) {
         self.fetches.tell_followers();

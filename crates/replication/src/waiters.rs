@@ -92,6 +92,10 @@ impl<F: ParkedFetch> ByteWaiters<F> {
             .map(|(_, (_, parked))| parked)
     }
 
+    pub(crate) fn has_consumer(&self) -> bool {
+        self.parked.values().any(|(of, _)| *of == Reader::Consumer)
+    }
+
     pub(crate) fn tell_followers(&self) {
         let followers = self.parked.values().filter(|(of, _)| *of == Reader::Follower);
         followers.for_each(|(_, parked)| parked.on_bounds_moved());

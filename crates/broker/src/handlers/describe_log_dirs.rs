@@ -9,13 +9,22 @@ use dohle_protocol::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
     DescribeLogDirsTopic,
 };
+use dohle_protocol::node_report::{attach, attached};
+use dohle_protocol::wire::TaggedFields;
 
+use crate::handlers::node_report;
 use crate::replica::cell::Cell;
 use crate::replica::log_directory::{LogDirectory, Volume};
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+    let mut unknown_tagged_fields = TaggedFields::default();
+    // A question that cannot be read may be somebody else's use of the tag.
+    if let Ok(Some(question)) = attached(&request.unknown_tagged_fields) {
+        let report = node_report::answer(broker, &question).await;
+        attach(&report, &mut unknown_tagged_fields).expect("its texts and lists have limits");
+    }
     let mut topics = broker.replicas.topics();
     topics.sort_by(|one, other| one.name.cmp(&other.name));
     let asked: Option<BTreeMap<String, BTreeSet<i32>>> = request.topics.map(|topics| topics.into_iter().map(into_entry).collect());
@@ -41,6 +50,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
     let missing = broker.replicas.missing_directories().iter().map(|path| offline(path));
     DescribeLogDirsResponse {
         results: working.chain(missing).collect(),
+        unknown_tagged_fields,
         ..DescribeLogDirsResponse::default()
     }
 }

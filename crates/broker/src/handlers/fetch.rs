@@ -227,13 +227,14 @@ async fn wait_for_more(pass: &mut FetchPass, bytes_min: usize) {
 }
 
 fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> (FetchResponse, Vec<StoredRecords>) {
-    let (plan, answers, stored) = pass.finish();
+    let now_ms = clock::steady_ms();
+    let (plan, answers, stored) = pass.finish(now_ms);
     let new_id = if plan.opens_session() {
         (Uuid::new_v4().as_u128() as i32) & i32::MAX
     } else {
         0
     };
-    let finished = broker.fetch_sessions.lock().finish(&plan, &answers, new_id, clock::steady_ms());
+    let finished = broker.fetch_sessions.lock().finish(&plan, &answers, new_id, now_ms);
     let mut hints = LeaderHints::default();
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     let mut topic: Option<TopicRef> = None;

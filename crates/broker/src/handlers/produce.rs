@@ -22,6 +22,7 @@ use crate::answer::Answer;
 use crate::clock;
 use crate::cluster::elsewhere;
 use crate::handlers::leader_hints::{Leader, LeaderHints};
+use crate::handlers::node_report;
 use crate::limits;
 use crate::replica::cell::{ProduceContext, ProduceError};
 use crate::replica::produce_wait::ProduceWait;
@@ -39,6 +40,9 @@ const TOPIC_IDS_FROM: i16 = 13;
 const LEADER_HINTS_FROM: i16 = 10;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: ProduceRequest) -> Answer<ProduceResponse> {
+    if broker.metrics.senders.is_watched() {
+        node_report::note_sender(broker, ctx, &request);
+    }
     let mut turn = ctx.connection.appends.turn().await;
     let mut produce = Produce::new(broker, ctx, &request);
     let mut responses = produce.append_all(request.topic_data);

@@ -30,6 +30,7 @@ use crate::clock;
 use crate::connection_numbers::ConnectionNumbers;
 use crate::limits;
 use crate::metrics::Metrics;
+use crate::metrics::traffic::Traffic;
 use crate::replica::ack_ticket::AckTicket;
 use crate::replica::cell_queue::CellQueue;
 use crate::replica::copy_queue::CopyQueue;
@@ -81,6 +82,7 @@ pub(crate) struct Cell {
     pub(crate) topic: Arc<str>,
     pub(crate) topic_id: TopicId,
     pub(crate) partition: PartitionIndex,
+    pub(crate) traffic: Traffic,
     services: Arc<CellServices>,
     /// As in the replica, for who does not hold its lock.
     home: CurrentHome,
@@ -235,6 +237,7 @@ impl Cell {
                 topic: identity.topic,
                 topic_id: identity.topic_id,
                 partition: identity.partition,
+                traffic: Traffic::new(),
                 home: CurrentHome::new(Arc::clone(&home)),
                 replica: Mutex::new(replica(home)),
                 services,
@@ -377,6 +380,7 @@ impl Cell {
         let bytes = std::mem::take(&mut info.bytes);
         if context.origin == AppendOrigin::Client {
             self.services.metrics.appended(1, bytes.len());
+            self.traffic.written(bytes.len(), end - info.base_offset, context.now_ms);
         }
         let readable = if context.ends_transaction {
             limits::READABLE_BEHIND_MARKER

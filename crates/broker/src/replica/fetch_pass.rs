@@ -296,7 +296,14 @@ impl FetchPass {
     }
 
     /// The plan, the answer to each of its partitions, and the records that these lack.
-    pub(crate) fn finish(mut self) -> (FetchPlan<Arc<FetchWatch>>, Vec<PartitionData>, Vec<StoredRecords>) {
+    pub(crate) fn finish(mut self, steady_ms: i64) -> (FetchPlan<Arc<FetchWatch>>, Vec<PartitionData>, Vec<StoredRecords>) {
+        if !self.is_of_follower() {
+            for (wanted, Looked { answer, cell, .. }) in self.plan.partitions.iter().zip(&self.looked) {
+                let Some(cell) = cell else { continue };
+                let bytes = answer.records.as_ref().map_or(0, Bytes::len) + answer.records_absent;
+                cell.traffic.read(bytes, answer.high_watermark - wanted.fetch_offset.0, steady_ms);
+            }
+        }
         if let Some(watch) = self.watch() {
             self.leave_to(&watch, false);
             self.plan.watched = self.looked.iter().map(|looked| looked.is_parked && !looked.has_more).collect();

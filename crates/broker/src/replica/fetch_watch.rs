@@ -45,6 +45,14 @@ impl Place {
             cell.cancel_fetch(self.key);
         }
     }
+
+    /// For good.
+    fn end(&self) {
+        if let Some(cell) = self.cell.upgrade() {
+            cell.note_waiting();
+            cell.cancel_fetch(self.key);
+        }
+    }
 }
 
 impl FetchWatch {
@@ -104,7 +112,7 @@ impl FetchWatch {
     pub(super) fn forget(&self, keys: &[PartitionKey]) {
         let mut parked = self.parked.lock();
         for place in keys.iter().filter_map(|key| parked.remove(key)) {
-            place.leave();
+            place.end();
         }
     }
 
@@ -121,7 +129,7 @@ impl FetchWatch {
 
 impl Drop for FetchWatch {
     fn drop(&mut self) {
-        self.parked.get_mut().values().for_each(Place::leave);
+        self.parked.get_mut().values().for_each(Place::end);
     }
 }
 

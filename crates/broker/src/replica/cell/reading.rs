@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
+use dohle_protocol::node_report::ReplicaUse;
 use dohle_replication::{EpochEnd, FollowerAnswer, FollowerFetch, Reader, ReaderEnd, WaitKey};
 use dohle_storage::epoch_cache::EpochCache;
 
@@ -118,6 +119,19 @@ impl Cell {
     /// has to look again.
     pub(crate) fn park_fetch(&self, reader: Reader, seen: Offset, ticket: FetchTicket) -> Option<WaitKey> {
         self.lock().role.park_fetch(reader, seen, ticket)
+    }
+
+    /// What clients have done with this replica.
+    pub(crate) fn usage(&self) -> ReplicaUse {
+        let is_awaited = self.lock().role.is_awaited();
+        self.traffic.usage(self.partition.0, is_awaited)
+    }
+
+    /// A consumer that waits is reading, however long ago it has asked. For when a session ends.
+    pub(crate) fn note_waiting(&self) {
+        if self.lock().role.is_awaited() {
+            self.traffic.read(0, 0, clock::steady_ms());
+        }
     }
 
     pub(crate) fn cancel_fetch(&self, key: WaitKey) {

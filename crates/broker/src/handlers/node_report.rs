@@ -1,0 +1,52 @@
+//! What a broker tells Dohle's tools about itself, within its answer to DescribeLogDirs.
+
+use std::time::Duration;
+
+use dohle_protocol::batch::BatchHeader;
+use dohle_protocol::id::TopicId;
+use dohle_protocol::messages::produce::ProduceRequest;
+use dohle_protocol::node_report::{NodeQuestion, NodeReport, TopicUse};
+
+use crate::limits::SENDERS_WATCH_MAX;
+use crate::metrics::process;
+use crate::request_context::RequestContext;
+use crate::state::BrokerState;
+
+pub(super) async fn answer(broker: &BrokerState, question: &NodeQuestion) -> NodeReport {
+    let mut report = NodeReport::default();
+    if let Ok(watch_ms @ 1..) = u64::try_from(question.watch_ms) {
+        let watch = broker.metrics.senders.watch();
+        tokio::time::sleep(Duration::from_millis(watch_ms).min(SENDERS_WATCH_MAX)).await;
+        watch.tell(&mut report);
+    }
+    if question.with_use {
+        let topics = broker.replicas.topics().into_iter().map(|topic| TopicUse {
+            name: topic.name.to_string(),
+            replicas: topic.cells().map(|cell| cell.usage()).collect(),
+            ..TopicUse::default()
+        });
+        report.topics = topics.collect();
+    }
+    NodeReport {
+        release: env!("CARGO_PKG_VERSION").to_owned(),
+        uptime_ms: broker.metrics.process.uptime_ms(),
+        resident_bytes: process::resident_bytes().unwrap_or(-1),
+        ..report
+    }
+}
+
+/// Counts the batches of a request while somebody watches.
+#[cold]
+pub(super) fn note_sender(broker: &BrokerState, ctx: &RequestContext, request: &ProduceRequest) {
+    let (client_id, host) = (ctx.client_id.as_deref().unwrap_or_default(), ctx.connection.peer_addr.ip());
+    for sent in &request.topic_data {
+        let topic = broker.replicas.topic(&sent.name);
+        let Some(topic) = topic.or_else(|| broker.replicas.topic_by_id(TopicId(sent.topic_id))) else {
+            continue;
+        };
+        let batches = sent.partition_data.iter().filter_map(|partition| partition.records.as_ref());
+        for batch in batches.filter_map(|records| BatchHeader::parse(records).ok()) {
+            broker.metrics.senders.note(client_id, host, &topic.name, &batch);
+        }
+    }
+}

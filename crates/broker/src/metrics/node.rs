@@ -1,0 +1,119 @@
+//! What an operator may see of the node as a whole: its version, its part in the quorum, and the room on its disks.
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct NodeLabels {
+    version: &'static str,
+    cluster_id: String,
+    node_id: i32,
+    roles: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct StateLabels {
+    state: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct DirectoryLabels {
+    path: String,
+}
+
+/// The volume of a log directory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Room {
+    pub(crate) path: String,
+    pub(crate) free_bytes: u64,
+    pub(crate) total_bytes: u64,
+}
+
+/// What is true of the node at the moment of a scrape.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NodeGauges {
+    pub(crate) cluster_id: String,
+    pub(crate) node_id: i32,
+    /// As `process.roles` names them.
+    pub(crate) roles: &'static str,
+    pub(crate) is_active_controller: bool,
+    pub(crate) controller_epoch: i32,
+    pub(crate) metadata_offset: i64,
+    pub(crate) brokers_in_service: usize,
+    pub(crate) brokers_fenced: usize,
+    pub(crate) rooms: Vec<Room>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct NodeMetrics {
+    node: Family<NodeLabels, Gauge>,
+    active_controller: Gauge,
+    controller_epoch: Gauge,
+    metadata_offset: Gauge,
+    brokers: Family<StateLabels, Gauge>,
+    free_bytes: Family<DirectoryLabels, Gauge>,
+    total_bytes: Family<DirectoryLabels, Gauge>,
+}
+
+impl NodeMetrics {
+    pub(super) fn register(&self, registry: &mut Registry) {
+        registry.register("node_info", "1, with what the node is", self.node.clone());
+        for (name, help, gauge) in [
+            (
+                "active_controller",
+                "1 if this node is the active controller",
+                &self.active_controller,
+            ),
+            (
+                "controller_epoch",
+                "Rises with each election of a controller",
+                &self.controller_epoch,
+            ),
+            (
+                "metadata_offset",
+                "The last record of the metadata that is here",
+                &self.metadata_offset,
+            ),
+        ] {
+            registry.register(name, help, gauge.clone());
+        }
+        registry.register("brokers", "Registered brokers of the cluster, by state", self.brokers.clone());
+        registry.register(
+            "log_dir_free_bytes",
+            "Room on the volume of a log directory",
+            self.free_bytes.clone(),
+        );
+        registry.register(
+            "log_dir_size_bytes",
+            "Size of the volume of a log directory",
+            self.total_bytes.clone(),
+        );
+    }
+
+    pub(super) fn set(&self, gauges: &NodeGauges) {
+        let labels = NodeLabels {
+            version: env!("CARGO_PKG_VERSION"),
+            cluster_id: gauges.cluster_id.clone(),
+            node_id: gauges.node_id,
+            roles: gauges.roles,
+        };
+        self.node.get_or_create(&labels).set(1);
+        self.active_controller.set(gauges.is_active_controller.into());
+        self.controller_epoch.set(gauges.controller_epoch.into());
+        self.metadata_offset.set(gauges.metadata_offset);
+        for (state, count) in [("in_service", gauges.brokers_in_service), ("fenced", gauges.brokers_fenced)] {
+            self.brokers.get_or_create(&StateLabels { state }).set(count as i64);
+        }
+        // Directories go offline: start from none.
+        self.free_bytes.clear();
+        self.total_bytes.clear();
+        for room in &gauges.rooms {
+            let labels = DirectoryLabels { path: room.path.clone() };
+            let number = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
+            self.free_bytes.get_or_create(&labels).set(number(room.free_bytes));
+            self.total_bytes.get_or_create(&labels).set(number(room.total_bytes));
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! What a broker of Dohle tells of itself beyond Kafka's protocol: its process, and how its topics are used.
+
+use dohle_protocol::ApiKey;
+use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
+use dohle_protocol::node_report::{ASKED_FROM, NodeQuestion, NodeReport, attach, attached};
+
+use super::Admin;
+use crate::error::ClientError;
+
+impl Admin {
+    /// `None`: the broker is Apache Kafka, or an earlier release. Needs the right to describe the cluster. The answer takes
+    /// [`NodeQuestion::watch_ms`], which `request.timeout.ms` has to allow for.
+    pub async fn node_report(&self, broker: i32, question: &NodeQuestion) -> Result<Option<NodeReport>, ClientError> {
+        let connection = self.cluster.node(broker).await?;
+        if !connection
+            .version_of(ApiKey::DescribeLogDirs)
+            .is_ok_and(|version| version >= ASKED_FROM)
+        {
+            return Ok(None);
+        }
+        let mut request = DescribeLogDirsRequest {
+            topics: Some(Vec::new()),
+            ..Default::default()
+        };
+        attach(question, &mut request.unknown_tagged_fields).expect("a question has nothing that could be too long");
+        // Once, and without a word about how long it takes.
+        let response = connection.call(&request).await?;
+        ClientError::check(response.error_code, None)?;
+        attached(&response.unknown_tagged_fields)
+            .map_err(|error| ClientError::Incomplete(format!("the report of broker {broker} is malformed: {error}")))
+    }
+}

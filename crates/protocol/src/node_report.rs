@@ -1,0 +1,128 @@
+//! What a broker of Dohle tells of itself beyond Kafka's protocol: its process, and how its topics are used.
+//!
+//! Question and report travel as a tagged field (KIP-482) of DescribeLogDirs, and need the same right. Other servers pass over the question,
+//! and other clients get no report.
+
+use crate::Message;
+use crate::wire::{DecodeError, Decoder, EncodeError, Encoder, TaggedFields};
+
+/// Far from the tags of Kafka, which count from 0.
+const TAG: u32 = 20_000;
+
+/// The first version of DescribeLogDirs that has tagged fields.
+pub const ASKED_FROM: i16 = 2;
+
+/// What the report is to hold beside the process.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct NodeQuestion {
+    /// The use of each replica.
+    pub with_use: bool,
+    /// The broker watches its producers for so many milliseconds before it answers; 0: it does not.
+    pub watch_ms: i32,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// One broker, by itself.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct NodeReport {
+    /// Of Dohle, such as `0.1.0`.
+    pub release: String,
+    /// Since the process began.
+    pub uptime_ms: i64,
+    /// Memory of the process; -1 if the system does not tell.
+    #[field(default = -1)]
+    pub resident_bytes: i64,
+    pub topics: Vec<TopicUse>,
+    /// For how long `senders` were watched.
+    pub watched_ms: i64,
+    pub senders: Vec<Sender>,
+    /// There were more senders than a broker tells apart.
+    pub has_more_senders: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The replicas of one topic on the broker.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct TopicUse {
+    pub name: String,
+    pub replicas: Vec<ReplicaUse>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// What clients have done with one replica. Followers do not count.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ReplicaUse {
+    pub partition: i32,
+    /// All below is about so many milliseconds: since the process has opened the log.
+    pub counted_ms: i64,
+    pub written_bytes: i64,
+    /// Since the last batch of a producer; -1: there was none.
+    #[field(default = -1)]
+    pub unwritten_ms: i64,
+    /// Since a consumer last asked, with or without a group; 0 while one waits; -1: none has.
+    #[field(default = -1)]
+    pub unread_ms: i64,
+    /// The most offsets that a consumer was behind the high watermark when it asked.
+    pub behind_max: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// What one client has sent to one topic.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct Sender {
+    pub client_id: String,
+    /// Its IP address.
+    pub host: String,
+    pub topic: String,
+    pub batches: i64,
+    pub records: i64,
+    pub bytes: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// Puts a question among the tagged fields of a request, or a report among those of a response. Fails if a text or list is too long.
+pub fn attach(part: &impl Message, fields: &mut TaggedFields) -> Result<(), EncodeError> {
+    let mut encoder = Encoder::new();
+    part.encode(&mut encoder, 0)?;
+    fields.push(TAG, encoder.into_bytes());
+    Ok(())
+}
+
+/// The question or report among these fields, if there is one. Fails if it is malformed.
+pub fn attached<T: Message>(fields: &TaggedFields) -> Result<Option<T>, DecodeError> {
+    let content = fields.iter().find(|(tag, _)| *tag == TAG);
+    let decoded = content.map(|(_, content)| T::decode(&mut Decoder::new(content.clone()), 0));
+    decoded.transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_found_again_and_a_cut_one_is_an_error() {
+        let report = NodeReport {
+            release: "1.2.3".to_owned(),
+            topics: vec![TopicUse {
+                replicas: vec![ReplicaUse::default()],
+                ..TopicUse::default()
+            }],
+            ..NodeReport::default()
+        };
+        let mut fields = TaggedFields::default();
+        assert_eq!(attached::<NodeReport>(&fields).unwrap(), None);
+        attach(&report, &mut fields).unwrap();
+        assert_eq!(attached(&fields).unwrap(), Some(report));
+        let (_, whole) = fields.iter().next().unwrap();
+        for length in 0..whole.len() {
+            let mut cut = TaggedFields::default();
+            cut.push(TAG, whole.slice(..length));
+            assert!(attached::<NodeReport>(&cut).is_err(), "{length}");
+        }
+    }
+}
