@@ -128,6 +128,7 @@ impl Broker {
         let controllers = bind(&config.listeners.controllers)?;
         let http_listener = http::bind(&config).await?;
         let known_id = identity::cluster_id(&*disk, &config.log_dirs)?;
+        let is_new = known_id.is_none();
         let locked = LockedDirectories::lock(&config, &disk)?;
         let voting = Voting::of(&config, &*disk, &controllers)?;
         if voting.is_alone() {
@@ -163,6 +164,9 @@ impl Broker {
             failure = node.failed() => return Err(dohle_quorum::StartError::Raft(failure).into()),
         };
         let state = Arc::clone(&node.state);
+        if is_new {
+            tracing::info!("this node belongs to cluster {} now", state.cluster_id());
+        }
         node.background
             .spawn(|stop| housekeeping::run(Arc::clone(&state.replica_node), stop));
         node.background.spawn(|stop| cleaner::run(Arc::clone(&state.replica_node), stop));

@@ -13,6 +13,7 @@ pub(crate) mod followed;
 mod future_log;
 mod home;
 pub(crate) mod housekeeping;
+mod isr_log;
 pub(crate) mod isr_proposals;
 pub(crate) mod isr_sender;
 mod left_over;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use dohle_client::SecurityProtocol;
-use dohle_storage::LogDirError;
+use dohle_storage::{LogDirError, MetaProperties, RealDisk};
 use thiserror::Error;
 
 use crate::cluster::identity;
@@ -109,6 +109,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
     }
     let (config, warnings, secured) = load(&arguments)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
+    tracing::info!("{}", first_line(&config));
     for warning in warnings {
         tracing::warn!("{warning}");
     }
@@ -131,6 +132,22 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
         runtime.shutdown_background();
     }
     outcome
+}
+
+/// Who starts on which data. A directory that is new by mistake, such as a volume that is not mounted, shows here.
+fn first_line(config: &NodeConfig) -> String {
+    let described = config.log_dirs.iter().map(|dir| {
+        let is_new = matches!(dir.join(MetaProperties::FILE_NAME).try_exists(), Ok(false));
+        let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
+        format!("{}{}", dir.display(), if is_new { " (new)" } else { "" })
+    });
+    let cluster = match identity::cluster_id(&RealDisk::default(), &config.log_dirs) {
+        Ok(Some(id)) => format!("of cluster {id}"),
+        Ok(None) => "of no cluster yet".to_owned(),
+        Err(_) => "of several clusters".to_owned(),
+    };
+    let (version, data) = (env!("CARGO_PKG_VERSION"), described.collect::<Vec<_>>().join(", "));
+    format!("dohle {version} starts as node {} {cluster}, data in {data}", config.node_id)
 }
 
 fn load(arguments: &Arguments) -> Result<(NodeConfig, Vec<String>, Option<Secured>), ConfigError> {

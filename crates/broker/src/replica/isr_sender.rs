@@ -21,6 +21,7 @@ use crate::clock;
 use crate::cluster::controller_client::ControllerClient;
 use crate::limits;
 use crate::replica::cell::Cell;
+use crate::replica::isr_log;
 use crate::replica::isr_proposals::Proposals;
 use crate::replica::replica_node::ReplicaNode;
 
@@ -81,7 +82,7 @@ fn tick(node: &ReplicaNode) {
 
 /// Each proposal gets an answer, whatever happens.
 async fn send(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>, proposals: Proposals) {
-    let request = request(&node, &proposals);
+    let (request, before) = (request(&node, &proposals), node.quorum.image());
     let answer = match controller.change(request, limits::ISR_PROPOSAL_TIMEOUT).await {
         Ok(response) => Ok(response),
         Err(refusal) => {
@@ -90,7 +91,8 @@ async fn send(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>, proposa
         }
     };
     let answers = answer.and_then(by_partition);
-    for (cell, proposal) in proposals {
+    let mut agreed = Vec::new();
+    for (cell, proposal) in &proposals {
         let answer = match &answers {
             Ok(answers) => answers
                 .get(&(cell.topic_id.0, cell.partition.0))
@@ -98,7 +100,11 @@ async fn send(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>, proposa
                 .unwrap_or(Err(ErrorCode::UnknownServerError)),
             Err(code) => Err(*code),
         };
-        cell.on_isr_answer(&proposal, answer);
+        agreed.extend(answer.iter().map(|state| ((&*cell.topic, cell.partition), state.isr.clone())));
+        cell.on_isr_answer(proposal, answer);
+    }
+    for line in isr_log::lines(node.services.me, &before, &node.quorum.image(), &agreed) {
+        tracing::info!("{line}");
     }
 }
 

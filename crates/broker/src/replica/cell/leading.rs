@@ -14,7 +14,7 @@ impl Cell {
         match &answer {
             Ok(state) => {
                 let isr: Vec<i32> = state.isr.iter().map(|id| id.0).collect();
-                tracing::info!("{}-{}: in sync are {isr:?}", self.topic, self.partition.0);
+                tracing::debug!("{}-{}: in sync are {isr:?}", self.topic, self.partition.0);
             }
             Err(code) => tracing::debug!("{}-{}: replicas in sync were refused: {code}", self.topic, self.partition.0),
         }
