@@ -1,4 +1,4 @@
-//! The state of a cluster as a file: topics with their configurations, rules about who may do what, and the names of users.
+//! The state of a cluster as a file: topics with their configurations, rules about who may do what, quotas, and the names of users.
 //!
 //! `read` makes a [`Wanted`] of a text, `write` makes a text of a [`State`], and `compare` tells in a [`Plan`] what makes one of the other. All of
 //! this is pure; `collect` asks a cluster for its [`State`].
@@ -7,27 +7,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use dohle_protocol::acl::Acl;
+use dohle_protocol::quota::QuotaEntity;
 
 pub(crate) mod collect;
 mod compare;
 mod fields;
 mod plan;
+mod quotas;
 mod read;
 mod rules;
-mod units;
+pub(crate) mod units;
 mod write;
 mod yaml;
 
 pub(crate) use compare::compare;
-pub(crate) use plan::{Alteration, Plan};
+pub(crate) use plan::{Alteration, Plan, QuotaChange};
 pub(crate) use read::read;
 pub(crate) use write::to_yaml;
 
+/// Rates per second, by whom they hold for and by key.
+pub(crate) type Quotas = BTreeMap<QuotaEntity, BTreeMap<String, f64>>;
+pub(crate) type WantedQuotas = BTreeMap<QuotaEntity, BTreeMap<String, Given<f64>>>;
+
 /// What a cluster has.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct State {
     pub(crate) topics: BTreeMap<String, Topic>,
     pub(crate) acls: BTreeSet<Acl>,
+    pub(crate) quotas: Quotas,
     /// Those with a password for SCRAM.
     pub(crate) users: BTreeSet<String>,
 }
@@ -42,10 +49,11 @@ pub(crate) struct Topic {
 }
 
 /// What a file asks for.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Wanted {
     pub(crate) topics: BTreeMap<String, WantedTopic>,
     pub(crate) acls: BTreeSet<Acl>,
+    pub(crate) quotas: WantedQuotas,
     pub(crate) users: BTreeSet<String>,
 }
 

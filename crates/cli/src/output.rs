@@ -31,6 +31,15 @@ pub(crate) fn print_and_exit(text: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// One argument of a command that is printed for a shell.
+pub(crate) fn quoted(argument: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:,@=[]".contains(c);
+    match !argument.is_empty() && argument.chars().all(is_plain) {
+        true => argument.to_owned(),
+        false => format!("'{}'", argument.replace('\'', r"'\''")),
+    }
+}
+
 /// Names are what users have made of them: none may command the terminal or turn the line round.
 pub(crate) fn plain(text: &str) -> String {
     let is_command = |c: char| c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');

@@ -8,7 +8,7 @@ use dohle_client::{Admin, ClientError, TopicPartition, cluster_metadata};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::{Acl, AclFilter};
 
-use super::Topic;
+use super::{Quotas, Topic};
 
 pub(crate) async fn topics(admin: &Admin, is_meant: impl Fn(&cluster_metadata::Topic) -> bool) -> anyhow::Result<BTreeMap<String, Topic>> {
     let mut listed = admin.list_topics().await.context("The topics cannot be listed")?;
@@ -47,6 +47,13 @@ pub(crate) async fn acls(admin: &Admin) -> anyhow::Result<Option<BTreeSet<Acl>>>
     match admin.acls(&AclFilter::EVERYTHING).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
         acls => Ok(Some(acls.context("The ACLs cannot be read")?.into_iter().collect())),
+    }
+}
+
+pub(crate) async fn quotas(admin: &Admin) -> anyhow::Result<Quotas> {
+    match admin.all_quotas().await {
+        Err(ClientError::Unsupported { .. }) => Ok(Quotas::new()),
+        quotas => quotas.context("The quotas cannot be read"),
     }
 }
 

@@ -1,6 +1,6 @@
 //! What makes a cluster as a file asks for. Nothing is ever deleted, apart from configurations of topics that say so.
 
-use super::plan::{Alteration, Difference, Plan};
+use super::plan::{Alteration, Difference, Plan, QuotaChange};
 use super::{Problem, State, Topic, Wanted, WantedTopic, is_brake};
 
 pub(crate) fn compare(wanted: &Wanted, state: &State) -> Plan {
@@ -26,7 +26,21 @@ pub(crate) fn compare(wanted: &Wanted, state: &State) -> Plan {
             plan.kept.push((name.clone(), kept));
         }
     }
+    compare_quotas(wanted, state, &mut plan);
     plan
+}
+
+fn compare_quotas(wanted: &Wanted, state: &State, plan: &mut Plan) {
+    for (entity, wanted) in &wanted.quotas {
+        let existing = |key: &String| state.quotas.get(entity)?.get(key).copied();
+        let other = wanted.iter().filter(|(key, given)| existing(key) != Some(given.value));
+        let rates: Vec<_> = other.map(|(key, given)| (key.clone(), existing(key), given.clone())).collect();
+        plan.same_quotas += wanted.len() - rates.len();
+        if !rates.is_empty() {
+            let entity = entity.clone();
+            plan.quotas.push(QuotaChange { entity, rates });
+        }
+    }
 }
 
 fn impossible(name: &str, wanted: &WantedTopic, existing: &Topic) -> Vec<Problem> {

@@ -3,14 +3,16 @@
 use std::fmt::{self, Display};
 
 use dohle_protocol::acl::Acl;
+use dohle_protocol::quota::QuotaEntity;
 
-use super::{Problem, WantedTopic};
-use crate::output::plain;
+use super::{Given, Problem, WantedTopic};
+use crate::output::{plain, quoted};
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) created: Vec<(String, WantedTopic)>,
     pub(crate) altered: Vec<Alteration>,
+    pub(crate) quotas: Vec<QuotaChange>,
     pub(crate) acls: Vec<Acl>,
     /// Named in the file, but without a password: nobody can set that from here.
     pub(crate) missing_users: Vec<String>,
@@ -19,6 +21,7 @@ pub(crate) struct Plan {
     /// What is as the file says.
     pub(crate) same_topics: usize,
     pub(crate) same_acls: usize,
+    pub(crate) same_quotas: usize,
     /// What no change can bring about; with one of these, nothing is to be changed.
     pub(crate) refusals: Vec<Problem>,
 }
@@ -33,6 +36,14 @@ pub(crate) struct Alteration {
     pub(crate) configs: Vec<Difference>,
 }
 
+/// Quotas of one entity that are set anew.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct QuotaChange {
+    pub(crate) entity: QuotaEntity,
+    /// Key, the rate until now, and the new one.
+    pub(crate) rates: Vec<(String, Option<f64>, Given<f64>)>,
+}
+
 /// `None`: not set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Difference {
@@ -45,7 +56,7 @@ pub(crate) struct Difference {
 impl Plan {
     /// Whether there is something to do for the tool.
     pub(crate) fn has_changes(&self) -> bool {
-        !(self.created.is_empty() && self.altered.is_empty() && self.acls.is_empty())
+        !(self.created.is_empty() && self.altered.is_empty() && self.quotas.is_empty() && self.acls.is_empty())
     }
 
     /// Whether the cluster is other than the file says.
@@ -63,6 +74,13 @@ impl Display for Plan {
         for altered in &self.altered {
             write!(f, "{altered}")?;
         }
+        for change in &self.quotas {
+            writeln!(f, "~ quotas of {}", plain(&change.entity.to_string()))?;
+            for (key, from, to) in &change.rates {
+                let from = from.map_or_else(|| "not set".to_owned(), |rate| rate.to_string());
+                writeln!(f, "    {key}: {from} -> {}", to.value)?;
+            }
+        }
         for acl in &self.acls {
             writeln!(f, "+ ACL: {}", rule(acl))?;
         }
@@ -70,14 +88,15 @@ impl Display for Plan {
             let configs = plain(&configs.join(", "));
             writeln!(f, "= topic {} keeps what the file does not name: {configs}", plain(topic))?;
         }
-        if self.same_topics + self.same_acls > 0 {
-            writeln!(f, "= as the file says: {} topics, {} ACLs", self.same_topics, self.same_acls)?;
+        let (topics, acls, quotas) = (self.same_topics, self.same_acls, self.same_quotas);
+        if topics + acls + quotas > 0 {
+            writeln!(f, "= as the file says: {topics} topics, {acls} ACLs, {quotas} quotas")?;
         }
         for user in &self.missing_users {
-            let user = plain(user);
+            let (user, argument) = (plain(user), plain(&quoted(user)));
             writeln!(
                 f,
-                "! user {user} has no password. Set one: dohle configs --alter --entity-type users --entity-name '{user}' --add-config 'SCRAM-SHA-512=[password=SECRET]'"
+                "! user {user} has no password. Set one: dohle configs --alter --entity-type users --entity-name={argument} --add-config 'SCRAM-SHA-512=[password=SECRET]'"
             )?;
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::{Fields, Reader, path};
 use super::yaml::{self, Key, Node, Value};
-use super::{Given, Problem, Wanted, WantedTopic, rules, units};
+use super::{Given, Problem, Wanted, WantedTopic, quotas, rules, units};
 use crate::input_file::parse_whole;
 
 /// The error is all that is wrong, from top to bottom.
@@ -13,11 +13,11 @@ pub(crate) fn read(text: &str) -> Result<Wanted, Vec<Problem>> {
     let Some(root) = root.filter(|root| root.value != Value::Nothing) else {
         return Err(vec![Problem::new(
             1,
-            "the file asks for nothing: topics, acls or users are expected",
+            "the file asks for nothing: topics, acls, quotas or users are expected",
         )]);
     };
     let mut reader = Reader::default();
-    let file = reader.fields(String::new(), &root, &["topics", "acls", "users"]);
+    let file = reader.fields(String::new(), &root, &["topics", "acls", "quotas", "users"]);
     let topics = file.get("topics").map(|node| reader.entries("topics", node)).unwrap_or_default();
     let wanted = Wanted {
         topics: topics
@@ -25,6 +25,7 @@ pub(crate) fn read(text: &str) -> Result<Wanted, Vec<Problem>> {
             .map(|(key, node)| (key.name.clone(), topic(&mut reader, key, node)))
             .collect(),
         acls: file.get("acls").map(|node| rules::read(&mut reader, node)).unwrap_or_default(),
+        quotas: file.get("quotas").map(|node| quotas::read(&mut reader, node)).unwrap_or_default(),
         users: file.get("users").map(|node| users(&mut reader, node)).unwrap_or_default(),
     };
     reader.end(wanted)

@@ -14,10 +14,10 @@ const DURATIONS: &[(&str, i64)] = &[
 const SIZES: &[(&str, i64)] = &[("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
 
 /// The value as servers take it. What has no unit is left to their judgement.
-pub(super) fn number_of(config: &str, text: &str) -> Result<String, String> {
+pub(crate) fn number_of(config: &str, text: &str) -> Result<String, String> {
     let units = match () {
         () if config.ends_with(".ms") => DURATIONS,
-        () if config.ends_with(".bytes") => SIZES,
+        () if config.ends_with(".bytes") || config.ends_with("_byte_rate") => SIZES,
         () => return Ok(text.to_owned()),
     };
     let text = text.trim();

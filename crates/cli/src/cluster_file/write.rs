@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use dohle_protocol::acl::{Acl, PatternType, Permission, ResourceType, WILDCARD};
+use dohle_protocol::quota::QuotaEntity;
 
+use super::quotas::DEFAULT;
 use super::{State, Topic, is_brake};
 
 /// Words that other readers of YAML take for a truth or for nothing.
@@ -23,6 +25,12 @@ pub(crate) fn to_yaml(state: &State) -> String {
     }
     for (subject, operations) in &by_subject(state) {
         write_rules(&mut text, subject, operations).expect("a string takes all that is written");
+    }
+    if !state.quotas.is_empty() {
+        text.push_str("quotas:\n");
+    }
+    for (entity, rates) in &state.quotas {
+        write_quotas(&mut text, entity, rates).expect("a string takes all that is written");
     }
     if !state.users.is_empty() {
         text.push_str("users:\n");
@@ -45,6 +53,19 @@ fn write_topic(text: &mut String, name: &str, topic: &Topic) -> std::fmt::Result
         writeln!(text, "    configs:")?;
     }
     configs.try_for_each(|(name, value)| writeln!(text, "      {}: {}", quoted(name), config_value(value)))
+}
+
+fn write_quotas(text: &mut String, entity: &QuotaEntity, rates: &BTreeMap<String, f64>) -> std::fmt::Result {
+    let (mut lines, mut defaults) = (Vec::new(), Vec::new());
+    for (entity_type, name) in entity.parts() {
+        match name {
+            Some(name) => lines.push(format!("{}: {}", entity_type.name(), quoted(name))),
+            None => defaults.push(entity_type.name()),
+        }
+    }
+    lines.extend((!defaults.is_empty()).then(|| format!("{DEFAULT}: [{}]", defaults.join(", "))));
+    lines.extend(rates.iter().map(|(key, rate)| format!("{}: {rate}", quoted(key))));
+    writeln!(text, "  - {}", lines.join("\n    "))
 }
 
 /// Who, where, and from which host; rules about the same are one entry.

@@ -21,14 +21,14 @@ mod steps;
 /// What `--dry-run` exits with if something differs, as `terraform plan -detailed-exitcode` does: 1 stands for errors.
 const DIFFERENT: u8 = 2;
 
-/// Make topics, configurations and ACLs as a file says, after showing what changes.
+/// Make topics, configurations, ACLs and quotas as a file says, after showing what changes.
 ///
 /// What the file does not name stays as it is. Exits with 0 if all is as the file says or has been made so, and with 1 if not; with --dry-run 2 says that
 /// something differs.
 #[derive(Debug, Parser)]
 #[command(name = "dohle apply", version, arg_required_else_help = true)]
 struct ApplyArgs {
-    /// YAML file with topics, ACLs and users, as `dohle export` writes it
+    /// YAML file with topics, ACLs, quotas and users, as `dohle export` writes it
     file: PathBuf,
     #[command(flatten)]
     server: ServerArgs,
@@ -94,6 +94,9 @@ async fn state(admin: &Admin, wanted: &Wanted) -> anyhow::Result<State> {
         state.acls = acls.ok_or_else(|| {
             anyhow::anyhow!("The file has ACLs, but the cluster heeds none: authorizer.class.name is not set on its nodes")
         })?;
+    }
+    if !wanted.quotas.is_empty() {
+        state.quotas = collect::quotas(admin).await?;
     }
     if !wanted.users.is_empty() {
         state.users = collect::users(admin).await?;

@@ -10,7 +10,7 @@ use crate::cluster_file::{State, collect, to_yaml};
 use crate::connect::{ServerArgs, block_on};
 use crate::output::stdout;
 
-/// Print topics with their configurations, ACLs and the names of users as a file for `dohle apply`.
+/// Print topics with their configurations, ACLs, quotas and the names of users as a file for `dohle apply`.
 ///
 /// Internal topics, configurations that nobody has set, and passwords are left out.
 #[derive(Debug, Parser)]
@@ -30,6 +30,7 @@ fn export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         let state = State {
             topics: collect::topics(&admin, |topic| !topic.is_internal).await?,
             acls: collect::acls(&admin).await?.unwrap_or_default(),
+            quotas: collect::quotas(&admin).await?,
             users: collect::users(&admin).await?,
         };
         let mut out = stdout();

@@ -34,9 +34,22 @@ impl Admin {
                 ..Default::default()
             }
         });
+        self.describe_quotas(components.collect(), true).await
+    }
+
+    /// The quotas, by key, of all entities.
+    pub async fn all_quotas(&self) -> Result<BTreeMap<QuotaEntity, BTreeMap<String, f64>>, ClientError> {
+        self.describe_quotas(Vec::new(), false).await
+    }
+
+    async fn describe_quotas(
+        &self,
+        components: Vec<ComponentData>,
+        strict: bool,
+    ) -> Result<BTreeMap<QuotaEntity, BTreeMap<String, f64>>, ClientError> {
         let request = DescribeClientQuotasRequest {
-            components: components.collect(),
-            strict: true,
+            components,
+            strict,
             ..Default::default()
         };
         let response = self.cluster.call_any(&request).await?;
@@ -50,6 +63,20 @@ impl Admin {
 
     /// All changes, or none. A key without a value is removed.
     pub async fn alter_quotas(&self, entity: &QuotaEntity, changes: &[(String, Option<f64>)]) -> Result<(), ClientError> {
+        self.alter_or_validate_quotas(entity, changes, false).await
+    }
+
+    /// Whether the changes could be made. None is.
+    pub async fn validate_quotas(&self, entity: &QuotaEntity, changes: &[(String, Option<f64>)]) -> Result<(), ClientError> {
+        self.alter_or_validate_quotas(entity, changes, true).await
+    }
+
+    async fn alter_or_validate_quotas(
+        &self,
+        entity: &QuotaEntity,
+        changes: &[(String, Option<f64>)],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let ops = changes.iter().map(|(key, value)| OpData {
             key: key.clone(),
             value: value.unwrap_or_default(),
@@ -62,6 +89,7 @@ impl Admin {
                 ops: ops.collect(),
                 ..Default::default()
             }],
+            validate_only,
             ..Default::default()
         };
         let mut results = self.cluster.call_any(&request).await?.entries.into_iter();

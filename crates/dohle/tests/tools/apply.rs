@@ -81,6 +81,36 @@ acls:
 }
 
 #[test]
+fn quotas_are_set_and_exported_and_passwords_never() {
+    let node = Node::start(&[]);
+    let alter = |flags: &[&str], config| at(&node, &[&["configs", "--alter", "--add-config", config], flags].concat()).quiet();
+    alter(&["--user", "alice"], "SCRAM-SHA-256=[password=a-secret]");
+    alter(&["--user", "alice"], "request_percentage=12.5");
+    alter(&["--ip", "192.0.2.1"], "connection_creation_rate=5");
+    let file = File::new("quotas:\n  - {user: alice, producer_byte_rate: 1MiB}\n  - {default: client-id, consumer_byte_rate: 2.5}\n");
+    let refused = file.apply(&node, "--yes").failed();
+    assert!(refused.contains("cluster.yaml:3: quotas of the default client-id"), "{refused}");
+    assert!(!at(&node, &["export"]).quiet().contains("producer_byte_rate"));
+    file.write("quotas:\n  - {user: alice, producer_byte_rate: 1MiB}\n  - {default: client-id, consumer_byte_rate: 2048}\n");
+    assert_eq!(file.apply(&node, "--dry-run").code, 2);
+    file.apply(&node, "--yes").quiet();
+    let expected = "quotas:
+  - user: alice
+    producer_byte_rate: 1048576
+    request_percentage: 12.5
+  - default: [client-id]
+    consumer_byte_rate: 2048
+  - ip: \"192.0.2.1\"
+    connection_creation_rate: 5
+users:
+  - alice
+";
+    assert_eq!(at(&node, &["export"]).quiet(), expected);
+    file.write(expected);
+    assert_eq!(file.apply(&node, "--dry-run").code, 0);
+}
+
+#[test]
 fn all_that_the_cluster_refuses_is_told_before_anything_changes() {
     let node = Node::start(&[]);
     at(&node, &["topics", "--create", "--topic", "old", "--partitions", "2"]).quiet();

@@ -39,7 +39,7 @@ fn a_plan_says_what_changes_from_what_to_what() {
             "    retention.ms: 1000 -> 2000",
             "+ ACL: Allow User:a Describe on Cluster kafka-cluster (literal) from *",
             "= topic old keeps what the file does not name: segment.ms=2000",
-            "! user bob has no password. Set one: dohle configs --alter --entity-type users --entity-name 'bob' --add-config 'SCRAM-SHA-512=[password=SECRET]'",
+            "! user bob has no password. Set one: dohle configs --alter --entity-type users --entity-name=bob --add-config 'SCRAM-SHA-512=[password=SECRET]'",
         ]
     );
     assert_eq!(lines.len(), 8, "{told}");

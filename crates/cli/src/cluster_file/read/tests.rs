@@ -56,6 +56,7 @@ fn a_file_is_read_as_people_write_it() {
     let wanted = Wanted {
         topics: BTreeMap::from([("orders".to_owned(), orders), ("123".to_owned(), bare)]),
         acls: BTreeSet::from([rule]),
+        quotas: BTreeMap::new(),
         users: BTreeSet::from(["alice".to_owned()]),
     };
     assert_eq!(read(FILE), Ok(wanted.clone()));
@@ -129,6 +130,7 @@ proptest! {
         let state = State {
             topics: topics.into_iter().map(|(name, facts)| (name, topic(facts))).collect(),
             acls: principals.into_iter().map(rule).collect(),
+            quotas: BTreeMap::new(),
             users,
         };
         let text = to_yaml(&state);

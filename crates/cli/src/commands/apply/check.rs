@@ -5,7 +5,7 @@ use dohle_client::admin::topics::NewTopic;
 use dohle_client::{Admin, ClientError};
 
 use super::steps::{changes, new_topic};
-use crate::cluster_file::{Alteration, Plan, Problem, WantedTopic};
+use crate::cluster_file::{Alteration, Plan, Problem, QuotaChange, WantedTopic};
 use crate::missing_topic::nearest;
 
 /// Kafka's and Dohle's, to find the one that was meant; which of them there are, the cluster says.
@@ -51,6 +51,12 @@ pub(super) async fn refusals(admin: &Admin, plan: &Plan) -> Result<Vec<Problem>,
     }
     for altered in plan.altered.iter().filter(|altered| !altered.configs.is_empty()) {
         problems.extend(of_altered(admin, altered).await?);
+    }
+    for QuotaChange { entity, rates } in &plan.quotas {
+        for (key, _, to) in rates {
+            let what = refusal(admin.validate_quotas(entity, &[(key.clone(), Some(to.value))]).await)?;
+            problems.extend(what.map(|what| Problem::new(to.line, format_args!("quotas of {entity}: {key}: {what}"))));
+        }
     }
     Ok(problems)
 }

@@ -7,7 +7,7 @@ use dohle_client::admin::topics::NewTopic;
 use dohle_client::{Admin, ClientError};
 use dohle_protocol::acl::Acl;
 
-use crate::cluster_file::{Alteration, Plan, WantedTopic};
+use crate::cluster_file::{Alteration, Plan, QuotaChange, WantedTopic};
 use crate::output::plain;
 
 pub(super) enum Step<'a> {
@@ -15,6 +15,7 @@ pub(super) enum Step<'a> {
     /// So many there are to be.
     Partitions(&'a str, i32),
     Configs(&'a Alteration),
+    Quotas(&'a QuotaChange),
     /// In one request: the first rule alone may keep the user of this tool from adding the others.
     Rules(&'a [Acl]),
 }
@@ -28,6 +29,7 @@ pub(super) fn steps(plan: &Plan) -> Vec<Step<'_>> {
             steps.push(Step::Configs(altered));
         }
     }
+    steps.extend(plan.quotas.iter().map(Step::Quotas));
     steps.extend((!plan.acls.is_empty()).then_some(Step::Rules(&plan.acls)));
     steps
 }
@@ -41,6 +43,10 @@ impl Step<'_> {
                 let resource = Resource::Topic(altered.topic.clone());
                 admin.alter_configs(&resource, &changes(altered)).await
             }
+            Step::Quotas(change) => {
+                let rates: Vec<_> = change.rates.iter().map(|(key, _, to)| (key.clone(), Some(to.value))).collect();
+                admin.alter_quotas(&change.entity, &rates).await
+            }
             Step::Rules(acls) => admin.create_acls(acls).await?.into_iter().collect(),
         }
     }
@@ -52,6 +58,7 @@ impl Display for Step<'_> {
             Step::Create(name, _) => write!(f, "create topic {}", plain(name)),
             Step::Partitions(topic, count) => write!(f, "give topic {} {count} partitions", plain(topic)),
             Step::Configs(altered) => write!(f, "alter the configurations of topic {}", plain(&altered.topic)),
+            Step::Quotas(change) => write!(f, "set the quotas of {}", plain(&change.entity.to_string())),
             Step::Rules(acls) => write!(f, "add {} ACLs", acls.len()),
         }
     }
