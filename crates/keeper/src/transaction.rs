@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::id::{SessionId, Zxid};
-use crate::jute::{Jute, Malformed, Reader, encode};
+use crate::jute::{Jute, Malformed, Reader};
 use crate::messages::Acl;
 use crate::placed::{PlacedNode, PlacedSession};
 
@@ -107,7 +107,11 @@ impl Transaction {
     }
 
     pub fn encode(&self) -> Bytes {
-        encode(self)
+        /// Version, zxid, time, session, xid and the number of changes.
+        const HEAD_BYTES: usize = 33;
+        let mut bytes = BytesMut::with_capacity(HEAD_BYTES + self.content_bytes());
+        self.write(&mut bytes);
+        bytes.freeze()
     }
 
     pub fn decode(bytes: Bytes) -> Result<Transaction, Malformed> {

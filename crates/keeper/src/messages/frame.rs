@@ -4,6 +4,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::jute::{Jute, Malformed};
 
+/// Room for a header, a stat and a short path. A buffer that grows from nothing is moved four times until then.
+const USUAL_BYTES: usize = 128;
+
 /// The first four bytes that a client sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameStart {
@@ -31,7 +34,7 @@ impl FrameStart {
 
 /// A frame with a header and, if there is one, a body.
 pub fn framed(header: &impl Jute, write_body: impl FnOnce(&mut BytesMut)) -> Bytes {
-    let mut frame = BytesMut::new();
+    let mut frame = BytesMut::with_capacity(USUAL_BYTES);
     frame.put_i32(0);
     header.write(&mut frame);
     write_body(&mut frame);
