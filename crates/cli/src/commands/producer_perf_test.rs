@@ -96,9 +96,14 @@ fn perf(args: &PerfArgs) -> anyhow::Result<ExitCode> {
     let duration = config.transactional_id.is_some().then_some(duration);
     block_on(async {
         let producer = Producer::connect(config).await?;
+        // As in Kafka's tool, the time until the transactional id is ours does not count.
+        let transactions = match duration {
+            Some(duration) => Some(Transactions::start(&producer, duration).await?),
+            None => None,
+        };
         let (outcomes, queue) = mpsc::channel(DELIVERIES_PENDING_MAX);
         let collector = tokio::spawn(collect(queue, Stats::new(Duration::from_millis(args.reporting_interval))));
-        send(&producer, args, payload, duration, outcomes).await?;
+        send(&producer, args, payload, transactions, outcomes).await?;
         producer.close().await;
         let (stats, lost) = collector.await??;
         writeln!(std::io::stdout(), "{}", stats.total())?;
@@ -137,19 +142,14 @@ struct Sent {
     delivery: Delivery,
 }
 
-/// `transactions`: how long each of them is open.
 async fn send(
     producer: &Producer,
     args: &PerfArgs,
     mut payload: Payload,
-    transactions: Option<Duration>,
+    mut transactions: Option<Transactions<'_>>,
     outcomes: mpsc::Sender<Sent>,
 ) -> anyhow::Result<()> {
     let topic: std::sync::Arc<str> = args.topic.as_str().into();
-    let mut transactions = match transactions {
-        Some(duration) => Some(Transactions::start(producer, duration).await?),
-        None => None,
-    };
     let start = Instant::now();
     for index in 0..args.num_records {
         let value: Bytes = payload.next(index);
