@@ -1,6 +1,7 @@
 //! What a handler may know about a request besides its body, and about the connection that it came by.
 
 mod append_order;
+mod client_software;
 mod connected_client;
 mod known_rights;
 
@@ -19,7 +20,8 @@ use crate::login::Login;
 use crate::quotas::{Meter, Mute};
 
 pub(crate) use append_order::AppendOrder;
-pub(crate) use connected_client::{ConnectedClient, ConnectedClients};
+pub(crate) use client_software::{ClientSoftware, Returns};
+pub(crate) use connected_client::{ConnectedClient, ConnectedClients, KnownProducer};
 pub(crate) use known_rights::KnownRights;
 
 /// What a handler may know about the connection that a request came by.

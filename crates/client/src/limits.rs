@@ -60,5 +60,8 @@ pub const COMMITS_QUEUED_MAX: usize = 64;
 /// A new transaction waits for the markers of the last one, which takes moments. Java waits as long before it asks again.
 pub const MARKERS_AWAITED_FOR: Duration = Duration::from_millis(20);
 
+/// So often a producer with an open transaction looks whether it is connected to its coordinator. Dohle misses it after ten seconds.
+pub const COORDINATOR_LOOK_PAUSE: Duration = Duration::from_secs(2);
+
 /// How much longer than `max.poll.interval.ms` a member waits for a rebalance to end.
 pub const REBALANCE_GRACE: Duration = Duration::from_secs(5);

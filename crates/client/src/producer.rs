@@ -31,7 +31,7 @@ mod verdict;
 use accumulator::Accumulator;
 pub use delivery::{Delivery, RecordMetadata};
 use partitioner::{StickyPartition, partition_for_key};
-pub use transactions::TransactionError;
+pub use transactions::{SOFTWARE_THAT_RETURNS, TransactionError};
 use transactions::Transactions;
 
 /// What is sent.

@@ -1,8 +1,8 @@
 //! Clients that are gone: nobody waits for the timeout of a transaction whose producer has had no connection to any broker for some seconds.
 //!
-//! Only software is judged that connects again as soon as it has lost a connection, even if it has nothing to say: Apache's Java client to some broker,
-//! librdkafka to the coordinator of its transactions. Other software may live without a connection, and is waited for. In doubt a client is connected: when
-//! another one has its `client.id`, when a broker does not answer, and when its coordinator has moved since it spoke.
+//! Only software is judged that connects again as soon as it has lost a connection, even if it has nothing to say ([`ClientSoftware`]). Other software may
+//! live without a connection, and is waited for. In doubt a client is connected: when another one with its `client.id` may be it, when a broker does not
+//! answer, and when its coordinator has moved since it spoke.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::cluster::endpoints;
 use crate::cluster::peers::NodeLinks;
 use crate::limits;
 use crate::replica::replica_node::ReplicaNode;
-use crate::request_context::{ConnectedClients, ConnectionInfo, RequestContext};
+use crate::request_context::{ClientSoftware, ConnectedClients, ConnectionInfo, KnownProducer, RequestContext, Returns};
 
 pub(crate) struct LostClients {
     /// To this broker.
@@ -33,16 +33,16 @@ pub(crate) struct LostClients {
 
 /// A producer that may have no connection any more.
 struct Lost {
-    client_id: String,
-    transactional_id: String,
+    producer: KnownProducer,
     /// The number of the one that has ended.
     connection: u64,
 }
 
-/// By name and version, as ApiVersions brings them (KIP-511). What is built on librdkafka has names like `confluent-kafka-python`, and versions like
-/// `2.16.1-rdkafka-2.16.0`.
-fn stays_connected((name, version): (&str, &str)) -> bool {
-    name == "apache-kafka-java" || name == "librdkafka" || version.contains("rdkafka")
+impl Lost {
+    /// Its `client.id`, if other brokers have to be asked for it.
+    fn name_elsewhere(&self) -> Option<&String> {
+        (self.producer.returns == Returns::Somewhere).then_some(&self.producer.client_id)
+    }
 }
 
 impl LostClients {
@@ -57,24 +57,22 @@ impl LostClients {
     }
 
     /// A client has said which software it is, by name and version.
-    pub(crate) fn greet(&self, ctx: &RequestContext, software: (&str, &str)) {
-        if !stays_connected(software) {
-            return;
+    pub(crate) fn greet(&self, ctx: &RequestContext, (name, version): (&str, &str)) {
+        if let Some(software) = ClientSoftware::named(name, version) {
+            let client_id = ctx.client_id.as_deref().unwrap_or_default();
+            ctx.connection.client.is_called(client_id, software, &self.connected);
         }
-        let client_id = ctx.client_id.as_deref().unwrap_or_default();
-        ctx.connection.client.is_called(client_id, &self.connected);
     }
 
     /// A connection has ended, whoever closed it.
     pub(crate) fn lose(self: &Arc<LostClients>, connection: &ConnectionInfo) {
-        let Some((client_id, transactional_id)) = connection.client.producer() else {
+        let Some(producer) = connection.client.producer() else {
             return;
         };
         let is_first = {
             let mut lost = self.lost.lock();
             lost.push(Lost {
-                client_id: client_id.to_owned(),
-                transactional_id: transactional_id.to_owned(),
+                producer,
                 connection: connection.number,
             });
             lost.len() == 1
@@ -101,7 +99,7 @@ impl LostClients {
             }
             match self.connected_elsewhere(&lost).await {
                 Ok(connected) => {
-                    lost.retain(|client| !connected.contains(&client.client_id));
+                    lost.retain(|client| client.name_elsewhere().is_none_or(|name| !connected.contains(name)));
                     looks += 1;
                 }
                 Err(error) => {
@@ -118,13 +116,18 @@ impl LostClients {
 
     /// It has no connection here, but a transaction that is coordinated here and ends with it.
     fn is_missed(&self, client: &Lost) -> bool {
-        let shard = self.transactions.shards.of(&client.transactional_id).ok();
-        let ends_with = shard.and_then(|shard| shard.inspect(|machine| machine.ends_with(&client.transactional_id, client.connection)));
-        ends_with == Some(true) && !self.is_connected(&client.client_id)
+        let id = &client.producer.transactional_id;
+        let shard = self.transactions.shards.of(id).ok();
+        let ends_with = shard.and_then(|shard| shard.inspect(|machine| machine.ends_with(id, client.connection)));
+        ends_with == Some(true) && !self.connected.may_have(&client.producer)
     }
 
     /// Asks all other brokers, each in one request.
     async fn connected_elsewhere(&self, lost: &[Lost]) -> Result<BTreeSet<String>, ClientError> {
+        let names: BTreeSet<&String> = lost.iter().filter_map(Lost::name_elsewhere).collect();
+        if names.is_empty() {
+            return Ok(BTreeSet::new());
+        }
         let image = self.node.quorum.image();
         let others: Vec<_> = image
             .brokers()
@@ -134,7 +137,6 @@ impl LostClients {
         if !others.is_empty() && image.features().level(TRANSACTION_FEATURE) == 0 {
             return Err(ClientError::Incomplete("brokers of the first release cannot be asked".to_owned()));
         }
-        let names: BTreeSet<&String> = lost.iter().map(|client| &client.client_id).collect();
         let request = LookForClientsRequest {
             clients: names.iter().copied().cloned().collect(),
             ..LookForClientsRequest::default()
@@ -151,12 +153,8 @@ impl LostClients {
         Ok(connected.map(|(_, name)| (*name).clone()).collect())
     }
 
-    fn give_up(&self, client: Lost) {
-        let Lost {
-            client_id,
-            transactional_id: id,
-            connection,
-        } = client;
+    fn give_up(&self, Lost { producer, connection }: Lost) {
+        let (client_id, id) = (producer.client_id, producer.transactional_id);
         tracing::debug!(id, client_id, "the client of a transaction is gone: the transaction is aborted");
         // Another coordinator waits for the timeout.
         let _ = self

@@ -28,8 +28,11 @@ use crate::coordinator::{Coordinated, KnownCoordinator};
 use crate::error::ClientError;
 use crate::limits::MARKERS_AWAITED_FOR;
 
+mod presence;
 mod state;
 
+use presence::Presence;
+pub use presence::SOFTWARE_THAT_RETURNS;
 pub(super) use state::TransactionState;
 use state::{Abort, Protocol};
 
@@ -124,6 +127,7 @@ impl Producer {
 pub(super) struct Transactions {
     pub(super) state: Mutex<TransactionState>,
     coordinator: KnownCoordinator,
+    presence: Presence,
     /// Of the group whose offsets were committed last.
     group: Mutex<Option<Arc<KnownCoordinator>>>,
     timeout: Duration,
@@ -136,14 +140,17 @@ impl Transactions {
     /// `None` for a producer without a `transactional.id`.
     pub(super) fn of(cluster: &Arc<Cluster>, config: &ProducerConfig) -> Option<Arc<Transactions>> {
         let id = config.transactional_id.as_ref()?;
-        Some(Arc::new(Transactions {
+        let transactions = Arc::new(Transactions {
             state: Mutex::new(TransactionState::new()),
             coordinator: KnownCoordinator::new(cluster.clone(), Coordinated::TransactionalId, id),
+            presence: Presence::default(),
             group: Mutex::new(None),
             timeout: config.transaction_timeout,
             patience: config.block_max,
             turn: tokio::sync::Mutex::new(()),
-        }))
+        });
+        drop(tokio::spawn(presence::keep(Arc::downgrade(&transactions))));
+        Some(transactions)
     }
 
     pub(super) fn id(&self) -> &str {
@@ -377,6 +384,9 @@ impl Transactions {
         let node = coordinator.node().await?;
         let attempt = async {
             let connection = coordinator.cluster().node(node).await?;
+            if std::ptr::eq(coordinator, &self.coordinator) {
+                self.presence.show(&connection).await?;
+            }
             self.state.lock().note_protocol(Protocol::of(connection.versions()));
             let response = connection.call_up_to(request, version_max).await?;
             ClientError::check(code(&response), None).map(|()| response)
