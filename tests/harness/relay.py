@@ -14,6 +14,8 @@ class Relay:
         self.port, self._target = free_port(), target
         self._listener = socket.create_server(("127.0.0.1", self.port))
         self._passes = threading.Event()
+        self.connections = 0
+        self._open, self._deaf, self._fateful = set(), set(), None
         self.go_on()
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -23,6 +25,16 @@ class Relay:
     def go_on(self):
         self._passes.set()
 
+    def lose_answer_to(self, words):
+        """The next request with these bytes arrives. Its connection ends in place of the answer."""
+        self._fateful = words
+
+    def hang_up(self):
+        """Ends the present connections."""
+        for near in list(self._open):
+            with contextlib.suppress(OSError):
+                near.shutdown(socket.SHUT_RDWR)
+
     def close(self):
         self.go_on()
         self._listener.shutdown(socket.SHUT_RDWR)
@@ -31,19 +43,27 @@ class Relay:
         with self._listener, contextlib.suppress(OSError):
             while True:
                 threading.Thread(target=self._serve, args=self._listener.accept()[:1], daemon=True).start()
+                self.connections += 1
 
     def _serve(self, near):
         with near, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self._target)) as far:
+            self._open.add(near)
             back = threading.Thread(target=self._copy, args=(far, near), daemon=True)
             back.start()
             self._copy(near, far)
             back.join()
+        self._open.discard(near)
 
     def _copy(self, source, sink):
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while content := source.recv(1 << 16):
                 self._passes.wait()
+                if sink in self._deaf:
+                    break
+                if self._fateful and self._fateful in content:
+                    self._fateful = None
+                    self._deaf.add(source)
                 sink.sendall(content)
         self._passes.wait()
         with contextlib.suppress(OSError):

@@ -196,6 +196,8 @@ impl ProducerEntry {
             .find(same)
             .copied()
             .filter(|_| batch.producer_epoch == self.epoch)
+            // Nobody waits for a batch of a transaction that has ended. So this is another one with the same numbers, and success would lose it.
+            .filter(|known| !batch.is_transactional() || self.txn_first_offset.is_some_and(|first| first <= known.last_offset))
     }
 
     fn check_sequence(&self, batch: &BatchHeader) -> Result<(), ProducerError> {

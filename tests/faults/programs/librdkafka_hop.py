@@ -56,8 +56,6 @@ class Hop:
         try:
             for message in batch:
                 self.producer.produce(self.target, message.value(), partition=message.partition())
-            # If offsets are refused while a batch waits to be sent again, librdkafka uses its sequence numbers anew, and ends.
-            self.producer.flush()
             ends = {message.partition(): message.offset() + 1 for message in batch}
             read = [TopicPartition(self.source, *end) for end in ends.items()]
             again(lambda: self.producer.send_offsets_to_transaction(read, self.consumer.consumer_group_metadata()))

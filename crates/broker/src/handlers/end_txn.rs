@@ -21,6 +21,11 @@ const OWN_EPOCH_FROM: i16 = 5;
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: EndTxnRequest) -> Answer<EndTxnResponse> {
     let is_commit = request.committed;
     match end(broker, ctx, request).await {
+        Ok(_) if !is_commit && needs_epoch_after_abort(ctx) => EndTxnResponse {
+            error_code: ErrorCode::UnknownProducerId.code(),
+            ..EndTxnResponse::default()
+        }
+        .into(),
         Ok(next) => EndTxnResponse {
             producer_id: next.id.0,
             producer_epoch: next.epoch.0,
@@ -41,6 +46,12 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             transaction_errors::answer(error, response)
         }
     }
+}
+
+/// When librdkafka aborts, it drops the batches that wait to be sent again, and gives their sequence numbers to the next ones, although they may have been
+/// written (`rd_kafka_toppar_purge_queues`). With a new epoch all numbers begin anew, and with the first protocol only an error makes it ask for one.
+fn needs_epoch_after_abort(ctx: &RequestContext) -> bool {
+    ctx.api_version < OWN_EPOCH_FROM && ctx.connection.client.software().is_some_and(|software| software.renews_after_abort)
 }
 
 async fn end(broker: &BrokerState, ctx: &RequestContext, request: EndTxnRequest) -> Result<Producer, ErrorCode> {

@@ -162,6 +162,16 @@ fn trap_22_an_open_transaction_takes_only_its_own_batches() {
 }
 
 #[test]
+fn a_batch_is_no_duplicate_of_one_whose_transaction_has_ended() {
+    let mut log = Log::default();
+    assert_eq!([(); 2].map(|()| log.produce_in_transaction(0, 0)), [Ok(0); 2]);
+    log.mark(PRODUCER, 0, 0, false).unwrap();
+    assert_eq!(log.produce_in_transaction(0, 0), Err(45));
+    assert_eq!([(); 2].map(|()| log.produce_in_transaction(0, 1)), [Ok(2); 2]);
+    assert_eq!(log.produce_in_transaction(0, 0), Err(45));
+}
+
+#[test]
 fn trap_36_the_first_unstable_offset_waits_for_the_markers_to_be_replicated() {
     let mut log = Log::default();
     log.produce(0, 0, 3).unwrap();
@@ -315,6 +325,7 @@ fn a_snapshot_keeps_the_last_batches_and_the_open_transaction() {
     log.produce_in_transaction(2, 4).unwrap();
     log.mark(PRODUCER, 2, 9, true).unwrap();
     log.produce_in_transaction(2, 5).unwrap();
+    log.produce_in_transaction(2, 6).unwrap();
     let file = producer_snapshot::encode(&log.state.to_snapshot());
     log.state = ProducerState::from_snapshot(&producer_snapshot::decode(&file).unwrap(), 50);
     let entry = log.state.get(PRODUCER).unwrap();
@@ -324,8 +335,9 @@ fn a_snapshot_keeps_the_last_batches_and_the_open_transaction() {
     );
     assert_eq!(log.state.first_unstable_offset(), Some(Offset(6)));
     assert_eq!(log.produce_in_transaction(2, 5), Ok(6), "a duplicate");
-    assert_eq!(log.produce_in_transaction(2, 4), Ok(4), "a duplicate, too");
-    assert_eq!(log.produce_in_transaction(2, 6), Ok(7));
+    assert_eq!(log.produce_in_transaction(2, 6), Ok(7), "a duplicate, too");
+    assert_eq!(log.produce_in_transaction(2, 4), Err(45), "its transaction has ended");
+    assert_eq!(log.produce_in_transaction(2, 7), Ok(8));
 }
 
 #[test]

@@ -1,0 +1,186 @@
+"""Transactional producers of real clients whose connections break, and which die."""
+
+import contextlib
+import subprocess
+
+import pytest
+from confluent_kafka import Producer
+
+from harness.load import QUIET, eventually, read_back
+from harness.node import BINARY, Node, dohle
+from harness.ports import free_port
+from harness.relay import Relay
+from transactional_producers import TIMEOUT_S, Aiokafka, Java, KafkaPython, Librdkafka
+
+# Until a batch is sent again. On a machine that stands still for so long, the abort finds none that waits.
+BACKOFF_MS = 2000
+
+
+class Door:
+    """A listener of a node behind a relay. Its clients come back by the same way."""
+
+    def __init__(self, name):
+        self.name, self.port = name, free_port()
+        self.relay = Relay(self.port)
+        self.address = f"127.0.0.1:{self.relay.port}"
+
+
+@pytest.fixture
+def doors(tmp_path):
+    """A node, and two ways to it beside its own address."""
+    doors, node = [Door("ONE"), Door("OTHER")], Node(tmp_path / "node")
+    own = f"PLAINTEXT://{node.address}"
+    node.settings = {
+        "listeners": ",".join([own, *(f"{door.name}://127.0.0.1:{door.port}" for door in doors)]),
+        "advertised.listeners": ",".join([own, *(f"{door.name}://{door.address}" for door in doors)]),
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT,OTHER:PLAINTEXT,CONTROLLER:PLAINTEXT",
+    }
+    try:
+        node.start()
+        dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", "t")
+        yield node, *doors
+    finally:
+        node.kill()
+        for door in doors:
+            with contextlib.suppress(OSError):
+                door.relay.close()
+
+
+def states(node):
+    """Of the transactional ids."""
+    lines = dohle("transactions", "--bootstrap-server", node.address, "list").stdout.splitlines()[1:]
+    return {line.split()[0]: line.split()[-1] for line in lines}
+
+
+def written(node):
+    """How many records and markers there are in `t`."""
+    return int(dohle("get-offsets", "--bootstrap-server", node.address, "--topic", "t").stdout.split(":")[-1])
+
+
+class Ours:
+    """The console producer, which commits when its input ends."""
+
+    def __init__(self, address, transactional_id, **settings):
+        self._command = [BINARY, "console-producer", "--bootstrap-server", address, "--transactional-id", transactional_id]
+        self._command += [f"--producer-property={key}={value}" for key, value in settings.items()]
+
+    def init(self):
+        self._process = subprocess.Popen([*self._command, "--topic", "t", "--timeout", "5"], stdin=subprocess.PIPE, text=True, bufsize=1)
+
+    def begin(self):
+        """It does with the first line."""
+
+    def send(self, _topic, value):
+        self._process.stdin.write(f"{value}\n")
+
+    def commit(self):
+        self._process.stdin.close()
+        assert self._process.wait(TIMEOUT_S) == 0
+
+    def close(self):
+        self._process.kill()
+        self._process.wait()
+
+
+def test_who_is_gone_loses_its_transaction_and_who_comes_back_does_not(doors):
+    """aiokafka may live without a connection, and is waited for."""
+    node, mended, closed = doors
+    known = [Java, Librdkafka, KafkaPython, Ours]
+    with contextlib.ExitStack() as made:
+        made.callback(Java.end)
+
+        def make(kind, door, name):
+            # Their new connections could be those of the others, if all had the same name.
+            settings = {"client.id": name} if kind in (Librdkafka, Ours) else {}
+            producer = kind(door.address, f"{name}-{kind.__name__}", **settings)
+            producer.init()
+            made.callback(producer.close if kind is not Java else Java.end)
+            return producer
+
+        # It has the name of those that go, and stays.
+        bystander = Librdkafka(node.address, "bystander", **{"client.id": "gone"})
+        bystander.init()
+        dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", "other")
+        bystander.begin()
+        bystander.send("other", "it has all its connections")
+        bystander.commit()
+        made.callback(bystander.close)
+        living = [make(kind, mended, "living") for kind in [*known, Aiokafka]]
+        gone = [make(kind, closed, "gone") for kind in known]
+        for name, producers in [("living", living), ("gone", gone)]:
+            for producer in producers:
+                producer.begin()
+                producer.send("t", name)
+        eventually(lambda: written(node) == len(living + gone))
+        closed.relay.close()
+        # Both are missed from the same moment on, the living ones no later.
+        mended.relay.hang_up()
+        closed.relay.hang_up()
+        eventually(lambda: list(states(node).values()).count("CompleteAbort") >= len(gone))
+        # It was no timeout: those of the living would have come first.
+        assert all((state == "Ongoing") == name.startswith("living") for name, state in states(node).items()), states(node)
+        for producer in living:
+            producer.commit()
+        eventually(lambda: list(read_back(node.address, "t", 1).values()) == ["living"] * len(living))
+
+
+@pytest.mark.parametrize("count", [1, 2], ids=["as large", "larger"])
+def test_librdkafka_goes_on_after_an_abort_that_drops_a_batch_which_was_written(doors, count):
+    """It gives the numbers of that batch to the next one. In the same epoch, one as large would pass for a duplicate, and a larger one end the producer."""
+    node, door, _ = doors
+    settings = {"transactional.id": "x", "linger.ms": 500, "retry.backoff.ms": BACKOFF_MS, "retry.backoff.max.ms": BACKOFF_MS, **QUIET}
+    # The coordinator is there before it is asked for.
+    Librdkafka(node.address, "x").init()
+    producer = Producer({"bootstrap.servers": door.address, **settings})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce("t", "acknowledged")
+    assert producer.flush(TIMEOUT_S) == 0
+    connections = door.relay.connections
+    door.relay.lose_answer_to(b"written")
+    producer.produce("t", "written")
+    # It has noticed.
+    eventually(lambda: door.relay.connections > connections)
+    producer.abort_transaction(TIMEOUT_S)
+    producer.begin_transaction()
+    for _ in range(count):
+        producer.produce("t", "next")
+    producer.commit_transaction(TIMEOUT_S)
+    eventually(lambda: states(node) == {"x": "CompleteCommit"})
+    assert list(read_back(node.address, "t", 1).values()) == ["next"] * count
+
+
+def test_a_running_producer_changes_its_protocol_with_the_cluster(doors):
+    """It learns the level when it connects. Each change comes in the middle of a transaction."""
+    node, door, _ = doors
+    server, values = ["--bootstrap-server", node.address], []
+
+    def epoch():
+        return int(dohle("transactions", *server, "describe", "--transactional-id", "x").stdout.splitlines()[1].split()[3])
+
+    def write():
+        values.append(str(len(values)))
+        producer.send("t", values[-1])
+
+    def epochs_of_a_transaction():
+        before = epoch()
+        producer.begin()
+        write()
+        producer.commit()
+        return epoch() - before
+
+    producer = Java(door.address, "x")
+    try:
+        producer.init()
+        assert epochs_of_a_transaction() == 1
+        for verb, level in [("downgrade", 1), ("upgrade", 2)]:
+            producer.begin()
+            write()
+            dohle("features", verb, *server, "--feature", f"transaction.version={level}")
+            door.relay.hang_up()
+            write()
+            producer.commit()
+            eventually(lambda level=level: [epochs_of_a_transaction() for _ in range(2)] == [level - 1] * 2)
+    finally:
+        Java.end()
+    eventually(lambda: list(read_back(node.address, "t", 1).values()) == values)
