@@ -12,7 +12,7 @@ fn consume(node: &Node, count: &str, isolation: &str) -> String {
 }
 
 /// A producer whose input goes on, and whose first line has arrived.
-fn begin(node: &Node) -> (Child, ChildStdin) {
+pub(crate) fn begin(node: &Node) -> (Child, ChildStdin) {
     let address = node.address();
     at(node, &["topics", "--create", "--topic", "t"]).quiet();
     let writing = ["console-producer", "--topic", "t", "--transactional-id", "x", "--timeout", "5"];
@@ -97,4 +97,52 @@ fn an_operator_ends_transactions_through_their_id_or_in_the_partition() {
     assert_eq!(searched.lines().count(), 1, "{searched}");
     let unknown = at(&node, &["transactions", "describe", "--transactional-id", "y"]).failed();
     assert!(unknown.contains("transactional-id `y`"), "{unknown}");
+}
+
+/// A node whose coordinators have lost their logs, with a transaction that is open in `t` from offset 0 on, and a plain record behind it.
+fn with_hanging_transaction() -> Node {
+    // It would heal itself otherwise.
+    let mut node = Node::start(&["transaction.abort.timed.out.transaction.cleanup.interval.ms=3600000"]);
+    let (mut producer, _stdin) = begin(&node);
+    let search = ["transactions", "find-hanging", "--topic", "t", "--max-transaction-timeout", "0"];
+    assert_eq!(at(&node, &search).quiet().lines().count(), 1, "its coordinator will end it");
+    node.kill();
+    producer.kill().unwrap();
+    producer.wait().unwrap();
+    for entry in std::fs::read_dir(node.data()).unwrap().map(Result::unwrap) {
+        if entry.file_name().to_string_lossy().starts_with("__transaction_state-") {
+            std::fs::remove_dir_all(entry.path()).unwrap();
+        }
+    }
+    node.start_again();
+    at_with_input(&node, &["console-producer", "--topic", "t"], b"behind\n").quiet();
+    node
+}
+
+#[test]
+fn an_operator_finds_a_hanging_transaction_and_aborts_it() {
+    for by_offset in [true, false] {
+        let node = with_hanging_transaction();
+        let found = described(&node, &["find-hanging", "--broker-id", "1", "--max-transaction-timeout", "0"]);
+        assert_eq!([&found[0], &found[1], &found[5]], ["t", "0", "0"]);
+        let search = ["transactions", "find-hanging", "--topic", "t"];
+        assert_eq!(at(&node, &search).quiet().lines().count(), 1, "it is younger than 15 minutes");
+        let abort = |whose: &[&str]| {
+            at(
+                &node,
+                &[&["transactions", "abort", "--topic", "t", "--partition", "0"], whose].concat(),
+            )
+        };
+        let of_producer = |id| ["--producer-id", id, "--producer-epoch", &found[3], "--coordinator-epoch", &found[4]];
+        // As with Kafka, the marker of a producer that the partition does not know is written, and ends nothing.
+        abort(&of_producer("123456789")).quiet();
+        assert_eq!(node.connect().fetch_isolated("t", 0, 0, 1).last_stable_offset, 0);
+        match by_offset {
+            true => abort(&["--start-offset", &found[5]]).quiet(),
+            false => abort(&of_producer(&found[2])).quiet(),
+        };
+        assert_eq!(consume(&node, "1", "read_committed"), "behind\n");
+        let search = [&search[..], &["--max-transaction-timeout", "0"]].concat();
+        assert_eq!(at(&node, &search).quiet().lines().count(), 1);
+    }
 }
