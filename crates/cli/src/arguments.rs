@@ -7,6 +7,7 @@ use std::str::FromStr;
 use clap::Parser;
 use clap::error::{ContextKind, ErrorKind};
 
+use crate::listing::Format;
 use crate::output;
 use crate::zookeeper::ZookeeperFlag;
 
@@ -36,9 +37,14 @@ pub(crate) fn run_tool_reporting<T: Parser>(
     tool: impl FnOnce(&T) -> anyhow::Result<ExitCode>,
     report: impl FnOnce(&anyhow::Error),
 ) -> ExitCode {
+    if crate::manual::hand_over(T::command) {
+        return ExitCode::SUCCESS;
+    }
     let mut command = T::command().no_binary_name(true).infer_long_args(true);
+    let mut has_format = false;
     let mut parse = |arguments: &[OsString]| {
         let matches = command.try_get_matches_from_mut(arguments)?;
+        has_format = matches!(matches.try_get_one::<Format>("format"), Ok(Some(_)));
         T::from_arg_matches(&matches)
     };
     let zookeeper = ZookeeperFlag::among(arguments);
@@ -66,6 +72,8 @@ pub(crate) fn run_tool_reporting<T: Parser>(
         Err(error) if output::is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => match error.downcast_ref::<UsageError>() {
             Some(UsageError(message)) => end_with(&command.error(ErrorKind::ArgumentConflict, message)),
+            // Some of Kafka's tools print their failures to standard output, where a program expects the listing.
+            None if has_format => fail_with(&format!("{error:#}")),
             None => {
                 report(&error);
                 ExitCode::FAILURE

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use dohle_client::{Admin, ClientConfig, Properties};
 
+use crate::output::quoted;
+
 /// Which server to ask, and how.
 #[derive(Debug, Args)]
 pub(crate) struct ServerArgs {
@@ -19,6 +21,13 @@ pub(crate) struct ServerArgs {
 impl ServerArgs {
     pub(crate) async fn admin(&self) -> anyhow::Result<Admin> {
         connect_admin(Bootstrap::Servers(&self.bootstrap_server), self.command_config.as_ref()).await
+    }
+
+    /// The flags that lead other tools to the same cluster, ready for a shell.
+    pub(crate) fn flags(&self) -> String {
+        let file = self.command_config.as_ref();
+        let file = file.map(|file| format!(" --command-config {}", quoted(&file.to_string_lossy())));
+        format!("--bootstrap-server {}{}", quoted(&self.bootstrap_server), file.unwrap_or_default())
     }
 }
 

@@ -14,6 +14,8 @@ mod controller_listeners;
 mod group_records;
 mod input_file;
 mod limits;
+mod listing;
+mod manual;
 mod missing_topic;
 mod output;
 mod progress;

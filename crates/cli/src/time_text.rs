@@ -103,9 +103,23 @@ fn amount_ms(amount: &str, unit_ms: i64) -> Option<i64> {
     whole_ms.checked_add(if whole.starts_with('-') { -fraction_ms } else { fraction_ms })
 }
 
+/// A span for people, rounded down: in the largest unit of which it has two.
+pub(crate) fn span_text(ms: i64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000)];
+    let unit = units.into_iter().find(|(_, length)| ms >= 2 * length || ms == *length);
+    let (name, length) = unit.unwrap_or(("ms", 1));
+    format!("{}{name}", ms / length)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn spans_are_rounded_down() {
+        let spans = [0, 1999, 60_000, 90_000, 86_400_000, 100_000_000, 700_000_000];
+        assert_eq!(spans.map(span_text), ["0ms", "1999ms", "1min", "90s", "1d", "27h", "8d"]);
+    }
 
     #[test]
     fn datetimes() {

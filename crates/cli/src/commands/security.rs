@@ -8,11 +8,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Parser, ValueEnum};
+use clap::{Args, Parser};
 use dohle_client::{Admin, ClientConfig};
 
 use crate::arguments::run_tool;
 use crate::connect::{block_on, properties_of};
+use crate::listing::Format;
 use crate::output::stdout;
 
 mod acls;
@@ -54,12 +55,6 @@ struct ReportArgs {
     /// How long to wait for each answer
     #[arg(long, value_name = "MS", default_value_t = 5000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     timeout: u64,
-}
-
-#[derive(Debug, Clone, Copy, ValueEnum)]
-enum Format {
-    Table,
-    Json,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {

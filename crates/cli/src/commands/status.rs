@@ -3,16 +3,16 @@
 //! `collect` asks the cluster and keeps the answers as `facts`; `judge` makes a `report` of them, which `text` and `json` print.
 
 use std::ffi::OsString;
-use std::fmt::Write;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, ValueEnum};
+use clap::Parser;
 use dohle_client::{Admin, ClientConfig};
 
 use crate::arguments::run_tool;
 use crate::connect::{ServerArgs, block_on, properties_of};
+use crate::listing::Format;
 use crate::output::{is_broken_pipe, stdout, takes_colours};
 
 mod collect;
@@ -48,12 +48,6 @@ struct StatusArgs {
     /// How long to wait for the answers of a node
     #[arg(long, value_name = "MS", default_value_t = 3000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     timeout: u64,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    Table,
-    Json,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -115,8 +109,8 @@ fn show(args: &StatusArgs, report: &Report) -> io::Result<()> {
         shown.push_str(CLEAR_SCREEN);
     }
     match args.format {
-        Format::Json => shown.push_str(&json::to_json(report, &server_flags(&args.server)).to_string()),
-        Format::Table => shown.push_str(&text::to_text(report, &server_flags(&args.server), takes_colours(&io::stdout()))),
+        Format::Json => shown.push_str(&json::to_json(report, &args.server.flags()).to_string()),
+        Format::Table => shown.push_str(&text::to_text(report, &args.server.flags(), takes_colours(&io::stdout()))),
     }
     // Behind what is repeated there is an empty line, behind JSON there is none.
     let ends = if args.watch.is_some() || args.format == Format::Json {
@@ -130,23 +124,6 @@ fn show(args: &StatusArgs, report: &Report) -> io::Result<()> {
     out.flush()
 }
 
-/// The flags that lead other tools to the same cluster, ready for a shell.
-fn server_flags(server: &ServerArgs) -> String {
-    let mut flags = format!("--bootstrap-server {}", quoted(&server.bootstrap_server));
-    if let Some(file) = &server.command_config {
-        write!(flags, " --command-config {}", quoted(&file.to_string_lossy())).expect("a string takes all that is written");
-    }
-    flags
-}
-
-fn quoted(argument: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:,@=[]".contains(c);
-    match !argument.is_empty() && argument.chars().all(is_plain) {
-        true => argument.to_owned(),
-        false => format!("'{}'", argument.replace('\'', r"'\''")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,10 +131,11 @@ mod tests {
     #[test]
     fn commands_reach_the_same_cluster() {
         let flags = |server: &str, file: Option<&str>| {
-            server_flags(&ServerArgs {
+            let server = ServerArgs {
                 bootstrap_server: server.to_owned(),
                 command_config: file.map(Into::into),
-            })
+            };
+            server.flags()
         };
         assert_eq!(flags("a:1,b:2", None), "--bootstrap-server a:1,b:2");
         assert_eq!(

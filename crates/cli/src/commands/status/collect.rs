@@ -11,6 +11,7 @@ use dohle_client::admin::transactions::{TransactionDescription, TransactionFilte
 use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Admin, ClientError, ClusterMetadata, TopicPartition};
+use dohle_protocol::node_report::{NodeQuestion, NodeReport};
 use futures_util::future::join_all;
 
 use super::facts::{Facts, Group, Unanswered};
@@ -24,6 +25,8 @@ type Asked<'a, T> = Pin<Box<dyn Future<Output = Result<T, ClientError>> + 'a>>;
 struct NodeAnswers {
     id: i32,
     log_dirs: Result<Vec<LogDirDescription>, ClientError>,
+    /// What keeps a broker from telling this keeps it from telling its log directories, and is said of those.
+    report: Option<NodeReport>,
     groups: Result<Vec<AskedGroup>, ClientError>,
     transactions: Result<Vec<(String, TransactionDescription)>, ClientError>,
 }
@@ -63,6 +66,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
         fenced: Vec::new(),
         quorum: unanswered.take_of_controller("the quorum", quorum),
         log_dirs: BTreeMap::new(),
+        reports: BTreeMap::new(),
         min_in_sync: BTreeMap::new(),
         adding: BTreeMap::new(),
         groups: Vec::new(),
@@ -104,7 +108,9 @@ async fn within<T>(wait_max: Duration, whom: &str, api: &'static str, asked: Ask
 
 async fn ask_node(admin: &Admin, id: i32, wait_max: Duration) -> NodeAnswers {
     let name = format!("node {id}");
-    let (log_dirs, groups, transactions) = tokio::join!(
+    let question = NodeQuestion::default();
+    let (report, log_dirs, groups, transactions) = tokio::join!(
+        within(wait_max, &name, "DescribeLogDirs", Box::pin(admin.node_report(id, &question))),
         within(wait_max, &name, "DescribeLogDirs", Box::pin(admin.describe_log_dirs(id, None))),
         within(wait_max, &name, "ListGroups", Box::pin(groups_of(admin, id))),
         within(wait_max, &name, "ListTransactions", Box::pin(transactions_of(admin, id))),
@@ -112,6 +118,7 @@ async fn ask_node(admin: &Admin, id: i32, wait_max: Duration) -> NodeAnswers {
     NodeAnswers {
         id,
         log_dirs,
+        report: report.ok().flatten(),
         groups,
         transactions,
     }
@@ -171,6 +178,7 @@ async fn transactions_of(admin: &Admin, node: i32) -> Result<Vec<(String, Transa
 
 fn take_answers(answers: NodeAnswers, facts: &mut Facts) {
     let (node, unanswered) = (Some(answers.id), &mut facts.unanswered);
+    facts.reports.extend(answers.report.map(|report| (answers.id, report)));
     if let Some(log_dirs) = unanswered.take(node, "log directories", answers.log_dirs) {
         facts.log_dirs.insert(answers.id, log_dirs);
     }

@@ -8,6 +8,7 @@ use dohle_client::admin::quorum::QuorumDescription;
 use dohle_client::admin::transactions::TransactionDescription;
 use dohle_client::cluster_metadata::Broker;
 use dohle_client::{ClientError, ClusterMetadata, TopicPartition};
+use dohle_protocol::node_report::NodeReport;
 
 pub(super) struct Facts {
     pub(super) metadata: Arc<ClusterMetadata>,
@@ -15,6 +16,8 @@ pub(super) struct Facts {
     pub(super) fenced: Vec<Broker>,
     pub(super) quorum: Option<QuorumDescription>,
     pub(super) log_dirs: BTreeMap<i32, Vec<LogDirDescription>>,
+    /// Of the brokers that tell of their processes.
+    pub(super) reports: BTreeMap<i32, NodeReport>,
     /// `min.insync.replicas` by topic.
     pub(super) min_in_sync: BTreeMap<String, usize>,
     /// Replicas that a partition does not have yet, because they are on their way.

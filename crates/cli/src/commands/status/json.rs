@@ -34,6 +34,7 @@ fn node(node: &Node) -> Value {
         NodeState::Silent => "silent",
         NodeState::Away => "away",
     };
+    let process = node.process.as_ref();
     json!({
         "id": node.id,
         "address": node.address,
@@ -41,6 +42,9 @@ fn node(node: &Node) -> Value {
         "broker": node.is_broker,
         "voter": node.is_voter,
         "state": state,
+        "version": process.map(|process| &process.version),
+        "uptime_ms": process.map(|process| process.uptime_ms),
+        "memory_bytes": process.and_then(|process| process.memory_bytes),
         "leads": node.leads,
         "log_dirs": node.log_dirs.iter().map(log_dir).collect::<Vec<_>>(),
     })
@@ -101,6 +105,7 @@ mod tests {
             "cluster_id": "id",
             "nodes": [{
                 "id": 1, "address": "h:1", "rack": null, "broker": true, "voter": true, "state": "in_service", "leads": 2,
+                "version": "1.2.3", "uptime_ms": 7_300_000, "memory_bytes": 1_048_576,
                 "log_dirs": [{"path": "/d", "offline": false, "used_bytes": 2048, "free_bytes": 1024, "total_bytes": 4096}],
             }],
             "quorum": {"leader": 1, "epoch": 3, "voters": [{"id": 1, "state": "leads", "lag": 0}, {"id": 2, "state": "away", "lag": 7}]},

@@ -33,6 +33,16 @@ pub(super) struct Node {
     /// Partitions that it leads.
     pub(super) leads: usize,
     pub(super) log_dirs: Vec<LogDir>,
+    /// `None`: the node does not tell.
+    pub(super) process: Option<Process>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Process {
+    pub(super) version: String,
+    pub(super) uptime_ms: i64,
+    /// Resident.
+    pub(super) memory_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use super::findings::Finding;
 use super::report::{LogDir, Missing, Node, NodeState, Quorum, Report, VoterState};
 use crate::output::plain;
 use crate::table::write_table;
+use crate::time_text::span_text;
 
 const GREEN: &str = "\x1b[32m";
 const RED: &str = "\x1b[31m";
@@ -106,7 +107,20 @@ fn nodes(nodes: &[Node], lines: &mut Vec<String>) {
             cells.fill(String::new());
         }
     }
-    let headers = ["NODE", "ADDRESS", "ROLES", "RACK", "STATE", "LEADS", "USED", "FREE", "DIRECTORY"];
+    let headers = [
+        "NODE",
+        "ADDRESS",
+        "ROLES",
+        "RACK",
+        "STATE",
+        "VERSION",
+        "UP",
+        "MEMORY",
+        "LEADS",
+        "USED",
+        "FREE",
+        "DIRECTORY",
+    ];
     table(&headers, &rows, lines);
 }
 
@@ -121,12 +135,17 @@ fn node_cells(node: &Node) -> Vec<String> {
         NodeState::Silent => "does not answer",
         NodeState::Away => "AWAY",
     };
+    let process = node.process.as_ref();
+    let or_nothing = |text: Option<String>| text.unwrap_or_else(|| NOTHING.to_owned());
     vec![
         node.id.to_string(),
         plain(node.address.as_deref().unwrap_or(NOTHING)),
         roles.to_owned(),
         plain(node.rack.as_deref().unwrap_or(NOTHING)),
         state.to_owned(),
+        or_nothing(process.map(|process| plain(&process.version))),
+        or_nothing(process.map(|process| span_text(process.uptime_ms))),
+        or_nothing(process.and_then(|process| Some(HumanBytes(process.memory_bytes?).to_string()))),
         node.leads.to_string(),
     ]
 }
@@ -174,7 +193,15 @@ fn table(headers: &[&str], rows: &[Vec<String>], lines: &mut Vec<String>) {
 pub(super) mod tests {
     use super::*;
     use crate::commands::status::findings::{Named, UNDER_REPLICATED};
-    use crate::commands::status::report::{GroupLag, Groups, Voter};
+    use crate::commands::status::report::{GroupLag, Groups, Process, Voter};
+
+    fn process() -> Process {
+        Process {
+            version: "1.2.3".into(),
+            uptime_ms: 7_300_000,
+            memory_bytes: Some(1 << 20),
+        }
+    }
 
     /// A small cluster that misses a node, with a group whose name is a command.
     pub(in crate::commands::status) fn unwell() -> Report {
@@ -212,6 +239,7 @@ pub(super) mod tests {
                 state: NodeState::InService,
                 leads: 2,
                 log_dirs: vec![dir],
+                process: Some(process()),
             }],
             quorum: Some(Quorum {
                 leader: Some(1),
@@ -253,8 +281,8 @@ Under-replicated partitions: 2
 Cluster id: 1 node, 1 topic with 2 partitions, 2 groups (1 without members)
 Active controller: node 1, epoch 3; voters: 1, 2 (not heard of)
 
-NODE\tADDRESS\tROLES            \tRACK\tSTATE     \tLEADS\tUSED    \tFREE                \tDIRECTORY
-1   \th:1    \tbroker,controller\t-   \tin service\t2    \t2.00 KiB\t1.00 KiB of 4.00 KiB\t/d
+NODE\tADDRESS\tROLES            \tRACK\tSTATE     \tVERSION\tUP\tMEMORY  \tLEADS\tUSED    \tFREE                \tDIRECTORY
+1   \th:1    \tbroker,controller\t-   \tin service\t1.2.3  \t2h\t1.00 MiB\t2    \t2.00 KiB\t1.00 KiB of 4.00 KiB\t/d
 
 LAG\tMEMBERS\tSTATE \tGROUP
 12 \t3      \tStable\tg\\u{1b}[31m

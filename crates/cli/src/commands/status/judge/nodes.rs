@@ -7,7 +7,7 @@ use dohle_client::cluster_metadata::{Broker, Partition};
 
 use crate::commands::status::facts::Facts;
 use crate::commands::status::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, Findings, NODE_AWAY, NODE_SILENT};
-use crate::commands::status::report::{LogDir, Node, NodeState, Quorum, Voter, VoterState};
+use crate::commands::status::report::{LogDir, Node, NodeState, Process, Quorum, Voter, VoterState};
 use crate::limits::STATUS_ROOM_MIN;
 
 pub(super) fn judge(facts: &Facts, quorum: Option<&Quorum>, findings: &mut Findings) -> Vec<Node> {
@@ -38,6 +38,11 @@ pub(super) fn judge(facts: &Facts, quorum: Option<&Quorum>, findings: &mut Findi
             state: state(facts, id, is_broker, voter.copied()),
             leads: leads.get(&id).copied().unwrap_or(0),
             log_dirs: facts.log_dirs.get(&id).into_iter().flatten().map(log_dir).collect(),
+            process: facts.reports.get(&id).map(|report| Process {
+                version: report.release.clone(),
+                uptime_ms: report.uptime_ms,
+                memory_bytes: u64::try_from(report.resident_bytes).ok(),
+            }),
         }
     };
     let nodes: Vec<Node> = ids.into_iter().map(node).collect();

@@ -51,6 +51,7 @@ pub(super) fn facts(brokers: &[i32], partitions: Vec<Partition>) -> Facts {
         fenced: vec![],
         quorum: None,
         log_dirs: [].into(),
+        reports: [].into(),
         min_in_sync: [].into(),
         adding: [].into(),
         groups: vec![],
