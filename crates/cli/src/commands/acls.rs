@@ -12,6 +12,7 @@ use dohle_protocol::acl::{Acl, AclFilter, PatternType};
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
+use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 mod wanted;
@@ -41,8 +42,11 @@ struct AclsArgs {
     #[arg(long)]
     list: bool,
     /// Remove without asking
-    #[arg(long)]
+    // These are short for it, as in Kafka's tool, which has no `--format`.
+    #[arg(long, aliases = ["f", "fo", "for"])]
     force: bool,
+    #[command(flatten)]
+    listing: FormatFlag,
     #[command(flatten)]
     wanted: Wanted,
 }
@@ -56,6 +60,7 @@ fn acls(args: &AclsArgs) -> anyhow::Result<ExitCode> {
         return usage("Command must include exactly one action: --list, --add, --remove.");
     }
     args.wanted.check(args.list)?;
+    args.listing.check(args.list, "--list")?;
     let rules = if args.list { BTreeMap::new() } else { args.wanted.rules()? };
     if args.add {
         args.wanted.check_new(&rules)?;
@@ -67,7 +72,7 @@ fn acls(args: &AclsArgs) -> anyhow::Result<ExitCode> {
         match () {
             () if args.add => add(&admin, rules, &mut out).await?,
             () if args.remove => remove(&admin, &rules, args.force, &mut out).await?,
-            () => list(&admin, &args.wanted, &mut out).await?,
+            () => list(&admin, &args.wanted, args.listing.format, &mut out).await?,
         }
         out.flush()?;
         Ok(ExitCode::SUCCESS)
@@ -125,7 +130,7 @@ fn is_confirmed(question: &str, out: &mut impl Write) -> io::Result<bool> {
     Ok(answer.trim().eq_ignore_ascii_case("y"))
 }
 
-async fn list(admin: &Admin, wanted: &Wanted, out: &mut impl Write) -> anyhow::Result<()> {
+async fn list(admin: &Admin, wanted: &Wanted, format: Option<Format>, out: &mut impl Write) -> anyhow::Result<()> {
     let resources = wanted.resources();
     let filters = if resources.is_empty() {
         vec![AclFilter::EVERYTHING]
@@ -137,6 +142,9 @@ async fn list(admin: &Admin, wanted: &Wanted, out: &mut impl Write) -> anyhow::R
         for acl in admin.acls(&filter).await? {
             rules.entry(Resource::of(&acl)).or_default().insert(Entry::of(&acl));
         }
+    }
+    if let Some(format) = format {
+        return print_rules(&rules, &wanted.principal, format);
     }
     if wanted.principal.is_empty() {
         return Ok(write_rules(
@@ -153,6 +161,25 @@ async fn list(admin: &Admin, wanted: &Wanted, out: &mut impl Write) -> anyhow::R
         write_rules(out, of_principal)?;
     }
     Ok(())
+}
+
+/// Those of `principals`, or of all.
+fn print_rules(rules: &Rules, principals: &[String], format: Format) -> anyhow::Result<()> {
+    let acls = rules
+        .iter()
+        .flat_map(|(resource, entries)| entries.iter().map(|entry| resource.acl(entry)));
+    let rows = acls
+        .filter(|acl| principals.is_empty() || principals.contains(&acl.principal))
+        .map(|acl| {
+            let (resource, pattern) = (acl.resource_type.title(), acl.pattern_type.title());
+            let (permission, operation) = (acl.permission.title(), acl.operation.title());
+            row![resource, acl.resource_name, pattern, acl.principal, acl.host, permission, operation]
+        });
+    Listing::new(
+        ["resource", "name", "pattern", "principal", "host", "permission", "operation"],
+        rows,
+    )
+    .print(format)
 }
 
 fn write_rules<'a>(out: &mut impl Write, rules: impl Iterator<Item = (&'a Resource, Vec<&'a Entry>)>) -> io::Result<()> {

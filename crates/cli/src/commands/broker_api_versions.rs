@@ -4,13 +4,16 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::Parser;
+use dohle_client::Admin;
 use dohle_client::cluster_metadata::Broker;
 use dohle_client::server_versions::ServerVersions;
 use dohle_protocol::ApiKey;
 
 use crate::arguments::run_tool;
 use crate::connect::{ServerArgs, block_on};
+use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 /// Print the API versions of all brokers.
@@ -19,12 +22,17 @@ use crate::output::stdout;
 struct VersionsArgs {
     #[command(flatten)]
     server: ServerArgs,
+    #[command(flatten)]
+    listing: FormatFlag,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, |args: &VersionsArgs| {
         block_on(async {
             let admin = args.server.admin().await?;
+            if let Some(format) = args.listing.format {
+                return list(&admin, format).await.map(|()| ExitCode::SUCCESS);
+            }
             let mut out = stdout();
             for (broker, versions) in admin.broker_versions().await?.into_values() {
                 match versions {
@@ -36,6 +44,25 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
             Ok(ExitCode::SUCCESS)
         })
     })
+}
+
+async fn list(admin: &Admin, format: Format) -> anyhow::Result<()> {
+    let mut rows = Vec::new();
+    for (id, (_, versions)) in admin.broker_versions().await? {
+        let versions = versions.with_context(|| format!("Broker {id} does not tell its versions"))?;
+        rows.extend(versions.ranges().map(|(key, min, max)| {
+            let api = ApiKey::from_code(key);
+            row![
+                id,
+                key,
+                api.map(ApiKey::name),
+                min,
+                max,
+                api.and_then(|api| versions.newest_common(api))
+            ]
+        }));
+    }
+    Listing::new(["broker", "key", "api", "min_version", "max_version", "usable_version"], rows).print(format)
 }
 
 fn name(broker: &Broker) -> String {

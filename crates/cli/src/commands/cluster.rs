@@ -10,6 +10,7 @@ use dohle_client::admin::cluster_info::DescribedBroker;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
+use crate::listing::{FormatFlag, Listing, row};
 use crate::output::stdout;
 
 mod balance;
@@ -31,7 +32,12 @@ struct ClusterArgs {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Print the id of the cluster
-    ClusterId(#[command(flatten)] Server),
+    ClusterId {
+        #[command(flatten)]
+        server: Server,
+        #[command(flatten)]
+        listing: FormatFlag,
+    },
     /// Print the address of each broker
     ListEndpoints {
         #[command(flatten)]
@@ -39,6 +45,8 @@ enum Action {
         /// Also brokers that are registered but not in service
         #[arg(long)]
         include_fenced_brokers: bool,
+        #[command(flatten)]
+        listing: FormatFlag,
     },
     /// Forget a broker that will not come back
     Unregister {
@@ -94,7 +102,7 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 }
 
 fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
-    let (Action::ClusterId(server)
+    let (Action::ClusterId { server, .. }
     | Action::ListEndpoints { server, .. }
     | Action::Unregister { server, .. }
     | Action::Decommission { server, .. }
@@ -107,15 +115,24 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
         let admin = connect_admin(bootstrap, server.command_config.as_ref()).await?;
         let mut out = stdout();
         match &args.action {
-            Action::ClusterId(_) => match admin.describe_cluster(false).await?.cluster_id {
-                Some(id) => writeln!(out, "Cluster ID: {id}")?,
-                None => writeln!(out, "No cluster ID found. The Kafka version is probably too old.")?,
+            Action::ClusterId { listing, .. } => match (admin.describe_cluster(false).await?.cluster_id, listing.format) {
+                (id, Some(format)) => Listing::new(["cluster_id"], [row![id]]).print(format)?,
+                (Some(id), None) => writeln!(out, "Cluster ID: {id}")?,
+                (None, None) => writeln!(out, "No cluster ID found. The Kafka version is probably too old.")?,
             },
             Action::ListEndpoints {
-                include_fenced_brokers, ..
+                include_fenced_brokers,
+                listing,
+                ..
             } => {
                 let described = admin.describe_cluster(*include_fenced_brokers).await?;
-                write_endpoints(&mut out, &described.brokers)?;
+                let rows = described.brokers.iter();
+                let rows =
+                    rows.map(|DescribedBroker { broker, is_fenced }| row![broker.id, broker.host, broker.port, broker.rack, is_fenced]);
+                match listing.format {
+                    Some(format) => Listing::new(["node", "host", "port", "rack", "fenced"], rows).print(format)?,
+                    None => write_endpoints(&mut out, &described.brokers)?,
+                }
             }
             Action::Unregister { id, force, .. } => {
                 if !force && server.bootstrap_controller.is_none() {

@@ -12,10 +12,12 @@ use dohle_protocol::ErrorCode;
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{ServerArgs, block_on};
+use crate::listing::FormatFlag;
 use crate::output::stdout;
 
 mod add_config;
 mod entity;
+mod listed;
 mod quotas;
 mod users;
 
@@ -28,6 +30,8 @@ use entity::{Entity, EntityArgs};
 struct ConfigsArgs {
     #[command(flatten)]
     server: ServerArgs,
+    #[command(flatten)]
+    listing: FormatFlag,
     /// List the configuration of the entity
     #[arg(long)]
     describe: bool,
@@ -66,6 +70,7 @@ fn configs(args: &ConfigsArgs, arguments: &[OsString]) -> anyhow::Result<ExitCod
     if args.describe == args.alter {
         return usage("Command must include exactly one action: --describe, --alter");
     }
+    args.listing.check(args.describe, "--describe")?;
     let entity = args.entity.entity(arguments)?;
     let changes = changes(args)?;
     if args.alter && changes.is_empty() {
@@ -74,9 +79,10 @@ fn configs(args: &ConfigsArgs, arguments: &[OsString]) -> anyhow::Result<ExitCod
     block_on(async {
         let admin = args.server.admin().await?;
         let mut out = stdout();
-        match args.alter {
-            true => alter(&admin, entity, &changes, &mut out).await?,
-            false => describe(&admin, entity, args.all, &mut out).await?,
+        match args.listing.format {
+            Some(format) => listed::describe(&admin, entity, args.all, format).await?,
+            None if args.alter => alter(&admin, entity, &changes, &mut out).await?,
+            None => describe(&admin, entity, args.all, &mut out).await?,
         }
         out.flush()?;
         Ok(ExitCode::SUCCESS)
@@ -121,13 +127,14 @@ async fn alter(admin: &Admin, entity: Entity, changes: &[ConfigChange], out: &mu
     Ok(())
 }
 
-async fn describe(admin: &Admin, entity: Entity, all: bool, out: &mut impl Write) -> anyhow::Result<()> {
-    let resources: Vec<Resource> = match entity {
+/// What has a configuration; clients have quotas instead.
+async fn resources(admin: &Admin, entity: Entity) -> anyhow::Result<Vec<Resource>> {
+    Ok(match entity {
         Entity::Topic(topic) => vec![Resource::Topic(topic)],
         Entity::Broker(id) => vec![Resource::Broker(id)],
         Entity::BrokerDefault => vec![Resource::BrokerDefault],
         Entity::BrokerLogger(id) => vec![Resource::BrokerLogger(id)],
-        Entity::Clients(parts) => return quotas::describe(admin, &parts, out).await,
+        Entity::Clients(_) => Vec::new(),
         Entity::AllTopics => admin
             .list_topics()
             .await?
@@ -143,8 +150,24 @@ async fn describe(admin: &Admin, entity: Entity, all: bool, out: &mut impl Write
                 .chain([Resource::BrokerDefault])
                 .collect()
         }
-    };
-    for resource in resources {
+    })
+}
+
+/// Of what is set for the resource itself.
+fn own_source(resource: &Resource) -> ConfigSource {
+    match resource {
+        Resource::Topic(_) => ConfigSource::Topic,
+        Resource::Broker(_) => ConfigSource::Broker,
+        Resource::BrokerLogger(_) => ConfigSource::BrokerLogger,
+        Resource::BrokerDefault => ConfigSource::BrokerDefault,
+    }
+}
+
+async fn describe(admin: &Admin, entity: Entity, all: bool, out: &mut impl Write) -> anyhow::Result<()> {
+    if let Entity::Clients(parts) = &entity {
+        return quotas::describe(admin, parts, out).await;
+    }
+    for resource in resources(admin, entity).await? {
         let entries = match admin.describe_configs(std::slice::from_ref(&resource), true).await {
             Ok(mut described) => described.pop().unwrap_or_default(),
             Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
@@ -162,11 +185,11 @@ async fn describe(admin: &Admin, entity: Entity, all: bool, out: &mut impl Write
 }
 
 fn write_configs(out: &mut impl Write, resource: &Resource, mut entries: Vec<ConfigEntry>, all: bool) -> std::io::Result<()> {
-    let (name, own_source) = match resource {
-        Resource::Topic(topic) => (format!("configs for topic {topic}"), ConfigSource::Topic),
-        Resource::Broker(id) => (format!("configs for broker {id}"), ConfigSource::Broker),
-        Resource::BrokerLogger(id) => (format!("configs for broker-logger {id}"), ConfigSource::BrokerLogger),
-        Resource::BrokerDefault => ("configs for brokers in the cluster".to_owned(), ConfigSource::BrokerDefault),
+    let name = match resource {
+        Resource::Topic(topic) => format!("configs for topic {topic}"),
+        Resource::Broker(id) => format!("configs for broker {id}"),
+        Resource::BrokerLogger(id) => format!("configs for broker-logger {id}"),
+        Resource::BrokerDefault => "configs for brokers in the cluster".to_owned(),
     };
     let scope = match resource {
         _ if all => "All",
@@ -176,7 +199,7 @@ fn write_configs(out: &mut impl Write, resource: &Resource, mut entries: Vec<Con
     writeln!(out, "{scope} {name} are:")?;
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     let text = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
-    for entry in entries.iter().filter(|entry| all || entry.source == own_source) {
+    for entry in entries.iter().filter(|entry| all || entry.source == own_source(resource)) {
         let synonyms = entry
             .synonyms
             .iter()

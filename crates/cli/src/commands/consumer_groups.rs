@@ -14,12 +14,14 @@ use dohle_client::{Admin, ClientConfig};
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{ServerArgs, block_on, properties_of};
+use crate::listing::FormatFlag;
 use crate::output::stdout;
 
 mod columns;
 mod delete;
 mod describe;
 mod list;
+mod listed;
 mod partitions;
 mod plan_file;
 mod reset;
@@ -30,6 +32,8 @@ mod reset;
 struct GroupsArgs {
     #[command(flatten)]
     server: ServerArgs,
+    #[command(flatten)]
+    listing: FormatFlag,
     /// List all consumer groups
     #[arg(long, help_heading = "Actions")]
     list: bool,
@@ -108,7 +112,8 @@ struct ResetArgs {
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     by_duration: Option<String>,
     /// To what a CSV file says: topic,partition,offset, or with several groups group,topic,partition,offset
-    #[arg(long, value_name = "FILE")]
+    // `--f` is short for this, as in Kafka's tool, which has no `--format`.
+    #[arg(long, alias = "f", value_name = "FILE")]
     from_file: Option<PathBuf>,
     /// Only show what would be done (the default)
     #[arg(long)]
@@ -140,12 +145,14 @@ fn consumer_groups(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
         let admin = connect(args).await?;
         let mut out = stdout();
         if args.list {
-            list::list(&admin, args.state.as_ref(), args.kind.as_ref(), &mut out).await?;
+            list::list(&admin, args.state.as_ref(), args.kind.as_ref(), args.listing.format, &mut out).await?;
         } else if args.delete_offsets {
             delete::delete_offsets(&admin, &args.group[0], &args.topic, &mut out).await?;
         } else {
             let groups = chosen_groups(&admin, args).await?;
-            if args.describe {
+            if let Some(format) = args.listing.format {
+                listed::describe(&admin, &groups, view(args), !args.all_groups, format).await?;
+            } else if args.describe {
                 describe::describe(&admin, &groups, view(args), args.verbose, &mut out).await?;
             } else if args.delete {
                 delete::delete_groups(&admin, &groups, &mut out).await?;
@@ -219,6 +226,7 @@ fn check(args: &GroupsArgs) -> anyhow::Result<()> {
         }
     }
     check_view(args)?;
+    args.listing.check(args.list || args.describe, "--list and --describe")?;
     if args.delete && !args.topic.is_empty() {
         return usage("The consumer does not support topic-specific offset deletion from a consumer group.");
     }

@@ -12,6 +12,7 @@ use dohle_client::admin::features::{FeatureChange, Features};
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
+use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 const METADATA_VERSION: &str = "metadata.version";
@@ -43,7 +44,7 @@ struct FeaturesArgs {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Print the features and their levels
-    Describe,
+    Describe(FormatFlag),
     /// Raise levels
     Upgrade(Change),
     /// Lower levels
@@ -71,7 +72,7 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 
 fn features(args: &FeaturesArgs) -> anyhow::Result<ExitCode> {
     let (verb, change) = match &args.action {
-        Action::Describe => ("describe", None),
+        Action::Describe(_) => ("describe", None),
         Action::Upgrade(change) => ("upgrade", Some(change)),
         Action::Downgrade(change) => ("downgrade", Some(change)),
         Action::Disable(change) => ("disable", Some(change)),
@@ -83,7 +84,11 @@ fn features(args: &FeaturesArgs) -> anyhow::Result<ExitCode> {
         let mut out = stdout();
         let exit = match change {
             None => {
-                write_features(&mut out, &admin.features().await?)?;
+                let features = admin.features().await?;
+                match args.action {
+                    Action::Describe(FormatFlag { format: Some(format) }) => list(&features, format)?,
+                    _ => write_features(&mut out, &features)?,
+                }
                 ExitCode::SUCCESS
             }
             Some(change) => update(&admin, &mut out, verb, change, &levels).await?,
@@ -134,6 +139,21 @@ async fn update(
         }
     }
     Ok(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn list(features: &Features, format: Format) -> anyhow::Result<()> {
+    let rows = features.features.iter();
+    let rows = rows.map(|it| {
+        row![
+            it.name,
+            it.first_level,
+            it.last_level,
+            it.level,
+            level_name(&it.name, it.level),
+            features.epoch
+        ]
+    });
+    Listing::new(["feature", "min_level", "max_level", "level", "level_name", "epoch"], rows).print(format)
 }
 
 fn write_features(out: &mut impl Write, features: &Features) -> io::Result<()> {

@@ -13,6 +13,7 @@ use dohle_client::config::IsolationLevel;
 
 use crate::arguments::run_tool_reporting;
 use crate::connect::{Bootstrap, block_on, connect_admin};
+use crate::listing::{FormatFlag, Listing, known, row};
 use crate::output::stdout;
 use crate::topic_pattern::TopicPattern;
 
@@ -51,6 +52,8 @@ struct OffsetsArgs {
     /// Leave out internal topics
     #[arg(long)]
     exclude_internal_topics: bool,
+    #[command(flatten)]
+    listing: FormatFlag,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -88,6 +91,14 @@ fn get_offsets(args: &OffsetsArgs) -> anyhow::Result<ExitCode> {
             "Could not match any topic-partitions with the specified filters"
         );
         let found = admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await?;
+        if let Some(format) = args.listing.format {
+            let rows = found.iter().map(|(tp, answer)| {
+                let (offset, error) = (answer.as_ref().ok().and_then(|found| known(found.offset)), answer.as_ref().err());
+                row![*tp.topic, tp.partition, offset, error.map(ToString::to_string)]
+            });
+            Listing::new(["topic", "partition", "offset", "error"], rows).print(format)?;
+            return Ok(ExitCode::SUCCESS);
+        }
         // Kafka sorts by the text "topic-partition".
         let mut sorted: Vec<(String, _)> = found.iter().map(|(tp, answer)| (tp.to_string(), (tp, answer))).collect();
         sorted.sort_by(|a, b| a.0.cmp(&b.0));

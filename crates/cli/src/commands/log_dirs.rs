@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::arguments::{run_tool, trimmed};
 use crate::connect::{ServerArgs, block_on};
+use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 /// Query log directory usage on brokers.
@@ -19,6 +20,8 @@ use crate::output::stdout;
 struct LogDirsArgs {
     #[command(flatten)]
     server: ServerArgs,
+    #[command(flatten)]
+    listing: FormatFlag,
     /// Describe the log directories
     #[arg(long, required = true)]
     describe: bool,
@@ -52,16 +55,52 @@ fn log_dirs(args: &LogDirsArgs) -> anyhow::Result<ExitCode> {
         };
         let partitions = partitions_of(&admin, &args.topic_list).await?;
         let mut out = stdout();
-        writeln!(out, "Querying brokers for log directories information")?;
+        if args.listing.format.is_none() {
+            writeln!(out, "Querying brokers for log directories information")?;
+        }
         let mut described = Vec::new();
         for &id in &brokers {
             described.push((id, admin.describe_log_dirs(id, partitions.as_deref()).await?));
+        }
+        if let Some(format) = args.listing.format {
+            return list(&described, format).map(|()| ExitCode::SUCCESS);
         }
         writeln!(out, "Received log directory information from brokers {}", join(&brokers))?;
         writeln!(out, "{}", to_json(&described))?;
         out.flush()?;
         Ok(ExitCode::SUCCESS)
     })
+}
+
+/// A row for each replica, and one for each directory that has none.
+fn list(brokers: &[(i32, Vec<LogDirDescription>)], format: Format) -> anyhow::Result<()> {
+    let mut rows = Vec::new();
+    for (id, dir) in brokers.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir))) {
+        let replicas = dir.replicas.iter().map(Some).chain(dir.replicas.is_empty().then_some(None));
+        rows.extend(replicas.map(|replica| {
+            row![
+                id,
+                dir.path,
+                (!dir.error.is_none()).then(|| dir.error.name()),
+                replica.map(|it| &*it.partition.topic),
+                replica.map(|it| it.partition.partition),
+                replica.map(|it| it.size_bytes),
+                replica.map(|it| it.offset_lag),
+                replica.map(|it| it.is_future),
+            ]
+        }));
+    }
+    let columns = [
+        "broker",
+        "log_dir",
+        "error",
+        "topic",
+        "partition",
+        "size_bytes",
+        "offset_lag",
+        "future",
+    ];
+    Listing::new(columns, rows).print(format)
 }
 
 /// The partitions of the given topics; `None` for all.

@@ -18,10 +18,12 @@ use uuid::Uuid;
 use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
 use crate::controller_listeners::address;
+use crate::listing::{Format, FormatFlag};
 use crate::output::stdout;
 use crate::table::write_table;
 
 mod controller_file;
+mod listed;
 
 use controller_file::ControllerFile;
 
@@ -53,8 +55,10 @@ enum Action {
         #[arg(long)]
         replication: bool,
         /// Times as an age
-        #[arg(long)]
+        #[arg(long, conflicts_with = "format")]
         human_readable: bool,
+        #[command(flatten)]
+        listing: FormatFlag,
     },
     /// Make a running controller a voter; --command-config is its server.properties
     AddController {
@@ -92,12 +96,13 @@ fn metadata_quorum(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
             status,
             replication,
             human_readable,
+            listing,
         } => match (status, replication) {
             (false, false) => anyhow::bail!("One of --status or --replication must be specified with describe sub-command"),
             (true, true) => anyhow::bail!("Only one of --status or --replication should be specified with describe sub-command"),
             (true, false) if *human_readable => usage("The option --human-readable is only supported along with --replication"),
-            (true, false) => describe_status(args),
-            (false, true) => describe_replication(args, *human_readable),
+            (true, false) => describe_status(args, listing.format),
+            (false, true) => describe_replication(args, *human_readable, listing.format),
         },
         Action::AddController { dry_run } => add_controller(args, *dry_run),
         Action::RemoveController {
@@ -115,11 +120,14 @@ impl QuorumArgs {
     }
 }
 
-fn describe_status(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
+fn describe_status(args: &QuorumArgs, format: Option<Format>) -> anyhow::Result<ExitCode> {
     block_on(async {
         let admin = args.admin(args.command_config.as_ref()).await?;
         let cluster_id = admin.describe_cluster(false).await?.cluster_id.unwrap_or_default();
         let quorum = admin.describe_quorum().await?;
+        if let Some(format) = format {
+            return listed::status(&cluster_id, &quorum, format).map(|()| ExitCode::SUCCESS);
+        }
         let mut out = stdout();
         write_status(&mut out, &cluster_id, &quorum)?;
         out.flush()?;
@@ -127,9 +135,12 @@ fn describe_status(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-fn describe_replication(args: &QuorumArgs, human_readable: bool) -> anyhow::Result<ExitCode> {
+fn describe_replication(args: &QuorumArgs, human_readable: bool, format: Option<Format>) -> anyhow::Result<ExitCode> {
     block_on(async {
         let quorum = args.admin(args.command_config.as_ref()).await?.describe_quorum().await?;
+        if let Some(format) = format {
+            return listed::replication(&quorum, format).map(|()| ExitCode::SUCCESS);
+        }
         let now_ms = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| since.as_millis() as i64);
@@ -182,13 +193,18 @@ fn endpoint(listener: &Listener) -> String {
     format!("{}://{}", listener.name, address(&listener.host, listener.port))
 }
 
-fn write_status(out: &mut impl Write, cluster_id: &str, quorum: &QuorumDescription) -> io::Result<()> {
+/// In records and in milliseconds; -1 if it is not known.
+fn lag_of_slowest(quorum: &QuorumDescription) -> (i64, i64) {
     let leader = quorum.voters.iter().find(|voter| voter.replica_id == quorum.leader_id);
     let slowest = quorum.voters.iter().min_by_key(|voter| voter.log_end_offset);
-    let (lag, lag_ms) = match (leader, slowest) {
+    match (leader, slowest) {
         (Some(leader), Some(slowest)) => (leader.log_end_offset - slowest.log_end_offset, lag_time_ms(leader, slowest)),
         _ => (-1, -1),
-    };
+    }
+}
+
+fn write_status(out: &mut impl Write, cluster_id: &str, quorum: &QuorumDescription) -> io::Result<()> {
+    let (lag, lag_ms) = lag_of_slowest(quorum);
     writeln!(out, "ClusterId:              {cluster_id}")?;
     writeln!(out, "LeaderId:               {}", quorum.leader_id)?;
     writeln!(out, "LeaderEpoch:            {}", quorum.leader_epoch)?;

@@ -14,6 +14,7 @@ use crate::arguments::{run_tool_reporting, trimmed, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
 use crate::input_file::read_text;
 use crate::limits::PARTITIONS_PER_ANSWER;
+use crate::listing::{FormatFlag, Listing, row};
 
 mod moves;
 mod placement;
@@ -38,6 +39,8 @@ struct ReassignArgs {
     /// Property file with settings for the client
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
+    #[command(flatten)]
+    listing: FormatFlag,
     /// Propose where to move the topics of --topics-to-move-json-file, without doing so
     #[arg(long, help_heading = "Actions")]
     generate: bool,
@@ -125,6 +128,12 @@ fn reassign(args: &ReassignArgs) -> anyhow::Result<ExitCode> {
             verify(&admin, args, &plan, &directories).await?;
         } else if args.cancel {
             cancel(&admin, args, &plan, &directories).await?;
+        } else if let Some(format) = args.listing.format {
+            let ongoing = admin.list_reassignments(None).await?;
+            let rows = ongoing
+                .iter()
+                .map(|(tp, it)| row![*tp.topic, tp.partition, it.replicas, it.adding, it.removing]);
+            Listing::new(["topic", "partition", "replicas", "adding", "removing"], rows).print(format)?;
         } else {
             print!("{}", listed(&admin.list_reassignments(None).await?));
         }
@@ -173,7 +182,7 @@ fn check(args: &ReassignArgs) -> anyhow::Result<()> {
             return usage(format!("Option \"[{option}]\" can't be used with this action"));
         }
     }
-    Ok(())
+    args.listing.check(args.list, "--list")
 }
 
 async fn generate(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<()> {

@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use crate::arguments::{run_tool, usage};
 use crate::controller_listeners::{address, controller_listeners};
+use crate::listing::{Format, FormatFlag, Listing, row};
 
 mod add_scram;
 mod initial_controllers;
@@ -31,7 +32,12 @@ enum Action {
     /// Print a random id
     RandomUuid,
     /// Describe the log directories
-    Info(#[command(flatten)] Directories),
+    Info {
+        #[command(flatten)]
+        directories: Directories,
+        #[command(flatten)]
+        listing: FormatFlag,
+    },
     /// Give log directories their identity
     Format(FormatArgs),
 }
@@ -88,9 +94,13 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
             println!("{}", random_id());
             Ok(ExitCode::SUCCESS)
         }
-        Action::Info(directories) => {
-            let (text, healthy) = info(&node_directories(directories, &properties(directories)?)?)?;
-            print!("{text}");
+        Action::Info { directories, listing } => {
+            let node = node_directories(directories, &properties(directories)?)?;
+            let (text, healthy) = info(&node)?;
+            match listing.format {
+                Some(format) => list(&node, format)?,
+                None => print!("{text}"),
+            }
             Ok(if healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Action::Format(args) => format(args),
@@ -208,6 +218,21 @@ impl Voters {
         };
         Ok(Voters { text, directory_id: None })
     }
+}
+
+fn list(node: &NodeDirectories, format: Format) -> anyhow::Result<()> {
+    let rows = node.paths.iter().map(|dir| {
+        let (meta, problem) = match MetaProperties::read(&RealDisk::new(), dir) {
+            _ if !dir.is_dir() => (None, Some("there is no such directory".to_owned())),
+            Ok(Some(meta)) => (Some(meta), None),
+            Ok(None) => (None, Some("it is not formatted".to_owned())),
+            Err(error) => (None, Some(error.to_string())),
+        };
+        let (cluster_id, node_id) = meta.as_ref().map(|meta| (&meta.cluster_id, meta.node_id.0)).unzip();
+        let directory_id = meta.as_ref().and_then(|meta| meta.directory_id.as_ref()).map(uuid_to_base64);
+        row![dir.to_string_lossy(), cluster_id, node_id, directory_id, problem]
+    });
+    Listing::new(["log_dir", "cluster_id", "node", "directory_id", "problem"], rows).print(format)
 }
 
 /// The report, and whether nothing is wrong.

@@ -8,10 +8,13 @@ use clap::Parser;
 use dohle_client::Admin;
 use dohle_client::ClientError;
 use dohle_client::admin::topics::{NewTopic, PerTopic};
+use dohle_client::cluster_metadata::Topic;
 use dohle_protocol::ErrorCode;
+use dohle_protocol::id::TopicId;
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{ServerArgs, block_on};
+use crate::listing::{FormatFlag, Listing, row};
 use crate::output::stdout;
 use crate::topic_pattern::TopicPattern;
 
@@ -23,6 +26,8 @@ mod describe;
 struct TopicsArgs {
     #[command(flatten)]
     server: ServerArgs,
+    #[command(flatten)]
+    listing: FormatFlag,
     /// List all available topics
     #[arg(long, help_heading = "Actions")]
     list: bool,
@@ -157,7 +162,7 @@ fn check(args: &TopicsArgs) -> anyhow::Result<()> {
             return usage(format!("Option \"[{option}]\" can't be used with this action"));
         }
     }
-    Ok(())
+    args.listing.check(args.list || args.describe, "--list and --describe")
 }
 
 async fn create(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyhow::Result<()> {
@@ -200,7 +205,15 @@ async fn create(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyho
 }
 
 async fn list(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyhow::Result<()> {
-    writeln!(out, "{}", matching_topics(admin, args).await?.join("\n"))?;
+    let topics = matching_topics(admin, args).await?;
+    if let Some(format) = args.listing.format {
+        let id = |topic: &Topic| (!topic.id.is_nil()).then(|| TopicId(topic.id).to_string());
+        let rows = topics
+            .iter()
+            .map(|topic| row![*topic.name, id(topic), topic.partitions.len(), topic.is_internal]);
+        return Listing::new(["topic", "topic_id", "partitions", "internal"], rows).print(format);
+    }
+    writeln!(out, "{}", topics.iter().map(|topic| &*topic.name).collect::<Vec<_>>().join("\n"))?;
     Ok(())
 }
 
@@ -245,12 +258,12 @@ fn all_done(results: PerTopic) -> anyhow::Result<()> {
 }
 
 /// The topics that `--topic` matches, all if it is not given.
-async fn matching_topics(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<Vec<String>> {
+async fn matching_topics(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<Vec<Topic>> {
     let pattern = args.topic.as_deref().map(TopicPattern::new).transpose()?;
     let topics = admin.list_topics().await?.into_iter();
     let topics = topics.filter(|topic| !(topic.is_internal && args.exclude_internal));
     let topics = topics.filter(|topic| pattern.as_ref().is_none_or(|pattern| pattern.matches(&topic.name)));
-    Ok(topics.map(|topic| topic.name.to_string()).collect())
+    Ok(topics.collect())
 }
 
 /// Like [`matching_topics`]; finding none is an error unless `--if-exists` is given.
@@ -258,7 +271,7 @@ async fn existing_topics(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<Vec
     let found = matching_topics(admin, args).await?;
     match args.topic.as_deref() {
         Some(topic) if found.is_empty() && !args.if_exists => Err(missing(topic).into()),
-        _ => Ok(found),
+        _ => Ok(found.iter().map(|topic| topic.name.to_string()).collect()),
     }
 }
 

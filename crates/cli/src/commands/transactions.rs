@@ -14,6 +14,7 @@ use dohle_protocol::messages::describe_producers::ProducerState;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
+use crate::listing::{Format, FormatFlag, Listing, known, row};
 use crate::output::stdout;
 use crate::table::write_table;
 
@@ -44,6 +45,8 @@ enum Action {
     Describe {
         #[arg(long, value_name = "ID")]
         transactional_id: String,
+        #[command(flatten)]
+        listing: FormatFlag,
     },
     /// Describe the producers that a partition remembers
     DescribeProducers(ProducersArgs),
@@ -67,6 +70,8 @@ struct ListArgs {
     /// Only transactional ids that match this regular expression as a whole
     #[arg(long, value_name = "REGEX")]
     transactional_id_pattern: Option<String>,
+    #[command(flatten)]
+    listing: FormatFlag,
 }
 
 #[derive(Debug, Args)]
@@ -91,6 +96,8 @@ struct ProducersArgs {
     /// The replica to ask instead of the leader
     #[arg(long, value_name = "ID")]
     broker_id: Option<i32>,
+    #[command(flatten)]
+    listing: FormatFlag,
 }
 
 #[derive(Debug, Args)]
@@ -119,7 +126,7 @@ fn transactions(args: &TransactionsArgs) -> anyhow::Result<ExitCode> {
         let admin = connect_admin(Bootstrap::Servers(&args.bootstrap_server), args.command_config.as_ref()).await?;
         match &args.action {
             Action::List(wanted) => list(&admin, wanted).await?,
-            Action::Describe { transactional_id } => describe(&admin, transactional_id).await?,
+            Action::Describe { transactional_id, listing } => describe(&admin, transactional_id, listing.format).await?,
             Action::DescribeProducers(wanted) => describe_producers(&admin, wanted).await?,
             Action::Abort(wanted) => abort(&admin, wanted).await?,
             Action::FindHanging(wanted) => hanging::find(&admin, wanted).await?,
@@ -173,6 +180,13 @@ async fn list(admin: &Admin, wanted: &ListArgs) -> anyhow::Result<()> {
         ..Default::default()
     };
     let listed = admin.list_transactions(&filter).await.context("Failed to list transactions")?;
+    if let Some(format) = wanted.listing.format {
+        let all = listed
+            .iter()
+            .flat_map(|(coordinator, all)| all.iter().map(move |it| (coordinator, it)));
+        let rows = all.map(|(coordinator, it)| row![it.transactional_id, coordinator, it.producer_id, it.state]);
+        return Listing::new(["transactional_id", "coordinator", "producer_id", "state"], rows).print(format);
+    }
     let mut rows = Vec::new();
     for (coordinator, transactions) in listed {
         for transaction in transactions {
@@ -187,11 +201,14 @@ async fn list(admin: &Admin, wanted: &ListArgs) -> anyhow::Result<()> {
     print(&["TransactionalId", "Coordinator", "ProducerId", "TransactionState"], &rows)
 }
 
-async fn describe(admin: &Admin, id: &str) -> anyhow::Result<()> {
+async fn describe(admin: &Admin, id: &str, format: Option<Format>) -> anyhow::Result<()> {
     let described = admin.describe_transactions(&[id.to_owned()]).await;
     let described = described.and_then(|mut answers| answers.remove(id).transpose());
     let failed = || format!("Failed to describe transaction state of transactional-id `{id}`");
     let described = described.with_context(failed)?.with_context(failed)?;
+    if let Some(format) = format {
+        return print_described(id, &described, format);
+    }
     print(
         &[
             "CoordinatorId",
@@ -206,6 +223,58 @@ async fn describe(admin: &Admin, id: &str) -> anyhow::Result<()> {
         ],
         &[described_row(id, &described, now_ms())],
     )
+}
+
+fn print_described(id: &str, it: &TransactionDescription, format: Format) -> anyhow::Result<()> {
+    let partitions: Vec<String> = it.partitions.iter().map(TopicPartition::to_string).collect();
+    let columns = [
+        "transactional_id",
+        "coordinator",
+        "producer_id",
+        "producer_epoch",
+        "state",
+        "timeout_ms",
+        "started_at_ms",
+        "partitions",
+    ];
+    let only = row![
+        id,
+        it.coordinator,
+        it.producer_id,
+        it.producer_epoch,
+        it.state,
+        it.timeout_ms,
+        it.started_at_ms,
+        partitions
+    ];
+    Listing::new(columns, [only]).print(format)
+}
+
+/// Producers of partitions, with `--format`.
+fn print_producers<'a>(producers: impl Iterator<Item = (&'a TopicPartition, &'a ProducerState)>, format: Format) -> anyhow::Result<()> {
+    let rows = producers.map(|(tp, it)| {
+        row![
+            *tp.topic,
+            tp.partition,
+            it.producer_id,
+            it.producer_epoch,
+            known(it.coordinator_epoch),
+            known(it.last_sequence),
+            known(it.last_timestamp),
+            known(it.current_txn_start_offset),
+        ]
+    });
+    let columns = [
+        "topic",
+        "partition",
+        "producer_id",
+        "producer_epoch",
+        "coordinator_epoch",
+        "last_sequence",
+        "last_written_at_ms",
+        "open_from_offset",
+    ];
+    Listing::new(columns, rows).print(format)
 }
 
 fn described_row(id: &str, described: &TransactionDescription, now_ms: i64) -> Vec<String> {
@@ -229,6 +298,9 @@ async fn describe_producers(admin: &Admin, wanted: &ProducersArgs) -> anyhow::Re
     let whom = wanted.broker_id.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let producers = producers_of(admin, &tp, wanted.broker_id).await;
     let producers = producers.with_context(|| format!("Failed to describe producers for partition {tp} on {whom}"))?;
+    if let Some(format) = wanted.listing.format {
+        return print_producers(producers.iter().map(|producer| (&tp, producer)), format);
+    }
     let row = |producer: &ProducerState| {
         let open_since = producer.current_txn_start_offset;
         vec![

@@ -53,6 +53,11 @@ fn a_single_node_is_well() {
     );
     let only = &told.1["nodes"][0];
     assert_eq!((&only["address"], &only["state"]), (&node.address().into(), &"in_service".into()));
+    assert_eq!(only["version"], env!("CARGO_PKG_VERSION"));
+    assert!(
+        only["uptime_ms"].as_u64() > Some(0) && only["memory_bytes"].as_u64() > Some(1 << 20),
+        "{only}"
+    );
     let dir = &only["log_dirs"][0];
     assert_eq!(dir["path"], node.data().to_str().unwrap());
     assert!(
@@ -100,6 +105,22 @@ fn a_cluster_that_has_lost_a_node_says_which_and_what_is_missing() {
         .find(|finding| finding["kind"] == "under_replicated");
     assert_eq!(reason.unwrap()["first"][0]["reason"], "without node 3 (not in service)");
     assert_eq!(told["nodes"][2]["state"], "away");
+}
+
+#[test]
+fn the_first_line_of_the_log_names_version_cluster_and_directory() {
+    let mut node = Node::start(&[]);
+    let id = json(&at(&node, &["cluster", "cluster-id", "--format", "json"]))[0]["cluster_id"].take();
+    let (id, data) = (id.as_str().unwrap(), node.data());
+    let begins = concat!("dohle ", env!("CARGO_PKG_VERSION"), " starts as node 1 of");
+    let log = node.log();
+    let new = format!("{begins} no cluster yet, data in {} (new)", data.display());
+    assert!(log.lines().next().unwrap().ends_with(&new), "{log}");
+    assert!(log.contains(&format!("this node belongs to cluster {id} now")), "{log}");
+    node.stop();
+    node.start_again();
+    let (log, known) = (node.log(), format!("{begins} cluster {id}, data in {}", data.display()));
+    assert!(log.lines().next().unwrap().ends_with(&known), "{log}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub(super) async fn describe(admin: &Admin, groups: &[String], view: View, verbo
     };
     // Asked for once for all groups, most of which read the same topics.
     let ends = match view {
-        View::Offsets => log_ends(admin, &described, &offsets).await?,
+        View::Offsets => log_ends(admin, described.values().flatten(), &offsets).await?,
         View::Members | View::State => BTreeMap::new(),
     };
     for (id, group) in described {
@@ -75,12 +75,12 @@ fn announce(id: &str, state: &str, out: &mut impl Write) -> std::io::Result<bool
 }
 
 /// The end of each partition that a group owns or has committed for; `None` where it cannot be told.
-async fn log_ends(
+pub(super) async fn log_ends(
     admin: &Admin,
-    groups: &PerGroup<GroupDescription>,
+    groups: impl Iterator<Item = &GroupDescription>,
     committed: &PerGroup<GroupOffsets>,
 ) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
-    let members = groups.values().flatten().flat_map(|group| &group.members);
+    let members = groups.flat_map(|group| &group.members);
     let owned = members.flat_map(|member| &member.assignment);
     let committed = committed.values().flatten().flat_map(BTreeMap::keys);
     let wanted = owned.chain(committed).map(|tp| (tp.clone(), at::LATEST)).collect();

@@ -8,6 +8,7 @@ use dohle_client::admin::groups::GroupListing;
 use super::columns::write_columns;
 use super::is_of_consumers;
 use crate::arguments::usage;
+use crate::listing::{Format, Listing, row};
 
 const STATES: [&str; 7] = [
     "PreparingRebalance",
@@ -25,13 +26,18 @@ pub(super) async fn list(
     admin: &Admin,
     state: Option<&Option<String>>,
     kind: Option<&Option<String>>,
+    format: Option<Format>,
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let states = names("state", "states", state, &STATES)?;
     let kinds = names("types", "types", kind, &TYPES)?;
     let mut listed = admin.list_groups(&states, &kinds).await?;
     listed.retain(is_of_consumers);
-    if state.is_none() && kind.is_none() {
+    if let Some(format) = format {
+        let told = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+        let rows = listed.iter().map(|group| row![group.id, told(&group.kind), told(&group.state)]);
+        Listing::new(["group", "type", "state"], rows).print(format)?;
+    } else if state.is_none() && kind.is_none() {
         listed.iter().try_for_each(|group| writeln!(out, "{}", group.id))?;
     } else {
         write_list(out, &listed, state.is_some(), kind.is_some())?;

@@ -8,8 +8,10 @@ use dohle_client::admin::reassignments::Reassignment;
 use dohle_client::admin::topics::{PartitionDescription, TopicDescription};
 use dohle_client::{Admin, ClientError, TopicPartition};
 use dohle_protocol::id::{TopicId, uuid_from_base64};
+use serde_json::Value;
 
 use super::{TopicsArgs, existing_topics, missing};
+use crate::listing::{Listing, known, row};
 
 /// Dohle's promise about acknowledged records; shown even where it is the default.
 const FLUSH_POLICY: &str = "flush.policy";
@@ -29,23 +31,62 @@ pub(super) async fn describe(admin: &Admin, args: &TopicsArgs, out: &mut impl Wr
     let live: BTreeSet<i32> = admin.cluster().metadata().brokers.keys().copied().collect();
     let reports_partitions =
         args.under_replicated_partitions || args.unavailable_partitions || args.under_min_isr_partitions || args.at_min_isr_partitions;
+    let mut rows = Vec::new();
     for (topic, configs) in topics.iter().zip(&configs) {
         let overridden = configs.iter().any(|entry| !entry.is_default());
+        let described = topic.partitions.iter().map(|partition| {
+            let reassignment = reassignments.get(&TopicPartition::new(topic.name.as_str(), partition.index));
+            (partition, reassignment)
+        });
+        let mut reported = described.filter(|described| !reports_partitions || is_reported(args, *described, configs, &live));
+        if args.listing.format.is_some() {
+            if !args.topics_with_overrides || overridden {
+                rows.extend(reported.map(|described| listed(&topic.name, described, configs)));
+            }
+            continue;
+        }
         if !reports_partitions && (!args.topics_with_overrides || overridden) {
             let first = reassignments.get(&TopicPartition::new(topic.name.as_str(), 0));
             write_topic(out, topic, first, configs)?;
         }
-        if args.topics_with_overrides {
-            continue;
-        }
-        for partition in &topic.partitions {
-            let reassignment = reassignments.get(&TopicPartition::new(topic.name.as_str(), partition.index));
-            if !reports_partitions || is_reported(args, (partition, reassignment), configs, &live) {
-                write_partition(out, &topic.name, (partition, reassignment))?;
-            }
+        if !args.topics_with_overrides {
+            reported.try_for_each(|described| write_partition(out, &topic.name, described))?;
         }
     }
-    Ok(())
+    let columns = [
+        "topic",
+        "partition",
+        "leader",
+        "replicas",
+        "isr",
+        "adding",
+        "removing",
+        "elr",
+        "configs",
+    ];
+    args.listing
+        .format
+        .map_or(Ok(()), |format| Listing::new(columns, rows).print(format))
+}
+
+fn listed(topic: &str, (partition, reassignment): Described<'_>, configs: &[ConfigEntry]) -> [Value; 9] {
+    let configs: BTreeMap<_, _> = shown(configs).map(|entry| (&entry.name, &entry.value)).collect();
+    let (adding, removing) = reassignment.map_or((&[][..], &[][..]), |moving| (&moving.adding[..], &moving.removing[..]));
+    row![
+        topic,
+        partition.index,
+        known(partition.leader),
+        partition.replicas,
+        partition.in_sync,
+        adding,
+        removing,
+        partition.eligible,
+        configs,
+    ]
+}
+
+fn shown(configs: &[ConfigEntry]) -> impl Iterator<Item = &ConfigEntry> {
+    configs.iter().filter(|entry| !entry.is_default() || entry.name == FLUSH_POLICY)
 }
 
 /// A partition, and where its replicas are moved to.
@@ -100,8 +141,7 @@ fn is_reported(args: &TopicsArgs, described: Described<'_>, configs: &[ConfigEnt
 }
 
 fn write_topic(out: &mut impl Write, topic: &TopicDescription, first: Option<&Reassignment>, configs: &[ConfigEntry]) -> io::Result<()> {
-    let shown = configs.iter().filter(|entry| !entry.is_default() || entry.name == FLUSH_POLICY);
-    let shown: Vec<String> = shown
+    let shown: Vec<String> = shown(configs)
         .map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or("null")))
         .collect();
     write!(out, "Topic: {}", topic.name)?;

@@ -9,9 +9,10 @@ use dohle_client::{Admin, TopicPartition};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::describe_producers::ProducerState;
 
-use super::{now_ms, print};
+use super::{now_ms, print, print_producers};
 use crate::arguments::usage;
 use crate::limits::PARTITIONS_ASKED_AT_ONCE;
+use crate::listing::FormatFlag;
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -29,6 +30,8 @@ pub(super) struct HangingArgs {
     /// Its only partition to search
     #[arg(long, value_name = "NUMBER")]
     partition: Option<i32>,
+    #[command(flatten)]
+    listing: FormatFlag,
 }
 
 impl HangingArgs {
@@ -57,6 +60,9 @@ pub(super) async fn find(admin: &Admin, wanted: &HangingArgs) -> anyhow::Result<
     }
     let awaited = awaited_markers(admin, &candidates).await?;
     candidates.retain(|(tp, producer)| awaited.get(&producer.producer_id).is_none_or(|partitions| !partitions.contains(tp)));
+    if let Some(format) = wanted.listing.format {
+        return print_producers(candidates.iter().map(|(tp, producer)| (tp, producer)), format);
+    }
     let row = |(tp, producer): &Candidate| {
         vec![
             tp.topic.to_string(),
