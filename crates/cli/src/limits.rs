@@ -72,6 +72,21 @@ pub(crate) const STATUS_TRANSACTION_LONG: Duration = Duration::from_secs(60);
 /// With less room in a log directory records are refused (docs/operation.md).
 pub(crate) const STATUS_ROOM_MIN: u64 = 8 * 1024 * 1024;
 
+/// `waste` looks back no further, and has producers watched no longer than brokers do it.
+pub(crate) const WASTE_IDLE_MS_MAX: i64 = 3650 * 86_400_000;
+pub(crate) const WASTE_SAMPLE_MS_MAX: i64 = 300_000;
+
+/// A topic has too many partitions if it has at least so many, and so many times those that it needs.
+pub(crate) const WASTE_PARTITIONS_MIN: usize = 12;
+pub(crate) const WASTE_PARTITIONS_FACTOR: usize = 4;
+
+/// What one partition is to take on average: a small part of what it can, which leaves room for peaks.
+pub(crate) const WASTE_PARTITION_BYTES_PER_SECOND: f64 = 100.0 * 1024.0;
+
+/// A producer would gain from batches if it sends so many in all and in each second, and they are smaller than Kafka's `batch.size`.
+pub(crate) const WASTE_BATCHES_MIN: i64 = 20;
+pub(crate) const WASTE_BATCH_BYTES_SMALL: i64 = 16 * 1024;
+
 /// Lists and keys within each other in a file for `apply`, which needs five.
 pub(crate) const CLUSTER_FILE_DEPTH_MAX: usize = 32;
 

@@ -26,18 +26,23 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::status::run,
     },
     Tool {
+        name: "waste",
+        about: "list topics, partitions and records that nobody needs",
+        run: commands::waste::run,
+    },
+    Tool {
         name: "topics",
         about: "create, list, describe, alter and delete topics",
         run: commands::topics::run,
     },
     Tool {
         name: "apply",
-        about: "make topics, configurations and ACLs as a file says",
+        about: "make topics, configurations, ACLs and quotas as a file says",
         run: commands::apply::run,
     },
     Tool {
         name: "export",
-        about: "print topics, configurations and ACLs as a file for apply",
+        about: "print topics, configurations, ACLs and quotas as a file for apply",
         run: commands::export::run,
     },
     Tool {
@@ -164,6 +169,16 @@ pub(crate) const TOOLS: &[Tool] = &[
         name: "zookeeper",
         about: "start, stop, shell: run a keeper, read and change the nodes of a ZooKeeper",
         run: commands::zookeeper::run,
+    },
+    Tool {
+        name: "completion",
+        about: "print the script with which a shell completes all of this",
+        run: commands::completion::run,
+    },
+    Tool {
+        name: "man-pages",
+        about: "write the man pages into a directory",
+        run: commands::man_pages::run,
     },
 ];
 

@@ -1,0 +1,165 @@
+//! Asks the cluster how it is used. No record is fetched: that would count as reading.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use dohle_client::admin::offsets::at;
+use dohle_client::config::IsolationLevel;
+use dohle_client::{Admin, ClientError, TopicPartition, cluster_metadata};
+use dohle_protocol::node_report::{NodeQuestion, NodeReport};
+use futures_util::future::join_all;
+
+use super::facts::{Facts, Offsets, Partition, Topic};
+use crate::commands::consumer_groups::is_of_consumers;
+
+/// The error is that nobody tells even which topics there are.
+pub(super) async fn collect(admin: &Admin, idle_ms: i64, sample_ms: i64) -> Result<Facts, ClientError> {
+    let listed = admin.list_topics().await?;
+    let listed = listed.iter().filter(|topic| !topic.is_internal);
+    let mut facts = Facts {
+        idle_ms,
+        sample_ms,
+        topics: listed.map(|topic| (topic.name.to_string(), unasked(topic))).collect(),
+        ..Facts::default()
+    };
+    let question = NodeQuestion {
+        with_use: true,
+        watch_ms: i32::try_from(sample_ms).unwrap_or(i32::MAX),
+        ..NodeQuestion::default()
+    };
+    let metadata = admin.cluster().metadata();
+    let asked = metadata.brokers.keys().map(async |id| {
+        let dirs = Box::pin(admin.describe_log_dirs(*id, None)).await?;
+        Ok::<_, ClientError>((dirs, Box::pin(admin.node_report(*id, &question)).await?))
+    });
+    for (id, answer) in metadata.brokers.keys().zip(join_all(asked).await) {
+        let told = match answer {
+            Ok((dirs, Some(report))) => {
+                for replica in dirs.iter().flat_map(|dir| &dir.replicas) {
+                    if let Some(topic) = facts.topics.get_mut(&*replica.partition.topic) {
+                        topic.size_bytes += replica.size_bytes.max(0);
+                    }
+                }
+                take_report(*id, report, &mut facts);
+                Ok(())
+            }
+            Ok((_, None)) => Err("it does not count readers: it is Apache Kafka, or an earlier release".to_owned()),
+            Err(error) => Err(error.to_string()),
+        };
+        facts.brokers.insert(*id, told);
+    }
+    if let Err(error) = Box::pin(ask_groups(admin, &mut facts)).await {
+        facts.groups.gap = Some(error.to_string());
+    }
+    // What these leave out is said of each topic that it matters for.
+    Box::pin(ask_settings(admin, &mut facts)).await;
+    Box::pin(ask_offsets(admin, &mut facts)).await;
+    Ok(facts)
+}
+
+fn unasked(topic: &cluster_metadata::Topic) -> Topic {
+    let partition = |partition: &cluster_metadata::Partition| Partition {
+        replicas: partition.replicas.iter().map(|id| (*id, None)).collect(),
+        ..Partition::default()
+    };
+    Topic {
+        partitions: topic.partitions.iter().map(|it| (it.index, partition(it))).collect(),
+        ..Topic::default()
+    }
+}
+
+fn take_report(id: i32, report: NodeReport, facts: &mut Facts) {
+    for used in report.topics {
+        let Some(topic) = facts.topics.get_mut(&used.name) else { continue };
+        for replica in used.replicas {
+            if let Some(partition) = topic.partitions.get_mut(&replica.partition) {
+                partition.replicas.insert(id, Some(replica));
+            }
+        }
+    }
+    let senders = report.senders.into_iter().filter(|sender| facts.topics.contains_key(&sender.topic));
+    facts.senders.extend(senders.map(|sender| (sender, report.watched_ms)));
+    facts.crowded.extend(report.has_more_senders.then_some(id));
+}
+
+/// Whoever may describe the cluster is told of all groups, also of those that are closed to them. So what is hidden shows as an error.
+async fn ask_groups(admin: &Admin, facts: &mut Facts) -> Result<(), ClientError> {
+    let listed = admin.list_groups(&[], &[]).await?;
+    let ids: Vec<String> = listed.into_iter().filter(is_of_consumers).map(|group| group.id).collect();
+    facts.groups.seen = ids.len();
+    let mut refusal = None;
+    for (id, group) in admin.describe_groups(&ids).await? {
+        let Ok(group) = group.map_err(|error| refusal = Some(error)) else {
+            continue;
+        };
+        for member in &group.members {
+            for name in member.assignment.iter().map(|tp| &*tp.topic).collect::<BTreeSet<_>>() {
+                if let Some(topic) = facts.topics.get_mut(name) {
+                    *topic.groups.entry(id.clone()).or_default() += 1;
+                }
+            }
+        }
+    }
+    for (id, offsets) in admin.list_group_offsets(&ids).await? {
+        for (tp, committed) in offsets.map_err(|error| refusal = Some(error)).unwrap_or_default() {
+            let Some(topic) = facts.topics.get_mut(&*tp.topic) else { continue };
+            topic.groups.entry(id.clone()).or_default();
+            if let Some(partition) = topic.partitions.get_mut(&tp.partition) {
+                partition.committed_min = partition.committed_min.into_iter().chain([committed.offset]).min();
+            }
+        }
+    }
+    refusal.map_or(Ok(()), Err)
+}
+
+async fn ask_settings(admin: &Admin, facts: &mut Facts) {
+    let names: Vec<String> = facts.topics.keys().cloned().collect();
+    let policies = admin.topic_setting(&names, "cleanup.policy").await.unwrap_or_default();
+    let retentions = admin.topic_setting(&names, "retention.ms").await.unwrap_or_default();
+    for (name, topic) in &mut facts.topics {
+        let [policy, retention] = [&policies, &retentions].map(|values| values.get(name)?.as_ref().ok()?.as_deref());
+        topic.is_compacted = policy.map(|policy| policy.contains("compact"));
+        topic.retention_ms = retention.and_then(|ms| ms.parse().ok());
+    }
+}
+
+/// Only of partitions whose leaders have answered: the others would be waited for.
+async fn ask_offsets(admin: &Admin, facts: &mut Facts) {
+    let metadata = admin.cluster().metadata();
+    let topics = facts.topics.iter();
+    let all = topics.flat_map(|(name, topic)| topic.partitions.keys().map(|index| TopicPartition::new(name.as_str(), *index)));
+    let answers = |tp: &TopicPartition| {
+        metadata
+            .leader(tp)
+            .is_some_and(|leader| facts.brokers.get(&leader.node) == Some(&Ok(())))
+    };
+    let partitions: Vec<TopicPartition> = all.filter(answers).collect();
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+    let ago = |ms: i64| (now_ms - ms).max(0);
+    let mut found = Vec::new();
+    for time in [at::EARLIEST, ago(2 * facts.idle_ms), ago(facts.idle_ms), at::LATEST] {
+        let wanted: BTreeMap<TopicPartition, i64> = partitions.iter().map(|tp| (tp.clone(), time)).collect();
+        found.push(
+            admin
+                .list_offsets(&wanted, IsolationLevel::ReadUncommitted)
+                .await
+                .unwrap_or_default(),
+        );
+    }
+    for tp in &partitions {
+        let offsets = found.iter().map(|found| Some(found.get(tp)?.as_ref().ok()?.offset));
+        let Some(&[start, kept, recent, end]) = offsets.collect::<Option<Vec<i64>>>().as_deref() else {
+            continue;
+        };
+        let or_end = |offset: i64| if offset < 0 { end } else { offset };
+        let topic = facts.topics.get_mut(&*tp.topic);
+        if let Some(partition) = topic.and_then(|topic| topic.partitions.get_mut(&tp.partition)) {
+            partition.offsets = Some(Offsets {
+                start,
+                kept: or_end(kept),
+                recent: or_end(recent),
+                end,
+            });
+        }
+    }
+}

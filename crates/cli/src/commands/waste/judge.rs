@@ -1,0 +1,285 @@
+//! From facts to a report. A topic is judged only if the broker of each of its replicas has counted for all of the idle time.
+
+use std::collections::BTreeMap;
+
+use dohle_protocol::node_report::{ReplicaUse, Sender};
+use indicatif::HumanBytes;
+
+use super::facts::{Facts, Offsets, Topic};
+use super::report::{Finding, Kind, Report};
+use crate::limits::{
+    WASTE_BATCH_BYTES_SMALL, WASTE_BATCHES_MIN, WASTE_PARTITION_BYTES_PER_SECOND, WASTE_PARTITIONS_FACTOR, WASTE_PARTITIONS_MIN,
+};
+use crate::output::quoted;
+use crate::time_text::span_text;
+
+/// `server`: the flags that lead other tools to the cluster.
+pub(super) fn judge(facts: &Facts, server: &str) -> Report {
+    let mut report = Report {
+        looked_at: looked_at(facts),
+        ..Report::default()
+    };
+    for (name, topic) in &facts.topics {
+        let outcomes = match counted(facts, topic) {
+            Ok(replicas) => Case {
+                facts,
+                server,
+                name,
+                topic,
+                replicas,
+            }
+            .outcomes(),
+            Err(reason) => vec![Err(reason)],
+        };
+        for outcome in outcomes {
+            match outcome {
+                Ok(finding) => report.findings.extend(finding),
+                Err(reason) => report.unknown.entry(reason).or_default().push(name.clone()),
+            }
+        }
+    }
+    report.findings.extend(unbatched(&facts.senders));
+    report.findings.sort_by_key(|finding| finding.kind);
+    for (id, told) in &facts.brokers {
+        report
+            .unknown
+            .extend(told.as_ref().err().map(|why| (format!("broker {id}: {why}"), Vec::new())));
+    }
+    let crowded = facts.crowded.iter();
+    let crowded = crowded.map(|id| (format!("broker {id} has more producers than it tells apart"), Vec::new()));
+    report.unknown.extend(crowded);
+    report.unknown.values_mut().for_each(Vec::dedup);
+    report
+}
+
+fn looked_at(facts: &Facts) -> Vec<String> {
+    let counting = facts.brokers.values().filter(|told| told.is_ok()).count();
+    let mut lines = vec![
+        format!(
+            "{} topics: those that this user may describe, without internal ones",
+            facts.topics.len()
+        ),
+        format!(
+            "what {counting} of {} brokers have counted of writes and of fetches, with or without a group, in the last {}",
+            facts.brokers.len(),
+            span_text(facts.idle_ms)
+        ),
+        format!("the members and offsets of {} groups", facts.groups.seen),
+    ];
+    lines.extend((facts.sample_ms > 0).then(|| format!("the batches that producers sent within {}", span_text(facts.sample_ms))));
+    lines
+}
+
+/// The use of all replicas, since any of them may have led or served consumers.
+fn counted<'a>(facts: &Facts, topic: &'a Topic) -> Result<Vec<&'a ReplicaUse>, String> {
+    let all = topic.partitions.values().flat_map(|partition| &partition.replicas);
+    let all = all.map(|(id, used)| {
+        used.as_ref()
+            .ok_or_else(|| format!("broker {id} has a replica, and does not tell its use"))
+    });
+    let replicas: Vec<&ReplicaUse> = all.collect::<Result<_, _>>()?;
+    match replicas.iter().map(|replica| replica.counted_ms).min() {
+        Some(counted_ms) if counted_ms >= facts.idle_ms => Ok(replicas),
+        _ => Err(format!(
+            "counted for less than {}, since a broker began, a replica moved, or the topic was created; --idle sets a shorter time",
+            span_text(facts.idle_ms)
+        )),
+    }
+}
+
+/// A finding, none, or why that is not known.
+type Outcome = Result<Option<Finding>, String>;
+
+/// A topic of which all replicas have told their use.
+struct Case<'a> {
+    facts: &'a Facts,
+    server: &'a str,
+    name: &'a str,
+    topic: &'a Topic,
+    replicas: Vec<&'a ReplicaUse>,
+}
+
+impl Case<'_> {
+    fn outcomes(&self) -> Vec<Outcome> {
+        match self.idleness() {
+            Ok(None) => vec![self.partitions(), self.retention()],
+            idle => vec![idle],
+        }
+    }
+
+    /// Milliseconds since the last use of this kind, if there was one.
+    fn last(&self, since: fn(&ReplicaUse) -> i64) -> Option<i64> {
+        self.replicas.iter().map(|replica| since(replica)).filter(|ms| *ms >= 0).min()
+    }
+
+    fn counted_ms(&self) -> i64 {
+        self.replicas.iter().map(|replica| replica.counted_ms).min().unwrap_or(0)
+    }
+
+    fn offsets(&self) -> Result<Vec<Offsets>, String> {
+        let all = self.topic.partitions.values().map(|partition| partition.offsets);
+        all.collect::<Option<_>>()
+            .ok_or_else(|| "a leader does not tell its offsets".to_owned())
+    }
+
+    fn is_compacted(&self) -> Result<bool, String> {
+        self.topic.is_compacted.ok_or_else(|| "the configuration cannot be read".to_owned())
+    }
+
+    fn all_groups(&self) -> Result<&BTreeMap<String, usize>, String> {
+        match &self.facts.groups.gap {
+            Some(why) => Err(format!("some groups cannot be described: {why}")),
+            None => Ok(&self.topic.groups),
+        }
+    }
+
+    fn found(&self, kind: Kind, evidence: String, advice: &str, command: String) -> Outcome {
+        Ok(Some(Finding {
+            kind,
+            topic: self.name.to_owned(),
+            evidence,
+            advice: advice.to_owned(),
+            command: Some(command),
+        }))
+    }
+
+    fn idleness(&self) -> Outcome {
+        let (read, written) = (self.last(|it| it.unread_ms), self.last(|it| it.unwritten_ms));
+        let is_recent = |last: Option<i64>| last.is_some_and(|ms| ms < self.facts.idle_ms);
+        // A member that has paused does not fetch.
+        let is_read = is_recent(read) || self.topic.groups.values().any(|members| *members > 0);
+        if is_read && is_recent(written) {
+            return Ok(None);
+        }
+        let records: i64 = self.offsets()?.iter().map(|offsets| offsets.end - offsets.start).sum();
+        // Programs read their state from a compacted topic when they start, which may be rare.
+        if records > 0 && (is_read || self.is_compacted()?) {
+            return Ok(None);
+        }
+        let (kind, advice) = match (is_read, is_recent(written)) {
+            (true, _) => (
+                Kind::Unwritten,
+                "see whether its consumers wait at the wrong topic; if nobody needs it:",
+            ),
+            (false, true) => (Kind::Unread, "if nobody will want its records, stop its producers; then:"),
+            (false, false) => (Kind::Unused, "if nobody will want its records:"),
+        };
+        let told = |what: &str, last: Option<i64>| match last {
+            Some(ms) => format!("last {what} {} ago", span_text(ms)),
+            None => format!("no {what} in the {} that were counted", span_text(self.counted_ms())),
+        };
+        let groups = self.all_groups()?.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let evidence = format!(
+            "{}; {}; {records} offsets, {} in all replicas; groups there: {}",
+            told("fetch", read),
+            told("write", written),
+            HumanBytes(self.topic.size_bytes as u64),
+            if groups.is_empty() { "none" } else { &groups },
+        );
+        // The tool takes a pattern, in which a dot stands for any character.
+        let pattern = quoted(&self.name.replace('.', r"\."));
+        self.found(
+            kind,
+            evidence,
+            advice,
+            format!("dohle topics {} --delete --topic={pattern}", self.server),
+        )
+    }
+
+    fn partitions(&self) -> Outcome {
+        let count = self.topic.partitions.len();
+        if count < WASTE_PARTITIONS_MIN {
+            return Ok(None);
+        }
+        let members = self.all_groups()?.values().copied().max().unwrap_or(0);
+        let rates = self
+            .replicas
+            .iter()
+            .map(|it| it.written_bytes as f64 * 1000.0 / it.counted_ms as f64);
+        let rate: f64 = rates.sum();
+        let for_traffic = (rate / WASTE_PARTITION_BYTES_PER_SECOND).ceil() as usize;
+        let enough = for_traffic.max(members).max(self.facts.brokers.len()).max(1);
+        if count < enough.saturating_mul(WASTE_PARTITIONS_FACTOR) {
+            return Ok(None);
+        }
+        let evidence = format!(
+            "{count} partitions for {} a second, on average over {}, and {members} members in its largest group now; {enough} would do",
+            HumanBytes(rate as u64),
+            span_text(self.counted_ms()),
+        );
+        let advice = "a topic cannot lose partitions; if there are no peaks that need them, move its clients to a new one:";
+        let factor = self.topic.partitions.values().map(|it| it.replicas.len()).min().unwrap_or(1);
+        let (server, name) = (self.server, quoted(&format!("{}-{enough}p", self.name)));
+        let command = format!("dohle topics {server} --create --topic={name} --partitions {enough} --replication-factor {factor}");
+        self.found(Kind::Partitions, evidence, advice, command)
+    }
+
+    /// Proposes twice the idle time, if nobody has gone back further than once.
+    fn retention(&self) -> Outcome {
+        let (offsets, kept_ms) = (self.offsets()?, 2 * self.facts.idle_ms);
+        let old: i64 = offsets.iter().map(|offsets| offsets.kept - offsets.start).sum();
+        if old <= 0 || self.is_compacted()? {
+            return Ok(None);
+        }
+        let retention = match self.topic.retention_ms {
+            None => return Err("the configuration cannot be read".to_owned()),
+            Some(ms) if ms < 0 => "without end".to_owned(),
+            Some(ms) if ms > kept_ms => span_text(ms),
+            Some(_) => return Ok(None),
+        };
+        self.all_groups()?;
+        for (partition, offsets) in self.topic.partitions.values().zip(&offsets) {
+            let behind = partition.replicas.values().flatten().map(|it| it.behind_max).max().unwrap_or(0);
+            if (offsets.end - behind).min(partition.committed_min.unwrap_or(i64::MAX)) < offsets.recent {
+                return Ok(None);
+            }
+        }
+        let all: i64 = offsets.iter().map(|offsets| offsets.end - offsets.start).sum();
+        let evidence = format!(
+            "retention is {retention}; {old} of {all} offsets, about {}, are older than {}; in {} no consumer or group was further behind than \
+             the records of the last {}",
+            HumanBytes((self.topic.size_bytes as f64 * old as f64 / all as f64) as u64),
+            span_text(kept_ms),
+            span_text(self.counted_ms()),
+            span_text(self.facts.idle_ms),
+        );
+        let (server, name) = (self.server, quoted(self.name));
+        let command = format!("dohle configs {server} --alter --topic={name} --add-config retention.ms={kept_ms}");
+        self.found(
+            Kind::Retention,
+            evidence,
+            "if nobody has to read them again; this deletes them:",
+            command,
+        )
+    }
+}
+
+fn unbatched(senders: &[(Sender, i64)]) -> Vec<Finding> {
+    let mut sums: BTreeMap<(&str, &str, &str), [i64; 4]> = BTreeMap::new();
+    for (sender, ms) in senders {
+        let [batches, records, bytes, watched_ms] = sums.entry((&sender.topic, &sender.client_id, &sender.host)).or_default();
+        (*batches, *records, *bytes) = (*batches + sender.batches, *records + sender.records, *bytes + sender.bytes);
+        *watched_ms = (*watched_ms).max(*ms);
+    }
+    sums.retain(|_, [batches, records, bytes, watched_ms]| {
+        let is_busy = *batches >= WASTE_BATCHES_MIN.max(*watched_ms * WASTE_BATCHES_MIN / 1000);
+        is_busy && *records < 2 * *batches && *bytes < WASTE_BATCH_BYTES_SMALL * *batches
+    });
+    let findings = sums
+        .into_iter()
+        .map(|((topic, client_id, host), [batches, records, bytes, watched_ms])| Finding {
+            kind: Kind::Unbatched,
+            topic: topic.to_owned(),
+            evidence: format!(
+                "client {client_id:?} at {host} sent {records} records in {batches} batches of {} within {}",
+                HumanBytes((bytes / batches) as u64),
+                span_text(watched_ms),
+            ),
+            advice: "set linger.ms=50 in that producer, and let it neither flush nor wait after each record".to_owned(),
+            command: None,
+        });
+    findings.collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,173 @@
+//! What counts as waste, and what keeps the tool from saying so.
+
+use super::*;
+use crate::commands::waste::facts::Partition;
+
+const DAY: i64 = 86_400_000;
+
+/// Two brokers have counted for a month. The topic `a.b` is written and read, and has 100 young records in each partition.
+fn busy(partitions: i32) -> Facts {
+    let used = ReplicaUse {
+        counted_ms: 30 * DAY,
+        unwritten_ms: 0,
+        unread_ms: 0,
+        ..ReplicaUse::default()
+    };
+    let partition = Partition {
+        replicas: [(1, Some(used.clone())), (2, Some(used))].into(),
+        offsets: Some(Offsets {
+            end: 100,
+            ..Offsets::default()
+        }),
+        committed_min: None,
+    };
+    let topic = Topic {
+        partitions: (0..partitions).map(|index| (index, partition.clone())).collect(),
+        size_bytes: 10_240,
+        is_compacted: Some(false),
+        retention_ms: Some(-1),
+        groups: BTreeMap::new(),
+    };
+    Facts {
+        idle_ms: 7 * DAY,
+        topics: [("a.b".to_owned(), topic)].into(),
+        brokers: [(1, Ok(())), (2, Ok(()))].into(),
+        ..Facts::default()
+    }
+}
+
+fn topic(facts: &mut Facts) -> &mut Topic {
+    facts.topics.get_mut("a.b").unwrap()
+}
+
+fn first(facts: &mut Facts) -> &mut Partition {
+    topic(facts).partitions.get_mut(&0).unwrap()
+}
+
+/// The second replica of the first partition.
+fn follower(facts: &mut Facts) -> &mut ReplicaUse {
+    first(facts).replicas.get_mut(&2).unwrap().as_mut().unwrap()
+}
+
+fn idle(unread_ms: i64, unwritten_ms: i64) -> Facts {
+    let mut facts = busy(1);
+    for used in first(&mut facts).replicas.values_mut().flatten() {
+        (used.unread_ms, used.unwritten_ms) = (unread_ms, unwritten_ms);
+    }
+    facts
+}
+
+fn only(facts: &Facts) -> (Kind, String, String) {
+    let mut report = judge(facts, "-b h");
+    assert!(report.findings.len() == 1 && report.unknown.is_empty(), "{report:?}");
+    let finding = report.findings.remove(0);
+    (finding.kind, finding.evidence, finding.command.unwrap_or_default())
+}
+
+type Change = fn(&mut Facts);
+
+/// After each change nothing is found. Beside it stands a part of the reason why the topic is not judged, if it is not.
+fn is_cleared(wasteful: fn() -> Facts, changes: &[(Change, &str)]) {
+    for (place, (change, reason)) in changes.iter().enumerate() {
+        let mut facts = wasteful();
+        change(&mut facts);
+        let report = judge(&facts, "");
+        let told: String = report.unknown.keys().cloned().collect();
+        let is_told = told.contains(reason) && told.is_empty() == reason.is_empty();
+        assert!(report.findings.is_empty() && is_told, "change {place}: {report:?}");
+    }
+}
+
+#[test]
+fn an_idle_topic_is_named_with_its_evidence() {
+    let evidence = "no fetch in the 30d that were counted; last write 9d ago; 100 offsets, 10.00 KiB in all replicas; groups there: none";
+    let command = r"dohle topics -b h --delete --topic='a\.b'";
+    assert_eq!(only(&idle(-1, 9 * DAY)), (Kind::Unused, evidence.into(), command.into()));
+    assert_eq!(only(&idle(8 * DAY, 0)).0, Kind::Unread);
+    let mut empty = idle(0, -1);
+    assert!(judge(&empty, "").findings.is_empty(), "its records are read");
+    first(&mut empty).offsets = Some(Offsets::default());
+    assert_eq!(only(&empty).0, Kind::Unwritten);
+}
+
+#[test]
+fn no_topic_is_called_unread_that_somebody_may_read() {
+    is_cleared(
+        || idle(-1, 0),
+        &[
+            (|facts| follower(facts).unread_ms = 6 * DAY, ""),
+            (|facts| topic(facts).groups = [("paused".into(), 1)].into(), ""),
+            (|facts| topic(facts).is_compacted = Some(true), ""),
+            (|facts| topic(facts).is_compacted = None, "configuration"),
+            (|facts| follower(facts).counted_ms = 6 * DAY, "less than 7d"),
+            (|facts| first(facts).replicas.extend([(3, None)]), "broker 3"),
+            (|facts| first(facts).offsets = None, "offsets"),
+            (|facts| facts.groups.gap = Some("not allowed".into()), "groups"),
+        ],
+    );
+}
+
+#[test]
+fn partitions_are_too_many_if_neither_traffic_nor_members_need_them() {
+    let (kind, _, command) = only(&busy(12));
+    let expected = "dohle topics -b h --create --topic=a.b-2p --partitions 2 --replication-factor 2";
+    assert_eq!((kind, command.as_str()), (Kind::Partitions, expected));
+    is_cleared(
+        || busy(12),
+        &[
+            (|facts| drop(topic(facts).partitions.remove(&11)), ""),
+            (|facts| topic(facts).groups = [("g".into(), 4)].into(), ""),
+            (|facts| follower(facts).written_bytes = 400 * 30 * DAY, ""),
+            (|facts| facts.groups.gap = Some("not allowed".into()), "groups"),
+        ],
+    );
+}
+
+#[test]
+fn retention_is_beyond_use_if_nobody_goes_back_so_far() {
+    let old = || {
+        let mut facts = busy(1);
+        first(&mut facts).offsets = Some(Offsets {
+            start: 0,
+            kept: 50,
+            recent: 80,
+            end: 100,
+        });
+        first(&mut facts).committed_min = Some(80);
+        follower(&mut facts).behind_max = 20;
+        facts
+    };
+    let (kind, evidence, command) = only(&old());
+    assert!(
+        evidence.contains("50 of 100 offsets, about 5.00 KiB, are older than 14d"),
+        "{evidence}"
+    );
+    let expected = "dohle configs -b h --alter --topic=a.b --add-config retention.ms=1209600000";
+    assert_eq!((kind, command.as_str()), (Kind::Retention, expected));
+    is_cleared(
+        old,
+        &[
+            (|facts| follower(facts).behind_max = 21, ""),
+            (|facts| first(facts).committed_min = Some(79), ""),
+            (|facts| topic(facts).retention_ms = Some(14 * DAY), ""),
+            (|facts| topic(facts).is_compacted = Some(true), ""),
+            (|facts| facts.groups.gap = Some("not allowed".into()), "groups"),
+        ],
+    );
+}
+
+#[test]
+fn a_sender_needs_batches_if_it_sends_many_small_records_one_by_one() {
+    let found = |batches, records, bytes| {
+        let sender = Sender {
+            batches,
+            records,
+            bytes,
+            ..Sender::default()
+        };
+        // At two brokers.
+        unbatched(&[(sender.clone(), 5000), (sender, 5000)]).len()
+    };
+    assert_eq!(found(50, 50, 5000), 1);
+    assert_eq!([found(49, 49, 5000), found(50, 100, 5000), found(50, 50, 5_000_000)], [0; 3]);
+}
