@@ -5,8 +5,10 @@ mod cluster;
 mod configs;
 mod console;
 mod console_bytes;
+mod dashboards;
 mod dev;
 mod features;
+mod formats;
 mod groups;
 #[path = "../harness/mod.rs"]
 mod harness;
@@ -21,5 +23,6 @@ mod stop;
 mod tool;
 mod topics;
 mod transactions;
+mod waste;
 mod wrappers;
 mod zookeeper;

@@ -1,0 +1,147 @@
+//! `--format json|table`: every tool that lists something has it, and both forms hold the same.
+
+use crate::harness::Node;
+use crate::tool::{Finished, at, finish, run};
+use crate::transactions::begin;
+use serde_json::{Value, json};
+
+/// Tools whose reports have a form of their own.
+const REPORTS: [&str; 3] = ["status", "waste --sample 0s", "security report"];
+
+/// Flags and the beginnings of actions that list something.
+const LISTING_FLAGS: [&str; 2] = ["--list", "--describe"];
+const LISTING_ACTIONS: [&str; 5] = ["list", "describe", "find", "info", "report"];
+
+/// Command lines, each with a part of one of its rows; `null` where there is no row.
+fn listings() -> Value {
+    json!({
+        "topics --list": {"topic": "t", "partitions": 1, "internal": false},
+        "topics --describe --topic t": {"partition": 0, "leader": 1, "isr": [1], "adding": []},
+        "topics --describe --under-replicated-partitions": null,
+        "configs --describe --topic t": {"entity": {"topic": "t"}, "name": "retention.ms", "value": "99000000"},
+        "configs --describe --all --broker 1": {"entity": {"broker": 1}, "name": "node.id", "value": "1"},
+        "configs --describe --entity-type users": {"entity": {"user": null}, "name": "producer_byte_rate", "value": "100000000"},
+        "configs --describe --user alice": {"name": "SCRAM-SHA-256", "value": "iterations=4096"},
+        "consumer-groups --list": {"group": "g", "state": "Empty"},
+        "consumer-groups --describe --all-groups": {"group": "g", "topic": "t", "offset": 0, "member_id": null},
+        "consumer-groups --describe --group g --state": {"coordinator": 1, "members": 0},
+        "consumer-groups --describe --group g --members": null,
+        "acls --list": {"resource": "Topic", "name": "t", "principal": "User:alice", "operation": "Read"},
+        "acls --list --principal User:bob": null,
+        "transactions list": {"transactional_id": "x", "coordinator": 1},
+        "transactions describe --transactional-id x": {"transactional_id": "x", "coordinator": 1},
+        "transactions describe-producers --topic t --partition 0": {"topic": "t", "partition": 0},
+        "transactions find-hanging --topic t": null,
+        "log-dirs --describe --topic-list t": {"broker": 1, "topic": "t", "error": null, "future": false},
+        "metadata-quorum describe --status": {"leader": 1, "voters": [1]},
+        "metadata-quorum describe --replication": {"node": 1, "role": "leader", "lag": 0},
+        "features describe": {"feature": "metadata.version", "level": 25, "level_name": "4.0-IV3"},
+        "get-offsets --topic t --time earliest": {"topic": "t", "partition": 0, "offset": 0},
+        "broker-api-versions": {"broker": 1, "key": 0, "api": "Produce"},
+        "cluster cluster-id": {},
+        "cluster list-endpoints": {"node": 1, "host": "127.0.0.1", "rack": null, "fenced": false},
+        "reassign-partitions --list": null,
+        "storage info": {"node": 1, "problem": null},
+    })
+}
+
+fn tool(node: &Node, line: &str) -> Finished {
+    let arguments: Vec<&str> = line.split(' ').collect();
+    match arguments[0] {
+        "storage" => run(&[&arguments[..], &["--data-dir", node.data().to_str().unwrap()]].concat()),
+        _ => at(node, &arguments),
+    }
+}
+
+/// The first words of the lines that are indented by two blanks.
+fn names(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().filter_map(|line| line.strip_prefix("  ")?.split([' ', ',']).next());
+    lines.filter(|name| name.starts_with(char::is_alphabetic) && *name != "help")
+}
+
+#[test]
+fn every_tool_that_lists_has_the_flag_and_is_tried_here() {
+    let listings = listings();
+    let tried: Vec<&str> = listings.as_object().unwrap().keys().map(String::as_str).chain(REPORTS).collect();
+    let help = |command: &str| run(&command.split(' ').chain(["--help"]).collect::<Vec<_>>()).text();
+    let mut listing = Vec::new();
+    for tool in names(&run(&["help"]).text()) {
+        let text = help(tool);
+        let flags = LISTING_FLAGS
+            .iter()
+            .filter(|flag| text.split_whitespace().any(|word| word == **flag));
+        listing.extend(flags.map(|flag| format!("{tool} {flag}")));
+        let actions = text.split("\n\n").filter(|part| part.starts_with("Commands:\n")).flat_map(names);
+        let actions = actions.filter(|action| LISTING_ACTIONS.iter().any(|word| action.starts_with(word)));
+        listing.extend(actions.map(|action| format!("{tool} {action}")));
+    }
+    assert!(listing.len() >= 17, "the help is not understood: {listing:?}");
+    for command in listing {
+        assert!(help(&command).contains("--format <"), "{command} lacks --format");
+        assert!(tried.iter().any(|line| line.starts_with(&command)), "{command} is not tried");
+    }
+}
+
+#[test]
+fn json_and_table_hold_the_same_rows() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let node = Node::start(&[authorizer, "super.users=User:ANONYMOUS"]);
+    let (producer, stdin) = begin(&node);
+    drop(stdin);
+    finish(producer);
+    for line in [
+        "configs --alter --topic t --add-config retention.ms=99000000",
+        "configs --alter --user-defaults --add-config producer_byte_rate=100000000",
+        "configs --alter --user alice --add-config SCRAM-SHA-256=[password=secret]",
+        "consumer-groups --reset-offsets --group g --topic t --to-earliest --execute",
+        "acls --add --allow-principal User:alice --operation Read --topic t",
+    ] {
+        tool(&node, line).quiet();
+    }
+    for (line, part) in listings().as_object().unwrap() {
+        let rows: Vec<Value> = serde_json::from_str(&tool(&node, &format!("{line} --format json")).quiet()).unwrap();
+        let is_so = match part.as_object() {
+            Some(part) => rows.iter().any(|row| part.iter().all(|(key, value)| row.get(key) == Some(value))),
+            None => rows.is_empty(),
+        };
+        assert!(is_so, "{line}: {rows:?}");
+        let table = tool(&node, &format!("{line} --format table")).quiet();
+        assert_eq!(table.lines().count(), 1 + rows.len(), "{line}: {table}");
+    }
+    for line in REPORTS {
+        let report: Value = serde_json::from_slice(&tool(&node, &format!("{line} --format json")).bytes).unwrap();
+        assert!(report["findings"].is_array(), "{line}: {report}");
+        assert!(tool(&node, &format!("{line} --format table")).text().lines().count() > 3, "{line}");
+    }
+    for line in [
+        "topics --describe --topic no",
+        "consumer-groups --describe --group no",
+        "configs --describe --topic no",
+    ] {
+        let finished = tool(&node, &format!("{line} --format json"));
+        assert!(finished.bytes.is_empty() && !finished.errors.is_empty(), "{finished:?}");
+        finished.failed();
+    }
+}
+
+#[test]
+fn the_flag_is_refused_where_nothing_is_listed_and_takes_no_abbreviation_away() {
+    let node = Node::start(&[]);
+    let refused = |line: &str| tool(&node, line).failed();
+    for line in [
+        "topics --delete --topic t",
+        "configs --alter --topic t --delete-config a",
+        "consumer-groups --delete --group g",
+        "acls --remove --topic t",
+        "reassign-partitions --verify --reassignment-json-file f",
+    ] {
+        assert!(
+            refused(&format!("{line} --format json")).contains("can only be used with"),
+            "{line}"
+        );
+    }
+    assert!(refused("topics --list --format yaml").contains("table, json"));
+    for line in ["acls --for", "consumer-groups --f plan.csv"] {
+        assert!(refused(line).contains("exactly one action"), "{line}");
+    }
+}

@@ -1,0 +1,171 @@
+//! `waste`: what nobody needs is named, its command mends it, and nothing is said of what cannot be known.
+
+use crate::harness::{BINARY, Node, fetch_request, free_port};
+use crate::tool::{Finished, at, at_with_input, finish, run, start};
+use dohle_protocol::builder::RecordBatchBuilder;
+use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
+use dohle_protocol::messages::fetch::FetchRequest;
+use dohle_protocol::node_report::{NodeQuestion, NodeReport, attach, attached};
+use serde_json::Value;
+use std::io::{BufRead, BufReader};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// Of the node, to have seen what the test does.
+const WAIT: Duration = Duration::from_secs(60);
+
+fn tool(node: &Node, line: &str) -> Finished {
+    at(node, &line.split(' ').collect::<Vec<_>>())
+}
+
+/// The first report that is so.
+fn waste_until(node: &Node, flags: &str, is_so: impl Fn(&Value) -> bool) -> Value {
+    let began = Instant::now();
+    loop {
+        let finished = tool(node, &format!("waste --format json {flags}"));
+        let report: Value = serde_json::from_slice(&finished.bytes).unwrap_or_else(|error| panic!("{error}: {finished:?}"));
+        if is_so(&report) {
+            return report;
+        }
+        assert!(began.elapsed() < WAIT, "not yet: {report:#}");
+    }
+}
+
+/// Such as `unused t`.
+fn found(report: &Value) -> Vec<String> {
+    let findings = report["findings"].as_array().unwrap().iter();
+    findings
+        .map(|it| format!("{} {}", it["kind"].as_str().unwrap(), it["topic"].as_str().unwrap()))
+        .collect()
+}
+
+fn mend(finding: &Value) {
+    let command = finding["command"].as_str().unwrap().replacen("dohle", "\"$0\"", 1);
+    let output = Command::new("sh").args(["-c", &command, BINARY]).output().unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+}
+
+#[test]
+fn a_reader_without_a_group_counts_and_a_restart_leaves_the_question_open() {
+    let mut node = Node::start(&[]);
+    for topic in ["a.b", "a-b"] {
+        at_with_input(&node, &["console-producer", "--topic", topic], b"1\n").quiet();
+    }
+    let young = tool(&node, "waste --sample 0s");
+    assert!(young.text().contains("Not judged: a-b, a.b: counted for less than 7d"), "{young:?}");
+    assert_eq!(young.code, 2);
+
+    let reading = ["console-consumer", "--topic", "a-b", "--partition", "0", "--offset", "earliest"];
+    let mut reader = start(&[&reading[..], &["--bootstrap-server", &node.address()]].concat());
+    let mut lines = BufReader::new(reader.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "1");
+    let report = waste_until(&node, "--sample 0s --idle 1s", |report| {
+        report["unknown"] == Value::Array(vec![]) && found(report).iter().filter(|it| it.starts_with("un")).eq(["unused a.b"])
+    });
+    assert!(report["findings"][0]["evidence"].as_str().unwrap().starts_with("no fetch in the "));
+    reader.kill().unwrap();
+    finish(reader);
+    mend(&report["findings"][0]);
+    assert_eq!(tool(&node, "topics --list").quiet(), "a-b\n");
+
+    node.stop();
+    node.start_again();
+    assert_eq!(tool(&node, "waste --sample 0s --idle 1h").code, 2);
+}
+
+#[test]
+fn partitions_retention_and_single_records_are_found_in_a_topic_that_is_in_use() {
+    let node = Node::start(&[]);
+    tool(
+        &node,
+        "topics --create --topic t --partitions 48 --config retention.ms=-1 --config flush.policy=os",
+    )
+    .quiet();
+    let mut connection = node.connect();
+    let mut write_and_read = |timestamp_ms| {
+        let mut batch = RecordBatchBuilder::new();
+        batch.append(timestamp_ms, None, Some(b"v"), &[]);
+        let offset = connection.produce("t", 0, batch.build()).base_offset;
+        assert_eq!(connection.fetch("t", 0, offset).error_code, 0);
+    };
+    write_and_read(1_000_000_000_000);
+    let report = std::thread::scope(|scope| {
+        let expected = ["too_many_partitions t", "retention_beyond_use t", "unbatched t"];
+        let (node, flags) = (&node, "--idle 1s --sample 500ms");
+        let looking = scope.spawn(move || waste_until(node, flags, |report| found(report) == expected));
+        while !looking.is_finished() {
+            write_and_read(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64);
+        }
+        looking.join().unwrap()
+    });
+    let evidence = report["findings"][2]["evidence"].as_str().unwrap();
+    assert!(
+        evidence.starts_with("client \"") && evidence.contains(" at 127.0.0.1 sent "),
+        "{evidence}"
+    );
+    mend(&report["findings"][0]);
+    mend(&report["findings"][1]);
+    assert!(tool(&node, "topics --list").quiet().starts_with("t\nt-"));
+    assert_eq!(node.connect().topic_config("t", "retention.ms"), "2000");
+}
+
+#[test]
+fn a_consumer_that_waits_in_a_session_reads_until_that_ends() {
+    let node = Node::start(&[]);
+    let (mut consumer, mut asker) = (node.connect(), node.connect());
+    tool(&node, "topics --create --topic t").quiet();
+    let mut unread_ms = |watch_ms| {
+        let mut request = DescribeLogDirsRequest::default();
+        let question = NodeQuestion {
+            with_use: true,
+            watch_ms,
+            ..NodeQuestion::default()
+        };
+        attach(&question, &mut request.unknown_tagged_fields).unwrap();
+        let report: NodeReport = attached(&asker.call(4, &request).unwrap().unknown_tagged_fields).unwrap().unwrap();
+        report.topics[0].replicas[0].unread_ms
+    };
+    assert_eq!(unread_ms(0), -1);
+    let opening = FetchRequest {
+        session_epoch: 0,
+        ..fetch_request("t", 0, 0)
+    };
+    let session_id = consumer.call(12, &opening).unwrap().session_id;
+    assert_eq!(unread_ms(300), 0);
+    let before_end = Instant::now();
+    let closing = FetchRequest {
+        session_id,
+        ..FetchRequest::default()
+    };
+    consumer.call(12, &closing).unwrap();
+    let since_ms = unread_ms(10);
+    assert!((1..=before_end.elapsed().as_millis() as i64 + 1).contains(&since_ms), "{since_ms}");
+}
+
+#[test]
+fn what_rights_hide_is_not_called_waste() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let node = Node::start(&[authorizer, "allow.everyone.if.no.acl.found=true"]);
+    tool(&node, "topics --create --topic t").quiet();
+    tool(&node, "consumer-groups --reset-offsets --group g --topic t --to-earliest --execute").quiet();
+    let flags = "--sample 0s --idle 1ms";
+    waste_until(&node, flags, |report| found(report) == ["unused t"]);
+    for (denied, reason) in [("--group g", "some groups cannot be described"), ("--cluster", "broker 1: ")] {
+        // Behind the second of these the tool may not see what it has done.
+        tool(
+            &node,
+            &format!("acls --add --deny-principal User:ANONYMOUS --operation Describe {denied}"),
+        );
+        let told = tool(&node, &format!("waste {flags}"));
+        assert!(told.code == 2 && told.text().contains(reason), "{told:?}");
+    }
+}
+
+#[test]
+fn a_time_without_a_unit_is_refused_and_nobody_there_is_no_verdict() {
+    let silent = format!("127.0.0.1:{}", free_port());
+    let bare = run(&["waste", "--bootstrap-server", &silent, "--idle", "7"]).failed();
+    assert!(bare.contains("ms, s, min, h, d or w"), "{bare}");
+    let finished = run(&["waste", "--bootstrap-server", &silent, "--sample", "0s", "--timeout", "200"]);
+    assert_eq!((finished.code, finished.text().as_str()), (2, ""), "{finished:?}");
+}

@@ -1,0 +1,79 @@
+# Alert rules for Prometheus: name this file under `rule_files`. Each cluster is a job; NodeDown expects the name `dohle`.
+# Set the thresholds of SlowWrites and ConsumerLagGrows to what your applications bear.
+groups:
+  - name: dohle
+    rules:
+      - alert: NodeDown
+        expr: up{job="dohle"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+      - alert: NoActiveController
+        expr: sum by (job) (dohle_active_controller) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No leader is elected until a majority of the controllers runs."
+      - alert: PartitionWithoutLeader
+        expr: max by (job) (dohle_leaderless_partitions) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions cannot be written or read. Run dohle status."
+      - alert: WritesRefused
+        expr: sum by (job) (dohle_under_min_isr_partitions) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions refuse acks=all. Run dohle status."
+      - alert: LogDirectoryOffline
+        expr: dohle_offline_log_dirs > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Replace the disk of {{ $labels.instance }}."
+      - alert: StorageErrors
+        expr: sum by (job, instance) (rate(dohle_errors_total{error="KAFKA_STORAGE_ERROR"}[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a full or broken disk, or can open no more files."
+      - alert: DiskAlmostFull
+        expr: dohle_log_dir_free_bytes / dohle_log_dir_size_bytes < 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.path }} of {{ $labels.instance }} is almost full. Add room, or run dohle waste."
+      - alert: OpenFilesAlmostUsedUp
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) dohle_node_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Raise the limit of open files of {{ $labels.instance }}."
+      - alert: UnderReplicated
+        expr: sum by (job) (dohle_under_replicated_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The next failure may stop writes. Run dohle status."
+      - alert: SlowWrites
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(dohle_request_seconds_bucket{api="Produce"}[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} answers producers slowly."
+      - alert: TransactionStaysOpen
+        expr: max by (job, topic, partition) (dohle_partition_oldest_transaction_seconds) > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "Readers of committed records wait in {{ $labels.topic }}-{{ $labels.partition }}."
+      - alert: ConsumerLagGrows
+        expr: sum by (job, group, topic) (dohle_group_lag) > 10000 and sum by (job, group, topic) (deriv(dohle_group_lag[15m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.group }} falls behind in {{ $labels.topic }}."
+      - alert: CompactionStopped
+        expr: dohle_cleaner_uncleanable_partitions > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The log of {{ $labels.instance }} names the partition and the reason."
