@@ -1,7 +1,11 @@
 //! `dohle dev`: a cluster on this machine, to try things with. Each node is a process of its own, broker and controller; all stop together.
 
+mod http_ports;
+mod ports;
+
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Read, Write};
+use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -17,6 +21,9 @@ use crate::arguments::{run_tool, usage};
 use crate::connect::block_on;
 use crate::limits::{DEV_LINES_AHEAD, DEV_NODES_MAX};
 use crate::stop_signal::{Asked, stop_signal};
+use http_ports::HttpPorts;
+
+const USUAL_PORT: u16 = 9092;
 
 /// Run a cluster of several nodes on this machine, until Ctrl-C.
 #[derive(Debug, Parser)]
@@ -29,8 +36,14 @@ struct DevArgs {
     #[arg(long, value_name = "DIR", default_value = "./dohle-dev")]
     data_dir: PathBuf,
     /// Where clients reach the first node; its controller takes the next port, then comes the second node
-    #[arg(long, value_name = "PORT", default_value_t = 9092)]
+    #[arg(long, value_name = "PORT", default_value_t = USUAL_PORT)]
     port: u16,
+    /// Where browsers reach the console of the first node; the others take the next ports [default: 8080, or free ones]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    console_port: Option<u16>,
+    /// Where the first node serves /metrics and /health; the others take the next ports [default: 9404, or free ones]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    metrics_port: Option<u16>,
     /// A configuration key for all nodes, also several times
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
@@ -40,6 +53,18 @@ struct DevArgs {
     /// Where clients reach keeper
     #[arg(long, value_name = "PORT", default_value_t = 2181, requires = "keeper")]
     keeper_port: u16,
+}
+
+impl DevArgs {
+    /// Those of brokers and controllers.
+    fn kafka_ports(&self) -> RangeInclusive<u16> {
+        self.port..=self.port + (2 * self.nodes - 1)
+    }
+
+    fn sets(&self, key: &str) -> bool {
+        let mut pairs = self.settings.iter().filter_map(|setting| setting.split_once('='));
+        pairs.any(|(name, _)| name.trim() == key)
+    }
 }
 
 /// Stands for keeper among the numbers of nodes.
@@ -61,7 +86,9 @@ struct Node {
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, |args: &DevArgs| {
         check(args)?;
-        block_on(dev(args))
+        check_ports(args)?;
+        let http = HttpPorts::choose(args)?;
+        block_on(dev(args, &http))
     })
 }
 
@@ -69,8 +96,7 @@ fn check(args: &DevArgs) -> anyhow::Result<()> {
     if u16::checked_add(args.port, 2 * args.nodes - 1).is_none() {
         return usage(format!("There are no {} ports from {} on", 2 * args.nodes, args.port));
     }
-    let nodes = args.port..=args.port + (2 * args.nodes - 1);
-    if args.keeper && nodes.contains(&args.keeper_port) {
+    if args.keeper && args.kafka_ports().contains(&args.keeper_port) {
         return usage(format!("--keeper-port {}: a node has this port", args.keeper_port));
     }
     if let Some(setting) = args.settings.iter().find(|setting| !setting.contains('=')) {
@@ -84,7 +110,18 @@ fn check(args: &DevArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
+/// Before anything is started or written.
+fn check_ports(args: &DevArgs) -> anyhow::Result<()> {
+    let of_nodes = args.kafka_ports().filter(|_| !args.sets("listeners")).map(|port| (port, "--port"));
+    for (port, flag) in of_nodes.chain(args.keeper.then_some((args.keeper_port, "--keeper-port"))) {
+        if let Some(holder) = ports::in_use(port) {
+            anyhow::bail!("{holder}; stop it, or choose another one with {flag}");
+        }
+    }
+    Ok(())
+}
+
+async fn dev(args: &DevArgs, http: &HttpPorts) -> anyhow::Result<ExitCode> {
     let program = std::env::current_exe().context("this program cannot be found")?;
     let (events, mut received) = mpsc::channel(DEV_LINES_AHEAD);
     let mut nodes: Vec<Node> = Vec::new();
@@ -93,7 +130,7 @@ async fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
     }
     let keeper = args.keeper.then_some(KEEPER);
     for number in keeper.into_iter().chain(1..=args.nodes) {
-        let arguments = start_arguments(args, number);
+        let arguments = start_arguments(args, http, number);
         nodes.push(start(number, Command::new(&program).args(arguments), &events)?);
     }
     drop(events);
@@ -121,7 +158,7 @@ async fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
                         (code, stopping) = (ExitCode::FAILURE, true);
                         signal_all(&nodes, Signal::TERM);
                     } else if !stopping {
-                        say(&format!("Start it again with: {}", command_line(&start_arguments(args, number))));
+                        say(&format!("Start it again with: {}", command_line(&start_arguments(args, http, number))));
                     }
                 }
             },
@@ -135,19 +172,24 @@ async fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
         }
         let all_are_ready = nodes.len() == usize::from(args.nodes) + usize::from(args.keeper) && nodes.iter().all(|node| node.is_ready);
         if all_are_ready && !announced && !stopping {
-            let keeper = if args.keeper {
-                format!(", and keeper at localhost:{}", args.keeper_port)
-            } else {
-                String::new()
-            };
-            say(&format!(
-                "{} nodes are ready at {}{keeper}; Ctrl-C stops them",
-                args.nodes,
-                bootstrap_servers(args)
-            ));
+            announce(args, http);
             announced = true;
         }
     }
+}
+
+fn announce(args: &DevArgs, http: &HttpPorts) {
+    http.announce();
+    let keeper = if args.keeper {
+        format!(", and keeper at localhost:{}", args.keeper_port)
+    } else {
+        String::new()
+    };
+    say(&format!(
+        "{} nodes are ready at {}{keeper}; Ctrl-C stops them",
+        args.nodes,
+        bootstrap_servers(args)
+    ));
 }
 
 fn name(number: u16) -> String {
@@ -190,7 +232,7 @@ fn port(args: &DevArgs, number: u16) -> u16 {
 }
 
 /// As somebody would type them; what the user sets comes last, and wins.
-fn start_arguments(args: &DevArgs, number: u16) -> Vec<OsString> {
+fn start_arguments(args: &DevArgs, http: &HttpPorts, number: u16) -> Vec<OsString> {
     if number == KEEPER {
         return vec!["zookeeper".into(), "start".into(), keeper_file(args).into()];
     }
@@ -208,6 +250,7 @@ fn start_arguments(args: &DevArgs, number: u16) -> Vec<OsString> {
         format!("default.replication.factor={replicas}"),
         format!("min.insync.replicas={}", if replicas > 2 { 2 } else { 1 }),
     ];
+    settings.extend(http.settings(number));
     settings.extend(args.settings.iter().cloned());
     let mut arguments: Vec<OsString> = vec!["start".into(), "--data-dir".into()];
     arguments.push(args.data_dir.join(format!("node-{number}")).into());
@@ -295,14 +338,19 @@ mod tests {
     #[test]
     fn each_node_has_ports_and_a_directory_of_its_own_and_knows_all_voters() {
         let args = args(&["--data-dir", "/d", "--port", "1000", "--set", "num.partitions=7"]).unwrap();
-        let line = command_line(&start_arguments(&args, 2));
+        let http = HttpPorts {
+            consoles: vec![1, 2, 3],
+            metrics: vec![4, 5, 6],
+        };
+        let line = command_line(&start_arguments(&args, &http, 2));
         assert_eq!(
             line,
             "dohle start --data-dir /d/node-2 --set node.id=2 --set process.roles=broker,controller \
              --set listeners=PLAINTEXT://localhost:1002,CONTROLLER://localhost:1003 --set advertised.listeners=PLAINTEXT://localhost:1002 \
              --set controller.listener.names=CONTROLLER \
              --set controller.quorum.voters=1@localhost:1001,2@localhost:1003,3@localhost:1005 \
-             --set default.replication.factor=3 --set min.insync.replicas=2 --set num.partitions=7"
+             --set default.replication.factor=3 --set min.insync.replicas=2 \
+             --set console.listener=localhost:2 --set metrics.listener=localhost:5 --set num.partitions=7"
         );
         assert_eq!(bootstrap_servers(&args), "localhost:1000,localhost:1002,localhost:1004");
     }

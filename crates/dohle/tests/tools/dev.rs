@@ -4,8 +4,8 @@
 use crate::harness::free_ports;
 use crate::tool::{finish, run, start};
 use rustix::process::{Pid, Signal, kill_process};
-use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::process::{Child, ChildStdout};
 
 /// Two for each node.
@@ -22,6 +22,21 @@ pub(crate) fn wait_for(lines: &mut BufReader<ChildStdout>, wanted: &str) -> Stri
 
 fn terminate(child: &Child) {
     kill_process(Pid::from_child(child), Signal::TERM).unwrap();
+}
+
+/// What the addresses answer that stand in the line with this label.
+fn get_all(said: &str, label: &str) -> Vec<String> {
+    let urls = said.lines().find_map(|line| line.strip_prefix(label)).expect(said);
+    let get = |url: &str| {
+        let url = url.strip_prefix("http://").unwrap();
+        let (address, path) = url.split_once('/').unwrap_or((url, ""));
+        let mut stream = TcpStream::connect(address).unwrap();
+        write!(stream, "GET /{path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        answer
+    };
+    urls.split(' ').map(get).collect()
 }
 
 #[test]
@@ -45,7 +60,11 @@ fn three_nodes_form_a_cluster_and_stop_together() {
     run(&[&["topics"], &server[..], &["--create", "--topic", "t"]].concat()).quiet();
     let described = run(&[&["topics"], &server[..], &["--describe", "--topic", "t"]].concat()).quiet();
     assert!(described.contains("ReplicationFactor: 3"), "{described}");
+    let pages = [("Console: ", "<title>Dohle"), ("Metrics: ", "# TYPE ")].map(|(label, part)| (get_all(&ready, label), part));
     terminate(&dev);
+    for (answers, part) in pages {
+        assert_eq!(answers.iter().filter(|answer| answer.contains(part)).count(), 3, "{answers:?}");
+    }
     // What the nodes say in the end has to be read.
     let rest = std::thread::spawn(move || lines.lines().map_while(Result::ok).collect::<Vec<_>>().join("\n"));
     let ended = finish(dev);
@@ -85,8 +104,29 @@ fn a_node_that_does_not_start_stops_all() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().to_str().unwrap();
     let port = free_ports(PORTS);
-    let _taken = TcpListener::bind(("127.0.0.1", port + 2)).unwrap();
+    std::fs::write(folder.path().join("node-2"), "no directory").unwrap();
     let text = run(&["dev", "--data-dir", data, "--port", &port.to_string()]).failed();
     assert!(text.contains("It did not start, the others are stopped"), "{text}");
     assert!((1..=3).all(|node| text.contains(&format!("node {node} ended: "))), "{text}");
+}
+
+#[test]
+fn a_port_in_use_is_named_with_its_holder_before_anything_starts() {
+    let folder = tempfile::tempdir().unwrap();
+    let (port, other) = (free_ports(PORTS), free_ports(3));
+    let dev = ["dev", "--data-dir", folder.path().to_str().unwrap(), "--port", &port.to_string()];
+    for (taken, flags, named) in [
+        (port + 3, &[][..], "--port"),
+        (other, &["--keeper", "--keeper-port", &other.to_string()], "--keeper-port"),
+        (other + 1, &["--console-port", &other.to_string()], "--console-port"),
+    ] {
+        let _holder = TcpListener::bind(("127.0.0.1", taken)).unwrap();
+        let text = run(&[&dev[..], flags].concat()).failed();
+        let advice = format!("(pid {}); stop it, or choose another one with {named}", std::process::id());
+        assert!(
+            text.contains(&format!("Port {taken} is in use by ")) && text.contains(&advice),
+            "{text}"
+        );
+    }
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
 }

@@ -1,0 +1,89 @@
+//! Where the nodes have their consoles and their metrics.
+
+use super::{DevArgs, USUAL_PORT, ports, say};
+use crate::arguments::usage;
+
+/// The first port of each kind, unless a flag or another program says otherwise.
+const USUAL_CONSOLE: u16 = 8080;
+const USUAL_METRICS: u16 = 9404;
+
+/// With these a node may know users, and then refuses a console at which nobody can log in.
+const AGAINST_CONSOLE: [&str; 4] = [
+    "authorizer.class.name",
+    "listeners",
+    "listener.security.protocol.map",
+    "process.roles",
+];
+
+/// One port for each node; none where `--set` has the say.
+#[derive(Debug, Default)]
+pub(super) struct HttpPorts {
+    pub(super) consoles: Vec<u16>,
+    pub(super) metrics: Vec<u16>,
+}
+
+impl HttpPorts {
+    /// Only a port that a flag asks for can keep the cluster from starting.
+    pub(super) fn choose(args: &DevArgs) -> anyhow::Result<HttpPorts> {
+        let mut taken: Vec<u16> = args.kafka_ports().chain(args.keeper.then_some(args.keeper_port)).collect();
+        let mut consoles = asked_for(args, "--console-port", args.console_port, &mut taken)?;
+        let mut metrics = asked_for(args, "--metrics-port", args.metrics_port, &mut taken)?;
+        let mut spare = ports::free(2 * args.nodes)?;
+        let mut unasked = |usual: u16| {
+            let usual = usual..usual + args.nodes;
+            // A cluster on other ports is likely to run beside one that wants the usual ones.
+            let fits = args.port == USUAL_PORT && !usual.clone().any(|port| taken.contains(&port));
+            match fits.then(|| usual.clone().find_map(ports::in_use)) {
+                Some(None) => return usual.collect(),
+                Some(Some(holder)) => say(&format!("{holder}, so others are taken")),
+                None => {}
+            }
+            spare.drain(..usize::from(args.nodes)).collect()
+        };
+        if args.sets("console.listener") {
+            consoles.clear();
+        } else if consoles.is_empty() {
+            match AGAINST_CONSOLE.iter().find(|key| args.sets(key)) {
+                Some(key) => say(&format!("With {key} set, there is a console only if --console-port asks for it")),
+                None => consoles = unasked(USUAL_CONSOLE),
+            }
+        }
+        if args.sets("metrics.listener") {
+            metrics.clear();
+        } else if metrics.is_empty() {
+            metrics = unasked(USUAL_METRICS);
+        }
+        Ok(HttpPorts { consoles, metrics })
+    }
+
+    /// Of the node with this number.
+    pub(super) fn settings(&self, number: u16) -> impl Iterator<Item = String> {
+        let kinds = [("console.listener", &self.consoles), ("metrics.listener", &self.metrics)].into_iter();
+        kinds.filter_map(move |(key, ports)| Some(format!("{key}=localhost:{}", ports.get(usize::from(number - 1))?)))
+    }
+
+    pub(super) fn announce(&self) {
+        for (what, ports, path) in [("Metrics", &self.metrics, "/metrics"), ("Console", &self.consoles, "")] {
+            let urls: Vec<String> = ports.iter().map(|port| format!("http://localhost:{port}{path}")).collect();
+            if !urls.is_empty() {
+                say(&format!("{what}: {}", urls.join(" ")));
+            }
+        }
+    }
+}
+
+/// The ports from `first` on, which are `taken` afterwards; none without the flag.
+fn asked_for(args: &DevArgs, flag: &str, first: Option<u16>, taken: &mut Vec<u16>) -> anyhow::Result<Vec<u16>> {
+    let Some(first) = first else { return Ok(Vec::new()) };
+    let Some(last) = first.checked_add(args.nodes - 1) else {
+        return usage(format!("{flag}: there are no {} ports from {first} on", args.nodes));
+    };
+    if let Some(port) = (first..=last).find(|port| taken.contains(port)) {
+        return usage(format!("{flag} {first}: the cluster needs port {port} for something else"));
+    }
+    if let Some(holder) = (first..=last).find_map(ports::in_use) {
+        anyhow::bail!("{holder}; stop it, or choose another one with {flag}");
+    }
+    taken.extend(first..=last);
+    Ok((first..=last).collect())
+}
