@@ -141,6 +141,16 @@ impl Quotas {
         wait.map_or(ConnectionTurn::Never, ConnectionTurn::After)
     }
 
+    /// Counts a new connection against `max.connection.creation.rate`: of one listener, or of all together. Returns how long it waits.
+    pub(crate) fn connection_at(&self, listener: Option<&str>, rate: u32) -> Duration {
+        let quota = self.in_force.load().rules.of_listener(listener, rate);
+        let wait = self.charge(quota, 1.0);
+        if !wait.is_zero() {
+            self.metrics.quotas.throttled(quota.key, wait);
+        }
+        wait
+    }
+
     fn with_bucket<T>(&self, quota: Quota, work: impl FnOnce(&mut Bucket) -> T) -> T {
         let now = self.start.elapsed();
         work(self.accounts.lock().bucket(quota, now))

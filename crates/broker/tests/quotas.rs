@@ -2,6 +2,7 @@
 
 mod harness;
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use dohle_protocol::ErrorCode;
@@ -204,6 +205,41 @@ async fn connections_over_the_rate_of_their_address_are_closed() {
     }
     for client in &mut of_node {
         assert_eq!(client.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
+    }
+}
+
+/// Opens so many connections at once, and waits until each is served.
+async fn served_at(address: SocketAddr, count: usize) {
+    let mut clients = Vec::new();
+    for _ in 0..count {
+        clients.push(Client::connect(address).await);
+    }
+    for client in &mut clients {
+        assert_eq!(client.call(0, &ApiVersionsRequest::default()).await.error_code, 0);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connections_over_the_rate_of_a_broker_or_a_listener_wait_and_those_between_brokers_do_not() {
+    let listeners = [
+        ("listeners", "INNER://127.0.0.1:0,OUTER://127.0.0.1:0"),
+        ("listener.security.protocol.map", "INNER:PLAINTEXT,OUTER:PLAINTEXT"),
+        ("inter.broker.listener.name", "INNER"),
+    ];
+    for key in ["max.connection.creation.rate", "listener.name.outer.max.connection.creation.rate"] {
+        let broker = TestBroker::start_with(&[&listeners[..], &[(key, "2")]].concat()).await;
+        let [inner, outer] = broker.addresses()[..] else {
+            panic!("it has two listeners")
+        };
+        let begun = Instant::now();
+        served_at(outer, 4).await;
+        assert!(begun.elapsed() >= Duration::from_millis(999), "{key}");
+        // At that rate the last one would wait for longer than a client does.
+        let mut clients = Vec::new();
+        for _ in 0..200 {
+            clients.push(Client::connect(inner).await);
+        }
+        served_at(inner, 1).await;
     }
 }
 

@@ -7,6 +7,7 @@ use super::kafka_keys::KAFKA_KEYS;
 use super::registry::{broker_key, broker_keys};
 use super::security::without_listener;
 use super::security_keys::SECURITY_KEYS;
+use super::settings::CONNECTION_RATE;
 
 /// Settings of earlier versions of Kafka, without which this broker does what they asked for, or which only the way to ZooKeeper needed.
 const OF_EARLIER_VERSIONS: &[&str] = &[
@@ -110,12 +111,13 @@ pub(super) fn look_up(name: &str) -> Known {
 /// Whether it is one of ours for a single listener.
 fn is_of_listener(name: &str) -> bool {
     let of_all = without_listener(name);
-    of_all != name && SECURITY_KEYS.iter().any(|key| key.name == of_all)
+    of_all != name && (of_all == CONNECTION_RATE || SECURITY_KEYS.iter().any(|key| key.name == of_all))
 }
 
-/// Whether it is a listener's setting of TLS, behind `rest.`.
+/// Whether it is a listener's setting of TLS, behind `rest.` or `console.`.
 fn is_tls_of_proxy(name: &str) -> bool {
-    name.starts_with("rest.ssl.") && SECURITY_KEYS.iter().any(|key| name.strip_prefix("rest.") == Some(key.name))
+    let own = name.strip_prefix("rest.").or(name.strip_prefix("console.")).unwrap_or_default();
+    own.starts_with("ssl.") && SECURITY_KEYS.iter().any(|key| key.name == own)
 }
 
 /// Whether the value is not to be told. Nobody knows what a plug-in's key is for.

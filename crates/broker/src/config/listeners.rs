@@ -86,6 +86,8 @@ pub struct Listener {
     pub advertised: Option<Endpoint>,
     /// It is for controllers and those who ask them, not for clients.
     pub is_controller: bool,
+    /// It is a controller's, or that between brokers where clients have another.
+    pub(crate) is_for_nodes: bool,
     pub protocol: SecurityProtocol,
     pub(crate) security: ListenerSecurity,
 }
@@ -192,6 +194,7 @@ impl Listeners {
                 name,
                 bind,
                 is_controller,
+                is_for_nodes: is_controller,
                 protocol,
                 security: ListenerSecurity::default(),
             };
@@ -223,6 +226,10 @@ impl Listeners {
             });
         }
         listeners.controller_protocol = protocol_of(&listeners.controller);
+        let has_several = listeners.clients.len() > 1;
+        for listener in &mut listeners.clients {
+            listener.is_for_nodes = has_several && listener.name == listeners.inter_broker;
+        }
         Ok(listeners)
     }
 

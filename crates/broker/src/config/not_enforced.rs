@@ -108,11 +108,6 @@ const RESTRICTIONS: &[Restriction] = &[
         consequence: "only the quotas that are set with `dohle configs` hold clients back",
     },
     Restriction {
-        keys: &["max.connection.creation.rate"],
-        unless: Unless::Never,
-        consequence: "connections are accepted at any rate, unless their address has a connection_creation_rate",
-    },
-    Restriction {
         keys: &["cordoned.log.dirs"],
         unless: Unless::Never,
         consequence: "new partitions may go to every directory of log.dirs",
@@ -123,7 +118,6 @@ const RESTRICTIONS: &[Restriction] = &[
 const HARMLESS: &[(&str, &str)] = &[
     ("allow.everyone.if.no.acl.found", "true"),
     ("connections.max.reauth.ms", "0"),
-    ("max.connection.creation.rate", "2147483647"),
     ("security.inter.broker.protocol", "PLAINTEXT"),
     ("ssl.client.auth", "none"),
 ];

@@ -90,6 +90,18 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "An idle connection is closed after this time; -1 never closes.",
     ),
     key(
+        "console.allowed.hosts",
+        List,
+        None,
+        "Further names by which browsers may reach a console without logins. Addresses, localhost and the name of its listener always work.",
+    ),
+    key(
+        "console.listener",
+        Text,
+        None,
+        "HOST:PORT or https://HOST:PORT of the console (docs/console.md); there is none if it is not set. The keys ssl.* may stand behind console.",
+    ),
+    key(
         "controller.listener.names",
         List,
         Some("CONTROLLER"),
@@ -282,6 +294,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "How often logs are checked for segments past their retention.",
     ),
     key(
+        "max.connection.creation.rate",
+        ConfigKind::int_from(0),
+        Some("2147483647"),
+        "Most new connections in a second; further ones wait. With listener.name.NAME. in front, it limits one listener.",
+    )
+    .dynamic(Dynamic::ClusterWide),
+    key(
         "max.connections",
         ConfigKind::int_from(0),
         Some("2147483647"),
@@ -324,7 +343,8 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "metrics.security.listener.name",
         Text,
         None,
-        "The listener whose TLS and users the port for metrics has (not a key of Kafka); open to everybody if it is not set.",
+        "The listener whose TLS and users the port for metrics has (not a key of Kafka); open to everybody if it is empty. With --secure \
+         the default is SASL_SSL.",
     ),
     key("node.id", ConfigKind::int_from(0), Some("1"), "Number of this node in its cluster."),
     key(

@@ -4,7 +4,8 @@ use dohle_client::SecurityProtocol;
 use dohle_keeper_client::Ensemble;
 
 use super::registry::broker_key;
-use super::settings::Values;
+use super::security::without_listener;
+use super::settings::{CONNECTION_RATE, Values};
 use super::{ConfigError, StaticValues, list};
 
 /// Kafka's `connection.failed.authentication.delay.ms`.
@@ -86,8 +87,10 @@ pub(super) fn drop_wrong_address_limits(values: &mut Values) -> Option<String> {
 /// Leaves the default where the value is none: the first release did not look at these. Returns what to say about it.
 pub(super) fn drop_wrong_newer_values(values: &mut Values) -> Vec<String> {
     let names = ["controller.quorum.auto.join.enable", "zookeeper.session.timeout.ms"];
-    let dropped = names.into_iter().filter_map(|name| {
-        let key = broker_key(name).expect("it is one of ours");
+    let is_newer = |name: &&String| names.contains(&name.as_str()) || without_listener(name) == CONNECTION_RATE;
+    let given: Vec<String> = values.keys().filter(is_newer).cloned().collect();
+    let dropped = given.iter().filter_map(|name| {
+        let key = broker_key(without_listener(name)).expect("it is one of ours");
         let error = key.parse(values.get(name)?).err()?;
         values.remove(name);
         Some(format!("{error} The default is used."))

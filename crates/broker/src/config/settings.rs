@@ -2,6 +2,7 @@
 
 use super::ConfigError;
 use super::registry::{BROKER_KEYS, broker_key};
+use super::security::{listener_of, without_listener};
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigValue;
 use dohle_metadata::image::ClusterImage;
@@ -13,6 +14,7 @@ use std::time::Duration;
 /// Of any topic.
 const SEGMENT_BYTES_MIN: i32 = 1 << 20;
 
+pub(super) const CONNECTION_RATE: &str = "max.connection.creation.rate";
 const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const MOVED_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
@@ -76,6 +78,10 @@ pub(crate) struct Settings {
     /// `None`: our own default.
     pub(crate) queued_request_bytes_max: Option<usize>,
     pub(crate) connections_max: usize,
+    /// New connections in a second, of all listeners together; `None`: no limit.
+    pub(crate) connection_rate_max: Option<u32>,
+    /// The same by the upper-case name of a listener.
+    pub(crate) listener_connection_rates_max: BTreeMap<String, u32>,
     pub(crate) connections_per_ip_max: usize,
     /// For addresses that have a limit of their own.
     pub(crate) connections_per_ip_overrides: BTreeMap<IpAddr, usize>,
@@ -170,6 +176,8 @@ impl Settings {
             request_bytes_max: size("socket.request.max.bytes"),
             queued_request_bytes_max: usize::try_from(number("queued.max.request.bytes")).ok().filter(|bytes| *bytes > 0),
             connections_max: size("max.connections"),
+            connection_rate_max: view.get(CONNECTION_RATE).and_then(connection_rate),
+            listener_connection_rates_max: listener_connection_rates(view),
             connections_per_ip_max: size("max.connections.per.ip"),
             connections_per_ip_overrides: address_limits(view.get("max.connections.per.ip.overrides").unwrap_or_default()),
             connection_idle_max: (number("connections.max.idle.ms") >= 0).then(|| milliseconds("connections.max.idle.ms")),
@@ -224,6 +232,24 @@ fn transaction_settings(number: &dyn Fn(&str) -> i64, fences_connections: bool) 
             min_insync_replicas: Some(number("transaction.state.log.min.isr") as i32),
         },
     }
+}
+
+/// Kafka takes a connection in each second even at 0.
+fn connection_rate(text: &str) -> Option<u32> {
+    let rate: u32 = text.trim().parse().ok()?;
+    (rate < i32::MAX as u32).then_some(rate.max(1))
+}
+
+fn listener_connection_rates(view: BrokerView<'_>) -> BTreeMap<String, u32> {
+    let all = view.file.iter().chain(view.cluster).chain(view.broker);
+    let rates = all.filter(|(key, _)| without_listener(key) == CONNECTION_RATE);
+    let strongest: BTreeMap<_, _> = rates
+        .filter_map(|(key, text)| Some((listener_of(key)?.to_uppercase(), text)))
+        .collect();
+    let limits = strongest
+        .into_iter()
+        .map(|(listener, text)| Some((listener, connection_rate(text)?)));
+    limits.flatten().collect()
 }
 
 /// What is no address does not count.

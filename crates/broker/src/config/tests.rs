@@ -311,8 +311,23 @@ fn what_is_not_enforced_names_its_consequence_and_is_in_no_other_list() {
     );
     assert_eq!(
         warnings,
-        ["known to Kafka, not acted on: create.topic.policy.class.name, max.connection.creation.rate, num.io.threads"]
+        ["known to Kafka, not acted on: create.topic.policy.class.name, num.io.threads"]
     );
+}
+
+#[test]
+fn a_wrong_connection_rate_is_named_and_ends_no_start() {
+    for key in [
+        "max.connection.creation.rate",
+        "listener.name.plaintext.max.connection.creation.rate",
+    ] {
+        assert_eq!(with(&[(key, "5")]).unwrap().1, Vec::<String>::new());
+        let (config, warnings) = with(&[(key, "fast")]).unwrap();
+        assert!(
+            warnings.concat().contains("fast") && config.values.explicit(key).is_none(),
+            "{warnings:?}"
+        );
+    }
 }
 
 #[test]

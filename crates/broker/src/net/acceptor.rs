@@ -56,7 +56,7 @@ impl<S: Service> Acceptor<S> {
             match socket.accept().await {
                 Ok((stream, peer_addr)) => {
                     self.wait_for_place(peer_addr).await;
-                    self.accept(stream, peer_addr);
+                    self.accept(stream, peer_addr).await;
                 }
                 Err(error) => {
                     if self.services.complaints.is_news("cannot accept a connection") {
@@ -95,7 +95,26 @@ impl<S: Service> Acceptor<S> {
         }
     }
 
-    fn accept(&self, stream: TcpStream, peer_addr: SocketAddr) {
+    /// Over `max.connection.creation.rate` nobody is refused: the listener pauses, and further connections wait in its backlog (KIP-612).
+    async fn wait_for_rate(&self) {
+        let (name, quotas) = (&*self.listener.name, &self.services.quotas);
+        let wait = {
+            let settings = self.services.settings.load();
+            let of_all = settings.connection_rate_max.filter(|_| !self.listener.is_for_nodes);
+            let own = settings.listener_connection_rates_max.get(name);
+            let of_all = of_all.map(|rate| quotas.connection_at(None, rate));
+            of_all.max(own.map(|rate| quotas.connection_at(Some(name), *rate)))
+        };
+        if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+            let what = "connections wait, for they come faster than max.connection.creation.rate";
+            if self.services.complaints.is_news(what) {
+                tracing::warn!(listener = %name, "{what}");
+            }
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    async fn accept(&self, stream: TcpStream, peer_addr: SocketAddr) {
         let turn = match self.listener.is_controller {
             true => ConnectionTurn::Now,
             false => self.services.quotas.connection_from(peer_addr.ip()),
@@ -103,6 +122,7 @@ impl<S: Service> Acceptor<S> {
         if turn == ConnectionTurn::Never {
             return self.refuse_for_rate(stream, peer_addr);
         }
+        self.wait_for_rate().await;
         let settings = self.services.settings.load();
         // However many clients there are, the nodes hear each other.
         let (open_files_max, per_ip_max) = match self.listener.is_controller {

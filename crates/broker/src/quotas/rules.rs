@@ -100,6 +100,11 @@ impl Rules {
         Some(self.quota(key, address, found.without?))
     }
 
+    /// Of one listener, or of all together.
+    pub(super) fn of_listener(&self, listener: Option<&str>, rate: u32) -> Quota {
+        self.quota(QuotaKey::ConnectionCreationRate, ("listener", listener), f64::from(rate))
+    }
+
     fn quota(&self, key: QuotaKey, owner: impl Hash, rate: f64) -> Quota {
         let window_s = match key {
             QuotaKey::ControllerMutationRate => self.windows.of_mutations_s,
