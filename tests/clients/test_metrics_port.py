@@ -10,6 +10,7 @@ from harness.guarded import ALICE, BOB, GuardedNode
 from harness.load import eventually
 from harness.node import Node, dohle
 from harness.ports import free_port
+from harness.secure import SecureNode
 from harness.wire import Connection
 
 NO_MAJORITY = "this node reaches no controller that has a majority"
@@ -50,6 +51,20 @@ def test_certificates_name_users_at_the_port_too(tmp_path, request):
     assert [get("/metrics", cert=node.authority.sign(name)).status_code for name in ("alice", "bob")] == [200, 403]
     with pytest.raises(requests.ConnectionError):
         get("/metrics")
+
+
+def test_a_secure_node_protects_its_metrics_unasked_and_answers_probes_in_plain_text(tmp_path, request):
+    node, address = SecureNode(tmp_path), f"127.0.0.1:{free_port()}"
+    request.addfinalizer(node.kill)
+    node.start("--set", f"metrics.listener={address}").wait_until_ready()
+    admin = ("admin", (node.security / "admin.password").read_text().strip())
+
+    def get(scheme, path, auth=None):
+        return requests.get(f"{scheme}://{address}{path}", auth=auth, verify=str(node.security / "authority.pem"), timeout=60)
+
+    assert [get(scheme, "/metrics", auth).status_code for scheme in ("https", "http") for auth in (admin, None)] == [200, 401, 400, 400]
+    for scheme, auth in [("http", None), ("http", admin), ("https", None)]:
+        eventually(lambda scheme=scheme, auth=auth: get(scheme, "/health", auth).json() == {"status": "ok"})
 
 
 def test_a_listener_that_does_not_exist_ends_the_start(tmp_path, request):

@@ -65,7 +65,7 @@ def test_a_secure_node_has_nothing_to_report(tmp_path, request):
     node = SecureNode(tmp_path)
     request.addfinalizer(node.kill)
     ports = [f"rest.listeners=https://127.0.0.1:{free_port()}", f"metrics.listener=127.0.0.1:{free_port()}"]
-    node.start(*(word for pair in [*ports, "metrics.security.listener.name=SASL_SSL"] for word in ("--set", pair))).wait_until_ready()
+    node.start(*(word for pair in ports for word in ("--set", pair))).wait_until_ready()
     found = as_data("--command-config", node.security / "admin.properties")
     assert found["findings"] == found["unknown"] == [] and len(found["certificates"]) == 2
     assert {"SASL_SSL", "rest", "metrics"} <= {port["name"] for port in found["listeners"] if port["encrypted"] and port["logins"]}

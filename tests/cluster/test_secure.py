@@ -1,8 +1,11 @@
 """Clusters whose nodes let in only each other and those who log in: by `--secure` and a token, and by Kafka's settings."""
 
+import base64
+import hmac
 import pathlib
 import shutil
 import ssl
+import time
 
 import pytest
 from confluent_kafka import Producer
@@ -68,6 +71,38 @@ def test_nodes_are_added_and_replaced_with_the_token_of_any_other(secure, tmp_pa
     fourth = own(SecureNode(tmp_path / "node4")).join(third, 4).wait_until_ready()
     first.join(fourth, 1).wait_until_ready()
     eventually(lambda: in_sync(first) == ["1", "2", "3"] and fourth.voters() == [1, 2, 3])
+
+
+def test_a_token_ends_after_a_day_and_with_the_administrators_password(tmp_path, own):
+    first, second = (own(SecureNode(tmp_path / name)) for name in ("first", "second"))
+    first.start().wait_until_ready()
+    second.folder.mkdir()
+
+    def is_refused(token, reason):
+        (second.folder / "old.token").write_text(token)
+        assert second.start("--join", "old.token", "--set", "node.id=2").process.wait(WAIT_S) == 1
+        assert "Take a fresh copy" in second.said().splitlines()[-1] and not second.security.exists()
+        eventually(lambda: f"the token of a node that joins is refused: {reason}" in first.said())
+
+    token = (first.security / "join.token").read_text()
+    is_refused(ended(token, first), "it has ended")
+    first.kill()
+    (first.security / "admin.password").write_text("another\n")
+    first.start().wait_until_ready()
+    is_refused(token, "it was not made with the present passwords")
+    second.join(first, 2).wait_until_ready()
+    assert (second.security / "admin.password").read_text() == "another\n"
+    assert first.said().count("gets the keys of the cluster") == 1
+
+
+def ended(token, node):
+    """As the node would have written it two days ago, by docs/formats.md."""
+    prefix, text = token.split(":")
+    lines = base64.b64decode(text).split(b"\n")
+    key = "\n".join((node.security / name).read_text().strip() for name in ("node.password", "admin.password"))
+    signed = b"dohle-ticket:%d" % (time.time() - 86_400)
+    lines[2] = signed + b":" + base64.b64encode(hmac.digest(key.encode(), signed, "sha256"))
+    return prefix + ":" + base64.b64encode(b"\n".join(lines)).decode()
 
 
 def protect(cluster, protocol, of_controllers, settings):

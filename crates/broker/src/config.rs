@@ -1,5 +1,6 @@
 //! What a node is told by its `server.properties` and command line: read once, checked at once, one clear sentence for what is wrong.
 
+mod console;
 mod directories;
 pub(crate) mod docs;
 mod given;
@@ -42,6 +43,7 @@ use settings::StaticValues;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -62,6 +64,8 @@ pub struct NodeConfig {
     pub(crate) values: StaticValues,
     /// What other nodes are shown.
     pub(crate) outgoing: OutgoingSecurity,
+    /// For nodes that join, if this one was started with `--secure`.
+    pub(crate) welcome: Option<Arc<secure::Welcome>>,
     /// What was asked for, would keep somebody from something, and does not: a sentence for each consequence.
     pub(crate) not_enforced: Vec<String>,
 }
@@ -138,6 +142,7 @@ impl NodeConfig {
         config.outgoing = outgoing;
         warnings.extend(of_certificates);
         warnings.extend(http_ports::resolve(&mut config)?);
+        console::check(&config)?;
         config.not_enforced = given.not_enforced;
         warnings.extend(rules::doubts(&config.values));
         Ok((config, warnings))
@@ -213,6 +218,7 @@ impl NodeConfig {
             quorum,
             values,
             outgoing: OutgoingSecurity::default(),
+            welcome: None,
             not_enforced: Vec::new(),
         })
     }

@@ -59,6 +59,8 @@ pub(crate) enum LoginError {
     Mechanism(String),
     #[error("a token came without a handshake before it")]
     NoHandshake,
+    #[error("the token of a node that joins is refused: {0}")]
+    Ticket(&'static str),
     /// For the log, not for the client.
     #[error("the login of {user} by {mechanism} is refused: {reason}")]
     Refused {
@@ -143,6 +145,11 @@ impl Login {
             token: answer,
             session: session.unwrap_or_default(),
         })
+    }
+
+    /// The client has shown a ticket of a node that joins, which does not count for this reason.
+    pub(crate) fn refuse_ticket(&self, reason: &'static str) -> LoginError {
+        self.refuse(&mut self.state.lock(), LoginError::Ticket(reason))
     }
 
     pub(crate) fn standing(&self) -> Standing {

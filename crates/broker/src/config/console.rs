@@ -23,6 +23,7 @@ impl NodeConfig {
         };
         let listener = way_in(self).ok()?;
         let mut found = way_through(&self.values, listener);
+        found.retain(|key, _| listener.protocol.is_encrypted() || !key.starts_with("client.ssl."));
         found.insert("authentication.method".to_owned(), login_methods(listener));
         let own = self.values.as_map().iter().filter(|(key, _)| key.starts_with("console.ssl."));
         found.extend(own.map(|(key, value)| (key["console.".len()..].to_owned(), value.clone())));
@@ -91,6 +92,11 @@ mod tests {
     fn there_is_none_unless_it_is_set_and_a_wrong_address_is_named() {
         assert_eq!(console(&[]), Ok(None));
         assert_eq!(console(&[(LISTENER, "h:1")]).unwrap().unwrap()["listeners"], "http://h:1");
+        // A client without TLS would warn of it at each read.
+        let found = console(&[(LISTENER, "h:1"), ("ssl.truststore.location", "/unused")])
+            .unwrap()
+            .unwrap();
+        assert!(!found.contains_key("client.ssl.truststore.location"));
         for wrong in ["8080", "ftp://h:1", "h:1,h:2", "h:http"] {
             assert!(console(&[(LISTENER, wrong)]).unwrap_err().contains("HOST:PORT"), "{wrong}");
         }

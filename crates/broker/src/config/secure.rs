@@ -1,27 +1,33 @@
 //! `dohle start --secure`: a cluster that lets in only those who log in, without a line of configuration.
 //!
 //! The first node makes what it needs in a folder of its first log directory, and then starts with settings that anybody could have written. Further
-//! nodes take the same from a token. Until a node belongs to a cluster each start does all of that anew, so that one that was cut off does no harm.
+//! nodes get the same from a controller, for a token. Until a node belongs to a cluster each start does all of that anew, so that one that was cut
+//! off does no harm.
 
 mod hosts;
 mod kept;
 mod place;
 mod secrets;
 mod token;
+mod welcome;
 
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use dohle_storage::{LogDir, METADATA_LOG_DIR, MetaProperties, RealDisk, SECURITY_DIR};
+use parking_lot::Mutex;
 
 use super::given::Given;
+use super::http_ports::METRICS_SECURITY;
 use super::{ConfigError, Endpoint, Listener, NodeConfig, Overrides, Roles, Voters};
+use crate::limits::JOIN_TOKEN_RENEWAL;
 use kept::Folder;
 use place::{Pairs, Place};
 use secrets::{AUTHORITY_KEY, PASSWORD, SHARED, Secrets};
 use token::JoinToken;
+pub(crate) use welcome::Welcome;
 
 /// Private key and certificate of this node.
 const NODE: &str = "node.pem";
@@ -29,9 +35,6 @@ const NODE: &str = "node.pem";
 const TOKEN: &str = "join.token";
 /// Settings of a client that logs in as the administrator.
 const LOGIN: &str = "admin.properties";
-
-/// How often a running node looks whether it needs another certificate.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 const LISTEN_DEFAULT: &str = "localhost:9092";
 
@@ -57,18 +60,36 @@ const OWN_KEYS: [&str; 14] = [
 pub(crate) struct Secured {
     folder: Folder,
     secrets: Secrets,
+    welcome: Arc<Welcome>,
+    /// Those that its token names.
+    voters: Mutex<Voters>,
     listener: Listener,
     /// The administrator's login, if it was made just now.
     new_login: Option<String>,
 }
 
+/// With what a person should be warned of.
+type Loaded = Result<(NodeConfig, Vec<String>, Secured), ConfigError>;
+
+/// Where the secrets of a node come from.
+enum Origin {
+    /// It has them, or founds a cluster with them.
+    Own(Box<Secrets>),
+    Token(JoinToken),
+}
+
 impl Secured {
-    /// Like [`NodeConfig::load`]. Makes the files that are missing, from the token in the file `join` if there is one.
-    pub(crate) fn load(
+    /// Like [`NodeConfig::load`]. Makes the files that are missing. With a token in the file `join`, it asks the controllers of that, and blocks.
+    pub(crate) fn load(file: Option<&Path>, overrides: &Overrides, join: Option<&Path>) -> Loaded {
+        Secured::load_by(&welcome::fetch, file, overrides, join)
+    }
+
+    fn load_by(
+        fetch: &dyn Fn(&JoinToken) -> Result<Secrets, ConfigError>,
         file: Option<&Path>,
         overrides: &Overrides,
         join: Option<&Path>,
-    ) -> Result<(NodeConfig, Vec<String>, Secured), ConfigError> {
+    ) -> Loaded {
         let bind = overrides.listen.as_deref().unwrap_or(LISTEN_DEFAULT);
         let overrides = &Overrides {
             listen: None,
@@ -82,15 +103,9 @@ impl Secured {
         let meta = MetaProperties::read(&RealDisk::default(), data).map_err(|error| ConfigError::Rule(error.to_string()))?;
         let stored_id = meta.map(|meta| meta.node_id.0);
         let is_member = stored_id.is_some() && (data.join(METADATA_LOG_DIR).exists() || folder.has(TOKEN));
-        if data.join(METADATA_LOG_DIR).exists() && !is_protected(data) {
-            return Err(ConfigError::Rule(format!(
-                "--secure: {} holds a cluster that was started without it, and whose clients could not connect any more. Name another --data-dir, \
-                 or protect its listeners step by step, as docs/security.md shows",
-                data.display()
-            )));
-        }
-        let JoinToken { voters, secrets } = cluster_of(&folder, join, is_member)?;
-        let joins = !is_member && !voters.is_empty();
+        must_not_be_open(data)?;
+        let (voters, origin) = cluster_of(&folder, join, is_member)?;
+        let joins = matches!(origin, Origin::Token(_));
         let is_id_given = ["node.id", "broker.id"].iter().any(|key| given.values.contains_key(*key));
         let node_id = is_id_given.then_some(open.node_id).or(stored_id);
         let place = Place::new(node_id.unwrap_or(open.node_id), listener.clone(), is_controller(&given)?, &voters)?;
@@ -101,6 +116,10 @@ impl Secured {
                     .to_owned(),
             ));
         }
+        let secrets = match origin {
+            Origin::Own(secrets) => *secrets,
+            Origin::Token(token) => fetch(&token)?,
+        };
         // A node that runs there shows its clients what this start writes.
         let _lock = LogDir::lock(Arc::new(RealDisk::default()), data)?;
         let login = login(&listener.reachable(), &secrets.admin_password, secrets.authority.certificate());
@@ -108,7 +127,9 @@ impl Secured {
         let is_login_new = !joins && (!is_member || !folder.has(PASSWORD));
         let secured = Secured {
             folder,
+            welcome: Arc::new(Welcome::new(&secrets)),
             secrets,
+            voters: Mutex::default(),
             listener,
             new_login: is_login_new.then(|| login.clone()),
         };
@@ -117,17 +138,31 @@ impl Secured {
         secured.secrets.write(&secured.folder)?;
         secured.folder.write(LOGIN, &login)?;
         secured.renew(SystemTime::now())?;
-        let settings = place.settings(&secured.secrets, &secured.folder.path(NODE))?;
-        let (config, warnings) = NodeConfig::load(file, &with(overrides, settings))?;
+        let mut settings = place.settings(&secured.secrets, &secured.folder.path(NODE))?;
+        if !given.values.contains_key(METRICS_SECURITY) {
+            settings.push((METRICS_SECURITY, secured.listener.name.clone()));
+        }
+        let (mut config, warnings) = NodeConfig::load(file, &with(overrides, settings))?;
+        config.welcome = Some(Arc::clone(&secured.welcome));
         Ok((config, warnings, secured))
     }
 
     /// Lets the token name these controllers, unless none is known.
     pub(crate) fn write_token(&self, voters: &Voters) -> Result<(), ConfigError> {
+        if !voters.is_empty() {
+            self.voters.lock().clone_from(voters);
+        }
+        self.renew_token(SystemTime::now())
+    }
+
+    fn renew_token(&self, now: SystemTime) -> Result<(), ConfigError> {
+        // Held until the file is written: two tasks write it.
+        let voters = self.voters.lock();
         if voters.is_empty() {
             return Ok(());
         }
-        self.folder.write(TOKEN, &JoinToken::text(voters, &self.secrets))
+        let token = JoinToken::text(&voters, &self.secrets, &self.welcome.ticket(now));
+        self.folder.write(TOKEN, &token)
     }
 
     /// Gives the node another certificate if its own ends soon or lacks a name or an address. Returns whether it did. Listeners read the file
@@ -150,12 +185,21 @@ impl Secured {
     /// For as long as the node runs.
     pub(crate) async fn keep_renewed(self: Arc<Secured>) {
         loop {
-            tokio::time::sleep(RENEWAL_INTERVAL).await;
-            match self.renew(SystemTime::now()) {
-                Ok(true) => tracing::info!("this node has a new certificate"),
-                Ok(false) => {}
-                Err(error) => tracing::warn!("the certificate of this node is not renewed: {error}"),
-            }
+            tokio::time::sleep(JOIN_TOKEN_RENEWAL).await;
+            let secured = Arc::clone(&self);
+            // An error: the process ends.
+            let _ = tokio::task::spawn_blocking(move || secured.renew_all(SystemTime::now())).await;
+        }
+    }
+
+    fn renew_all(&self, now: SystemTime) {
+        match self.renew(now) {
+            Ok(true) => tracing::info!("this node has a new certificate"),
+            Ok(false) => {}
+            Err(error) => tracing::warn!("the certificate of this node is not renewed: {error}"),
+        }
+        if let Err(error) = self.renew_token(now) {
+            tracing::warn!("the token for further nodes is not renewed: {error}");
         }
     }
 
@@ -178,13 +222,13 @@ impl Secured {
 }
 
 /// The cluster that a node belongs to (`is_member`), joins, or founds; then there are no voters yet.
-fn cluster_of(folder: &Folder, join: Option<&Path>, is_member: bool) -> Result<JoinToken, ConfigError> {
+fn cluster_of(folder: &Folder, join: Option<&Path>, is_member: bool) -> Result<(Voters, Origin), ConfigError> {
     let kept = folder.has(TOKEN).then(|| read_token(&folder.path(TOKEN))).transpose()?;
     let brought = join.map(read_token).transpose()?;
-    let secrets = Secrets::read(folder, SystemTime::now())?;
+    let secrets = Box::new(Secrets::read(folder, SystemTime::now())?);
     if !is_member {
-        let voters = Voters::new();
-        return Ok(brought.or(kept).unwrap_or(JoinToken { voters, secrets }));
+        let joined = brought.or(kept).map(|token| (token.voters.clone(), Origin::Token(token)));
+        return Ok(joined.unwrap_or((Voters::new(), Origin::Own(secrets))));
     }
     let mut voters = kept.map(|token| token.voters).unwrap_or_default();
     if let Some(missing) = SHARED.iter().find(|name| voters.len() > 1 && !folder.has(name)) {
@@ -194,7 +238,7 @@ fn cluster_of(folder: &Folder, join: Option<&Path>, is_member: bool) -> Result<J
         ));
     }
     if let Some(brought) = brought {
-        if brought.secrets.node_user != secrets.node_user {
+        if brought.node_user != secrets.node_user {
             return Err(ConfigError::Rule(
                 "--join: this node has the data of another cluster than the token is for. Name another --data-dir".to_owned(),
             ));
@@ -202,7 +246,7 @@ fn cluster_of(folder: &Folder, join: Option<&Path>, is_member: bool) -> Result<J
         // The controllers may have changed while it was away.
         voters = brought.voters.into_iter().chain(voters).collect();
     }
-    Ok(JoinToken { voters, secrets })
+    Ok((voters, Origin::Own(secrets)))
 }
 
 fn read_token(path: &Path) -> Result<JoinToken, ConfigError> {
@@ -231,6 +275,17 @@ fn is_controller(given: &Given) -> Result<Option<bool>, ConfigError> {
         )),
         roles => Ok(roles.map(|roles| roles.controller)),
     }
+}
+
+fn must_not_be_open(data: &Path) -> Result<(), ConfigError> {
+    if !data.join(METADATA_LOG_DIR).exists() || is_protected(data) {
+        return Ok(());
+    }
+    Err(ConfigError::Rule(format!(
+        "--secure: {} holds a cluster that was started without it, and whose clients could not connect any more. Name another --data-dir, \
+         or protect its listeners step by step, as docs/security.md shows",
+        data.display()
+    )))
 }
 
 /// A cluster that protects itself is not opened by a start that lacks a flag.

@@ -1,6 +1,7 @@
-//! SaslAuthenticate: a token of the login that SaslHandshake has begun.
+//! SaslAuthenticate: a token of the login that SaslHandshake has begun, or the ticket of a node that joins.
 
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use dohle_auth::scram::{ScramCredential, ScramMechanism};
 use dohle_auth::{Token, TokenError, Users};
@@ -11,7 +12,7 @@ use dohle_protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslA
 
 use crate::clock::now_ms;
 use crate::config::LoginRules;
-use crate::login::LoginError;
+use crate::login::{LoginError, Told};
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -35,7 +36,19 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         rules: &login.rules,
         image: &image,
     };
-    match login.take(&request.auth_bytes, &known) {
+    let welcome = broker.config.welcome.as_ref().filter(|_| ctx.connection.listener.is_controller);
+    let told = match welcome.and_then(|welcome| welcome.answer(&request.auth_bytes, SystemTime::now())) {
+        Some(Ok(secrets)) => {
+            tracing::info!(peer = %ctx.connection.peer_addr, "a node has shown a token to join, and gets the keys of the cluster");
+            Ok(Told {
+                token: secrets.into(),
+                session: Duration::ZERO,
+            })
+        }
+        Some(Err(reason)) => Err(login.refuse_ticket(reason)),
+        None => login.take(&request.auth_bytes, &known),
+    };
+    match told {
         Ok(told) => SaslAuthenticateResponse {
             auth_bytes: told.token.into(),
             session_lifetime_ms: i64::try_from(told.session.as_millis()).unwrap_or(i64::MAX),

@@ -15,6 +15,9 @@ use tokio::time::timeout;
 use super::door::{Door, Visitor};
 use crate::limits::{ADMISSION_MAX, HTTP_CONNECTIONS_MAX, HTTP_HEADERS_BYTES_MAX};
 
+/// The first byte that a client of TLS sends (RFC 8446, 5.1). No method of HTTP begins with it.
+const TLS_HANDSHAKE: u8 = 22;
+
 /// Until it is dropped, and all connections with it.
 pub(super) async fn accept(mut listener: TcpListener, router: Router, door: Arc<Door>) {
     let mut open = JoinSet::new();
@@ -44,21 +47,23 @@ async fn serve(stream: TcpStream, address: SocketAddr, router: Router, door: Arc
 }
 
 async fn open(stream: TcpStream, address: SocketAddr, door: &Door) -> Option<(Stream, Visitor)> {
-    let Some(tls) = door.tls() else {
-        return Some((Stream::Plain(stream), Visitor { address, certified: None }));
+    let visitor = |is_encrypted, certified| Visitor {
+        address,
+        is_encrypted,
+        certified,
+    };
+    let mut first = [0];
+    if door.tls().is_some() {
+        stream.peek(&mut first).await.ok()?;
+    }
+    // Probes ask for `/health` in plain text, also where all else is encrypted.
+    let Some(tls) = door.tls().filter(|_| first == [TLS_HANDSHAKE]) else {
+        return Some((Stream::Plain(stream), visitor(false, None)));
     };
     let reason = match Stream::accept(stream, tls).await {
         Ok(stream) => match stream.certificate().map(|certificate| tls.user(certificate)) {
             Some(None) => "ssl.principal.mapping.rules has no rule for the subject of its certificate".to_owned(),
-            user => {
-                return Some((
-                    stream,
-                    Visitor {
-                        address,
-                        certified: user.flatten(),
-                    },
-                ));
-            }
+            user => return Some((stream, visitor(true, user.flatten()))),
         },
         Err(error) => dohle_tls::explain(&error)?.reason,
     };

@@ -33,6 +33,7 @@ pub(super) struct Door {
 #[derive(Clone)]
 pub(super) struct Visitor {
     pub(super) address: SocketAddr,
+    pub(super) is_encrypted: bool,
     /// The user that its certificate stands for.
     pub(super) certified: Option<String>,
 }
@@ -56,11 +57,15 @@ impl Door {
         self.node.config.metrics_security().is_none()
     }
 
-    /// The error is 401 or 403. Nothing is remembered: a new password or ACL counts at once.
+    /// The error is 401, 403, or 400 in plain text where the port has TLS. Nothing is remembered: a new password or ACL counts at once.
     pub(super) async fn admit(&self, visitor: &Visitor, headers: &HeaderMap) -> Result<(), StatusCode> {
         let Some(listener) = self.node.config.metrics_security() else {
             return Ok(());
         };
+        // Not 401, which would ask for a password in plain text.
+        if listener.security.tls.is_some() && !visitor.is_encrypted {
+            return Err(StatusCode::BAD_REQUEST);
+        }
         let principal = match &listener.security.logins {
             None => visitor.certified.as_deref().map_or(Principal::ANONYMOUS, Principal::user),
             Some(rules) => {

@@ -42,6 +42,26 @@ impl Secrets {
         })
     }
 
+    /// As a controller sends them to a node that joins.
+    pub(super) fn text(&self) -> String {
+        let authority = self.authority.to_pem();
+        [&self.node_user, &self.node_password, &self.admin_password, &authority]
+            .map(String::as_str)
+            .join("\n")
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Secrets> {
+        let mut lines = text.splitn(4, '\n');
+        let mut word = || lines.next().filter(|word| is_plain(word)).map(str::to_owned);
+        let (node_user, node_password, admin_password) = (word()?, word()?, word()?);
+        Some(Secrets {
+            authority: Authority::from_pem(lines.next()?).ok()?,
+            admin_password,
+            node_user,
+            node_password,
+        })
+    }
+
     pub(super) fn write(&self, folder: &Folder) -> Result<(), ConfigError> {
         folder.write(AUTHORITY_KEY, &self.authority.to_pem())?;
         folder.write(AUTHORITY, self.authority.certificate())?;

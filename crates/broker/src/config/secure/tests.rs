@@ -1,7 +1,10 @@
 //! What such a start makes, keeps and refuses.
 
 use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use dohle_auth::jaas::LoginModule;
 use dohle_client::SecurityProtocol;
 use dohle_protocol::id::BrokerId;
@@ -18,7 +21,7 @@ fn overrides(data: &Path, set: &[(&str, &str)]) -> Overrides {
     }
 }
 
-type Loaded = Result<(NodeConfig, Vec<String>, Secured), ConfigError>;
+const HOUR: Duration = Duration::from_secs(60 * 60);
 
 fn load(overrides: &Overrides) -> Loaded {
     Secured::load(None, overrides, None)
@@ -174,7 +177,70 @@ fn founded(data: &Path, voters: &str) -> Secured {
 }
 
 fn join(first: &Secured, data: &Path, set: &[(&str, &str)]) -> Loaded {
-    Secured::load(None, &overrides(data, set), Some(&first.folder.path(TOKEN)))
+    let fetch = |token: &JoinToken| Ok(Secrets::parse(shown(first, token, SystemTime::now()).unwrap()).unwrap());
+    Secured::load_by(&fetch, None, &overrides(data, set), Some(&first.folder.path(TOKEN)))
+}
+
+fn token_of(node: &Secured) -> JoinToken {
+    read_token(&node.folder.path(TOKEN)).unwrap()
+}
+
+fn shown<'a>(node: &'a Secured, token: &JoinToken, now: SystemTime) -> Result<&'a str, &'static str> {
+    node.welcome.answer(token.ticket.as_ref().unwrap().as_bytes(), now).unwrap()
+}
+
+#[test]
+fn a_token_holds_no_secret_and_ends_after_a_day_or_with_the_password() {
+    let folder = tempfile::tempdir().unwrap();
+    let first = founded(folder.path(), "1@one.example:9093");
+    let text = first.folder.read(TOKEN).unwrap().unwrap();
+    let text = String::from_utf8(STANDARD.decode(text.trim().split_once(':').unwrap().1).unwrap()).unwrap();
+    for secret in ["PRIVATE", &first.secrets.admin_password, &first.secrets.node_password] {
+        assert!(!text.contains(secret), "{text}");
+    }
+    let (old, now) = (token_of(&first), SystemTime::now());
+    assert!(shown(&first, &old, now + 23 * HOUR).is_ok());
+    assert_eq!(shown(&first, &old, now + 25 * HOUR), Err("it has ended"));
+    first.renew_all(now + 25 * HOUR);
+    assert!(shown(&first, &token_of(&first), now + 25 * HOUR).is_ok());
+
+    let ticket = old.ticket.clone().unwrap().into_bytes();
+    for place in 0..ticket.len() {
+        let mut changed = ticket.clone();
+        changed[place] ^= 1;
+        for wrong in [&changed, &ticket[..place]] {
+            assert!(!matches!(first.welcome.answer(wrong, now), Some(Ok(_))), "{place}");
+        }
+    }
+    first.folder.write(PASSWORD, "another\n").unwrap();
+    let (_, _, again) = load(&overrides(folder.path(), &[])).unwrap();
+    assert!(shown(&again, &old, now).unwrap_err().contains("present passwords"));
+    assert!(shown(&again, &token_of(&again), now).unwrap().contains("\nanother\n"));
+}
+
+#[test]
+fn a_token_of_format_1_serves_the_node_that_has_it_and_no_new_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, copy) = (folder.path().join("1"), folder.path().join("copy"));
+    let first = founded(&data, "1@one.example:9093");
+    let lines = format!("1@one.example:9093,2@two.example:9093\n{}\nend", first.secrets.text());
+    for path in [&copy, &first.folder.path(TOKEN)] {
+        fs::write(path, format!("dohle-join-1:{}\n", STANDARD.encode(&lines))).unwrap();
+    }
+    for join in [None, Some(&*copy)] {
+        let (config, _, again) = Secured::load(None, &overrides(&data, &[]), join).unwrap();
+        assert_eq!(config.quorum.bootstrap, [Endpoint::parse("two.example:9093").unwrap()]);
+        assert!(token_of(&again).ticket.is_some());
+    }
+    let new = Secured::load(None, &overrides(&folder.path().join("3"), &[("node.id", "3")]), Some(&copy));
+    assert!(new.err().unwrap().to_string().contains("earlier version. Take a fresh copy"));
+}
+
+#[test]
+fn metrics_are_protected_unless_the_setting_is_emptied() {
+    let folder = tempfile::tempdir().unwrap();
+    let is_protected = |set| load(&overrides(folder.path(), set)).unwrap().0.metrics_security().is_some();
+    assert!(is_protected(&[]) && !is_protected(&[(METRICS_SECURITY, "")]));
 }
 
 #[test]
@@ -228,8 +294,10 @@ fn a_join_that_cannot_work_is_refused_before_anything_is_made() {
 #[test]
 fn a_token_is_read_however_it_was_saved_and_only_whole() {
     let folder = tempfile::tempdir().unwrap();
-    let text = founded(folder.path(), "1@[::1]:2,3@c:4").folder.read(TOKEN).unwrap().unwrap();
-    let again = |bytes: &[u8]| JoinToken::parse(bytes).map(|token| JoinToken::text(&token.voters, &token.secrets));
+    let first = founded(folder.path(), "1@[::1]:2,3@c:4");
+    let text = first.folder.read(TOKEN).unwrap().unwrap();
+    assert_eq!(token_of(&first).authority, first.secrets.authority.certificate());
+    let again = |bytes: &[u8]| JoinToken::parse(bytes).map(|token| JoinToken::text(&token.voters, &first.secrets, &token.ticket.unwrap()));
     let broken = text.as_bytes().chunks(76).collect::<Vec<_>>().join(&b"\r\n "[..]);
     let marked = format!("\u{feff}{text}");
     let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();

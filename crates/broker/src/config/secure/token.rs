@@ -2,52 +2,53 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dohle_tls::Authority;
 
 use super::secrets::{Secrets, is_plain};
 use crate::config::{Voters, parse_voters};
 
-/// Names the format.
-pub(super) const PREFIX: &str = "dohle-join-1:";
+/// The number of the format and a colon follow.
+pub(super) const PREFIX: &str = "dohle-join-";
 
 /// Behind all, so that a token that is cut off anywhere is noticed.
 const END: &str = "end";
 
-/// Who has it may do everything in the cluster.
+/// It holds no key and no password. Until its ticket ends, whoever has it gets them from a controller.
 pub(super) struct JoinToken {
     /// The controllers when it was written.
     pub(super) voters: Voters,
-    pub(super) secrets: Secrets,
+    /// Tells one cluster from another.
+    pub(super) node_user: String,
+    /// `None` in format 1, which held the secrets themselves: it serves only a node that has joined, to find its controllers.
+    pub(super) ticket: Option<String>,
+    /// The certificate by which controllers are believed.
+    pub(super) authority: String,
 }
 
 impl JoinToken {
-    pub(super) fn text(voters: &Voters, secrets: &Secrets) -> String {
+    pub(super) fn text(voters: &Voters, secrets: &Secrets, ticket: &str) -> String {
         let voters: Vec<String> = voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
-        let lines = [
-            &voters.join(","),
-            &secrets.node_user,
-            &secrets.node_password,
-            &secrets.admin_password,
-            &secrets.authority.to_pem(),
-            END,
-        ];
-        format!("{PREFIX}{}\n", STANDARD.encode(lines.join("\n")))
+        let lines = [&voters.join(","), &secrets.node_user, ticket, secrets.authority.certificate(), END];
+        format!("{PREFIX}2:{}\n", STANDARD.encode(lines.join("\n")))
     }
 
     /// Takes it as editors and terminals leave it: in any usual encoding, and broken into lines.
     pub(super) fn parse(bytes: &[u8]) -> Option<JoinToken> {
         let text: String = dohle_text::decode(bytes).ok()?.split_whitespace().collect();
-        let text = String::from_utf8(STANDARD.decode(text.strip_prefix(PREFIX)?).ok()?).ok()?;
-        let mut lines = text.strip_suffix(END)?.strip_suffix('\n')?.splitn(5, '\n');
+        let (format, text) = text.strip_prefix(PREFIX)?.split_once(':')?;
+        let text = String::from_utf8(STANDARD.decode(text).ok()?).ok()?;
+        let mut lines = text.strip_suffix(END)?.strip_suffix('\n')?.splitn(4, '\n');
         let voters = parse_voters(lines.next()?).filter(|voters| !voters.is_empty())?;
-        let mut word = || lines.next().filter(|word| is_plain(word)).map(str::to_owned);
-        let (node_user, node_password, admin_password) = (word()?, word()?, word()?);
-        let secrets = Secrets {
-            authority: Authority::from_pem(lines.next()?).ok()?,
-            admin_password,
-            node_user,
-            node_password,
+        let node_user = lines.next().filter(|word| is_plain(word))?.to_owned();
+        let (ticket, authority) = match format {
+            "1" => (None, String::new()),
+            "2" => (Some(lines.next()?.to_owned()), lines.next()?.to_owned()),
+            _ => return None,
         };
-        Some(JoinToken { voters, secrets })
+        Some(JoinToken {
+            voters,
+            node_user,
+            ticket,
+            authority,
+        })
     }
 }
