@@ -2,8 +2,10 @@
 
 import asyncio
 import json
+import logging
 import os
 import pathlib
+import re
 import subprocess
 import time
 from typing import NamedTuple
@@ -18,11 +20,12 @@ from kafka.net.sasl.oauth import AbstractTokenProvider
 
 from harness import franz_go
 from harness import kafka as apache
-from harness.certificates import Authority
+from harness.certificates import Authority, openssl
 from harness.group_member import NODE_MODULES
 from harness.load import eventually
-from harness.node import Node, dohle
+from harness.node import BINARY, Node, dohle
 from harness.ports import free_port
+from harness.program import Program
 from harness.secure import SecureCluster
 from harness.tokens import AUDIENCE, ISSUER, LIFETIME_S, Provider
 
@@ -310,3 +313,64 @@ def test_openssl_finds_the_certificate_and_both_versions(secure):
         command = ["openssl", "s_client", "-connect", f"127.0.0.1:{secure.ports['SSL']}", "-CAfile", secure.authority, version]
         shown = subprocess.run(command, input=b"", capture_output=True, timeout=WAIT_S, check=False).stdout.decode()
         assert "Verify return code: 0 (ok)" in shown and "CN = broker" in shown
+
+
+def test_an_expired_and_a_foreign_certificate_are_refused_and_the_log_says_why(secure, tmp_path):
+    folder, expired = pathlib.Path(secure.authority).parent, tmp_path / "expired.crt"
+    signing = ["openssl", "x509", "-req", "-in", "alice.csr", "-extfile", "alice.ext", "-CA", "authority.pem", "-CAkey", "authority.key"]
+    subprocess.run(["faketime", "-f", "-3d", *signing, "-days", "1", "-out", expired], cwd=folder, check=True)
+    foreign = Authority(tmp_path, "foreign").sign("alice")
+    for certificate, key, reason in [(expired, secure.certificate, "expired"), (foreign, foreign, "leads to no authority")]:
+        command = ["openssl", "s_client", "-connect", f"127.0.0.1:{secure.ports['MUTUAL']}", "-quiet", "-cert", certificate, "-key", key]
+        assert b"alert" in subprocess.run(command, input=b"", capture_output=True, timeout=WAIT_S, check=False).stderr
+        eventually(lambda reason=reason: re.search(f"handshake of TLS failed: its certificate.*{reason}", secure.log_path.read_text()))
+
+
+def with_logins(folder, **settings):
+    """A node whose only listener lets in Alice."""
+    node = Node(folder)
+    node.settings = {
+        "listeners": f"SASL_PLAINTEXT://{node.address}",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "sasl.mechanism.inter.broker.protocol": "PLAIN",
+        "sasl.jaas.config": f"{PLAIN} required username=alice password={quoted(PASSWORD)} user_alice={quoted(PASSWORD)};",
+        **settings,
+    }
+    return node
+
+
+def test_librdkafka_logs_in_again_on_the_same_connection(tmp_path, request, caplog):
+    node = with_logins(tmp_path, **{"connections.max.reauth.ms": 1000})
+    request.addfinalizer(node.kill)
+    caplog.set_level(logging.DEBUG, "states")
+    settings = Door("SASL_PLAINTEXT", node.start().address, None, "PLAIN").librdkafka()
+    producer, errors = Producer(settings | {"debug": "broker"}, logger=logging.getLogger("states")), []
+
+    def has_logged_in_again():
+        producer.produce("t", b"v", on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(WAIT_S) == 0
+        return re.search("REAUTH( AUTH\\w*)+ UP", " ".join(re.findall(r"changed state \w+ -> (\w+)", caplog.text)))
+
+    eventually(has_logged_in_again)
+    assert has_logged_in_again() and set(errors) == {None}
+
+
+@pytest.mark.parametrize("missing", ["issuer", "audience"])
+def test_a_node_does_not_start_with_tokens_of_anybody_or_for_anybody(tmp_path, request, missing):
+    expected = {f"sasl.oauthbearer.expected.{name}": name for name in ("issuer", "audience") if name != missing}
+    keys = {"sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": f"file://{Provider(tmp_path).keys}"}
+    node = with_logins(tmp_path / "node", **keys, **expected)
+    request.addfinalizer(node.kill)
+    with pytest.raises(AssertionError, match=f"sasl.oauthbearer.expected.{missing}"):
+        node.start()
+
+
+def test_a_password_on_the_command_line_counts_and_is_not_listed(tmp_path, request):
+    port, store = free_port(), tmp_path / "broker.p12"
+    openssl("pkcs12", "-export", "-in", Authority(tmp_path).sign("broker"), "-passout", "pass:k-secret", "-out", store)
+    settings = [f"listeners=SSL://127.0.0.1:{port}", f"ssl.keystore.location={store}", "ssl.keystore.password=k-secret"]
+    node = Program(tmp_path / "node", [BINARY, "start", *(f"--set={setting}" for setting in settings)]).start()
+    request.addfinalizer(node.kill)
+    eventually(lambda: node.runs and "is ready" in node.said())
+    listed = pathlib.Path(f"/proc/{node.process.pid}/cmdline").read_text()
+    assert listed.endswith("ssl.keystore.password=********\0") and "k-secret" not in listed + node.said()

@@ -2,6 +2,9 @@
 
 mod beside;
 mod daemon;
+#[cfg(target_env = "gnu")]
+mod host_names;
+mod listed_arguments;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -15,7 +18,10 @@ use daemon::{ScriptOptions, Server};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    #[cfg(target_env = "gnu")]
+    host_names::use_built_in_sources();
     let arguments: Vec<OsString> = std::env::args_os().collect();
+    listed_arguments::hide_secrets();
     match command(&arguments) {
         Command::Start(rest) => start(Server::Node, rest),
         Command::KeeperStart(rest) => start(Server::Keeper, rest),

@@ -1,0 +1,71 @@
+//! Takes passwords out of the command line that `ps` shows to all users of the machine.
+
+use std::fs::{self, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt;
+
+/// Ends of the names of settings whose values are secrets, in lower case.
+const SECRETS: [&str; 7] = [
+    "apikey=",
+    "jaas.config=",
+    "keystore.key=",
+    "password=",
+    "secret=",
+    "secretkey=",
+    "sessiontoken=",
+];
+
+/// The place of `arg_start` among the fields of `/proc/PID/stat` behind the name of the program (proc_pid_stat(5)).
+const ARG_START: usize = 45;
+
+/// Overwrites them where the kernel has put the arguments, so `std::env::args` has stars from then on, too.
+pub(crate) fn hide_secrets() {
+    // Without `/proc` nobody can list them either.
+    let Ok(listed) = fs::read("/proc/self/cmdline") else { return };
+    let masked = masked(&listed);
+    if masked != listed
+        && let Err(error) = overwrite(&masked)
+    {
+        eprintln!("dohle: other users of this machine can read the password on the command line ({error}); put it into a file");
+    }
+}
+
+/// Each argument has stars from its first secret on. Zeros stand between them.
+fn masked(listed: &[u8]) -> Vec<u8> {
+    let mut masked = listed.to_vec();
+    for argument in masked.split_mut(|byte| *byte == 0) {
+        let lower = argument.to_ascii_lowercase();
+        let is_secret = |start: &usize| SECRETS.iter().any(|name| lower[..*start].ends_with(name.as_bytes()));
+        if let Some(start) = (0..lower.len()).find(is_secret) {
+            argument[start..].fill(b'*');
+        }
+    }
+    masked
+}
+
+fn overwrite(arguments: &[u8]) -> io::Result<()> {
+    let status = fs::read_to_string("/proc/self/stat")?;
+    let fields = status.rsplit_once(')').map_or("", |(_, fields)| fields);
+    let mut addresses = fields.split_whitespace().skip(ARG_START).map(str::parse::<u64>);
+    match (addresses.next(), addresses.next()) {
+        (Some(Ok(start)), Some(Ok(end))) if end.checked_sub(start) == Some(arguments.len() as u64) => OpenOptions::new()
+            .write(true)
+            .open("/proc/self/mem")?
+            .write_all_at(arguments, start),
+        _ => Err(io::Error::other("the system does not tell where the arguments are")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_secrets_become_stars() {
+        let listed =
+            "dohle\0--set\0node.id=2\0--set=ssl.key.Password=ab\0SCRAM-SHA-256=[name=a,password=b]\0sasl.jaas.config=x y\0password=\0";
+        let hidden =
+            "dohle\0--set\0node.id=2\0--set=ssl.key.Password=**\0SCRAM-SHA-256=[name=a,password=**\0sasl.jaas.config=***\0password=\0";
+        assert_eq!(masked(listed.as_bytes()), hidden.as_bytes());
+    }
+}
