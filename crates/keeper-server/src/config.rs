@@ -6,6 +6,7 @@ mod keys;
 mod members;
 mod resolve;
 mod roster;
+mod secure_port;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,14 +19,18 @@ use crate::words::Allowed;
 pub use address::Address;
 pub use members::{MemberAddresses, PeerAddress, Role};
 pub use roster::Roster;
+pub use secure_port::SecurePort;
+pub(crate) use secure_port::in_zookeepers_words;
 
 /// The configuration of one member, checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeeperConfig {
     /// The number in the file `myid` of `dataDir`; 0 for a single member without that file.
     pub member: u64,
-    /// `clientPort` and `clientPortAddress`, or what stands behind the `;` of this member's `server.N`.
-    pub client: Address,
+    /// `clientPort` and `clientPortAddress`, or what stands behind the `;` of this member's `server.N`. `None`: clients must speak TLS.
+    pub client: Option<Address>,
+    /// `secureClientPort` and `ssl.*`.
+    pub secure: Option<SecurePort>,
     /// `dataDir`.
     pub data_dir: PathBuf,
     /// `dataLogDir`, or else `dataDir`.

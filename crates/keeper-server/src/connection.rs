@@ -8,28 +8,71 @@ use bytes::Bytes;
 use dohle_keeper::jute::decode;
 use dohle_keeper::messages::{ConnectRequest, ConnectResponse, framed};
 use dohle_keeper::{Code, SessionId};
-use tokio::io::AsyncWriteExt;
+use dohle_tls::ServerTls;
+use dohle_tls::tokio_rustls::server::TlsStream;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::net::tcp::WriteHalf;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::client::Asked;
-use crate::config::KeeperConfig;
-use crate::incoming::{First, Incoming};
+use crate::config::{KeeperConfig, in_zookeepers_words};
+use crate::incoming::{First, Incoming, Source};
 use crate::limits;
 use crate::outgoing::{Outgoing, outgoing};
 use crate::question::{Question, Verdict};
 use crate::service::{Flow, Service, Ticket};
 use crate::words::{self, Word};
 
-/// Returns when the connection has ended. An error says why the client was not served.
-pub(crate) async fn serve(service: &Service, config: &KeeperConfig, mut stream: TcpStream, from: IpAddr) -> io::Result<()> {
+/// Returns when the connection has ended. An error says why the client was not served; it is `PermissionDenied` for a handshake of TLS that is refused.
+pub(crate) async fn serve(
+    service: &Service,
+    config: &KeeperConfig,
+    mut stream: TcpStream,
+    from: IpAddr,
+    tls: Option<Arc<ServerTls>>,
+) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let from = SocketAddr::new(from, stream.peer_addr()?.port());
-    let (reader, mut writer) = stream.split();
-    let mut incoming = Incoming::new(reader);
+    let Some(tls) = tls else {
+        let (reader, writer) = stream.split();
+        return converse(service, config, from, Source::Plain(reader), writer).await;
+    };
+    // In a box, so that connections in plain text need no memory for it.
+    Box::pin(async move {
+        let stream = timeout(limits::FIRST_FRAME_TIMEOUT, encrypt(stream, tls)).await??;
+        let (mut reader, writer) = tokio::io::split(stream);
+        converse(service, config, from, Source::Encrypted(&mut reader), writer).await
+    })
+    .await
+}
+
+async fn encrypt(stream: TcpStream, tls: Arc<ServerTls>) -> io::Result<TlsStream<TcpStream>> {
+    if tls.has_changed() {
+        let changed = Arc::clone(&tls);
+        match tokio::task::spawn_blocking(move || changed.renew()).await? {
+            Ok(()) => tracing::info!("certificates have been read again, for their files have changed"),
+            Err(error) => tracing::warn!("the certificates stay as they were: {}", in_zookeepers_words(error)),
+        }
+    }
+    tls.acceptor()
+        .accept(stream)
+        .await
+        .map_err(|error| match dohle_tls::explain(&error) {
+            Some(failure) => io::Error::new(io::ErrorKind::PermissionDenied, in_zookeepers_words(failure.reason)),
+            None => error,
+        })
+}
+
+async fn converse(
+    service: &Service,
+    config: &KeeperConfig,
+    from: SocketAddr,
+    source: Source<'_>,
+    mut writer: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    let mut incoming = Incoming::of(source);
     let first = timeout(limits::FIRST_FRAME_TIMEOUT, incoming.first()).await??;
     let frame = match first {
         Some(First::Frame(frame)) => frame,
@@ -65,7 +108,7 @@ async fn answer(
     from: SocketAddr,
     word: Word,
     incoming: &mut Incoming<'_>,
-    writer: &mut WriteHalf<'_>,
+    writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<()> {
     let operand = if word == Word::Stmk { incoming.operand().await? } else { 0 };
     if let Some(counters) = word.resets().filter(|_| config.words.has(word)) {

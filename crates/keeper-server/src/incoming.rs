@@ -1,16 +1,23 @@
-//! What clients send, frame by frame. An idle connection holds no buffer.
+//! What clients send, frame by frame. An idle connection in plain text holds no buffer.
 
 use std::io;
 
 use bytes::{Bytes, BytesMut};
 use dohle_keeper::messages::FrameStart;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::tcp::ReadHalf;
 
 use crate::limits;
 
 pub(crate) struct Incoming<'a> {
-    stream: ReadHalf<'a>,
+    source: Source<'a>,
     buffer: BytesMut,
+}
+
+/// Where the bytes come from.
+pub(crate) enum Source<'a> {
+    Plain(ReadHalf<'a>),
+    Encrypted(&'a mut (dyn AsyncRead + Send + Unpin)),
 }
 
 /// The first thing that a connection brings.
@@ -22,8 +29,12 @@ pub(crate) enum First {
 
 impl<'a> Incoming<'a> {
     pub(crate) fn new(stream: ReadHalf<'a>) -> Incoming<'a> {
+        Incoming::of(Source::Plain(stream))
+    }
+
+    pub(crate) fn of(source: Source<'a>) -> Incoming<'a> {
         Incoming {
-            stream,
+            source,
             buffer: BytesMut::new(),
         }
     }
@@ -97,11 +108,17 @@ impl<'a> Incoming<'a> {
     /// False at the end of the connection.
     async fn read(&mut self) -> io::Result<bool> {
         loop {
-            self.stream.readable().await?;
+            if let Source::Plain(stream) = &self.source {
+                stream.readable().await?;
+            }
             let is_long = self.buffer.len() >= limits::READ_BYTES;
             self.buffer
                 .reserve(if is_long { limits::LONG_READ_BYTES } else { limits::READ_BYTES });
-            match self.stream.try_read_buf(&mut self.buffer) {
+            let read = match &mut self.source {
+                Source::Plain(stream) => stream.try_read_buf(&mut self.buffer),
+                Source::Encrypted(stream) => stream.read_buf(&mut self.buffer).await,
+            };
+            match read {
                 Ok(0) if self.buffer.is_empty() => return Ok(false),
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => return Ok(true),

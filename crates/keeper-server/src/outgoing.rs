@@ -105,6 +105,8 @@ impl Frames {
                         frame.len()
                     }
                 };
+                // TLS keeps back what the socket has not taken.
+                stream.flush().await?;
                 self.unsent.bytes.fetch_sub(written, Ordering::SeqCst);
                 if self.unsent.is_awaited.swap(false, Ordering::SeqCst) {
                     self.room.notify_one();

@@ -10,6 +10,7 @@ use std::time::Duration;
 use dohle_keeper::State;
 use dohle_raft::{Group, GroupConfig, Members, Role};
 use dohle_storage::{DirDisk, Disk, LockedDir, LogDir, LogDirError, RealDisk};
+use dohle_tls::ServerTls;
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
@@ -53,6 +54,8 @@ pub enum StartError {
     Log(#[from] dohle_raft::StartError),
     #[error(transparent)]
     Listen(#[from] ListenError),
+    #[error("{0}")]
+    Tls(String),
 }
 
 /// A member that serves clients until it is shut down or dropped.
@@ -71,6 +74,8 @@ impl KeeperServer {
         let config = Arc::new(config);
         let path = config.data_log_dir.join(DIR);
         refuse_zookeepers(&config, &path)?;
+        let tls = config.secure.as_ref().map(|secure| secure.tls().map(Arc::new));
+        let tls = tls.transpose().map_err(StartError::Tls)?;
         let dir = LogDir::lock(Arc::new(RealDisk::new()), &path)?;
         let disk = Arc::clone(dir.disk());
         let ensemble = EnsembleName::default();
@@ -109,16 +114,16 @@ impl KeeperServer {
         if config.is_ensemble() {
             tasks.spawn(peers::follow(Arc::clone(&service), Arc::clone(&group), directory));
         }
-        let listeners = listen(&config.client, "clientPort")?;
-        let addresses = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
+        let listeners = listen_to_clients(&config, tls.as_ref())?;
+        let addresses = listeners.iter().filter_map(|(listener, _)| listener.local_addr().ok()).collect();
         let reporting = Reporting {
             service: Arc::clone(&service),
             config: Arc::clone(&config),
         };
         admin::open_ports(&mut tasks, &(Arc::new(reporting) as Arc<dyn Reporter>), &config)?;
         let open = Arc::<Open>::default();
-        for listener in listeners {
-            tasks.spawn(serve(listener, Arc::clone(&service), Arc::clone(&config), Arc::clone(&open)));
+        for (listener, tls) in listeners {
+            tasks.spawn(serve(listener, tls, Arc::clone(&service), Arc::clone(&config), Arc::clone(&open)));
         }
         Ok(KeeperServer {
             addresses,
@@ -210,6 +215,19 @@ fn listed(members: &BTreeSet<u64>) -> String {
     members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
+/// A socket, and the TLS that its clients speak.
+type ClientListener = (TcpListener, Option<Arc<ServerTls>>);
+
+fn listen_to_clients(config: &KeeperConfig, tls: Option<&Arc<ServerTls>>) -> Result<Vec<ClientListener>, ListenError> {
+    let plain = config.client.iter().map(|address| (address, "clientPort", None));
+    let secure = config.secure.iter().map(|secure| (&secure.address, "secureClientPort", tls));
+    let mut listeners = Vec::new();
+    for (address, key, tls) in plain.chain(secure) {
+        listeners.extend(listen(address, key)?.into_iter().map(|listener| (listener, tls.cloned())));
+    }
+    Ok(listeners)
+}
+
 fn listen_to_peers(config: &KeeperConfig) -> Result<Vec<TcpListener>, ListenError> {
     let mut listeners = Vec::new();
     for peer in config.roster.members.get(&config.member).iter().flat_map(|own| &own.peers) {
@@ -283,15 +301,18 @@ async fn look_for_room(disk: Arc<DirDisk>) {
     }
 }
 
-async fn serve(listener: TcpListener, service: Arc<Service>, config: Arc<KeeperConfig>, open: Arc<Open>) {
+async fn serve(listener: TcpListener, tls: Option<Arc<ServerTls>>, service: Arc<Service>, config: Arc<KeeperConfig>, open: Arc<Open>) {
     accept(listener, |stream: TcpStream, from: IpAddr| {
-        let (service, config) = (Arc::clone(&service), Arc::clone(&config));
+        let (service, config, tls) = (Arc::clone(&service), Arc::clone(&config), tls.clone());
         let counted = open.count(from, config.connections_per_address_max, config.connections_max);
         async move {
             if counted.is_none() {
                 tracing::warn!("a connection from {from} is closed: there are as many as maxClientCnxns or maxCnxns allows");
-            } else if let Err(error) = connection::serve(&service, &config, stream, from).await {
-                tracing::debug!("a connection from {from} has ended: {error}");
+            } else if let Err(error) = connection::serve(&service, &config, stream, from, tls).await {
+                match error.kind() {
+                    io::ErrorKind::PermissionDenied => tracing::warn!("a client at {from} is refused: {error}"),
+                    _ => tracing::debug!("a connection from {from} has ended: {error}"),
+                }
             }
         }
     })

@@ -152,7 +152,7 @@ fn body(command: Command, report: &Report, config: &KeeperConfig) -> Value {
 
 fn configuration(config: &KeeperConfig) -> Value {
     json!({
-        "client_port": config.client.port,
+        "client_port": config.client.as_ref().map_or(-1, |client| i32::from(client.port)),
         "data_dir": config.data_dir.display().to_string(),
         "data_log_dir": config.data_log_dir.display().to_string(),
         "tick_time": whole(config.tick.as_millis()),

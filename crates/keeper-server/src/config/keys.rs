@@ -41,6 +41,19 @@ const HERE: &[&str] = &[
     "peerType",
     "quorumListenOnAllIPs",
     "reconfigEnabled",
+    "secureClientPort",
+    "secureClientPortAddress",
+    "ssl.ciphersuites",
+    "ssl.clientAuth",
+    "ssl.enabledProtocols",
+    "ssl.keyStore.location",
+    "ssl.keyStore.password",
+    "ssl.keyStore.passwordPath",
+    "ssl.keyStore.type",
+    "ssl.trustStore.location",
+    "ssl.trustStore.password",
+    "ssl.trustStore.passwordPath",
+    "ssl.trustStore.type",
     "standaloneEnabled",
     "syncLimit",
     "tickTime",
@@ -48,16 +61,19 @@ const HERE: &[&str] = &[
     "znode.container.checkIntervalMs",
 ];
 
-/// Snapshots are taken in time, and old files go when nobody needs them any more. Names that end with a dot are the beginnings of names.
+/// Snapshots are taken in time, old files go when nobody needs them any more, and certificates are read again when they have changed. Names that end
+/// with a dot are the beginnings of names.
 const DONE: &[&str] = &[
     "autopurge.",
+    "client.certReload",
     "preAllocSize",
     "snapCount",
     "snapSizeLimitInKb",
     "txnLogSizeLimitInKb",
 ];
 
-const NO_TLS: &str = "keeper has no TLS yet";
+const NO_TLS: &str = "only secureClientPort has TLS";
+const NO_REVOCATION: &str = "nobody is asked whether a certificate was revoked";
 const NO_LOGIN: &str = "keeper cannot demand logins yet, so everybody would be let in";
 const MAJORITY: &str = "a majority of the participants always decides, and each has one vote";
 
@@ -77,9 +93,10 @@ const MISSING: &[(&str, &str)] = &[
     ("quorum.auth.learnerRequireSasl", NO_LOGIN),
     ("quorum.auth.serverRequireSasl", NO_LOGIN),
     ("requireClientAuthScheme", NO_LOGIN),
-    ("secureClientPort", NO_TLS),
-    ("secureClientPortAddress", NO_TLS),
     ("sessionRequireClientSASLAuth", NO_LOGIN),
+    ("ssl.clientHostnameVerification", "a client's certificate need not name its host"),
+    ("ssl.crl", NO_REVOCATION),
+    ("ssl.ocsp", NO_REVOCATION),
     ("sslQuorum", NO_TLS),
     ("weight.", MAJORITY),
 ];
@@ -97,7 +114,6 @@ const IDLE: &[&str] = &[
     "audit.",
     "authProvider.",
     "bitHashCacheSize",
-    "client.certReload",
     "clientPortListenBacklog",
     "clientTcpKeepAlive",
     "cnxTimeout",

@@ -60,7 +60,7 @@ impl MemberAddresses {
         }
         let client = parts.next().filter(|client| !client.is_empty()).map(parse_client).transpose()?;
         if parts.any(|rest| !rest.is_empty()) {
-            return Err("there are no secure client ports: keeper has no TLS yet".to_owned());
+            return Err("the port for TLS belongs into secureClientPort".to_owned());
         }
         Ok(MemberAddresses {
             peers,

@@ -10,7 +10,7 @@ use dohle_keeper::limits::{JUTE_MAXBUFFER_DEFAULT, JUTE_MAXBUFFER_MAX};
 
 use super::address::parse_host;
 use super::given::Given;
-use super::{Address, Admin, ConfigError, KeeperConfig, Loaded, MemberAddresses, Role, Roster};
+use super::{Address, Admin, ConfigError, KeeperConfig, Loaded, MemberAddresses, Role, Roster, SecurePort};
 use crate::words::Allowed;
 
 const ANY: RangeInclusive<i64> = 0..=i32::MAX as i64;
@@ -23,7 +23,7 @@ const NO_PROVIDERS: &[&str] = &[
     "org.apache.zookeeper.metrics.impl.NullMetricsProvider",
 ];
 
-type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
+pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
 
 pub(super) fn resolve(text: &[u8], name: &str, read: ReadFile<'_>) -> Result<Loaded, ConfigError> {
     let mut given = Given::default();
@@ -46,6 +46,7 @@ pub(super) fn resolve(text: &[u8], name: &str, read: ReadFile<'_>) -> Result<Loa
     let config = KeeperConfig {
         member: number.unwrap_or_default(),
         client,
+        secure: SecurePort::read(&mut given, read),
         data_log_dir: data_log_dir.unwrap_or_else(|| data_dir.clone()),
         data_dir,
         tick: ticks(1),
@@ -175,7 +176,7 @@ fn check_own(given: &mut Given, members: &BTreeMap<u64, MemberAddresses>, own: O
 }
 
 /// `server.N` wins, where it names a port.
-fn client(given: &mut Given, name: &str, own: Option<&MemberAddresses>) -> Address {
+fn client(given: &mut Given, name: &str, own: Option<&MemberAddresses>) -> Option<Address> {
     let port = given.number("clientPort", &PORT).and_then(|port| u16::try_from(port).ok());
     let host = given.text("clientPortAddress").unwrap_or("0.0.0.0").to_owned();
     let host = parse_host(&host).map(str::to_owned);
@@ -188,10 +189,12 @@ fn client(given: &mut Given, name: &str, own: Option<&MemberAddresses>) -> Addre
         (Some(stated), Some(dynamic)) if stated.port != dynamic.port || (!stated.host.is_empty() && stated.host != dynamic.host) => {
             given.refuse("clientPort", format!("server.N of this member says {dynamic}"));
         }
-        (None, None) if !given.has("clientPort") => given.faults.push(format!("{name}: clientPort is not set; ZooKeeper's is 2181")),
+        (None, None) if !given.has("clientPort") && !given.has("secureClientPort") => {
+            given.faults.push(format!("{name}: clientPort is not set; ZooKeeper's is 2181"));
+        }
         _ => {}
     }
-    dynamic.or(stated).unwrap_or(Address::new("", 0))
+    dynamic.or(stated)
 }
 
 fn request_bytes_max(given: &mut Given) -> usize {
@@ -216,7 +219,7 @@ fn words(given: &mut Given) -> Allowed {
 fn admin(given: &mut Given) -> Option<Admin> {
     let is_named = given.has("admin.serverPort") || given.has("admin.serverAddress");
     let is_on = given.flag("admin.enableServer", is_named);
-    let address = http_address(given, "admin.serverAddress", "admin.serverPort", 8080);
+    let address = address(given, "admin.serverAddress", "admin.serverPort", 8080);
     let path = given
         .text("admin.commandURL")
         .unwrap_or("/commands")
@@ -231,7 +234,7 @@ fn admin(given: &mut Given) -> Option<Admin> {
 
 fn metrics(given: &mut Given) -> Option<Address> {
     const KEY: &str = "metricsProvider.className";
-    let address = http_address(given, "metricsProvider.httpHost", "metricsProvider.httpPort", 7000);
+    let address = address(given, "metricsProvider.httpHost", "metricsProvider.httpPort", 7000);
     match given.text(KEY).map(str::to_owned).as_deref() {
         Some(PROMETHEUS) => Some(address),
         Some(other) if !NO_PROVIDERS.contains(&other) => {
@@ -242,7 +245,7 @@ fn metrics(given: &mut Given) -> Option<Address> {
     }
 }
 
-fn http_address(given: &mut Given, host_key: &str, port_key: &str, port: u16) -> Address {
+pub(super) fn address(given: &mut Given, host_key: &str, port_key: &str, port: u16) -> Address {
     let port = given
         .number(port_key, &PORT)
         .and_then(|port| u16::try_from(port).ok())

@@ -35,7 +35,7 @@ fn faults(text: &str) -> Vec<String> {
 fn defaults_are_those_of_zookeeper() {
     let Loaded { config, warnings } = read(MINIMAL);
     assert_eq!(warnings, Vec::<String>::new());
-    assert_eq!(config.client, Address::new("", 2181));
+    assert_eq!(config.client, Some(Address::new("", 2181)));
     assert_eq!(config.data_log_dir, Path::new("/data"));
     assert_eq!(config.tick, Duration::from_secs(2));
     assert_eq!(config.connections_per_address_max, Some(60));
@@ -58,7 +58,7 @@ fn values_reach_the_configuration() {
         metricsProvider.httpPort=7001\nmetricsProvider.httpHost=::1\njute.maxbuffer=4194304\nreconfigEnabled=TRUE\n";
     let Loaded { config, warnings } = read(text);
     assert_eq!(warnings, Vec::<String>::new());
-    assert_eq!(config.client.to_string(), "127.0.0.1:2182");
+    assert_eq!(config.client.as_ref().unwrap().to_string(), "127.0.0.1:2182");
     assert_eq!(config.data_log_dir, Path::new("/log"));
     assert_eq!(config.connections_per_address_max, None);
     assert_eq!(config.machine.session_timeout_ms_min, 1_000);
@@ -85,9 +85,9 @@ fn the_admin_server_is_there_for_whoever_asks_for_it() {
 
 #[test]
 fn all_faults_are_named_at_once() {
-    let text = "datadir=/data\n# a comment\nclientPort=21811111\ntickTime=2s\nsecureClientPort=2281\nfoo=1\nsslQuorum=false\nquorumListenOnAllIPs=yes\n";
+    let text = "datadir=/data\n# a comment\nclientPort=21811111\ntickTime=2s\nclient.portUnification=true\nfoo=1\nsslQuorum=false\nquorumListenOnAllIPs=yes\n";
     let named = "zoo.cfg line 1: there is no configuration key datadir; did you mean dataDir?
-zoo.cfg line 5: secureClientPort cannot be used: keeper has no TLS yet
+zoo.cfg line 5: client.portUnification cannot be used: only secureClientPort has TLS
 zoo.cfg line 6: there is no configuration key foo
 zoo.cfg: dataDir is not set
 zoo.cfg line 3: clientPort=21811111: it must be a whole number from 0 to 65535
@@ -109,10 +109,10 @@ fn quotes_and_comments_are_no_part_of_a_directory() {
 fn what_only_zookeeper_needs_is_passed_over_with_a_warning() {
     let text = format!("{MINIMAL}flushDelay=10\nsslQuorum=false\nclientPort=2182\njute.maxbuffer=50000000\n");
     let Loaded { config, warnings } = read(&text);
-    assert_eq!(config.client.port, 2182);
+    assert_eq!(config.client.as_ref().unwrap().port, 2182);
     let expected = [
         "zoo.cfg line 3: flushDelay is known to ZooKeeper, and not acted on",
-        "zoo.cfg line 4: sslQuorum=false: keeper has no TLS yet",
+        "zoo.cfg line 4: sslQuorum=false: only secureClientPort has TLS",
         "zoo.cfg line 5: clientPort was set before (zoo.cfg line 2); the last value is used",
         "zoo.cfg line 6: jute.maxbuffer=50000000: requests of more than 8388608 bytes are refused all the same",
     ];
@@ -124,7 +124,10 @@ fn members_have_roles_addresses_and_client_ports() {
     let text = "dataDir=/data\nserver.1=zoo1:2888:3888;2181\nserver.2=[::1]:2889:3889:Participant;127.0.0.1:2182\n\
         server.3=b:2888:3888|a:2888:3888;2181\nserver.10=zoo4:2888:3888:observer\n";
     let config = read_with(text, &[("/data/myid", " 2 \r\n")]).unwrap().config;
-    assert_eq!((config.member, config.client.to_string()), (2, "127.0.0.1:2182".to_owned()));
+    assert_eq!(
+        (config.member, config.client.as_ref().unwrap().to_string()),
+        (2, "127.0.0.1:2182".to_owned())
+    );
     let shown = "server.1=zoo1:2888:3888:participant;0.0.0.0:2181
 server.2=[::1]:2889:3889:participant;127.0.0.1:2182
 server.3=a:2888:3888|b:2888:3888:participant;0.0.0.0:2181
@@ -180,7 +183,7 @@ fn wrong_members_are_refused_with_their_lines() {
         ("zoo1:2888:3888;x:y:z", form),
         ("zoo1:2888:2888", "its two ports must differ"),
         ("a:1:2|b:1:2:observer", "all addresses of a member must have the same role"),
-        ("zoo1:2888:3888;;2281", "there are no secure client ports: keeper has no TLS yet"),
+        ("zoo1:2888:3888;;2281", "the port for TLS belongs into secureClientPort"),
     ] {
         let text = format!("{MINIMAL}server.1={value}\n");
         assert_eq!(faults(&text)[0], format!("zoo.cfg line 3: server.1={value}: {why}"));
@@ -233,5 +236,33 @@ proptest! {
         if let Ok(member) = MemberAddresses::parse(&text) {
             prop_assert_eq!(MemberAddresses::parse(&member.to_string()), Ok(member));
         }
+    }
+}
+
+#[test]
+fn a_port_for_tls_may_be_the_only_one_and_needs_its_stores() {
+    let read = |lines: &str| {
+        let text = format!("dataDir=/data\nsecureClientPort=2281\n{lines}");
+        KeeperConfig::read(text.as_bytes(), "zoo.cfg", |_| Err(io::ErrorKind::NotFound.into()))
+    };
+    let stores = "ssl.keyStore.location=/missing/keys\nssl.keyStore.password=hidden\nssl.trustStore.location=/missing/trusted\n";
+    let Loaded { config, warnings } = read(stores).unwrap();
+    assert!(warnings.is_empty() && config.client.is_none() && !format!("{config:?}").contains("hidden"));
+    let secure = config.secure.unwrap();
+    assert_eq!(secure.address, Address::new("", 2281));
+    assert!(secure.tls().unwrap_err().starts_with("ssl.keyStore.location=/missing/keys: "));
+    for (lines, fault) in [
+        ("ssl.clientAuth=none".to_owned(), "ssl.keyStore.location must name"),
+        ("ssl.keyStore.location=keys".to_owned(), "ssl.trustStore.location must name"),
+        (format!("{stores}ssl.clientAuth=required"), "need, want or none"),
+        (format!("{stores}ssl.keyStore.type=BCFKS"), "ssl.keyStore.type=BCFKS: it must be"),
+        (
+            format!("{stores}ssl.trustStore.passwordPath=gone"),
+            "line 6: ssl.trustStore.passwordPath=gone",
+        ),
+        (format!("{stores}ssl.crl=true"), "revoked"),
+    ] {
+        let faults = read(&lines).unwrap_err().faults;
+        assert!(faults.len() == 1 && faults[0].contains(fault), "{faults:?}");
     }
 }

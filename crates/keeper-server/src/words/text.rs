@@ -7,7 +7,7 @@ use dohle_keeper::{SessionId, op};
 use dohle_text::date_format;
 
 use super::environment::{Environment, VERSION, directory_bytes};
-use crate::config::{KeeperConfig, Role};
+use crate::config::{Address, KeeperConfig, Role};
 use crate::metrics::{Connection, Mode, Number, Report, numbers};
 
 /// How much is said of a connection.
@@ -115,8 +115,8 @@ pub(crate) fn last_operation(operation: i32) -> &'static str {
 fn configuration(config: &KeeperConfig) -> Vec<(&'static str, String)> {
     let [data, log] = [&config.data_dir, &config.data_log_dir].map(|dir| dir.display().to_string());
     vec![
-        ("clientPort", config.client.port.to_string()),
-        ("secureClientPort", "-1".to_owned()),
+        ("clientPort", port(config.client.as_ref())),
+        ("secureClientPort", port(config.secure.as_ref().map(|secure| &secure.address))),
         ("dataDir", data),
         ("dataDirSize", directory_bytes(&config.data_dir).to_string()),
         ("dataLogDir", log),
@@ -279,4 +279,8 @@ pub(super) fn watches_by_path(watched: &Watched) -> String {
     }
     let paths = by_path.iter().map(|(path, sessions)| format!("{path}\n{sessions}"));
     paths.collect::<String>() + "\n"
+}
+
+fn port(address: Option<&Address>) -> String {
+    address.map_or(-1, |address| i32::from(address.port)).to_string()
 }
