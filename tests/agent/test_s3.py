@@ -9,6 +9,7 @@ import pytest
 import requests
 
 from harness.agent import append_lines, is_read, pipeline, tailing
+from harness.certificates import Authority
 from harness.ports import free_port
 from harness.store import Store
 
@@ -17,10 +18,10 @@ PART = 5000
 
 
 @pytest.fixture
-def store(tmp_path):
+def store(tmp_path, request):
     if not (shutil.which("minio") or shutil.which("micromamba")):
         pytest.skip("neither minio is installed nor micromamba, which would fetch it")
-    server = Store(tmp_path / "store")
+    server = Store(tmp_path / "store", Authority(tmp_path) if getattr(request, "param", "") == "tls" else None)
     try:
         yield server.start()
     finally:
@@ -104,6 +105,22 @@ def test_a_wrong_secret_is_told_however_large_the_object_is(store, make_agent, s
     agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory"}, sink)).start()
     soon(lambda: "SignatureDoesNotMatch" in agent.log(), WAIT_S, agent)
     assert store.objects() == {} and "mistyped" not in agent.log()
+
+
+@pytest.mark.parametrize("store", ["tls"], indirect=True)
+def test_objects_go_over_tls_once_the_store_is_believed(store, make_agent, soon, tmp_path):
+    lines, trusted = [f"{number:099}" for number in range(50_000)], tmp_path / "trusted.pem"
+    append_lines(tmp_path / "app.log", lines)
+    shutil.copy(Authority(tmp_path, "other").path, trusted)
+    # An endpoint without a scheme is one of HTTPS.
+    sink = {"type": "s3", "path": "s3://logs", "endpoint": f"localhost:{store.port}", "accessKey": store.key, "secretKey": store.secret}
+    sink |= {"truststore": trusted, "rollInterval": 0, "rollCount": len(lines)}
+    agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory", "capacity": 100_000}, sink)).start()
+    soon(lambda: "leads to no authority that this side trusts" in agent.log(), WAIT_S, agent)
+    assert store.objects() == {}
+    shutil.copy(store.authority.path, trusted)
+    soon(lambda: agent.counted("SINK.k1", "EventDrainSuccessCount") == len(lines), WAIT_S, agent)
+    assert [content.decode().split() for content in store.objects().values()] == [lines]
 
 
 def test_flumes_hdfs_sink_writes_to_an_s3a_path(store, make_agent):

@@ -1,6 +1,8 @@
 """A real object store (MinIO) with one bucket. Its client here is curl, which signs requests by itself."""
 
 import os
+import pathlib
+import shutil
 import subprocess
 import time
 import urllib.parse
@@ -14,15 +16,22 @@ START_TIMEOUT_S = 600
 
 
 class Store:
-    def __init__(self, folder):
-        self.folder = folder
+    """With an `authority`, it speaks TLS."""
+
+    def __init__(self, folder, authority=None):
+        self.folder, self.authority = folder, authority
         self.port = free_port()
-        self.address = f"http://127.0.0.1:{self.port}"
+        self.address = f"{'https' if authority else 'http'}://127.0.0.1:{self.port}"
         self.key, self.secret = "owner", "first/secret+"
         self.process = None
 
     def start(self):
         self.folder.mkdir(parents=True, exist_ok=True)
+        if self.authority:
+            (self.folder / "certs").mkdir(exist_ok=True)
+            signed = pathlib.Path(self.authority.sign("store"))
+            for name, ending in [("public.crt", ".crt"), ("private.key", ".key")]:
+                shutil.copy(signed.with_suffix(ending), self.folder / "certs" / name)
         environment = {**os.environ, "MINIO_ROOT_USER": self.key, "MINIO_ROOT_PASSWORD": self.secret}
         with open(self.folder / "log", "ab") as log:
             command = [ROOT / "tests/servers/minio", "run", self.folder, str(self.port)]
@@ -51,6 +60,7 @@ class Store:
 
     def _ask(self, path, *options, service="s3", check=True):
         signed = ["--aws-sigv4", f"aws:amz:us-east-1:{service}", "--user", f"{self.key}:{self.secret}"]
+        signed += ["--cacert", self.authority.path] if self.authority else []
         command = ["curl", "-sS", "--noproxy", "*", "--fail-with-body", *signed, *options, f"{self.address}/{path}"]
         finished = subprocess.run(command, capture_output=True, check=False)
         assert finished.returncode == 0 or not check, finished

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use aws_lc_rs::digest;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
@@ -38,6 +41,8 @@ pub(super) struct Bucket {
     region: String,
     origin: Origin,
     headers: BTreeMap<&'static str, String>,
+    /// A bucket with Object Lock has asked for one. Not every store knows the header.
+    wants_checksum: bool,
 }
 
 pub(super) enum Stored {
@@ -138,6 +143,7 @@ impl Bucket {
             origin: Origin::read(settings, location.credentials.clone(), environment),
             region,
             headers,
+            wants_checksum: false,
         }
     }
 
@@ -157,11 +163,17 @@ impl Bucket {
             content: &content,
         };
         put.headers.insert("host", server.host().to_owned());
+        if self.wants_checksum {
+            let checksum = STANDARD.encode(digest::digest(&digest::SHA256, &content));
+            put.headers.insert("x-amz-checksum-sha256", checksum);
+        }
         self.client.headers.clear();
         for (name, value) in put.sign(&credentials, &self.region, now_ms()) {
             self.client.headers.insert(name, HeaderValue::try_from(value)?);
         }
-        judge(&self.client.send(&Method::PUT, &key, CONTENT_TYPE, content).await?)
+        let answer = self.client.send(&Method::PUT, &key, CONTENT_TYPE, content).await?;
+        self.wants_checksum |= answer.status == StatusCode::BAD_REQUEST && String::from_utf8_lossy(&answer.body).contains("Object Lock");
+        judge(&answer)
     }
 }
 
@@ -192,6 +204,28 @@ fn judge(answer: &Answer) -> Result<Stored, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sinks::test_server::serve;
+
+    #[tokio::test]
+    async fn a_bucket_with_object_lock_gets_the_checksum_that_it_asks_for() {
+        const ASKS: &str = "<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object \
+                            requests with Object Lock parameters</Message></Error>";
+        let (address, _) = serve(|number, _| {
+            if number == 0 {
+                (400, ASKS.to_owned())
+            } else {
+                (200, String::new())
+            }
+        })
+        .await;
+        let mut settings = Settings::of_pairs("a1.sinks.k1", &[("endpoint", &format!("http://{address}"))]);
+        let mut bucket = Bucket::read(&mut settings, &Location::parse("s3://me:secret@logs").unwrap(), &|_| None);
+        assert!(bucket.put("/a", Bytes::new()).await.is_err() && !bucket.client.headers.contains_key("x-amz-checksum-sha256"));
+        assert!(matches!(bucket.put("/a", Bytes::new()).await, Ok(Stored::Yes)));
+        let sent = &bucket.client.headers;
+        assert_eq!(sent["x-amz-checksum-sha256"], "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=");
+        assert!(sent["authorization"].to_str().unwrap().contains("x-amz-checksum-sha256"));
+    }
 
     #[test]
     fn a_bucket_is_in_the_host_at_amazon_and_in_the_path_elsewhere() {
