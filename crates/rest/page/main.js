@@ -18,7 +18,7 @@ const PAGES = { overview, topics, topic, groups, group, nodes, node };
 const element = (selector) => document.querySelector(selector);
 const main = element("main");
 let shown = new AbortController();
-let about;
+let isAsking = false;
 
 function show(content) {
   shown.abort();
@@ -41,28 +41,32 @@ function route() {
 
 function enter() {
   const login = session.get();
+  isAsking = false;
   Object.assign(element("#leave"), { hidden: !login, textContent: `Log out ${visible(login?.user ?? "")}` });
   document.body.classList.add("in");
   route();
 }
 
-function askForLogin() {
-  if (element(".login")) return;
+async function askForLogin() {
+  if (isAsking) return;
+  isAsking = true;
   session.set(null);
   element("#leave").hidden = true;
   document.body.classList.remove("in");
-  show(() => loginForm(about, enter));
+  show(() => null);
+  await call("api/about").then((about) => show(() => loginForm(about, enter)), failed);
 }
 
+const failed = (error) => show(() => [notice("bad", error.message), button("Try again", start)]);
+
+/** Where a login is needed, the first call says so. */
 async function start() {
+  isAsking = false;
   try {
-    about = await call("api/about");
-    if (!about.passwords && !about.tokens) session.set(null);
-    else if (!session.get()) return askForLogin();
     await loadCluster();
     enter();
   } catch (error) {
-    if (error.status !== 401) show(() => [notice("bad", error.message), button("Try again", start)]);
+    if (error.status !== 401) failed(error);
   }
 }
 

@@ -9,6 +9,8 @@ import { table } from "./table.js";
 import { placementColumns } from "./topic.js";
 
 const GROUPS_SHOWN = 5;
+/** Only the quorum can note that a broker is down. */
+const LAST_KNOWN = "Brokers and partitions are shown as they were last known.";
 
 export function overview(_, signal) {
   const [verdict, summary, brokers] = [h("div", { role: "status" }), h("div"), brokerTable()];
@@ -24,7 +26,8 @@ export function overview(_, signal) {
   // These two may take long exactly when something is wrong, and hold nothing else up.
   const watch = async (subject, judge) => {
     while (!signal.aborted && findings[subject] !== false) {
-      const failed = (error) => error.status !== 403 && [["bad", `The ${subject} cannot be asked: ${error.message}`]];
+      const then = subject === "quorum" ? LAST_KNOWN : "";
+      const failed = (error) => error.status !== 403 && [["bad", `The ${subject} cannot be asked (${error.message}). ${then}`]];
       found(subject, await call(`api/${subject}`, { signal }).then(judge, failed));
       await pause(10_000, signal);
     }
@@ -69,8 +72,10 @@ function ofBrokers({ offline, under_replicated }) {
 }
 
 function ofQuorum(quorum) {
-  const silent = quorum.members.filter((member) => member.votes && isSilent(quorum, member));
-  return silent.map(({ id }) => ["warn", `Voter ${id} of the quorum is silent.`]);
+  const voters = quorum.members.filter((member) => member.votes);
+  const silent = voters.filter((voter) => isSilent(quorum, voter));
+  const lost = 2 * silent.length >= voters.length && ["bad", `The quorum has no majority. ${LAST_KNOWN}`];
+  return [lost, ...silent.map(({ id }) => ["warn", `Voter ${id} of the quorum is silent.`])].filter(Boolean);
 }
 
 function ofDisks(disks) {

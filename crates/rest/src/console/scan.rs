@@ -87,7 +87,9 @@ impl Scan {
     /// Reads no more of these partitions.
     pub(super) fn give_up(&mut self, partitions: &[i32]) {
         let before = self.left.len();
-        partitions.iter().for_each(|index| drop(self.left.remove(index)));
+        for index in partitions {
+            self.left.remove(index);
+        }
         if self.left.len() < before {
             let kept = self.left.iter();
             let kept = kept.map(|(&index, stretch)| (TopicPartition::new(self.topic.clone(), index), StartAt::Offset(stretch.start)));

@@ -128,11 +128,13 @@ mod tests {
     /// For each offset of each partition the time of its record, if that matches.
     type Logs = Vec<Vec<Option<i64>>>;
 
-    /// All pages, where a step has time for `patience` offsets.
-    fn pages(logs: &Logs, newest_first: bool, span: i64, page: usize, patience: usize) -> Vec<(i32, i64)> {
+    /// All pages, where a step has time for `patience` offsets. As in the console, a step that runs out of time is followed by a shorter one.
+    fn pages(logs: &Logs, newest_first: bool, mut span: i64, page: usize, patience: usize) -> Vec<(i32, i64)> {
         let mut left: Stretches = (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
         let mut all = Vec::new();
+        let mut steps = 0..1000;
         while !left.is_empty() {
+            steps.next().expect("the search ends");
             let mut search = Search::new(left, newest_first, span, page);
             let mut unread = search.step().clone();
             for _ in 0..patience {
@@ -151,6 +153,9 @@ mod tests {
                 }
             }
             unread.retain(|_, stretch| !stretch.is_empty());
+            if !unread.is_empty() {
+                span = (span / 8).max(1);
+            }
             let (found, rest) = search.finish(&unread);
             assert!(found.len() <= page);
             all.extend(found.iter().map(|found| (found.partition, found.offset)));
@@ -164,9 +169,9 @@ mod tests {
         #[test]
         fn every_match_comes_once_and_in_the_order_of_its_partition(
             logs in prop::collection::vec(prop::collection::vec(prop::option::of(0..20i64), 0..40), 1..5),
-            newest_first: bool, span in 1..30usize, page in 1..6usize, spare in 0..80usize,
+            newest_first: bool, span in 1..30usize, page in 1..6usize, patience in 4..80usize,
         ) {
-            let found = pages(&logs, newest_first, span as i64, page, span + spare);
+            let found = pages(&logs, newest_first, span as i64, page, patience);
             for (index, log) in (0..).zip(&logs) {
                 let mut expected: Vec<i64> = (0..).zip(log).filter_map(|(offset, time)| time.map(|_| offset)).collect();
                 if newest_first {
