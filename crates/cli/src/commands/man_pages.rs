@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::{Command, Parser};
+use clap::{Arg, Command, Parser};
 use clap_mangen::Man;
 
 use crate::arguments::run_tool;
@@ -35,10 +35,24 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 /// The page of the command, and those of all below it.
 fn write(command: &Command, directory: &Path) -> std::io::Result<()> {
     // An empty date would be left out, and what follows it would move up.
-    let page = Man::new(command.clone())
+    let page = Man::new(command.clone().mut_args(with_aliases))
         .date("\"\"")
         .source(concat!("dohle ", env!("CARGO_PKG_VERSION")));
     page.manual("Dohle Manual").generate_to(directory)?;
     let mut shown = command.get_subcommands().filter(|command| !command.is_hide_set());
     shown.try_for_each(|command| write(command, directory))
+}
+
+/// The library leaves out the other names of a flag, which `--help` shows.
+fn with_aliases(flag: Arg) -> Arg {
+    let Some(aliases) = flag.get_visible_aliases().filter(|aliases| !aliases.is_empty()) else {
+        return flag;
+    };
+    let help = flag
+        .get_long_help()
+        .or(flag.get_help())
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let help = format!("{help} (also --{})", aliases.join(", --"));
+    flag.long_help(help)
 }
