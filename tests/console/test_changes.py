@@ -71,6 +71,15 @@ def test_a_key_of_a_broker_is_set_and_reset(console, how):
     expect(console.column("Configuration", 3)).to_have_text("default")
 
 
+def test_a_secret_is_not_set_to_nothing(console):
+    key = "ssl.key.password"
+    console.go("node", name=1, filter=key)
+    console.press(f"Change {key}")
+    for value, refused in [("", 1), (" ", 1), ("a secret", 0)]:
+        console.fill(value=value)
+        expect(console.dialog.locator("input:invalid")).to_have_count(refused)
+
+
 def test_a_refusal_stays_in_the_dialog_and_a_deletion_needs_the_name(console, node, topic):
     create(node.address, topic)
     console.go("topic", name=topic, tab="configs")

@@ -55,3 +55,26 @@ def test_rebalances_and_lag_are_shown_from_before_the_page_was_opened(console, n
     finally:
         first.close()
         second.close()
+
+
+def test_a_past_that_cannot_be_read_is_asked_for_again_after_a_minute(console, node, topic):
+    create(node.address, topic)
+    reader = consumer(node.address, topic)
+    reader.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
+    reader.close()
+    page, asked = console.page, []
+
+    def refuse(route):
+        asked.append(route)
+        route.fulfill(status=503, json={"error_code": 503, "message": "Not now."})
+
+    page.route(re.compile("/api/group/history"), refuse)
+    page.add_init_script("window.now = 0; performance.now = () => window.now")
+    console.go("group", name=topic)
+    expect(console.main).to_contain_text("Not now.")
+    for _ in range(2):
+        with page.expect_response(re.compile(r"/api/group\?")):
+            page.evaluate("dispatchEvent(new Event('changed'))")
+    assert len(asked) == 1
+    with page.expect_request(re.compile("/api/group/history")):
+        page.evaluate("window.now = 60000")

@@ -33,7 +33,9 @@ export function configs(type, name, parameters, signal) {
   const edit = (entry) => {
     const hint = h("span", null, meaning(entry.name, entry.value));
     const oninput = ({ target }) => (hint.textContent = meaning(entry.name, target.value));
-    const fields = field("Value", input("value", { value: entry.value, oninput }), hint);
+    // A secret is not told, so its field opens empty, and must not be sent so.
+    const secret = entry.is_sensitive && { required: true, pattern: ".*\\S.*", placeholder: "The new value" };
+    const fields = field("Value", input("value", { value: entry.value, oninput, ...secret }), hint);
     alter(entry, `Change ${entry.name}`, "Change", fields, ({ value }) => value.trim());
   };
   const reset = (entry) => {

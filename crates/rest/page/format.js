@@ -31,8 +31,10 @@ export function time(ms, withMillis = false) {
 
 /** Characters that are invisible, or that turn the text around them, as escapes. */
 export function visible(text) {
-  const hidden = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
-  return text.replace(hidden, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  const hidden = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028\u2029\p{Cf}]/gu;
+  // Beyond U+FFFF a character has two escapes, as in JSON.
+  const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return text.replace(hidden, (character) => character.split("").map(escaped).join(""));
 }
 
 /** `orders 0–2, 5; payments 1` of pairs of a topic and a partition. */

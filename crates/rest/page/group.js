@@ -11,6 +11,8 @@ import { hostOf, memberName, rebalances } from "./rebalances.js";
 import { numbers, table } from "./table.js";
 
 const SAMPLE_MS = 2000;
+/** The past may take a long scan, which is not begun again at once after it has failed. */
+const PAST_RETRY_MS = 60_000;
 const WINDOWS = [["15", "15 minutes"], ["60", "1 hour"], ["360", "6 hours"], ["1440", "24 hours"]];
 
 export function group(parameters, signal) {
@@ -18,7 +20,7 @@ export function group(parameters, signal) {
   const [summary, timeline, source] = [h("div"), h("div", { class: "card past", tabindex: 0 }), h("p", { class: "muted" })];
   const plot = chart("Lag over time");
   const minutes = select("minutes", "Time shown", WINDOWS, "60");
-  const past = { lag: [], generations: [], next: undefined, minutes: null, lacking: null };
+  const past = { lag: [], generations: [], next: undefined, minutes: null, lacking: null, retryAt: 0 };
   // Samples of the lag and changes of the members, as this page has seen them.
   let [samples, seen, now] = [[], [], null];
   const [partitions, members] = [partitionTable(() => now), memberTable()];
@@ -32,7 +34,7 @@ export function group(parameters, signal) {
       const generations = isNew ? told.generations : [...past.generations, ...told.generations].slice(-100);
       Object.assign(past, { generations, next: told.next, minutes: asked, lacking: null }, isNew && { lag: told.lag });
     } catch (error) {
-      past.lacking = error;
+      Object.assign(past, { lacking: error, retryAt: error.status === 403 ? Infinity : performance.now() + PAST_RETRY_MS });
     }
     draw();
   }
@@ -63,7 +65,7 @@ export function group(parameters, signal) {
     partitions.set(now.partitions);
     members.set(now.members);
     draw();
-    if (past.lacking?.status !== 403) reading ??= readPast().then(() => (reading = null));
+    if (performance.now() >= past.retryAt) reading ??= readPast().then(() => (reading = null));
   };
   minutes.addEventListener("change", () => dispatchEvent(new Event("changed")));
   const lag = section("Lag", h("div", { class: "card plot" }, h("div", { class: "tools" }, plot.reading, minutes), plot.node, source));
