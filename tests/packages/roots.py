@@ -15,6 +15,7 @@ import zlib
 from harness.node import ROOT
 
 WAIT_S = 120
+BOOTSTRAP_TRIES = 3
 NAME = f"dohle-test-{os.getpid()}"
 # myhostname is a module that a static glibc must not load.
 BESIDE_ESSENTIAL = "systemd,passwd,libnss-myhostname"
@@ -69,7 +70,9 @@ def debian(scratch):
         partial = made.with_suffix(".partial.tar")
         options = ["--quiet", "--variant=essential", f"--include={BESIDE_ESSENTIAL}"]
         command = [*in_memory(scratch, "export TMPDIR=$PWD"), "mmdebstrap", *options, release, partial, *sources]
-        subprocess.run(command, check=True, stdin=subprocess.DEVNULL)
+        # It needs the network, which may fail for a moment.
+        statuses = (subprocess.run(command, check=False, stdin=subprocess.DEVNULL).returncode for _ in range(BOOTSTRAP_TRIES))
+        assert 0 in statuses, f"mmdebstrap has failed {BOOTSTRAP_TRIES} times"
         partial.rename(made)
     return made
 
