@@ -1,4 +1,5 @@
-//! What runs in the process of a node where its configuration asks for it: the REST proxy (`rest.listeners`), and an agent (`agent.config`).
+//! What runs in the process of a node where its configuration asks for it: the REST proxy (`rest.listeners`), the console
+//! (`console.listener`), and an agent (`agent.config`).
 
 use std::path::Path;
 
@@ -11,6 +12,7 @@ use dohle_rest::{RestConfig, RestServer};
 #[derive(Default)]
 pub(crate) struct Beside {
     rest: Option<RestServer>,
+    console: Option<RestServer>,
     agent: Option<AgentBeside>,
 }
 
@@ -24,6 +26,14 @@ impl Companion for Beside {
             let server = RestServer::start(config).await;
             self.rest = Some(server.map_err(|error| format!("rest.listeners: {error}"))?);
         }
+        if let Some(settings) = config.console() {
+            let mut properties = Properties::default();
+            properties.set("bootstrap.servers", bootstrap);
+            settings.into_iter().for_each(|(key, value)| properties.set(key, value));
+            let config = RestConfig::of_console(&properties).map_err(|error| format!("console.{error}"))?;
+            let server = RestServer::start(config).await;
+            self.console = Some(server.map_err(|error| format!("console.listener: {error}"))?);
+        }
         if let Some((file, name)) = config.agent() {
             self.agent = Some(AgentBeside::start(Path::new(file), name, bootstrap));
         }
@@ -34,7 +44,7 @@ impl Companion for Beside {
         if let Some(agent) = self.agent {
             agent.shutdown().await;
         }
-        if let Some(server) = self.rest {
+        for server in self.console.into_iter().chain(self.rest) {
             server.shutdown().await;
         }
     }
