@@ -1,8 +1,10 @@
-"""A real OpenSearch and a real HBase: the sink that writes to each, and what has arrived."""
+"""A real OpenSearch, HBase and HDFS: the sink that writes to each, and what has arrived."""
 
 import base64
+import getpass
 import subprocess
 import time
+import urllib.parse
 
 import requests
 
@@ -76,3 +78,26 @@ class HBase(Destination):
         scanner = self.ask("PUT", f"/{table}/scanner", {"batch": PAGE}).headers["Location"].removeprefix(self.address)
         while (page := self.ask("GET", scanner)).status_code == 200:
             yield from (base64.b64decode(cell["$"]).decode() for row in page.json()["Row"] for cell in row["Cell"])
+
+
+class Hdfs(Destination):
+    name = "hdfs"
+
+    def file(self, method, path, operation):
+        return self.ask(method, f"/webhdfs/v1{urllib.parse.quote(path)}?op={operation}&user.name={getpass.getuser()}")
+
+    def files(self, folder):
+        """The lengths of all files below it, by path."""
+        found = {}
+        for entry in self.file("GET", folder, "LISTSTATUS").json()["FileStatuses"]["FileStatus"]:
+            path = f"{folder}/{entry['pathSuffix']}"
+            found |= self.files(path) if entry["type"] == "DIRECTORY" else {path: entry["length"]}
+        return found
+
+    def content(self, path):
+        return self.file("GET", path, "OPEN").content.decode()
+
+    def text(self, pattern):
+        """The lines of files of any form, as Hadoop's shell reads them."""
+        command = [ROOT / "tests/servers/hdfs", "dfs", self.folder, "-text", pattern]
+        return subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout.decode().splitlines()

@@ -110,6 +110,9 @@ pub(crate) const BULK_PAUSE: Duration = Duration::from_millis(100);
 /// How often it is looked whether a file in HDFS is to be closed.
 pub(crate) const FILES_LOOKED_AT_EVERY: Duration = Duration::from_secs(1);
 
+/// Files in HDFS that a failed attempt may have begun, and that are still to be removed.
+pub(crate) const EMPTY_FILES_REMEMBERED_MAX: usize = 100;
+
 /// Longest path of a file, as in HDFS, and longest name of an object, as in S3.
 pub(crate) const FILE_NAME_BYTES_MAX: usize = 8000;
 pub(crate) const OBJECT_KEY_BYTES_MAX: usize = 1024;

@@ -23,10 +23,13 @@ use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
 use crate::zone::now_ms;
 use file::{Files, Rules};
-use web::WebHdfs;
+use web::{Cause, WebHdfs};
 
-/// Of the name node's HTTP, in Hadoop 3.
+/// Of the name node's HTTP and HTTPS, in Hadoop 3.
 const PORT: u16 = 9870;
+const ENCRYPTED_PORT: u16 = 9871;
+
+const NO_COLONS: &str = "names in HDFS have no colons";
 
 struct Hdfs {
     names: FileNames,
@@ -55,7 +58,6 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         "callTimeout",
         "closeTries",
         "retryInterval",
-        "maxOpenFiles",
     ] {
         settings.optional(&format!("hdfs.{key}"));
     }
@@ -71,7 +73,6 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
             "it must be hdfs://HOST/FOLDER, or s3a://BUCKET/FOLDER for any store with the API of S3",
         );
     }
-    // The address in a path is of another protocol, but of the same host.
     let (host, folder) = match path.split_once("://") {
         Some((_, rest)) => rest
             .split_once('/')
@@ -81,9 +82,10 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     let web = if settings.optional("webhdfs").is_some() || host.is_empty() {
         HttpClient::read(settings, "webhdfs", PORT, 30_000)
     } else {
-        let host = host.rsplit_once(':').map_or(host, |(host, _)| host).to_owned();
-        HttpClient::of_names(settings, "hdfs.path", &[host], PORT, 30_000)
+        let (server, port) = name_node(&path, host);
+        HttpClient::of_names(settings, "hdfs.path", &[server], port, 30_000)
     };
+    refuse_colons(settings, &folder);
     let user = settings
         .optional("hdfs.proxyUser")
         .unwrap_or_else(|| std::env::var("USER").unwrap_or_else(|_| "flume".to_owned()));
@@ -98,21 +100,53 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     }))
 }
 
+/// Where WebHDFS is by a path and its `HOST[:PORT]`, and the port unless that names one.
+fn name_node(path: &str, host: &str) -> (String, u16) {
+    match path.split_once("://").map(|(scheme, _)| scheme) {
+        Some("webhdfs") => (format!("http://{host}"), PORT),
+        Some("swebhdfs") => (format!("https://{host}"), ENCRYPTED_PORT),
+        // The port is that of another protocol.
+        _ => (host.rsplit_once(':').map_or(host, |(host, _)| host).to_owned(), PORT),
+    }
+}
+
+/// Every event would be a dead letter.
+fn refuse_colons(settings: &mut Settings, folder: &str) {
+    let parts = ["hdfs.filePrefix", "hdfs.fileSuffix", "hdfs.inUsePrefix", "hdfs.inUseSuffix"].map(|key| (key, settings.text_or(key, "")));
+    for (key, text) in parts.into_iter().chain([("hdfs.path", folder.to_owned())]) {
+        if text.contains(':') {
+            settings.refuse(key, NO_COLONS);
+        }
+    }
+}
+
 impl Sink for Hdfs {
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             if self.closer.is_none() {
                 self.closer = Some(close_in_time(self.files.clone()));
             }
-            let (by_file, delivered) = self.names.share_out(batch, now_ms());
+            let (by_file, mut delivered) = self.names.share_out(batch, now_ms());
             for (name, places) in by_file {
-                let events = places.into_iter().map(|place| &batch[place]);
+                let mut refuse = |reason: String| delivered.refused.extend(places.iter().map(|place| (*place, reason.clone())));
+                if name.contains(':') {
+                    refuse(format!("{name}: {NO_COLONS}"));
+                    continue;
+                }
+                let events = places.iter().map(|place| &batch[*place]);
                 let events: Vec<&Taken> = events.filter(|taken| !self.arrived.contains(&taken.id)).collect();
                 if events.is_empty() {
                     continue;
                 }
-                self.files.lock().await.append(&name, &events).await?;
-                self.arrived.extend(events.iter().map(|taken| taken.id.clone()));
+                let mut files = self.files.lock().await;
+                match files.append(&name, &events).await {
+                    Ok(()) => self.arrived.extend(events.iter().map(|taken| taken.id.clone())),
+                    Err(trouble) if trouble.cause == Cause::BadName => {
+                        files.forget(&name);
+                        refuse(trouble.failure.to_string());
+                    }
+                    Err(trouble) => return Err(trouble.failure),
+                }
             }
             self.arrived.clear();
             Ok(delivered)

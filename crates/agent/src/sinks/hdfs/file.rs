@@ -1,13 +1,13 @@
 //! The files that are being written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::web::WebHdfs;
+use super::web::{Cause, Trouble, WebHdfs};
 use crate::event::Taken;
-use crate::failure::Failure;
+use crate::limits::EMPTY_FILES_REMEMBERED_MAX;
 use crate::settings::Settings;
 use crate::sinks::file_form::Form;
 use crate::zone::now_ms;
@@ -21,6 +21,8 @@ pub(super) struct Rules {
     idle_max: Option<Duration>,
     bytes_max: Option<u64>,
     events_max: Option<usize>,
+    /// Files that are written at the same time.
+    open_max: usize,
 }
 
 impl Rules {
@@ -42,6 +44,7 @@ impl Rules {
             idle_max: limited(settings.seconds("hdfs.idleTimeout", 0)),
             bytes_max: (bytes_max > 0).then_some(bytes_max),
             events_max: (events_max > 0).then_some(events_max),
+            open_max: settings.number("hdfs.maxOpenFiles", 5000, 1..=usize::MAX),
         }
     }
 }
@@ -52,8 +55,8 @@ pub(super) struct Files {
     form: Form,
     /// By folder and beginning of the name.
     open: BTreeMap<String, Written>,
-    /// Closed, but not under their last names yet.
-    unnamed: Vec<Written>,
+    /// They get no more events, and are not as they should stay yet.
+    closed: VecDeque<Written>,
     /// Stands in the name of the last file.
     last_number: i64,
     /// Stands there, too: other agents write into the same folders at the same time.
@@ -64,14 +67,16 @@ struct Written {
     /// While it is written, and then.
     in_use: String,
     name: String,
-    /// Bytes of whole batches.
+    /// Bytes of the batches that were acknowledged.
     length: u64,
     events: usize,
     since: Instant,
     changed: Instant,
-    is_there: bool,
-    /// An append has failed, or nobody has waited for its end: there may be more in the file than is known.
+    /// A write has failed, or nobody has waited for its end: there may be more in the file than is known, now or later. It gets no further
+    /// events, since a data node that wakes up may still carry that write out.
     is_doubtful: bool,
+    /// The log has said that it keeps its name.
+    is_told: bool,
 }
 
 impl Files {
@@ -81,73 +86,93 @@ impl Files {
             rules,
             form,
             open: BTreeMap::new(),
-            unnamed: Vec::new(),
+            closed: VecDeque::new(),
             last_number: 0,
             token: Uuid::new_v4().simple().to_string()[..8].to_owned(),
         }
     }
 
     /// Returns when the file system has all of them.
-    pub(super) async fn append(&mut self, name: &str, events: &[&Taken]) -> Result<(), Failure> {
-        self.last_number = now_ms().max(self.last_number + 1);
-        let (rules, number) = (&self.rules, format!("{}-{}", self.last_number, self.token));
-        let file = self
-            .open
-            .entry(name.to_owned())
-            .or_insert_with(|| Written::new(name, &number, rules));
-        let content = self.form.write(events, !file.is_there)?;
-        let length = content.len() as u64;
-        if file.is_there {
-            file.settle(&mut self.web).await?;
-            file.is_doubtful = true;
-            self.web.append(&file.in_use, content).await?;
-            file.is_doubtful = false;
-        } else {
-            // What an attempt before this one may have left is replaced.
-            self.web.create(&file.in_use, content).await?;
-            file.is_there = true;
+    pub(super) async fn append(&mut self, name: &str, events: &[&Taken]) -> Result<(), Trouble> {
+        if self.open.get(name).is_some_and(|file| file.is_doubtful) {
+            self.close(name);
         }
+        if !self.open.contains_key(name) {
+            self.begin(name);
+        }
+        let file = self.open.get_mut(name).expect("it was begun");
+        let content = self.form.write(events, file.events == 0)?;
+        let length = content.len() as u64;
+        file.is_doubtful = true;
+        if file.events == 0 {
+            self.web.create(&file.in_use).await?;
+        }
+        self.web.append(&file.in_use, content).await?;
+        file.is_doubtful = false;
         file.length += length;
         file.events += events.len();
         file.changed = Instant::now();
         if file.is_full(&self.rules) {
-            self.close(name).await;
+            self.close(name);
+            self.finish_closed().await;
         }
         Ok(())
     }
 
-    pub(super) async fn close_due(&mut self) {
-        let due: Vec<String> = self
-            .open
-            .iter()
-            .filter(|(_, file)| file.is_over(&self.rules))
-            .map(|(name, _)| name.clone())
-            .collect();
-        for name in due {
-            self.close(&name).await;
+    fn begin(&mut self, name: &str) {
+        if self.open.len() >= self.rules.open_max {
+            let oldest = self.open.iter().min_by_key(|(_, file)| file.changed);
+            self.close(&oldest.map(|(name, _)| name.clone()).unwrap_or_default());
         }
-        self.name_all().await;
+        self.last_number = now_ms().max(self.last_number + 1);
+        let number = format!("{}-{}", self.last_number, self.token);
+        self.open.insert(name.to_owned(), Written::new(name, &number, &self.rules));
+    }
+
+    /// No file of this name can be made, so there is nothing to clear away.
+    pub(super) fn forget(&mut self, name: &str) {
+        if self.open.get(name).is_some_and(|file| file.events == 0) {
+            self.open.remove(name);
+        }
+    }
+
+    pub(super) async fn close_due(&mut self) {
+        let due = self.open.iter().filter(|(_, file)| file.is_doubtful || file.is_over(&self.rules));
+        for name in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.close(&name);
+        }
+        self.finish_closed().await;
     }
 
     pub(super) async fn close_all(&mut self) {
-        let open: Vec<String> = self.open.keys().cloned().collect();
-        for name in open {
-            self.close(&name).await;
-        }
-        self.name_all().await;
+        self.closed.extend(std::mem::take(&mut self.open).into_values());
+        self.finish_closed().await;
     }
 
-    async fn close(&mut self, name: &str) {
-        self.unnamed.extend(self.open.remove(name).filter(|file| file.is_there));
-        self.name_all().await;
+    fn close(&mut self, name: &str) {
+        // In an outage each attempt leaves one without events.
+        let has_room = self.closed.len() < EMPTY_FILES_REMEMBERED_MAX;
+        self.closed
+            .extend(self.open.remove(name).filter(|file| file.events > 0 || has_room));
     }
 
-    /// Gives closed files their last names. What does not succeed is tried again.
-    async fn name_all(&mut self) {
-        for mut file in std::mem::take(&mut self.unnamed) {
-            if let Err(failure) = file.rename(&mut self.web).await {
-                tracing::warn!("{} keeps its name for now: {failure}", file.in_use);
-                self.unnamed.push(file);
+    /// What does not succeed is tried again the next time.
+    async fn finish_closed(&mut self) {
+        for _ in 0..self.closed.len() {
+            let file = &mut self.closed[0];
+            // One that is missing was removed by somebody, or the answer to its renaming was lost.
+            let trouble = file.finish(&mut self.web).await.err();
+            let Some(trouble) = trouble.filter(|trouble| !matches!(trouble.cause, Cause::Missing | Cause::BadName)) else {
+                self.closed.pop_front();
+                continue;
+            };
+            if file.events > 0 && !std::mem::replace(&mut file.is_told, true) {
+                tracing::warn!("{} keeps its name for now: {}", file.in_use, trouble.failure);
+            }
+            self.closed.rotate_left(1);
+            // The others would wait as long in vain.
+            if trouble.cause == Cause::NoAnswer {
+                return;
             }
         }
     }
@@ -164,8 +189,8 @@ impl Written {
             events: 0,
             since: Instant::now(),
             changed: Instant::now(),
-            is_there: false,
             is_doubtful: false,
+            is_told: false,
         }
     }
 
@@ -178,19 +203,16 @@ impl Written {
         is_old || rules.idle_max.is_some_and(|max| self.changed.elapsed() >= max)
     }
 
-    /// Takes back what a failed append has left.
-    async fn settle(&mut self, web: &mut WebHdfs) -> Result<(), Failure> {
+    /// Takes back what a failed write has left, and gives the file its last name.
+    async fn finish(&mut self, web: &mut WebHdfs) -> Result<(), Trouble> {
+        if self.events == 0 {
+            return web.delete(&self.in_use).await;
+        }
         if self.is_doubtful {
-            if web.length(&self.in_use).await? > self.length {
-                web.truncate(&self.in_use, self.length).await?;
-            }
+            // Whatever length it seems to have: that of a file whose writer has died lacks the last block.
+            web.truncate(&self.in_use, self.length).await?;
             self.is_doubtful = false;
         }
-        Ok(())
-    }
-
-    async fn rename(&mut self, web: &mut WebHdfs) -> Result<(), Failure> {
-        self.settle(web).await?;
         if self.in_use == self.name {
             return Ok(());
         }
