@@ -2,6 +2,7 @@
 
 import contextlib
 import subprocess
+import time
 
 import pytest
 from confluent_kafka import Producer
@@ -14,6 +15,10 @@ from transactional_producers import TIMEOUT_S, Aiokafka, Java, KafkaPython, Libr
 
 # Until a batch is sent again. On a machine that stands still for so long, the abort finds none that waits.
 BACKOFF_MS = 2000
+# The node refuses connections from there.
+UNWANTED = "127.0.0.2"
+# A client without a connection is gone before.
+GONE_S = 17
 
 
 class Door:
@@ -33,6 +38,7 @@ def doors(tmp_path):
     node.settings = {
         "listeners": ",".join([own, *(f"{door.name}://127.0.0.1:{door.port}" for door in doors)]),
         "advertised.listeners": ",".join([own, *(f"{door.name}://{door.address}" for door in doors)]),
+        "max.connections.per.ip.overrides": f"{UNWANTED}:0",
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT,OTHER:PLAINTEXT,CONTROLLER:PLAINTEXT",
     }
     try:
@@ -124,6 +130,23 @@ def test_who_is_gone_loses_its_transaction_and_who_comes_back_does_not(doors):
         eventually(lambda: list(read_back(node.address, "t", 1).values()) == ["living"] * len(living))
 
 
+def test_who_is_kept_out_by_a_limit_is_not_gone(doors):
+    node, door, _ = doors
+    producer = Librdkafka(door.address, "x", **{"reconnect.backoff.max.ms": 500})
+    producer.init()
+    producer.begin()
+    producer.send("t", "kept")
+    eventually(lambda: written(node) == 1)
+    door.relay.source = UNWANTED
+    door.relay.hang_up()
+    # What must not happen has no event.
+    time.sleep(GONE_S)
+    assert "connection refused" in node.log() and states(node) == {"x": "Ongoing"}
+    door.relay.source = "127.0.0.1"
+    producer.commit()
+    eventually(lambda: list(read_back(node.address, "t", 1).values()) == ["kept"])
+
+
 @pytest.mark.parametrize("count", [1, 2], ids=["as large", "larger"])
 def test_librdkafka_goes_on_after_an_abort_that_drops_a_batch_which_was_written(doors, count):
     """It gives the numbers of that batch to the next one. In the same epoch, one as large would pass for a duplicate, and a larger one end the producer."""
@@ -139,6 +162,7 @@ def test_librdkafka_goes_on_after_an_abort_that_drops_a_batch_which_was_written(
     connections = door.relay.connections
     door.relay.lose_answer_to(b"written")
     producer.produce("t", "written")
+    eventually(lambda: written(node) == 2)
     # It has noticed.
     eventually(lambda: door.relay.connections > connections)
     producer.abort_transaction(TIMEOUT_S)

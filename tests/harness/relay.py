@@ -15,6 +15,8 @@ class Relay:
         self._listener = socket.create_server(("127.0.0.1", self.port))
         self._passes = threading.Event()
         self.connections = 0
+        # The address on loopback from which `target` sees them come.
+        self.source = "127.0.0.1"
         self._open, self._deaf, self._fateful = set(), set(), None
         self.go_on()
         threading.Thread(target=self._accept, daemon=True).start()
@@ -46,7 +48,8 @@ class Relay:
                 self.connections += 1
 
     def _serve(self, near):
-        with near, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self._target)) as far:
+        target, source = ("127.0.0.1", self._target), (self.source, 0)
+        with near, contextlib.suppress(OSError), socket.create_connection(target, source_address=source) as far:
             self._open.add(near)
             back = threading.Thread(target=self._copy, args=(far, near), daemon=True)
             back.start()

@@ -216,6 +216,10 @@ impl Service for BrokerState {
         begin(self, connection, request, begun)
     }
 
+    fn keeps_out(&self) {
+        self.clients.keep_out();
+    }
+
     async fn closed(self: Arc<BrokerState>, connection: Arc<ConnectionInfo>) {
         self.clients.lose(&connection);
         let heard_of = connection.heard_of.lock().take();

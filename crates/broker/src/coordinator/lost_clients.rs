@@ -2,10 +2,11 @@
 //!
 //! Only software is judged that connects again as soon as it has lost a connection, even if it has nothing to say ([`ClientSoftware`]). Other software may
 //! live without a connection, and is waited for. In doubt a client is connected: when another one with its `client.id` may be it, when a broker does not
-//! answer, and when its coordinator has moved since it spoke.
+//! answer, while this one keeps connections out, and when its coordinator has moved since it spoke.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use dohle_client::ClientError;
 use dohle_coordinator::txn::TxnRequest;
@@ -26,6 +27,8 @@ pub(crate) struct LostClients {
     connected: Arc<ConnectedClients>,
     /// Those of which a connection has ended a moment ago.
     lost: Mutex<Vec<Lost>>,
+    /// How often this broker has not let a connection in.
+    kept_out: AtomicU64,
     node: Arc<ReplicaNode>,
     transactions: Arc<TransactionCoordinator>,
     links: NodeLinks,
@@ -50,6 +53,7 @@ impl LostClients {
         LostClients {
             connected: Arc::default(),
             lost: Mutex::default(),
+            kept_out: AtomicU64::new(0),
             node,
             transactions,
             links,
@@ -83,12 +87,18 @@ impl LostClients {
         }
     }
 
+    /// Somebody was not let in, who may be one of those that are missed.
+    pub(crate) fn keep_out(&self) {
+        self.kept_out.fetch_add(1, Ordering::Relaxed);
+    }
+
     pub(crate) fn is_connected(&self, client_id: &str) -> bool {
         self.connected.have(client_id)
     }
 
     /// Looks for those that are lost by then, until each is found, or gone, or has no transaction open any more.
     async fn look_for_lost(&self) {
+        let mut kept_out = self.kept_out.load(Ordering::Relaxed);
         tokio::time::sleep(limits::LOST_CLIENT_PAUSE).await;
         let mut lost = std::mem::take(&mut *self.lost.lock());
         let mut looks = 0;
@@ -106,6 +116,10 @@ impl LostClients {
                     tracing::debug!(%error, "it is not known which clients are connected elsewhere");
                     looks = 0;
                 }
+            }
+            let kept_out_before = std::mem::replace(&mut kept_out, self.kept_out.load(Ordering::Relaxed));
+            if kept_out != kept_out_before {
+                looks = 0;
             }
             if looks == limits::LOOKS_FOR_CLIENT {
                 return lost.into_iter().for_each(|client| self.give_up(client));

@@ -59,6 +59,7 @@ impl<S: Service> Acceptor<S> {
                     self.accept(stream, peer_addr).await;
                 }
                 Err(error) => {
+                    self.service.keeps_out();
                     if self.services.complaints.is_news("cannot accept a connection") {
                         tracing::warn!(listener = %self.listener.name, %error, "cannot accept a connection");
                     }
@@ -73,6 +74,7 @@ impl<S: Service> Acceptor<S> {
         let connections = &self.services.counts;
         let max = || self.services.settings.load().connections_max;
         while !self.listener.is_controller && connections.in_all() >= max() {
+            self.service.keeps_out();
             let what = "connections wait, for max.connections are open";
             if self.services.complaints.is_news(what) {
                 tracing::warn!(peer = %peer_addr, listener = %self.listener.name, "{what}");
@@ -83,6 +85,7 @@ impl<S: Service> Acceptor<S> {
 
     /// Closes a connection after a while, which slows down a client that would try again at once.
     fn refuse_for_rate(&self, stream: TcpStream, peer_addr: SocketAddr) {
+        self.service.keeps_out();
         let what = "connection refused: its address is over its connection_creation_rate";
         if self.services.complaints.deserves_a_line(what, peer_addr.ip()) {
             tracing::warn!(peer = %peer_addr, listener = %self.listener.name, "{what}");
@@ -106,6 +109,7 @@ impl<S: Service> Acceptor<S> {
             of_all.max(own.map(|rate| quotas.connection_at(Some(name), *rate)))
         };
         if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+            self.service.keeps_out();
             let what = "connections wait, for they come faster than max.connection.creation.rate";
             if self.services.complaints.is_news(what) {
                 tracing::warn!(listener = %name, "{what}");
@@ -136,6 +140,7 @@ impl<S: Service> Acceptor<S> {
         let counted = match counted {
             Ok(counted) => counted,
             Err(reason) => {
+                self.service.keeps_out();
                 let is_worth_a_line = match reason {
                     TooManyConnections::ForOpenFiles(_) => self.services.complaints.is_news("connection refused for want of open files"),
                     TooManyConnections::FromAddress(_) => self.services.complaints.deserves_a_line("connection refused", peer_addr.ip()),

@@ -18,6 +18,9 @@ pub(crate) trait Service: Send + Sync + 'static {
         begun: Instant,
     ) -> Result<(ApiKey, ReplyFuture), RefusedRequest>;
 
+    /// A limit has refused a connection, or lets those that want one wait. Said again every second while they wait.
+    fn keeps_out(&self);
+
     /// A connection has ended. This may be given up at any point when the node stops.
     fn closed(self: Arc<Self>, connection: Arc<ConnectionInfo>) -> impl Future<Output = ()> + Send;
 }
