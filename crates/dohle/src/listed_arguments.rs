@@ -30,10 +30,16 @@ pub(crate) fn hide_secrets() {
     }
 }
 
-/// Each argument has stars from its first secret on. Zeros stand between them.
+/// Each argument has stars from its first secret on. Zeros stand between them. The one behind `addauth SCHEME` of keeper's shell is all secret.
 fn masked(listed: &[u8]) -> Vec<u8> {
     let mut masked = listed.to_vec();
-    for argument in masked.split_mut(|byte| *byte == 0) {
+    let mut login = None;
+    for (place, argument) in masked.split_mut(|byte| *byte == 0).enumerate() {
+        if argument == b"addauth" {
+            login = Some(place + 2);
+        } else if login == Some(place) {
+            argument.fill(b'*');
+        }
         let lower = argument.to_ascii_lowercase();
         let is_secret = |start: &usize| SECRETS.iter().any(|name| lower[..*start].ends_with(name.as_bytes()));
         if let Some(start) = (0..lower.len()).find(is_secret) {
@@ -67,5 +73,6 @@ mod tests {
         let hidden =
             "dohle\0--set\0node.id=2\0--set=ssl.key.Password=**\0SCRAM-SHA-256=[name=a,password=**\0sasl.jaas.config=***\0password=\0";
         assert_eq!(masked(listed.as_bytes()), hidden.as_bytes());
+        assert_eq!(masked(b"shell\0addauth\0digest\0a:b\0x\0"), b"shell\0addauth\0digest\0***\0x\0");
     }
 }

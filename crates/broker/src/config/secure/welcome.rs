@@ -11,6 +11,7 @@ use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dohle_client::{ClientError, Connection, ConnectionConfig, Security};
+use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest;
 use dohle_tls::{ClientTls, TlsSettings};
 
@@ -132,6 +133,12 @@ async fn ask(address: &str, ticket: &str, config: &ConnectionConfig) -> Result<O
         ..SaslAuthenticateRequest::default()
     };
     let answer = Connection::open(address, config.clone()).await?.call(&request).await?;
+    if answer.error_code != ErrorCode::SaslAuthenticationFailed.code() {
+        ClientError::check(
+            answer.error_code,
+            Some(format!("{address} takes no tickets: upgrade the controllers first")),
+        )?;
+    }
     Ok(str::from_utf8(&answer.auth_bytes).ok().and_then(Secrets::parse))
 }
 
