@@ -12,7 +12,7 @@ use super::dialect::Generation;
 use super::failure::{Failure, answer};
 use super::leaders::TRANSACTION_STATE;
 use super::producer::Producer;
-use super::stage::{LONG, SHORT, Stage};
+use super::stage::{LONG, LONGEST, SHORT, Stage};
 
 /// Producers that are at work when it happens.
 const PRODUCERS: usize = 4;
@@ -80,7 +80,8 @@ pub(super) async fn damaged_snapshot(stage: Stage) -> Trial {
     };
     let (assignment, tp) = (replicated(&stage.brokers().await?), stage.partition(0));
     stage.set_up(assignment.clone()).await?;
-    let mut producer = stage.producer("a", LONG).await?;
+    // One transaction stays open while each replica starts and catches up.
+    let mut producer = stage.producer("a", (stage.patience * 6).clamp(LONG, LONGEST)).await?;
     producer.write(0, "committed").await?;
     producer.commit().await?;
     producer.write(0, "aborted").await?;

@@ -19,6 +19,9 @@ pub(super) const SHORT: Duration = Duration::from_secs(6);
 /// One that must not end by itself has so much time.
 pub(super) const LONG: Duration = Duration::from_secs(120);
 
+/// The default of `transaction.max.timeout.ms`.
+pub(super) const LONGEST: Duration = Duration::from_secs(15 * 60);
+
 #[derive(Clone)]
 pub(crate) struct Stage {
     pub(crate) admin: Admin,
