@@ -36,6 +36,7 @@ def test_words_admin_server_and_prometheus_count_the_same(make_ensemble, connect
 def test_the_nodes_of_a_test_cluster_register_with_its_keeper(tmp_path, connect):
     port = free_port()
     options = ["--nodes", "1", "--port", str(free_ports(2)), "--keeper", "--keeper-port", str(port)]
+    options += ["--console-port", str(free_port()), "--metrics-port", str(free_port())]
     options += ["--set", f"zookeeper.connect=localhost:{port}"]
     with subprocess.Popen([BINARY, "dev", *options], cwd=tmp_path, stdin=subprocess.DEVNULL) as cluster:
         try:

@@ -23,8 +23,6 @@ use crate::limits::{DEV_LINES_AHEAD, DEV_NODES_MAX};
 use crate::stop_signal::{Asked, stop_signal};
 use http_ports::HttpPorts;
 
-const USUAL_PORT: u16 = 9092;
-
 /// Run a cluster of several nodes on this machine, until Ctrl-C.
 #[derive(Debug, Parser)]
 #[command(name = "dohle dev", version)]
@@ -36,12 +34,12 @@ struct DevArgs {
     #[arg(long, value_name = "DIR", default_value = "./dohle-dev")]
     data_dir: PathBuf,
     /// Where clients reach the first node; its controller takes the next port, then comes the second node
-    #[arg(long, value_name = "PORT", default_value_t = USUAL_PORT)]
+    #[arg(long, value_name = "PORT", default_value_t = 9092)]
     port: u16,
-    /// Where browsers reach the console of the first node; the others take the next ports [default: 8080, or free ones]
+    /// Where browsers reach the console of the first node; the others take the next ports [default: the first free ones from 9480 on]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     console_port: Option<u16>,
-    /// Where the first node serves /metrics and /health; the others take the next ports [default: 9404, or free ones]
+    /// Where the first node serves /metrics and /health; the others take the next ports [default: the first free ones from 9404 on]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     metrics_port: Option<u16>,
     /// A configuration key for all nodes, also several times

@@ -8,8 +8,15 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, ChildStdout};
 
-/// Two for each node.
-pub(crate) const PORTS: u16 = 6;
+/// Four for each node: broker and controller in turns, then the consoles, then the metrics.
+pub(crate) const PORTS: u16 = 12;
+
+/// Three nodes on the [`PORTS`] from `port` on. The usual ports are not the tests' to take.
+pub(crate) fn start_dev(data: &str, port: u16) -> Child {
+    let [port, console, metrics] = [port, port + 6, port + 9].map(|port| port.to_string());
+    let ports = ["--port", &port, "--console-port", &console, "--metrics-port", &metrics];
+    start(&[&["dev", "--data-dir", data], &ports[..]].concat())
+}
 
 pub(crate) fn wait_for(lines: &mut BufReader<ChildStdout>, wanted: &str) -> String {
     let mut seen = String::new();
@@ -44,7 +51,7 @@ fn three_nodes_form_a_cluster_and_stop_together() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().to_str().unwrap();
     let port = free_ports(PORTS);
-    let mut dev = start(&["dev", "--data-dir", data, "--port", &port.to_string()]);
+    let mut dev = start_dev(data, port);
     let mut lines = BufReader::new(dev.stdout.take().unwrap());
     let ready = wait_for(&mut lines, " nodes are ready at ");
     let bootstrap = format!("localhost:{port},localhost:{},localhost:{}", port + 2, port + 4);
@@ -82,7 +89,7 @@ fn nothing_is_left_running_when_its_terminal_closes_or_it_is_killed() {
     for signal in [Signal::HUP, Signal::KILL] {
         let folder = tempfile::tempdir().unwrap();
         let port = free_ports(PORTS);
-        let mut dev = start(&["dev", "--data-dir", folder.path().to_str().unwrap(), "--port", &port.to_string()]);
+        let mut dev = start_dev(folder.path().to_str().unwrap(), port);
         let mut lines = BufReader::new(dev.stdout.take().unwrap());
         wait_for(&mut lines, " nodes are ready at ");
         kill_process(Pid::from_child(&dev), signal).unwrap();
@@ -105,7 +112,7 @@ fn a_node_that_does_not_start_stops_all() {
     let data = folder.path().to_str().unwrap();
     let port = free_ports(PORTS);
     std::fs::write(folder.path().join("node-2"), "no directory").unwrap();
-    let text = run(&["dev", "--data-dir", data, "--port", &port.to_string()]).failed();
+    let text = finish(start_dev(data, port)).failed();
     assert!(text.contains("It did not start, the others are stopped"), "{text}");
     assert!((1..=3).all(|node| text.contains(&format!("node {node} ended: "))), "{text}");
 }

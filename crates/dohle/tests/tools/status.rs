@@ -1,9 +1,9 @@
 //! `status`: a node that is well, one that hides something, a cluster that has lost one of three nodes, and nobody there.
 #![allow(clippy::disallowed_methods, reason = "other processes have no event that could be waited for")]
 
-use crate::dev::{PORTS, wait_for};
+use crate::dev::{PORTS, start_dev, wait_for};
 use crate::harness::{Node, free_port, free_ports};
-use crate::tool::{Finished, at, at_with_input, run, start};
+use crate::tool::{Finished, at, at_with_input, run};
 use serde_json::Value;
 use std::io::BufReader;
 use std::process::Child;
@@ -72,7 +72,7 @@ fn a_cluster_that_has_lost_a_node_says_which_and_what_is_missing() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_ports(PORTS);
     let data = folder.path().to_str().unwrap();
-    let mut cluster = Cluster(start(&["dev", "--data-dir", data, "--port", &port.to_string()]));
+    let mut cluster = Cluster(start_dev(data, port));
     let mut lines = BufReader::new(cluster.0.stdout.take().unwrap());
     wait_for(&mut lines, " nodes are ready at ");
     let server = format!("localhost:{port}");

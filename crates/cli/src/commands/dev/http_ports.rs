@@ -1,10 +1,11 @@
 //! Where the nodes have their consoles and their metrics.
 
-use super::{DevArgs, USUAL_PORT, ports, say};
+use super::{DevArgs, ports, say};
 use crate::arguments::usage;
 
-/// The first port of each kind, unless a flag or another program says otherwise.
-const USUAL_CONSOLE: u16 = 8080;
+/// The first port of each kind, unless a flag or another program says otherwise. The REST proxy, keeper's admin server and the
+/// schema registry have 8080 to 8082.
+const USUAL_CONSOLE: u16 = 9480;
 const USUAL_METRICS: u16 = 9404;
 
 /// With these a node may know users, and then refuses a console at which nobody can log in.
@@ -28,30 +29,18 @@ impl HttpPorts {
         let mut taken: Vec<u16> = args.kafka_ports().chain(args.keeper.then_some(args.keeper_port)).collect();
         let mut consoles = asked_for(args, "--console-port", args.console_port, &mut taken)?;
         let mut metrics = asked_for(args, "--metrics-port", args.metrics_port, &mut taken)?;
-        let mut spare = ports::free(2 * args.nodes)?;
-        let mut unasked = |usual: u16| {
-            let usual = usual..usual + args.nodes;
-            // A cluster on other ports is likely to run beside one that wants the usual ones.
-            let fits = args.port == USUAL_PORT && !usual.clone().any(|port| taken.contains(&port));
-            match fits.then(|| usual.clone().find_map(ports::in_use)) {
-                Some(None) => return usual.collect(),
-                Some(Some(holder)) => say(&format!("{holder}, so others are taken")),
-                None => {}
-            }
-            spare.drain(..usize::from(args.nodes)).collect()
-        };
         if args.sets("console.listener") {
             consoles.clear();
         } else if consoles.is_empty() {
             match AGAINST_CONSOLE.iter().find(|key| args.sets(key)) {
                 Some(key) => say(&format!("With {key} set, there is a console only if --console-port asks for it")),
-                None => consoles = unasked(USUAL_CONSOLE),
+                None => consoles = unasked(USUAL_CONSOLE, args.nodes, &mut taken)?,
             }
         }
         if args.sets("metrics.listener") {
             metrics.clear();
         } else if metrics.is_empty() {
-            metrics = unasked(USUAL_METRICS);
+            metrics = unasked(USUAL_METRICS, args.nodes, &mut taken)?;
         }
         Ok(HttpPorts { consoles, metrics })
     }
@@ -86,4 +75,33 @@ fn asked_for(args: &DevArgs, flag: &str, first: Option<u16>, taken: &mut Vec<u16
     }
     taken.extend(first..=last);
     Ok((first..=last).collect())
+}
+
+/// The first free ports from `usual` on, which are `taken` afterwards. Not ports that the system chooses: it may give those to an outgoing
+/// connection before the node binds them.
+fn unasked(usual: u16, count: u16, taken: &mut Vec<u16>) -> anyhow::Result<Vec<u16>> {
+    let is_free = |port: &u16| {
+        let holder = || ports::in_use(*port).inspect(|holder| say(&format!("{holder}, so another one is taken")));
+        !taken.contains(port) && holder().is_none()
+    };
+    let found: Vec<u16> = (usual..=u16::MAX).filter(is_free).take(count.into()).collect();
+    anyhow::ensure!(found.len() == usize::from(count), "There are no {count} free ports from {usual} on");
+    taken.extend(&found);
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_search_goes_upwards_past_what_is_in_use_or_taken() {
+        let holder = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let held = holder.local_addr().unwrap().port();
+        let mut taken = vec![held + 1];
+        let [first, second] = [(); 2].map(|()| unasked(held, 2, &mut taken).unwrap());
+        assert!(first.is_sorted() && first.iter().chain(&second).all(|port| *port > held + 1));
+        assert!(!second.iter().any(|port| first.contains(port)), "{first:?} {second:?}");
+        assert!(unasked(u16::MAX, 2, &mut taken).is_err());
+    }
 }

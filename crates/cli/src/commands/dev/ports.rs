@@ -4,8 +4,6 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::path::Path;
 
-use anyhow::Context;
-
 /// The state of a socket that listens, in `/proc/net/tcp`.
 const LISTENS: &str = "0A";
 
@@ -16,13 +14,6 @@ pub(super) fn in_use(port: u16) -> Option<String> {
         let holder = holder(port).unwrap_or_else(|| "a process that this user cannot see".to_owned());
         format!("Port {port} is in use by {holder}")
     })
-}
-
-/// Distinct ports that the system chooses.
-pub(super) fn free(count: u16) -> anyhow::Result<Vec<u16>> {
-    let held: Result<Vec<_>, _> = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
-    let held = held.context("there is no free port")?;
-    held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 
 /// Name and id of the process that listens. Its arguments are not told: they may hold passwords.
