@@ -60,6 +60,15 @@ def test_the_tail_shows_what_comes_and_says_what_it_passes_over(console, node, t
     expect(console.main).to_contain_text("The tail is stopped")
 
 
+def test_large_headers_are_counted_but_not_all_shown(console, node, topic):
+    create(node.address, topic)
+    produce(node.address, topic, [{"value": "v", "headers": [(f"{n:024}", "x" * 1000) for n in range(100)]}])
+    console.go("topic", name=topic)
+    console.press("Open offset 0 of partition 0")
+    expect(console.rows("Headers")).to_have_count(8)
+    expect(console.dialog).to_contain_text("and 92 more")
+
+
 def test_aborted_messages_can_be_left_out(console, node, topic):
     create(node.address, topic)
     producer = Producer({"bootstrap.servers": node.address, "transactional.id": topic, **QUIET})
@@ -85,11 +94,11 @@ def test_markup_stays_text_and_binary_and_huge_values_are_shown(console, node, t
         {"key": b"\x00\xff", "value": bytes(range(256))},
         {"key": "", "value": b"x" + huge},
         {"value": '{"id":12345678901234567890,"tags":["a\\"}",{}]}'},
-        {"key": "abc\u202edef", "value": None},
+        {"key": "abc\u202edef\u2060\U000e0041", "value": None},
     ]
     produce(node.address, topic, messages)
     console.go("topic", name=topic, **{"from": "oldest"})
-    expect(console.column("Messages", KEY)).to_have_text([MARKUP, "0x00ff", "empty", "null", "abc\\u202edef"])
+    expect(console.column("Messages", KEY)).to_have_text([MARKUP, "0x00ff", "empty", "null", "abc\\u202edef\\u2060\\udb40\\udc41"])
     value = console.dialog.get_by_label("Value", exact=True)
 
     def open_offset(offset):

@@ -152,6 +152,12 @@ pub const CONSOLE_PAGE_MAX: usize = 100;
 /// How long such a step reads before it answers with what it has.
 pub const CONSOLE_STEP_TIME: Duration = Duration::from_secs(2);
 
+/// Polls that a step may add to its time, for partitions that have not answered yet.
+pub const CONSOLE_LATE_POLLS_MAX: u32 = 80;
+
+/// Steps and other reads of the console that hold records at one time. Further ones wait.
+pub const CONSOLE_SCANS_MAX: usize = 8;
+
 /// What one fetch of the console takes of each partition: the more partitions, the less.
 pub const CONSOLE_PARTITION_BYTES: std::ops::RangeInclusive<usize> = 32 * 1024..=1024 * 1024;
 
@@ -160,6 +166,9 @@ pub const CONSOLE_PREVIEW_BYTES: usize = 1024;
 
 /// Headers of one message that the console shows; it counts and searches all.
 pub const CONSOLE_HEADERS_MAX: usize = 100;
+
+/// What it shows of their names and values together.
+pub const CONSOLE_HEADERS_BYTES_MAX: usize = 8 * 1024;
 
 /// The last records of a partition of `__consumer_offsets` that are read for the past of a group.
 pub const CONSOLE_HISTORY_RECORDS_MAX: i64 = 200_000;

@@ -10,7 +10,10 @@ use crate::byte_budget::ByteBudget;
 use crate::config::RestConfig;
 use crate::error::RestError;
 use crate::instances::Instances;
-use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, LOGIN_IDLE_MAX, READS_IN_FLIGHT_MAX, REAPER_INTERVAL, STREAMS_MAX};
+use crate::limits::{
+    ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, CLUSTER_WAIT_MAX, CONSOLE_SCANS_MAX, LOGIN_IDLE_MAX, READS_IN_FLIGHT_MAX, REAPER_INTERVAL,
+    STREAMS_MAX,
+};
 use crate::logins::Logins;
 use crate::metrics::Metrics;
 use crate::refusals::Refusals;
@@ -23,6 +26,7 @@ pub(crate) struct Proxy {
     pub(crate) instances: Instances,
     pub(crate) metrics: Metrics,
     reads: Arc<Semaphore>,
+    scans: Arc<Semaphore>,
     streams: Arc<Semaphore>,
     /// Streams of records end.
     pub(crate) closing: CancellationToken,
@@ -46,6 +50,7 @@ impl Proxy {
             instances: Instances::new(&config),
             metrics: Metrics::new(),
             reads: Arc::new(Semaphore::new(READS_IN_FLIGHT_MAX)),
+            scans: Arc::new(Semaphore::new(CONSOLE_SCANS_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             closing: CancellationToken::new(),
             access: match &config.logins {
@@ -61,6 +66,13 @@ impl Proxy {
     pub(crate) fn begin_read(&self) -> Result<tokio::sync::OwnedSemaphorePermit, RestError> {
         let permit = self.reads.clone().try_acquire_owned();
         permit.map_err(|_| RestError::too_many("Too many reads are in the works."))
+    }
+
+    /// Waits until the console may hold the records of one more scan; it counts until what is returned is dropped.
+    pub(crate) async fn begin_scan(&self) -> Result<tokio::sync::OwnedSemaphorePermit, RestError> {
+        let turn = tokio::time::timeout(CLUSTER_WAIT_MAX, self.scans.clone().acquire_owned()).await;
+        let turn = turn.ok().and_then(Result::ok);
+        turn.ok_or_else(|| RestError::unavailable("Too many searches are in the works."))
     }
 
     /// Opens one more stream of records; it counts until what is returned is dropped.
@@ -110,6 +122,16 @@ mod tests {
         assert_eq!((refused.status().as_u16(), refused.code()), (429, 429));
         drop(waiting);
         assert!(proxy.begin_read().is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_scan_beyond_the_limit_waits_for_its_turn() {
+        let proxy = Proxy::new(RestConfig::from_properties(&Properties::default()).unwrap());
+        let mut running = join_all((0..CONSOLE_SCANS_MAX).map(|_| proxy.begin_scan())).await;
+        let mut waiting = std::pin::pin!(proxy.begin_scan());
+        assert!(futures_util::FutureExt::now_or_never(&mut waiting).is_none());
+        running.pop();
+        assert!(waiting.await.is_ok());
     }
 
     #[test]

@@ -53,6 +53,8 @@ pub(super) async fn get(caller: Caller, Parameters(wanted): Parameters<Wanted>) 
     if !scan.left().is_empty() {
         return Err(unread());
     }
+    // Another scan may have its turn.
+    drop(scan);
     past.is_whole = past.records == end;
     let lag = match wanted.minutes {
         Some(minutes) => past_lag(&admin, &wanted.group, &past, i64::from(minutes) * 60_000).await?,

@@ -21,7 +21,9 @@ use crate::answer::{Answer, Parameters, json, records};
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{CLUSTER_WAIT_MAX, CONSOLE_HEADERS_MAX, CONSOLE_PAGE_MAX, CONSOLE_PREVIEW_BYTES, CONSOLE_STEP_TIME};
+use crate::limits::{
+    CLUSTER_WAIT_MAX, CONSOLE_HEADERS_BYTES_MAX, CONSOLE_HEADERS_MAX, CONSOLE_PAGE_MAX, CONSOLE_PREVIEW_BYTES, CONSOLE_STEP_TIME,
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -69,10 +71,10 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> Answer {
     let searched = as_rows(&stretches);
     let span = query.span.unwrap_or(CONSOLE_PAGE_MAX as u32);
     let mut search = Search::new(stretches, query.newest_first, i64::from(span), query.count);
-    let began = Instant::now();
     // Where single records take that long, less cannot be asked for.
     let time_max = if span == 1 { CLUSTER_WAIT_MAX } else { CONSOLE_STEP_TIME };
     let mut scan = Scan::begin(&caller, topic.name, search.step().clone(), query.isolation(), time_max).await?;
+    let began = Instant::now();
     let filter = Filter::of(&query);
     while let Some(records) = scan.next().await? {
         for record in records.iter().filter(|record| filter.matches(record)) {
@@ -189,10 +191,16 @@ impl Preview {
     fn of(record: &ConsumerRecord) -> Preview {
         let cut = |bytes: Option<&Bytes>| bytes.map(|bytes| (bytes[..bytes.len().min(CONSOLE_PREVIEW_BYTES)].to_vec(), bytes.len()));
         let headers = record.headers.iter().take(CONSOLE_HEADERS_MAX);
+        let mut kept = 0;
+        let headers = headers.map(|header| [cut(Some(&header.key)), cut(header.value.as_ref())]);
+        let headers = headers.take_while(|parts| {
+            kept += parts.iter().flatten().map(|(first, _)| first.len()).sum::<usize>();
+            kept <= CONSOLE_HEADERS_BYTES_MAX
+        });
         Preview {
             key: cut(record.key.as_ref()),
             value: cut(record.value.as_ref()),
-            headers: headers.map(|header| [cut(Some(&header.key)), cut(header.value.as_ref())]).collect(),
+            headers: headers.collect(),
             header_count: record.headers.len(),
         }
     }

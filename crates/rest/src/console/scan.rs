@@ -1,6 +1,6 @@
 //! Reads a stretch of each of some partitions of one topic, for a limited time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{CONSOLE_PARTITION_BYTES, FETCH_BYTES_MAX};
+use crate::limits::{CONSOLE_LATE_POLLS_MAX, CONSOLE_PARTITION_BYTES, FETCH_BYTES_MAX};
 
 /// A stretch may end in markers of transactions, which wake no poll.
 const LOOK_AGAIN: Duration = Duration::from_millis(25);
@@ -27,7 +27,12 @@ pub(super) struct Scan {
     /// What is not read yet; no stretch is empty.
     left: Stretches,
     deadline: Instant,
+    /// Partitions of which nothing is read yet. A page without them would not be in the order of time.
+    silent: BTreeSet<i32>,
+    /// What they get after the deadline: polls and not time, of which a machine that has stood still has none left.
+    late_polls: u32,
     _read: OwnedSemaphorePermit,
+    _turn: Option<OwnedSemaphorePermit>,
 }
 
 impl Scan {
@@ -40,6 +45,12 @@ impl Scan {
     ) -> Result<Scan, RestError> {
         let read = caller.proxy.begin_read()?;
         stretches.retain(|_, stretch| !stretch.is_empty());
+        // A live tail to which nothing has come reads nothing.
+        let turn = if stretches.is_empty() {
+            None
+        } else {
+            Some(caller.proxy.begin_scan().await?)
+        };
         let mut properties = caller.clients().consumer_properties();
         // Retention may take the start of a stretch away.
         properties.set("auto.offset.reset", "earliest");
@@ -55,17 +66,22 @@ impl Scan {
         Ok(Scan {
             consumer,
             topic,
+            silent: stretches.keys().copied().collect(),
+            late_polls: CONSOLE_LATE_POLLS_MAX,
             left: stretches,
             deadline: Instant::now() + time_max,
             _read: read,
+            _turn: turn,
         })
     }
 
     /// More records, in order within each partition; `None` when all are read, or the time is up.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<ConsumerRecord>>, RestError> {
-        if self.left.is_empty() || Instant::now() >= self.deadline {
+        let is_late = Instant::now() >= self.deadline;
+        if self.left.is_empty() || is_late && (self.silent.is_empty() || self.late_polls == 0) {
             return Ok(None);
         }
+        self.late_polls -= u32::from(is_late);
         // Records that are fetched already come without a wait, and the node's other tasks share this thread.
         tokio::task::yield_now().await;
         let mut records = self.consumer.poll(LOOK_AGAIN).await?;
@@ -77,7 +93,10 @@ impl Scan {
         let mut finished = Vec::new();
         for (&index, stretch) in &mut self.left {
             let position = self.consumer.position(&TopicPartition::new(self.topic.clone(), index));
-            stretch.start = stretch.start.max(position.unwrap_or_default());
+            if let Some(position) = position.filter(|position| *position > stretch.start) {
+                stretch.start = position;
+                self.silent.remove(&index);
+            }
             finished.extend(stretch.is_empty().then_some(index));
         }
         self.give_up(&finished);
@@ -91,6 +110,7 @@ impl Scan {
             self.left.remove(index);
         }
         if self.left.len() < before {
+            self.silent.retain(|index| self.left.contains_key(index));
             let kept = self.left.iter();
             let kept = kept.map(|(&index, stretch)| (TopicPartition::new(self.topic.clone(), index), StartAt::Offset(stretch.start)));
             self.consumer.change_assignment(kept);
