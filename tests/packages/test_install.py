@@ -10,6 +10,7 @@ CREATE = f"--create --topic events {SERVER}"
 PRODUCE = f"--topic events {SERVER}"
 CONSUME = f"--topic events --from-beginning --max-messages 2 {SERVER}"
 INSTALL = "dpkg --install /packages/dohle_*.deb"
+FIRST_PAGE = r"exec 3<>/dev/tcp/localhost/9480; printf 'GET / HTTP/1.0\r\nHost: localhost:9480\r\n\r\n' >&3; cat <&3"
 
 
 def quickstart(tool):
@@ -17,6 +18,13 @@ def quickstart(tool):
     assert "Created topic events." in tool("topics", CREATE)
     tool("console-producer", PRODUCE, stdin=EVENTS)
     assert EVENTS in tool("console-consumer", CONSUME)
+
+
+def check_notices(text):
+    """Of a crate, of the C code in one, and of the changed copy of one; not of what only tests need."""
+    for part in ["\ntokio 1.", "Copyright (c) Tokio Contributors", ": zstd/LICENSE\n", "\nbase2histogram "]:
+        assert part in text, part
+    assert "\nproptest " not in text and "\ndohle-" not in text
 
 
 def starts(machine):
@@ -41,12 +49,14 @@ def test_the_debian_package_from_install_to_purge(machine):
     quickstart(lambda name, flags, **more: machine.run(f"/usr/share/dohle/bin/kafka-{name}.sh {flags}", **more))
     assert "replication\\-factor" in machine.run("zcat /usr/share/man/man1/dohle-topics.1.gz")
     assert "_dohle" in machine.run(". /usr/share/bash-completion/completions/dohle; complete -p dohle")
+    check_notices(machine.run("cat /usr/share/doc/dohle/THIRD-PARTY"))
 
-    machine.run("echo num.partitions=7 >> /etc/dohle/server.properties")
+    machine.run("echo num.partitions=7 >> /etc/dohle/server.properties; sed -i 's/^#console/console/' /etc/dohle/server.properties")
     assert "systemctl restart dohle" in machine.run(INSTALL)
     assert machine.run("systemctl show --value --property MainPID dohle").strip() == process, "an upgrade restarts nothing"
     start(machine, "echo 'DOHLE_OPTIONS=--log-format json' >> /etc/default/dohle; systemctl restart dohle")
     assert '"level":"INFO"' in machine.run("journalctl --unit dohle --output cat")
+    assert "<title>Dohle" in machine.run(FIRST_PAGE)
     assert "PartitionCount: 7" in machine.run(f"dohle topics --create --topic more {SERVER}; dohle topics --describe --topic more {SERVER}")
 
     machine.run("dpkg --remove dohle; test -e /etc/dohle/server.properties -a -e /var/lib/dohle/.kafka_cleanshutdown")
@@ -54,6 +64,20 @@ def test_the_debian_package_from_install_to_purge(machine):
     assert machine.run("find /etc /usr/bin /usr/lib /usr/share -name '*dohle*'") == ""
     start(machine, f"{INSTALL} && systemctl start dohle")
     assert EVENTS in machine.run(f"dohle console-consumer {CONSUME}")
+
+    machine.run("systemctl stop dohle && find /var/lib/dohle -mindepth 1 -delete")
+    start(machine, "echo DOHLE_OPTIONS=--secure >> /etc/default/dohle; systemctl start dohle")
+    assert "Created topic events." in machine.run(f"dohle topics {CREATE} --command-config /var/lib/dohle/security/admin.properties")
+
+
+def test_dev_leaves_the_usual_ports_of_others_free_and_passes_over_those_in_use(machine):
+    machine.run(f"{INSTALL} && echo console.listener=localhost:9481 >> /etc/dohle/server.properties")
+    start(machine, "systemctl start dohle")
+    machine.run("touch /srv/said; dohle dev --nodes 2 --port 9403 --data-dir /srv/dev >/srv/said 2>&1 &")
+    until("the cluster", lambda: " nodes are ready at " in machine.run("cat /srv/said"))
+    said = machine.run("cat /srv/said")
+    assert "Console: http://localhost:9480 http://localhost:9482\n" in said
+    assert "Metrics: http://localhost:9407/metrics http://localhost:9408/metrics\n" in said
 
 
 def test_a_service_is_broken_looked_at_and_repaired(machine):
@@ -90,6 +114,7 @@ def test_the_archive_takes_kafkas_quickstart(machine):
         return machine.run(f"su - ann -c {shlex.quote(line)}", **more)
 
     ann("tar -xzf /packages/dohle-*.tar.gz && mv dohle-* 'my dohle' && mkdir links && ln -s \"$PWD/my dohle\"/bin/*.sh links/")
+    check_notices(ann("cat my*/THIRD-PARTY"))
     ann("cd my*; bin/kafka-storage.sh format --standalone -t $(bin/kafka-storage.sh random-uuid) -c config/server.properties")
     ann("cd my*; ../links/kafka-server-start.sh -daemon config/server.properties")
     until("the node", lambda: " is ready after " in ann("cat my*/logs/server.log"))

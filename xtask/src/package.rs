@@ -6,6 +6,7 @@ mod archive;
 mod binary;
 mod container;
 mod debian;
+mod notices;
 mod tree;
 
 use crate::process::{command, output, root};
@@ -31,6 +32,8 @@ struct Contents {
     /// Static and stripped.
     binary: PathBuf,
     version: String,
+    /// The text of `THIRD-PARTY`.
+    notices: String,
     /// Hardly compressed, which is good enough for the tests.
     is_quick: bool,
 }
@@ -64,6 +67,7 @@ pub(crate) fn make(source: &Source, folder: &Path) -> Result<()> {
     let mut contents = Contents {
         binary: folder.join("dohle"),
         version: String::new(),
+        notices: notices::make()?,
         is_quick: matches!(source, Source::Profile(name) if name == "ci" || name == "dev"),
     };
     binary::make(source, &contents.binary)?;

@@ -3,6 +3,7 @@
 use super::Contents;
 use super::tree::{PAGES, Tree};
 use anyhow::Result;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
@@ -10,6 +11,7 @@ pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
     let tree = Tree::new(folder)?;
     tree.copy(&contents.binary, &format!("{name}/bin/dohle"))?;
     tree.copy_tracked(&[&["bin", "config"], PAGES].concat(), &name)?;
+    fs::write(tree.place(&format!("{name}/THIRD-PARTY"))?, &contents.notices)?;
     tree.add_help(contents, &format!("{name}/share"))?;
     tree.set_modes()?;
     let archive = folder.join(format!("{name}-linux-{}.tar.gz", std::env::consts::ARCH));

@@ -118,10 +118,10 @@ fn imports() -> Result<Vec<String>> {
     normal.map(|dependency| Ok(text(&dependency["name"])?.replace('-', "_"))).collect()
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn text(value: &Value) -> Result<&str> {
+pub(super) fn text(value: &Value) -> Result<&str> {
     value.as_str().with_context(|| format!("cargo says {value} in place of a text"))
 }

@@ -14,6 +14,7 @@ pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
     fs::copy(&contents.binary, context.join("dohle"))?;
     // The image keeps the mode, and its user is not the owner.
     fs::set_permissions(context.join("dohle"), Permissions::from_mode(0o755))?;
+    fs::write(context.join("THIRD-PARTY"), &contents.notices)?;
     fs::copy(root().join("packaging/container/Dockerfile"), context.join("Dockerfile"))?;
     Ok(context.join("Dockerfile"))
 }

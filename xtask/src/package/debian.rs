@@ -30,6 +30,7 @@ pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
     tree.copy_tracked(&["bin"], "usr/share/dohle")?;
     symlink("../../../bin/dohle", tree.place("usr/share/dohle/bin/dohle")?)?;
     tree.copy_tracked(PAGES, "usr/share/doc/dohle")?;
+    fs::write(tree.place("usr/share/doc/dohle/THIRD-PARTY")?, &contents.notices)?;
     tree.add_help(contents, "usr/share")?;
     tree.run("gzip", &["-9nr", "usr/share/man"])?;
 

@@ -1,0 +1,87 @@
+//! The file `THIRD-PARTY`: the licences of the libraries in the binary, in the words of their own files.
+
+use super::binary::{items, text};
+use crate::process::{cargo, output};
+use anyhow::{Context, Result};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const PREFACE: &str = "\
+The binary of Dohle contains the GNU C Library (LGPL-2.1-or-later), Rust's standard library (MIT OR Apache-2.0), and code of
+the libraries below. The list is followed by their own licence files; a text that several have is given once.
+A library that comes without such a file is listed with its authors.
+";
+
+/// How the names of licence files begin, in capitals.
+const NAMES: [&str; 6] = ["LICENSE", "LICENCE", "UNLICENSE", "COPYING", "COPYRIGHT", "NOTICE"];
+
+/// Folders of a library, or of the C code in it, of which nothing is linked.
+const NOT_LINKED: [&str; 5] = ["contrib", "examples", "programs", "target", "tests"];
+
+pub(super) fn make() -> Result<String> {
+    let question = ["metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"];
+    let metadata: Value = serde_json::from_str(&output(cargo(&question))?)?;
+    let mut lines = vec![PREFACE.to_owned()];
+    let mut owners_by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for library in libraries(&metadata)? {
+        let name = format!("{} {}", text(&library["name"])?, text(&library["version"])?);
+        let folder = Path::new(text(&library["manifest_path"])?).with_file_name("");
+        let mut files = licence_files(&folder)?;
+        files.extend(library["license_file"].as_str().map(|file| folder.join(file)));
+        let licence = library["license"].as_str().or(library["license_file"].as_str());
+        let licence = licence.with_context(|| format!("{name} names no licence"))?;
+        let authors = items(&library["authors"]).filter(|_| files.is_empty());
+        let origin = authors.chain([&library["repository"]]).filter_map(Value::as_str);
+        let facts: Vec<&str> = [licence].into_iter().chain(origin).collect();
+        lines.push(format!("{name}: {}", facts.join(", ")));
+        for file in files {
+            let bytes = fs::read(&file).with_context(|| file.display().to_string())?;
+            let owners = owners_by_text.entry(String::from_utf8_lossy(&bytes).replace('\r', "")).or_default();
+            owners.push(format!("{name}: {}", file.strip_prefix(&folder).unwrap_or(&file).display()));
+        }
+    }
+    let rule = "=".repeat(80);
+    for (words, owners) in owners_by_text {
+        lines.push(format!("\n{rule}\n{}\n{rule}\n\n{}", owners.join("\n"), words.trim_end()));
+    }
+    Ok(lines.join("\n") + "\n")
+}
+
+/// What `dohle` depends on, without Dohle's own crates and what only tests and build scripts need.
+fn libraries(metadata: &Value) -> Result<Vec<&Value>> {
+    let dohle = items(&metadata["packages"]).find(|package| package["name"] == "dohle");
+    let mut open = vec![text(&dohle.context("there is no package dohle")?["id"])?];
+    let mut reached = BTreeSet::new();
+    while let Some(id) = open.pop() {
+        if !reached.insert(id) {
+            continue;
+        }
+        let nodes = items(&metadata["resolve"]["nodes"]).filter(|node| node["id"] == id);
+        let edges = nodes.flat_map(|node| items(&node["deps"]));
+        let linked = edges.filter(|edge| items(&edge["dep_kinds"]).any(|kind| kind["kind"].is_null()));
+        open.extend(linked.filter_map(|edge| edge["pkg"].as_str()));
+    }
+    let is_own = |package: &Value| package["source"].is_null() && package["name"].as_str().is_some_and(|name| name.starts_with("dohle"));
+    let is_reached = |package: &Value| package["id"].as_str().is_some_and(|id| reached.contains(id));
+    let packages = items(&metadata["packages"]);
+    Ok(packages.filter(|package| is_reached(package) && !is_own(package)).collect())
+}
+
+/// Also those further down: C code that a crate brings along has its own.
+fn licence_files(folder: &Path) -> Result<BTreeSet<PathBuf>> {
+    let mut found = BTreeSet::new();
+    for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.file_type()?.is_dir() {
+            if !NOT_LINKED.contains(&name.as_str()) {
+                found.extend(licence_files(&entry.path())?);
+            }
+        } else if folder.ends_with("LICENSES") || NAMES.iter().any(|start| name.to_uppercase().starts_with(start)) {
+            found.insert(entry.path());
+        }
+    }
+    Ok(found)
+}
