@@ -3,6 +3,7 @@
 mod connections;
 mod door;
 mod health;
+mod rooms;
 
 use std::sync::Arc;
 
@@ -35,6 +36,7 @@ use crate::replica::replica_node::ReplicaNode;
 use crate::rights::Rights;
 use door::{Door, Visitor};
 use health::Health;
+use rooms::Rooms;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -67,6 +69,7 @@ struct Port {
     shown: Shown,
     door: Arc<Door>,
     health: Health,
+    rooms: Rooms,
     scraping: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -76,6 +79,7 @@ pub(crate) async fn serve(shown: Shown, listener: TcpListener, stop: Cancellatio
     let port = Port {
         door: Arc::clone(&door),
         health: Health::new(Arc::clone(&shown.node), Arc::clone(&shown.controller)),
+        rooms: Rooms::default(),
         scraping: Arc::default(),
         shown,
     };
@@ -90,11 +94,12 @@ async fn metrics(State(port): State<Arc<Port>>, Extension(visitor): Extension<Vi
     if let Err(status) = port.door.admit(&visitor, &headers).await {
         return refusal(status);
     }
-    // Disks are asked for their room. One that does not answer holds one thread, however many ask.
+    let rooms = port.rooms.of(port.shown.node.replicas.directories()).await;
+    // Scrapes hold one thread, however many ask.
     let turn = Arc::clone(&port.scraping).lock_owned().await;
     let rendered = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        port.shown.node.metrics.render(&gauges(&port.shown))
+        port.shown.node.metrics.render(&gauges(&port.shown, rooms))
     });
     match rendered.await {
         Ok(Ok(text)) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
@@ -143,12 +148,12 @@ fn offline_directories(node: &ReplicaNode) -> usize {
     failed + node.replicas.missing_directories().len()
 }
 
-fn gauges(shown: &Shown) -> Gauges {
+fn gauges(shown: &Shown, rooms: Vec<Room>) -> Gauges {
     let node = &shown.node;
     let image = node.quorum.image();
     let assignments = Assignments::new(&image, &node.config);
     let mut gauges = Gauges {
-        node: node_gauges(node),
+        node: node_gauges(node, rooms),
         offline_log_dirs: offline_directories(node),
         groups: coordinator::gauges::of_groups(&shown.groups),
         transactions: coordinator::gauges::of_transactions(&shown.transactions),
@@ -174,18 +179,9 @@ fn gauges(shown: &Shown) -> Gauges {
     gauges
 }
 
-fn node_gauges(node: &ReplicaNode) -> NodeGauges {
+fn node_gauges(node: &ReplicaNode, rooms: Vec<Room>) -> NodeGauges {
     let (metadata, quorum) = (node.quorum.version(), node.quorum.status());
     let brokers = |is_fenced| metadata.image.brokers().iter().filter(|broker| broker.fenced == is_fenced).count();
-    let online = node.replicas.directories().iter().filter(|directory| !directory.is_offline());
-    let rooms = online.filter_map(|directory| {
-        let volume = directory.volume()?;
-        Some(Room {
-            path: std::path::absolute(directory.path()).ok()?.display().to_string(),
-            free_bytes: volume.usable_bytes,
-            total_bytes: volume.total_bytes,
-        })
-    });
     NodeGauges {
         cluster_id: metadata.image.cluster_id().unwrap_or_default().to_owned(),
         node_id: node.config.node_id,
@@ -199,7 +195,7 @@ fn node_gauges(node: &ReplicaNode) -> NodeGauges {
         metadata_offset: metadata.offset.0,
         brokers_in_service: brokers(false),
         brokers_fenced: brokers(true),
-        rooms: rooms.collect(),
+        rooms,
     }
 }
 

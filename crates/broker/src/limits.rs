@@ -212,6 +212,9 @@ pub(crate) const OPEN_TRANSACTIONS_PER_SCRAPE_MAX: usize = 10_000;
 /// Whoever sends a transaction marker that is not committed within this time is told so, and sends it again.
 pub(crate) const MARKER_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// A scrape of the metrics waits no longer for a disk to tell its room. Prometheus gives up after 10 s.
+pub(crate) const ROOM_WAIT_MAX: Duration = Duration::from_secs(3);
+
 /// Lags that one scrape of the metrics may hold; further ones are counted, not shown.
 pub(crate) const GROUP_LAGS_PER_SCRAPE_MAX: usize = 10_000;
 
