@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use dohle_client::SecurityProtocol;
-use dohle_storage::{LogDirError, MetaProperties, RealDisk};
+use dohle_storage::{LogDirError, RealDisk};
 use thiserror::Error;
 
 use crate::cluster::identity;
@@ -137,7 +137,11 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
 /// Who starts on which data. A directory that is new by mistake, such as a volume that is not mounted, shows here.
 fn first_line(config: &NodeConfig) -> String {
     let described = config.log_dirs.iter().map(|dir| {
-        let is_new = matches!(dir.join(MetaProperties::FILE_NAME).try_exists(), Ok(false));
+        let is_new = match std::fs::read_dir(dir) {
+            // A fresh ext4 volume has this entry.
+            Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found")),
+            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+        };
         let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
         format!("{}{}", dir.display(), if is_new { " (new)" } else { "" })
     });

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use harness::{BINARY, Node, free_port};
 
-/// Exit code, and what was printed on standard error.
+/// Exit code, and what was printed on standard error behind the line that says who starts: that one names the directories anyway.
 fn refused(arguments: &[&str]) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let output = Command::new(BINARY)
@@ -21,7 +21,9 @@ fn refused(arguments: &[&str]) -> (Option<i32>, String) {
         .unwrap();
     assert!(output.stdout.is_empty());
     assert!(fs::read_dir(folder.path()).unwrap().next().is_none(), "nothing is left behind");
-    (output.status.code(), String::from_utf8(output.stderr).unwrap())
+    let text = String::from_utf8(output.stderr).unwrap();
+    let lines = text.split_inclusive('\n').filter(|line| !line.contains(" starts as node "));
+    (output.status.code(), lines.collect())
 }
 
 #[track_caller]
@@ -161,4 +163,27 @@ fn kafkas_own_file_starts_a_node_unchanged() {
         .filter(|line| line.starts_with('{') && line.contains("\"level\":\"WARN\""))
         .collect();
     assert!(warnings.len() == 1 && warnings[0].contains("not acted on"), "{log}");
+}
+
+#[test]
+fn only_a_missing_or_empty_directory_is_called_new() {
+    let (folder, taken) = (tempfile::tempdir().unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let (data, address) = (folder.path().join("data"), taken.local_addr().unwrap().to_string());
+    let is_new = || {
+        let output = Command::new(BINARY)
+            .args(["start", "--listen", &address, "--data-dir"])
+            .arg(&data)
+            .output()
+            .unwrap();
+        let text = String::from_utf8(output.stderr).unwrap();
+        text.lines()
+            .find(|line| line.contains(" starts as node "))
+            .expect(&text)
+            .ends_with("(new)")
+    };
+    assert!(is_new());
+    fs::create_dir_all(&data).unwrap();
+    assert!(is_new());
+    fs::create_dir(data.join("orders-0")).unwrap();
+    assert!(!is_new());
 }

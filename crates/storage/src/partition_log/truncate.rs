@@ -31,7 +31,7 @@ impl PartitionLog {
             .aborted()
             .truncate(end)
             .map_err(|source| self.error("truncating the transaction index of", source))?;
-        tracing::info!(dir = %self.dir.path().display(), from = self.log_end.0, to = end.0, "truncated a log");
+        tracing::debug!(dir = %self.dir.path().display(), from = self.log_end.0, to = end.0, "truncated a log");
         self.log_end = end;
         self.log_start = self.log_start.min(end);
         self.durability.lower_to(end);
