@@ -6,6 +6,7 @@ use dohle_protocol::acl::Acl;
 use dohle_protocol::quota::QuotaEntity;
 
 use super::{Given, Problem, WantedTopic};
+use crate::listing::{Listing, row};
 use crate::output::{plain, quoted};
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -62,6 +63,37 @@ impl Plan {
     /// Whether the cluster is other than the file says.
     pub(crate) fn has_differences(&self) -> bool {
         self.has_changes() || !self.missing_users.is_empty()
+    }
+
+    /// A row for each value that differs. `null` is a value that is not set.
+    pub(crate) fn listing(&self) -> Listing<6> {
+        let (mut rows, none) = (Vec::new(), None::<&str>);
+        for (name, topic) in &self.created {
+            let partitions = topic.partitions.as_ref().map(|given| given.value);
+            let factor = topic.replication_factor.as_ref().map(|given| given.value);
+            rows.push(row!["create", "topic", name, "partitions", none, partitions]);
+            rows.push(row!["create", "topic", name, "replication-factor", none, factor]);
+            let configs = topic.configs.iter();
+            rows.extend(configs.map(|(key, given)| row!["create", "topic", name, key, none, given.value]));
+        }
+        for Alteration {
+            topic,
+            partitions,
+            configs,
+            ..
+        } in &self.altered
+        {
+            rows.extend(partitions.map(|(from, to)| row!["alter", "topic", topic, "partitions", from, to]));
+            rows.extend(configs.iter().map(|it| row!["alter", "topic", topic, it.config, it.from, it.to]));
+        }
+        for QuotaChange { entity, rates } in &self.quotas {
+            let rates = rates.iter();
+            rows.extend(rates.map(|(key, from, to)| row!["alter", "quota", entity.to_string(), key, from, to.value]));
+        }
+        rows.extend(self.acls.iter().map(|acl| row!["create", "acl", rule(acl), none, none, none]));
+        let users = self.missing_users.iter();
+        rows.extend(users.map(|user| row!["missing", "user", user, "password", none, none]));
+        Listing::new(["action", "kind", "name", "key", "from", "to"], rows)
     }
 }
 

@@ -13,6 +13,7 @@ use crate::arguments::run_tool;
 use crate::cluster_file::{self, Plan, Problem, State, Wanted, collect};
 use crate::connect::{ServerArgs, block_on};
 use crate::input_file::read_text;
+use crate::listing::Format;
 use crate::output::plain;
 
 mod check;
@@ -38,6 +39,9 @@ struct ApplyArgs {
     /// Only show what would change
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
+    /// With --dry-run: list the differences in this form
+    #[arg(long, value_enum, requires = "dry_run", conflicts_with = "yes")]
+    format: Option<Format>,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -59,7 +63,10 @@ fn apply(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
         if !plan.refusals.is_empty() {
             return Ok(refuse(&args.file, &plan.refusals));
         }
-        say(&plan);
+        match args.format {
+            Some(format) => plan.listing().print(format)?,
+            None => say(&plan),
+        }
         if args.dry_run {
             return Ok(ExitCode::from(if plan.has_differences() { DIFFERENT } else { 0 }));
         }

@@ -10,7 +10,7 @@ use dohle_client::admin::cluster_info::DescribedBroker;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
-use crate::listing::{FormatFlag, Listing, row};
+use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 mod balance;
@@ -81,6 +81,9 @@ enum Action {
         execute: bool,
         #[command(flatten)]
         pace: Pace,
+        /// List the proposed moves in this form
+        #[arg(long, value_enum, conflicts_with = "execute")]
+        format: Option<Format>,
     },
 }
 
@@ -141,7 +144,7 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
                 retire::unregister(&admin, *id).await?;
             }
             Action::Decommission { id, dry_run, pace, .. } => retire::decommission(&admin, *id, pace, *dry_run).await?,
-            Action::Balance { execute, pace, .. } => balance::balance(&admin, pace, *execute).await?,
+            Action::Balance { execute, pace, format, .. } => balance::balance(&admin, pace, *execute, *format).await?,
         }
         out.flush()?;
         Ok(ExitCode::SUCCESS)

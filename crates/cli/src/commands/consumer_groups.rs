@@ -150,12 +150,15 @@ fn consumer_groups(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
             delete::delete_offsets(&admin, &args.group[0], &args.topic, &mut out).await?;
         } else {
             let groups = chosen_groups(&admin, args).await?;
-            if let Some(format) = args.listing.format {
+            if let Some(format) = args.listing.format.filter(|_| args.describe) {
                 listed::describe(&admin, &groups, view(args), !args.all_groups, format).await?;
             } else if args.describe {
                 describe::describe(&admin, &groups, view(args), args.verbose, &mut out).await?;
             } else if args.delete {
                 delete::delete_groups(&admin, &groups, &mut out).await?;
+            } else if args.listing.format.is_some() {
+                // Standard output is for the listing alone.
+                reset::reset_offsets(&admin, &groups, args, &mut std::io::stderr()).await?;
             } else {
                 reset::reset_offsets(&admin, &groups, args, &mut out).await?;
             }
@@ -226,7 +229,9 @@ fn check(args: &GroupsArgs) -> anyhow::Result<()> {
         }
     }
     check_view(args)?;
-    args.listing.check(args.list || args.describe, "--list and --describe")?;
+    let lists = args.list || args.describe || (args.reset_offsets && !args.reset.export);
+    args.listing
+        .check(lists, "--list, --describe, and --reset-offsets without --export")?;
     if args.delete && !args.topic.is_empty() {
         return usage("The consumer does not support topic-specific offset deletion from a consumer group.");
     }

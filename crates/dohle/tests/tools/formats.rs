@@ -1,9 +1,10 @@
 //! `--format json|table`: every tool that lists something has it, and both forms hold the same.
 
 use crate::harness::Node;
-use crate::tool::{Finished, at, finish, run};
+use crate::tool::{Finished, at, at_with_input, finish, run, start};
 use crate::transactions::begin;
 use serde_json::{Value, json};
+use std::io::{BufRead, BufReader};
 
 /// Tools whose reports have a form of their own.
 const REPORTS: [&str; 3] = ["status", "waste --sample 0s", "security report"];
@@ -26,6 +27,8 @@ fn listings() -> Value {
         "consumer-groups --describe --all-groups": {"group": "g", "topic": "t", "offset": 0, "member_id": null},
         "consumer-groups --describe --group g --state": {"coordinator": 1, "members": 0},
         "consumer-groups --describe --group g --members": null,
+        "consumer-groups --reset-offsets --group g --topic t --to-offset 1 --dry-run": {"group": "g", "partition": 0, "new_offset": 1},
+        "cluster balance": null,
         "acls --list": {"resource": "Topic", "name": "t", "principal": "User:alice", "operation": "Read"},
         "acls --list --principal User:bob": null,
         "transactions list": {"transactional_id": "x", "coordinator": 1},
@@ -144,4 +147,56 @@ fn the_flag_is_refused_where_nothing_is_listed_and_takes_no_abbreviation_away() 
     for line in ["acls --for", "consumer-groups --f plan.csv"] {
         assert!(refused(line).contains("exactly one action"), "{line}");
     }
+}
+
+fn rows(node: &Node, line: &str) -> Value {
+    serde_json::from_str(&tool(node, &format!("{line} --format json")).quiet()).unwrap()
+}
+
+#[test]
+fn a_group_is_listed_with_its_lag_and_its_members() {
+    let node = Node::start(&[]);
+    at_with_input(&node, &["console-producer", "--topic", "t"], b"1\n2\n3\n").quiet();
+    let reset = "consumer-groups --reset-offsets --group g --topic t --to-offset 1 --execute";
+    assert_eq!(
+        rows(&node, reset),
+        json!([{"group": "g", "topic": "t", "partition": 0, "new_offset": 1}])
+    );
+    let row = &rows(&node, "consumer-groups --describe --group g")[0];
+    assert_eq!([&row["offset"], &row["end_offset"], &row["lag"]], [1, 3, 2]);
+
+    let line = format!(
+        "console-consumer --topic t --group g --consumer-property client.id=c --bootstrap-server {}",
+        node.address()
+    );
+    let mut member = start(&line.split(' ').collect::<Vec<_>>());
+    let mut lines = BufReader::new(member.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "2");
+    let members = rows(&node, "consumer-groups --describe --group g --members");
+    let refused = tool(&node, &format!("{reset} --format json"));
+    member.kill().unwrap();
+    finish(member);
+    let id = members[0]["member_id"].as_str().unwrap();
+    let expected =
+        json!([{"group": "g", "member_id": id, "instance_id": null, "host": "/127.0.0.1", "client_id": "c", "partitions": ["t-0"]}]);
+    assert_eq!(members, expected);
+    assert!(refused.bytes.is_empty() && refused.failed().contains("inactive"));
+}
+
+#[test]
+fn the_plan_of_apply_has_a_row_for_each_value_that_differs() {
+    let (node, folder) = (Node::start(&[]), tempfile::tempdir().unwrap());
+    tool(&node, "topics --create --topic old --partitions 1").quiet();
+    let file = folder.path().join("cluster.yaml");
+    std::fs::write(&file, "topics:\n  new:\n    partitions: 3\n  old:\n    partitions: 2\n").unwrap();
+    let apply = |flag| at(&node, &["apply", file.to_str().unwrap(), flag, "--format", "json"]);
+    let row = |action, name, key, from: Option<i32>, to: Option<i32>| json!({"action": action, "kind": "topic", "name": name, "key": key, "from": from, "to": to});
+    let expected = json!([
+        row("create", "new", "partitions", None, Some(3)),
+        row("create", "new", "replication-factor", None, None),
+        row("alter", "old", "partitions", Some(1), Some(2)),
+    ]);
+    let planned = apply("--dry-run");
+    assert_eq!((planned.code, serde_json::from_slice(&planned.bytes).unwrap()), (2, expected));
+    assert!(apply("--yes").failed().contains("--format"));
 }

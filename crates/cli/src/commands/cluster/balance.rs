@@ -7,8 +7,9 @@ use super::mover::{Mover, Pace, look};
 use super::survey::Survey;
 use crate::commands::reassign_partitions::join;
 use crate::commands::reassign_partitions::plan::Plan;
+use crate::listing::{Format, Listing, row};
 
-pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool) -> anyhow::Result<()> {
+pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: Option<Format>) -> anyhow::Result<()> {
     let before = &Survey::take(admin).await?;
     let away = join(before.away(&before.layout.replicas));
     ensure!(
@@ -16,6 +17,11 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool) -> anyho
         "These brokers have replicas and are away: {away}. Start them, or move their replicas with `dohle cluster decommission --id ID`."
     );
     let plan: &Plan = &before.begun().into_iter().chain(before.layout.balanced()).collect();
+    if let Some(format) = format {
+        let moves = plan.iter();
+        let rows = moves.map(|(tp, to)| row![*tp.topic, tp.partition, before.layout.replicas.get(tp), to]);
+        return Listing::new(["topic", "partition", "from", "to"], rows).print(format);
+    }
     let mover = Mover { admin, before, plan };
     mover.show().await?;
     if !executes && !plan.is_empty() {

@@ -19,6 +19,7 @@ use super::{GroupsArgs, ResetArgs, write_error};
 use crate::arguments::usage;
 use crate::input_file::read_text;
 use crate::limits::COMMITS_AT_ONCE;
+use crate::listing::{Listing, row};
 use crate::time_text::{parse_datetime_ms, parse_duration_ms};
 
 type Offsets = BTreeMap<TopicPartition, i64>;
@@ -83,10 +84,9 @@ pub(super) async fn reset_offsets(admin: &Admin, groups: &[String], args: &Group
     for (id, group) in described {
         let state = group?.state;
         if !matches!(state.as_str(), "Empty" | "Dead") {
-            write_error(
-                out,
-                format!("Assignments can only be reset if the group '{id}' is inactive, but the current state is {state}."),
-            )?;
+            let refusal = format!("Assignments can only be reset if the group '{id}' is inactive, but the current state is {state}.");
+            anyhow::ensure!(args.listing.format.is_none(), refusal);
+            write_error(out, refusal)?;
             continue;
         }
         let committed = committed.get(&id).cloned().unwrap_or_else(|| Ok(GroupOffsets::new()))?;
@@ -105,7 +105,11 @@ pub(super) async fn reset_offsets(admin: &Admin, groups: &[String], args: &Group
         let commits = stream::iter(commits.map(|(id, offsets)| commit(admin, id, offsets)));
         commits.buffer_unordered(COMMITS_AT_ONCE).try_collect::<()>().await?;
     }
-    if args.reset.export {
+    if let Some(format) = args.listing.format {
+        let all = plan.iter().flat_map(|(id, offsets)| offsets.iter().map(move |new| (id, new)));
+        let rows = all.map(|(id, (tp, offset))| row![id, *tp.topic, tp.partition, offset]);
+        Listing::new(["group", "topic", "partition", "new_offset"], rows).print(format)?;
+    } else if args.reset.export {
         write_plan(out, &plan, only_group.is_none())?;
         writeln!(out)?;
     } else {
