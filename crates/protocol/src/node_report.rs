@@ -57,7 +57,7 @@ pub struct TopicUse {
 #[message(flexible = "0+")]
 pub struct ReplicaUse {
     pub partition: i32,
-    /// All below is about so many milliseconds: since the process has opened the log.
+    /// All below is about so many milliseconds: since the process has opened the log, or the partition has lost a replica.
     pub counted_ms: i64,
     pub written_bytes: i64,
     /// Since the last batch of a producer; -1: there was none.
@@ -68,6 +68,14 @@ pub struct ReplicaUse {
     pub unread_ms: i64,
     /// The most offsets that a consumer was behind the high watermark when it asked.
     pub behind_max: i64,
+    /// The offset for which it asked.
+    pub behind_offset: i64,
+    /// Since then; -1: none was behind.
+    #[field(default = -1)]
+    pub behind_ago_ms: i64,
+    /// Since a consumer last got the first records of the log; -1: none has.
+    #[field(default = -1)]
+    pub unreplayed_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -18,11 +18,11 @@ use crate::replica::log_directory::{LogDirectory, Volume};
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
-pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let mut unknown_tagged_fields = TaggedFields::default();
     // A question that cannot be read may be somebody else's use of the tag.
     if let Ok(Some(question)) = attached(&request.unknown_tagged_fields) {
-        let report = node_report::answer(broker, &question).await;
+        let report = node_report::answer(broker, ctx, &question).await;
         attach(&report, &mut unknown_tagged_fields).expect("its texts and lists have limits");
     }
     let mut topics = broker.replicas.topics();

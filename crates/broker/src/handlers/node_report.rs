@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use dohle_protocol::ApiKey;
+use dohle_protocol::acl::{Operation, ResourceType};
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::TopicId;
 use dohle_protocol::messages::produce::ProduceRequest;
@@ -12,7 +14,8 @@ use crate::metrics::process;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
-pub(super) async fn answer(broker: &BrokerState, question: &NodeQuestion) -> NodeReport {
+/// Names only topics that the caller may describe. A watch is a long poll: the connection drops it at a shutdown.
+pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question: &NodeQuestion) -> NodeReport {
     let mut report = NodeReport::default();
     if let Ok(watch_ms @ 1..) = u64::try_from(question.watch_ms) {
         let watch = broker.metrics.senders.watch();
@@ -26,6 +29,11 @@ pub(super) async fn answer(broker: &BrokerState, question: &NodeQuestion) -> Nod
             ..TopicUse::default()
         });
         report.topics = topics.collect();
+    }
+    if let Some(judge) = broker.rights.judge(ApiKey::DescribeLogDirs, ctx) {
+        let sees = |topic: &str| judge.sees_listed(Operation::Describe, ResourceType::Topic, topic);
+        report.topics.retain(|topic| sees(&topic.name));
+        report.senders.retain(|sender| sees(&sender.topic));
     }
     NodeReport {
         release: env!("CARGO_PKG_VERSION").to_owned(),

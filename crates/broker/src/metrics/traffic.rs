@@ -18,8 +18,8 @@ const NEVER: i64 = i64::MIN;
 /// Of one replica, since its log was opened. Followers and coordinators do not count.
 #[derive(Debug)]
 pub(crate) struct Traffic {
-    /// By [`clock::steady_ms`], as `read_at_ms`.
-    since_ms: i64,
+    /// When the count began, by [`clock::steady_ms`] as all times of reads, and `written_bytes` then.
+    began: Mutex<(i64, u64)>,
     written_bytes: AtomicU64,
     written_batches: AtomicU64,
     written_records: AtomicU64,
@@ -27,9 +27,21 @@ pub(crate) struct Traffic {
     written_at_ms: AtomicI64,
     read_bytes: AtomicU64,
     read_at_ms: AtomicI64,
+    /// When a consumer last got the first records of the log.
+    replayed_at_ms: AtomicI64,
     behind_max: AtomicI64,
+    /// Offset and time of the fetch that was so far behind. Held while `behind_max` rises.
+    furthest: Mutex<(i64, i64)>,
     /// What the counters of the topic hold of this replica.
     shown: Mutex<Amounts>,
+}
+
+/// The offset that a consumer asks for, and the log at that moment.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReadPlace {
+    pub(crate) log_start: i64,
+    pub(crate) offset: i64,
+    pub(crate) high_watermark: i64,
 }
 
 /// Written bytes, batches and records, and read bytes.
@@ -38,14 +50,16 @@ pub(crate) type Amounts = [u64; 4];
 impl Traffic {
     pub(crate) fn new() -> Traffic {
         Traffic {
-            since_ms: clock::steady_ms(),
+            began: Mutex::new((clock::steady_ms(), 0)),
             written_bytes: AtomicU64::new(0),
             written_batches: AtomicU64::new(0),
             written_records: AtomicU64::new(0),
             written_at_ms: AtomicI64::new(NEVER),
             read_bytes: AtomicU64::new(0),
             read_at_ms: AtomicI64::new(NEVER),
+            replayed_at_ms: AtomicI64::new(NEVER),
             behind_max: AtomicI64::new(0),
+            furthest: Mutex::new((0, NEVER)),
             shown: Mutex::default(),
         }
     }
@@ -59,31 +73,53 @@ impl Traffic {
         self.written_at_ms.store(now_ms, Relaxed);
     }
 
-    /// A consumer that is `behind` the high watermark by so many offsets gets an answer, which may be empty.
-    pub(crate) fn read(&self, bytes: usize, behind: i64, steady_ms: i64) {
+    /// A replica has left the partition, and with it what it knew of clients. So the time until now proves nothing.
+    pub(crate) fn begin_anew(&self, steady_ms: i64) {
+        *self.began.lock() = (steady_ms, self.written_bytes.load(Relaxed));
+    }
+
+    /// A consumer asks or waits.
+    pub(crate) fn asked(&self, steady_ms: i64) {
         self.read_at_ms.store(steady_ms, Relaxed);
+    }
+
+    /// A consumer gets an answer, which may be empty.
+    pub(crate) fn read(&self, bytes: usize, place: ReadPlace, steady_ms: i64) {
+        self.asked(steady_ms);
         if bytes > 0 {
             self.read_bytes.fetch_add(bytes as u64, Relaxed);
+            if place.offset <= place.log_start {
+                self.replayed_at_ms.store(steady_ms, Relaxed);
+            }
         }
+        let behind = place.high_watermark.saturating_sub(place.offset);
         if behind > self.behind_max.load(Relaxed) {
-            self.behind_max.fetch_max(behind, Relaxed);
+            let mut furthest = self.furthest.lock();
+            if behind > self.behind_max.fetch_max(behind, Relaxed) {
+                *furthest = (place.offset, steady_ms);
+            }
         }
     }
 
     /// `is_awaited`: a consumer waits for the next record. In a session it does not ask again until there is one.
     pub(crate) fn usage(&self, partition: i32, is_awaited: bool) -> ReplicaUse {
-        let since = |at: &AtomicI64, now_ms: i64| match at.load(Relaxed) {
+        let since = |at_ms: i64, now_ms: i64| match at_ms {
             NEVER => -1,
             at_ms => (now_ms - at_ms).max(0),
         };
-        let steady_ms = clock::steady_ms();
+        let (began_ms, written_before) = *self.began.lock();
+        let (behind_offset, behind_at_ms) = *self.furthest.lock();
+        let (read_at_ms, steady_ms) = (self.read_at_ms.load(Relaxed), clock::steady_ms());
         ReplicaUse {
             partition,
-            counted_ms: steady_ms - self.since_ms,
-            written_bytes: self.written_bytes.load(Relaxed) as i64,
-            unwritten_ms: since(&self.written_at_ms, clock::now_ms()),
-            unread_ms: if is_awaited { 0 } else { since(&self.read_at_ms, steady_ms) },
+            counted_ms: steady_ms - began_ms,
+            written_bytes: self.written_bytes.load(Relaxed).wrapping_sub(written_before) as i64,
+            unwritten_ms: since(self.written_at_ms.load(Relaxed), clock::now_ms()),
+            unread_ms: if is_awaited { 0 } else { since(read_at_ms, steady_ms) },
             behind_max: self.behind_max.load(Relaxed),
+            behind_offset,
+            behind_ago_ms: since(behind_at_ms, steady_ms),
+            unreplayed_ms: since(self.replayed_at_ms.load(Relaxed), steady_ms),
             ..ReplicaUse::default()
         }
     }
@@ -146,6 +182,27 @@ impl TrafficMetrics {
 mod tests {
     use super::*;
 
+    fn place(offset: i64, high_watermark: i64) -> ReadPlace {
+        ReadPlace {
+            log_start: 0,
+            offset,
+            high_watermark,
+        }
+    }
+
+    #[test]
+    fn a_consumer_that_went_back_is_remembered_while_it_tails() {
+        let (traffic, now_ms) = (Traffic::new(), clock::steady_ms());
+        traffic.read(0, place(0, 0), now_ms);
+        traffic.read(10, place(4, 9), now_ms - 9_000_000);
+        assert_eq!(traffic.usage(0, false).unreplayed_ms, -1);
+        traffic.read(10, place(0, 2), now_ms - 5_000_000);
+        traffic.read(10, place(99, 100), now_ms);
+        let used = traffic.usage(0, false);
+        assert_eq!((used.behind_max, used.behind_offset), (5, 4));
+        assert_eq!((used.behind_ago_ms / 1_000_000, used.unreplayed_ms / 1_000_000), (9, 5));
+    }
+
     #[test]
     fn what_is_counted_is_news_once_and_a_waiting_consumer_reads() {
         let traffic = Traffic::new();
@@ -153,8 +210,8 @@ mod tests {
         assert_eq!((unused.unwritten_ms, unused.unread_ms), (-1, -1));
         assert_eq!(traffic.usage(0, true).unread_ms, 0);
         traffic.written(100, 3, clock::now_ms());
-        traffic.read(100, 3, clock::steady_ms());
-        traffic.read(0, 0, clock::steady_ms());
+        traffic.read(100, place(0, 3), clock::steady_ms());
+        traffic.read(0, place(3, 3), clock::steady_ms());
         let mut sums = Amounts::default();
         traffic.add_news_to(&mut sums);
         traffic.add_news_to(&mut sums);

@@ -371,8 +371,8 @@ impl<S: Service> Connection<S> {
         if !self.is_shutting_down && self.shutdown.as_mut().poll(cx).is_ready() {
             self.is_shutting_down = true;
             self.ending.get_or_insert(Ended::Shutdown);
-            // Another member of the quorum may wait for news that this one will not have.
-            let may_wait = |api| matches!(api, ApiKey::Fetch | ApiKey::PeerRpc);
+            // Another member of the quorum may wait for news that this one will not have. DescribeLogDirs waits only to watch producers.
+            let may_wait = |api| matches!(api, ApiKey::Fetch | ApiKey::PeerRpc | ApiKey::DescribeLogDirs);
             let is_long_poll = |request: &InFlight| may_wait(request.api) && matches!(request.state, State::Working(_));
             if let Some(first) = self.in_flight.iter().position(is_long_poll) {
                 self.in_flight.truncate(first);

@@ -263,7 +263,9 @@ impl Cell {
                 return false;
             }
             let mut effects = Vec::new();
-            replica.replicas = assignment.replicas.len();
+            if std::mem::replace(&mut replica.replicas, assignment.replicas.len()) > assignment.replicas.len() {
+                self.traffic.begin_anew(clock::steady_ms());
+            }
             if replica.in_sync != assignment.isr.len() {
                 replica.in_sync = assignment.isr.len();
                 effects = replica.put_settings_into_effect();

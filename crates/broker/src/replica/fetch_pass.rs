@@ -12,6 +12,7 @@ use dohle_storage::{PartitionLog, ReadError, ReadRequest, StoredBatches};
 
 use crate::cluster::elsewhere;
 use crate::limits;
+use crate::metrics::traffic::ReadPlace;
 use crate::replica::cell::{Cell, FetchQuestion, Found};
 use crate::replica::fetch_wait::ParkedPlaces;
 use crate::replica::fetch_watch::FetchWatch;
@@ -301,7 +302,12 @@ impl FetchPass {
             for (wanted, Looked { answer, cell, .. }) in self.plan.partitions.iter().zip(&self.looked) {
                 let Some(cell) = cell else { continue };
                 let bytes = answer.records.as_ref().map_or(0, Bytes::len) + answer.records_absent;
-                cell.traffic.read(bytes, answer.high_watermark - wanted.fetch_offset.0, steady_ms);
+                let place = ReadPlace {
+                    log_start: answer.log_start_offset,
+                    offset: wanted.fetch_offset.0,
+                    high_watermark: answer.high_watermark,
+                };
+                cell.traffic.read(bytes, place, steady_ms);
             }
         }
         if let Some(watch) = self.watch() {

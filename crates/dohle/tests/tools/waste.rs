@@ -112,19 +112,9 @@ fn partitions_retention_and_single_records_are_found_in_a_topic_that_is_in_use()
 #[test]
 fn a_consumer_that_waits_in_a_session_reads_until_that_ends() {
     let node = Node::start(&[]);
-    let (mut consumer, mut asker) = (node.connect(), node.connect());
+    let mut consumer = node.connect();
     tool(&node, "topics --create --topic t").quiet();
-    let mut unread_ms = |watch_ms| {
-        let mut request = DescribeLogDirsRequest::default();
-        let question = NodeQuestion {
-            with_use: true,
-            watch_ms,
-            ..NodeQuestion::default()
-        };
-        attach(&question, &mut request.unknown_tagged_fields).unwrap();
-        let report: NodeReport = attached(&asker.call(4, &request).unwrap().unknown_tagged_fields).unwrap().unwrap();
-        report.topics[0].replicas[0].unread_ms
-    };
+    let unread_ms = |watch_ms| report_of(&node, watch_ms).topics[0].replicas[0].unread_ms;
     assert_eq!(unread_ms(0), -1);
     let opening = FetchRequest {
         session_epoch: 0,
@@ -168,4 +158,72 @@ fn a_time_without_a_unit_is_refused_and_nobody_there_is_no_verdict() {
     assert!(bare.contains("ms, s, min, h, d or w"), "{bare}");
     let finished = run(&["waste", "--bootstrap-server", &silent, "--sample", "0s", "--timeout", "200"]);
     assert_eq!((finished.code, finished.text().as_str()), (2, ""), "{finished:?}");
+}
+
+fn asking(watch_ms: i32) -> DescribeLogDirsRequest {
+    let mut request = DescribeLogDirsRequest::default();
+    let question = NodeQuestion {
+        with_use: true,
+        watch_ms,
+        ..NodeQuestion::default()
+    };
+    attach(&question, &mut request.unknown_tagged_fields).unwrap();
+    request
+}
+
+fn report_of(node: &Node, watch_ms: i32) -> NodeReport {
+    attached(&node.connect().call(4, &asking(watch_ms)).unwrap().unknown_tagged_fields)
+        .unwrap()
+        .unwrap()
+}
+
+#[test]
+fn a_report_tells_of_a_replay_and_names_only_topics_that_the_caller_may_describe() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let node = Node::start(&[authorizer, "allow.everyone.if.no.acl.found=true"]);
+    let mut connection = node.connect();
+    for topic in ["open", "secret"] {
+        connection.create_topic(topic, 1, &[("flush.policy", "os")]);
+    }
+    for rule in [
+        "--allow-principal User:ANONYMOUS --operation Write",
+        "--deny-principal User:ANONYMOUS --operation Describe",
+    ] {
+        tool(&node, &format!("acls --add {rule} --topic secret")).quiet();
+    }
+    let report = loop {
+        let report = std::thread::scope(|scope| {
+            let watching = scope.spawn(|| report_of(&node, 200));
+            while !watching.is_finished() {
+                for topic in ["open", "secret"] {
+                    let mut batch = RecordBatchBuilder::new();
+                    batch.append(1, None, Some(b"v"), &[]);
+                    assert_eq!(connection.produce(topic, 0, batch.build()).error_code, 0);
+                }
+            }
+            watching.join().unwrap()
+        });
+        if report.senders.iter().any(|sender| sender.batches > 1) {
+            break report;
+        }
+    };
+    assert!(report.topics.iter().map(|topic| &topic.name).eq(["open"]), "{report:?}");
+    assert!(report.senders.iter().map(|sender| &sender.topic).eq(["open"]), "{report:?}");
+
+    let mut after_fetch = |offset| {
+        connection.fetch("open", 0, offset);
+        let used = report_of(&node, 0).topics.remove(0).replicas.remove(0);
+        (used.behind_offset, used.unreplayed_ms >= 0)
+    };
+    assert_eq!([after_fetch(1), after_fetch(0)], [(1, false), (0, true)]);
+}
+
+#[test]
+fn a_watch_does_not_hold_up_a_shutdown() {
+    let mut node = Node::start(&[]);
+    let mut watcher = node.connect();
+    watcher.send(4, &asking(300_000)).unwrap();
+    report_of(&node, 100);
+    assert!(node.stop().success());
+    assert!(!node.log().contains("requests are in the works"), "{}", node.log());
 }

@@ -130,7 +130,7 @@ impl Cell {
     /// A consumer that waits is reading, however long ago it has asked. For when a session ends.
     pub(crate) fn note_waiting(&self) {
         if self.lock().role.is_awaited() {
-            self.traffic.read(0, 0, clock::steady_ms());
+            self.traffic.asked(clock::steady_ms());
         }
     }
 

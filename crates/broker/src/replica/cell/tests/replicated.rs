@@ -458,3 +458,16 @@ fn a_log_that_was_cut_short_is_added_to_where_it_ends() {
     assert!(!cell.is_damaged_still(Standing::Spare));
     assert_eq!((ask(&cell).offset, cell.report().condition), (Offset(3), INTACT));
 }
+
+#[test]
+fn use_is_counted_anew_when_the_partition_loses_a_replica() {
+    const DAY_MS: i64 = 86_400_000;
+    let cell = following_cell(FlushPolicy::Os, 5, 0);
+    cell.traffic.begin_anew(clock::steady_ms() - DAY_MS);
+    cell.traffic.written(100, 1, 0);
+    let counted = || (cell.usage().counted_ms / DAY_MS, cell.usage().written_bytes);
+    cell.assign(&of_two(ME, 6, &[ME, OTHER]));
+    assert_eq!(counted(), (1, 100));
+    cell.assign(&Assignment::alone(ME, LeaderEpoch(7)));
+    assert_eq!(counted(), (0, 0));
+}
