@@ -122,7 +122,7 @@ impl RestConfig {
                 "between -1 and 10000000",
             ));
         }
-        config.notes.extend(config.plain_text_note());
+        config.notes.extend(config.open_console_note().or_else(|| config.plain_text_note()));
         let unknown: Vec<&str> = left.0.keys().collect();
         if unknown.is_empty() {
             Ok(config)
@@ -131,9 +131,16 @@ impl RestConfig {
         }
     }
 
+    /// TLS alone keeps nobody out.
+    fn open_console_note(&self) -> Option<String> {
+        let is_open = |listener: &&Listener| !listener.needs_certificate && !is_local(&listener.host);
+        let port = self.listeners.iter().find(is_open)?.port;
+        (self.console.is_some() && self.logins.is_none())
+            .then(|| format!("whoever reaches the console's port {port} may read and change all"))
+    }
+
     /// What a listener without TLS undoes, if other machines reach it.
     fn plain_text_note(&self) -> Option<String> {
-        let is_local = |host: &str| host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         let port = self
             .listeners
             .iter()
@@ -143,7 +150,6 @@ impl RestConfig {
         let consequence = match self.logins {
             Some(_) => "others can read the passwords and tokens of its callers",
             None if encrypted.any(|tls| tls.asks_for_certificates()) => "its callers need no certificate",
-            None if self.console.is_some() => return Some(format!("whoever reaches the console's port {port} may read and change all")),
             None => return None,
         };
         let whose = if self.console.is_some() { "the console" } else { "the REST proxy" };
@@ -275,6 +281,10 @@ impl Settings {
     }
 }
 
+fn is_local(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
 fn is_url(text: &str) -> bool {
     let rest = text.strip_prefix("http://").or(text.strip_prefix("https://"));
     rest.is_some_and(|rest| !rest.is_empty() && !rest.contains(char::is_whitespace))
@@ -380,6 +390,34 @@ mod tests {
         .unwrap();
         assert!(config.clients.connection.security.login.is_none() && !format!("{config:?}").contains("hidden"));
         assert!(config.notes[0].contains("others can read the passwords"), "{:?}", config.notes);
+    }
+
+    #[test]
+    fn a_console_that_everybody_may_use_is_warned_of_with_and_without_tls() {
+        let now = std::time::SystemTime::now();
+        let authority = dohle_tls::Authority::new(now).unwrap();
+        let own = authority.sign(&["localhost".to_owned()].into(), now).unwrap();
+        let (key, chain) = own.split_at(own.find("-----BEGIN CERTIFICATE").unwrap());
+        for (url, client_auth, is_open) in [
+            ("http://:1", "", true),
+            ("https://:1", "none", true),
+            ("https://:1", "requested", true),
+            ("https://:1", "required", false),
+            ("https://localhost:1", "none", false),
+        ] {
+            let mut properties = Properties::default();
+            properties.set("listeners", url);
+            if url.starts_with("https") {
+                properties.set("ssl.client.auth", client_auth);
+                properties.set("ssl.keystore.type", "PEM");
+                properties.set("ssl.keystore.key", key);
+                properties.set("ssl.keystore.certificate.chain", chain);
+                properties.set("ssl.truststore.certificates", authority.certificate());
+            }
+            let notes = RestConfig::of_console(&properties).unwrap().notes;
+            let warns = notes.iter().any(|note| note.contains("may read and change all"));
+            assert_eq!(warns, is_open, "{url} {client_auth}: {notes:?}");
+        }
     }
 
     #[test]

@@ -18,6 +18,8 @@ pub struct Listener {
     pub port: u16,
     /// For `https://`.
     pub(crate) tls: Option<Arc<ServerTls>>,
+    /// Nobody gets in without a certificate.
+    pub(super) needs_certificate: bool,
 }
 
 impl Settings {
@@ -33,22 +35,25 @@ impl Settings {
             let (host, port) = address.trim_end_matches('/').rsplit_once(':').ok_or_else(wrong)?;
             let name = name.to_ascii_lowercase();
             let mapped = list(&protocols).find_map(|pair| pair.strip_prefix(&name)?.strip_prefix(':'));
+            let tls = match mapped.unwrap_or(&name) {
+                "http" => None,
+                "https" => Some(self.tls(&name, &mut used)?),
+                _ => return Err(wrong()),
+            };
             listeners.push(Listener {
                 host: host.trim_matches(['[', ']']).to_owned(),
                 port: port.parse().map_err(|_| wrong())?,
-                tls: match mapped.unwrap_or(&name) {
-                    "http" => None,
-                    "https" => Some(Arc::new(self.tls(&name, &mut used)?)),
-                    _ => return Err(wrong()),
-                },
+                needs_certificate: matches!(tls, Some((_, true))),
+                tls: tls.map(|(tls, _)| Arc::new(tls)),
             });
         }
         used.iter().for_each(|key| drop(self.0.remove(key)));
         if listeners.is_empty() { Err(wrong()) } else { Ok(listeners) }
     }
 
-    /// The original has Kafka's `ssl.*` but for two. Several listeners share keys, so those that were read are only noted in `used`.
-    fn tls(&self, listener: &str, used: &mut BTreeSet<String>) -> Result<ServerTls, RestConfigError> {
+    /// The original has Kafka's `ssl.*` but for two. Several listeners share keys, so those that were read are only noted in `used`. Also returns
+    /// whether clients need a certificate.
+    fn tls(&self, listener: &str, used: &mut BTreeSet<String>) -> Result<(ServerTls, bool), RestConfigError> {
         let mut first_of = |keys: &[&str]| {
             let own = keys.iter().map(|key| format!("listener.name.{listener}.{key}"));
             let mut names = own.chain(keys.iter().map(|key| (*key).to_owned()));
@@ -76,6 +81,7 @@ impl Settings {
         });
         settings
             .and_then(ServerTls::new)
+            .map(|tls| (tls, client_auth == "required"))
             .map_err(|error| RestConfigError::Security(error.to_string()))
     }
 }
