@@ -107,7 +107,7 @@ fn password_in_file(given: &mut Given, key: &str, read: ReadFile<'_>) -> Option<
 }
 
 /// A text of the `tls` crate, with the keys that the operator has written.
-pub(crate) fn in_zookeepers_words(text: impl ToString) -> String {
+pub(crate) fn in_zookeepers_words(text: impl fmt::Display) -> String {
     let text = text.to_string().replace("ssl.client.auth=required", "ssl.clientAuth=need");
     KEYS.iter().fold(text, |text, (key, kafkas)| text.replace(kafkas, key))
 }
