@@ -66,7 +66,8 @@ fn looked_at(facts: &Facts) -> Vec<String> {
         ),
         format!("the members and offsets of {} groups", facts.groups.seen),
     ];
-    lines.extend((facts.sample_ms > 0).then(|| format!("the batches that producers sent within {}", span_text(facts.sample_ms))));
+    let is_sampled = facts.sample_ms > 0 && counting > 0;
+    lines.extend(is_sampled.then(|| format!("the batches that producers sent within {}", span_text(facts.sample_ms))));
     lines
 }
 

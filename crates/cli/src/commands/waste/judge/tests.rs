@@ -108,6 +108,16 @@ fn no_topic_is_called_unread_that_somebody_may_read() {
 }
 
 #[test]
+fn producers_are_not_said_to_be_watched_if_no_broker_has_done_it() {
+    let mut facts = busy(1);
+    facts.sample_ms = 5000;
+    let is_said = |facts: &Facts| looked_at(facts).concat().contains("batches");
+    assert!(is_said(&facts));
+    facts.brokers.values_mut().for_each(|told| *told = Err("no".into()));
+    assert!(!is_said(&facts));
+}
+
+#[test]
 fn partitions_are_too_many_if_neither_traffic_nor_members_need_them() {
     let (kind, _, command) = only(&busy(12));
     let expected = "dohle topics -b h --create --topic=a.b-2p --partitions 2 --replication-factor 2";
