@@ -107,6 +107,8 @@ fn partitions_retention_and_single_records_are_found_in_a_topic_that_is_in_use()
     mend(&report["findings"][1]);
     assert!(tool(&node, "topics --list").quiet().starts_with("t\nt-"));
     assert_eq!(node.connect().topic_config("t", "retention.ms"), "2000");
+    let smaller = tool(&node, "topics --list").quiet().lines().nth(1).unwrap().to_owned();
+    assert_eq!(node.connect().topic_config(&smaller, "retention.ms"), "-1");
 }
 
 #[test]

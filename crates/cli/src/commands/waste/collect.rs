@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use dohle_client::admin::configs::{ConfigSource, Resource};
 use dohle_client::admin::offsets::at;
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Admin, ClientError, TopicPartition, cluster_metadata};
@@ -11,6 +12,7 @@ use futures_util::future::join_all;
 
 use super::facts::{Facts, Offsets, Partition, Topic};
 use crate::commands::consumer_groups::is_of_consumers;
+use crate::limits::WASTE_PARTITIONS_MIN;
 
 /// The error is that nobody tells even which topics there are.
 pub(super) async fn collect(admin: &Admin, idle_ms: i64, sample_ms: i64) -> Result<Facts, ClientError> {
@@ -120,6 +122,18 @@ async fn ask_settings(admin: &Admin, facts: &mut Facts) {
         let [policy, retention] = [&policies, &retentions].map(|values| values.get(name)?.as_ref().ok()?.as_deref());
         topic.is_compacted = policy.map(|policy| policy.contains("compact"));
         topic.retention_ms = retention.and_then(|ms| ms.parse().ok());
+    }
+    let mut wide: Vec<_> = facts.topics.iter().collect();
+    wide.retain(|(_, topic)| topic.partitions.len() >= WASTE_PARTITIONS_MIN && topic.is_compacted == Some(false));
+    if wide.is_empty() {
+        return;
+    }
+    let resources: Vec<Resource> = wide.iter().map(|(name, _)| Resource::Topic((*name).clone())).collect();
+    let described = admin.describe_configs(&resources, false).await.unwrap_or_default();
+    for ((name, _), entries) in wide.into_iter().zip(described) {
+        let own = entries.into_iter().filter(|entry| entry.source == ConfigSource::Topic);
+        let own = own.filter_map(|entry| Some((entry.name, entry.value?)));
+        facts.overrides.insert(name.clone(), own.collect());
     }
 }
 

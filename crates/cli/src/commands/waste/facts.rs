@@ -10,6 +10,8 @@ pub(super) struct Facts {
     pub(super) idle_ms: i64,
     /// Those that the user sees, without internal ones.
     pub(super) topics: BTreeMap<String, Topic>,
+    /// By topic, what is set for the topic itself. Asked only of those with many partitions.
+    pub(super) overrides: BTreeMap<String, BTreeMap<String, String>>,
     /// Each broker in service, and why it has not told what it has counted.
     pub(super) brokers: BTreeMap<i32, Result<(), String>>,
     /// How many there are, or why some may be missing.

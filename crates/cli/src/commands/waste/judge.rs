@@ -152,12 +152,16 @@ impl Case<'_> {
         if is_read && is_recent(written) {
             return Ok(None);
         }
-        let records: i64 = self.offsets()?.iter().map(|offsets| offsets.end - offsets.start).sum();
+        let offsets = self.offsets()?;
+        // The replica that took the writes may be gone.
+        let has_young_records = offsets.iter().any(|offsets| offsets.recent < offsets.end);
+        let is_written = is_recent(written) || has_young_records;
+        let records: i64 = offsets.iter().map(|offsets| offsets.end - offsets.start).sum();
         // Programs read their state from a compacted topic when they start, which may be rare.
-        if records > 0 && (is_read || self.is_compacted()?) {
+        if (records > 0 && is_read) || ((records > 0 || is_read) && self.is_compacted()?) {
             return Ok(None);
         }
-        let (kind, advice) = match (is_read, is_recent(written)) {
+        let (kind, advice) = match (is_read, is_written) {
             (true, _) => (
                 Kind::Unwritten,
                 "see whether its consumers wait at the wrong topic; if nobody needs it:",
@@ -173,7 +177,10 @@ impl Case<'_> {
         let evidence = format!(
             "{}; {}; {records} offsets, {} in all replicas; groups there: {}",
             told("fetch", read),
-            told("write", written),
+            match is_written && !is_recent(written) {
+                true => format!("records of the last {}", span_text(self.facts.idle_ms)),
+                false => told("write", written),
+            },
             HumanBytes(self.topic.size_bytes as u64),
             if groups.is_empty() { "none" } else { &groups },
         );
@@ -189,7 +196,8 @@ impl Case<'_> {
 
     fn partitions(&self) -> Outcome {
         let count = self.topic.partitions.len();
-        if count < WASTE_PARTITIONS_MIN {
+        // The programs that keep their state in a compacted topic rely on the partition of each key.
+        if count < WASTE_PARTITIONS_MIN || self.is_compacted()? {
             return Ok(None);
         }
         let members = self.all_groups()?.values().copied().max().unwrap_or(0);
@@ -208,11 +216,25 @@ impl Case<'_> {
             HumanBytes(rate as u64),
             span_text(self.counted_ms()),
         );
-        let advice = "a topic cannot lose partitions; if there are no peaks that need them, move its clients to a new one:";
+        let advice = "a topic cannot lose partitions; if there are no peaks that need them, move its clients to a new one. \
+                      Keys go to other partitions there, so let consumers finish the old topic first:";
         let factor = self.topic.partitions.values().map(|it| it.replicas.len()).min().unwrap_or(1);
         let (server, name) = (self.server, quoted(&format!("{}-{enough}p", self.name)));
-        let command = format!("dohle topics {server} --create --topic={name} --partitions {enough} --replication-factor {factor}");
+        let mut command = format!("dohle topics {server} --create --topic={name} --partitions {enough} --replication-factor {factor}");
+        let overrides = self.facts.overrides.get(self.name).ok_or("the configuration cannot be read")?;
+        // Throttles name the partitions of the old topic.
+        let overrides = overrides.iter().filter(|(key, _)| !key.ends_with(".throttled.replicas"));
+        command.extend(overrides.map(|(key, value)| format!(" --config {}", quoted(&format!("{key}={value}")))));
         self.found(Kind::Partitions, evidence, advice, command)
+    }
+
+    /// Whether a consumer has asked this replica for old records, or may: the log has grown since, so its lag alone does not tell.
+    fn is_gone_back(&self, used: &ReplicaUse, offsets: &Offsets) -> bool {
+        let is_within = |ago_ms: i64, idle_times: i64| (0..idle_times * self.facts.idle_ms).contains(&ago_ms);
+        is_within(used.unreplayed_ms, 2)
+            || (is_within(used.behind_ago_ms, 1) && used.behind_offset < offsets.recent)
+            || (is_within(used.behind_ago_ms, 2) && used.behind_offset < offsets.kept)
+            || offsets.end - used.behind_max < offsets.recent
     }
 
     /// Proposes twice the idle time, if nobody has gone back further than once.
@@ -230,15 +252,15 @@ impl Case<'_> {
         };
         self.all_groups()?;
         for (partition, offsets) in self.topic.partitions.values().zip(&offsets) {
-            let behind = partition.replicas.values().flatten().map(|it| it.behind_max).max().unwrap_or(0);
-            if (offsets.end - behind).min(partition.committed_min.unwrap_or(i64::MAX)) < offsets.recent {
+            let is_gone_back = partition.replicas.values().flatten().any(|used| self.is_gone_back(used, offsets));
+            if is_gone_back || partition.committed_min.is_some_and(|offset| offset < offsets.recent) {
                 return Ok(None);
             }
         }
         let all: i64 = offsets.iter().map(|offsets| offsets.end - offsets.start).sum();
         let evidence = format!(
-            "retention is {retention}; {old} of {all} offsets, about {}, are older than {}; in {} no consumer or group was further behind than \
-             the records of the last {}",
+            "retention is {retention}; {old} of {all} offsets, about {}, are older than {}; in that time no consumer began at the first \
+             record; in {} no consumer or group lagged by more offsets than the last {} have brought",
             HumanBytes((self.topic.size_bytes as f64 * old as f64 / all as f64) as u64),
             span_text(kept_ms),
             span_text(self.counted_ms()),

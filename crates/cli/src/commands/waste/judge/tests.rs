@@ -31,6 +31,7 @@ fn busy(partitions: i32) -> Facts {
     Facts {
         idle_ms: 7 * DAY,
         topics: [("a.b".to_owned(), topic)].into(),
+        overrides: [("a.b".to_owned(), BTreeMap::new())].into(),
         brokers: [(1, Ok(())), (2, Ok(()))].into(),
         ..Facts::default()
     }
@@ -51,6 +52,7 @@ fn follower(facts: &mut Facts) -> &mut ReplicaUse {
 
 fn idle(unread_ms: i64, unwritten_ms: i64) -> Facts {
     let mut facts = busy(1);
+    first(&mut facts).offsets.as_mut().unwrap().recent = 100;
     for used in first(&mut facts).replicas.values_mut().flatten() {
         (used.unread_ms, used.unwritten_ms) = (unread_ms, unwritten_ms);
     }
@@ -88,6 +90,16 @@ fn an_idle_topic_is_named_with_its_evidence() {
     assert!(judge(&empty, "").findings.is_empty(), "its records are read");
     first(&mut empty).offsets = Some(Offsets::default());
     assert_eq!(only(&empty).0, Kind::Unwritten);
+    topic(&mut empty).is_compacted = Some(true);
+    assert!(judge(&empty, "").findings.is_empty(), "its readers wait for their state");
+}
+
+#[test]
+fn young_records_are_writes_that_no_replica_has_to_remember() {
+    let mut facts = idle(-1, -1);
+    first(&mut facts).offsets.as_mut().unwrap().recent = 99;
+    let (kind, evidence, _) = only(&facts);
+    assert!(kind == Kind::Unread && evidence.contains("; records of the last 7d;"), "{evidence}");
 }
 
 #[test]
@@ -119,13 +131,20 @@ fn producers_are_not_said_to_be_watched_if_no_broker_has_done_it() {
 
 #[test]
 fn partitions_are_too_many_if_neither_traffic_nor_members_need_them() {
-    let (kind, _, command) = only(&busy(12));
-    let expected = "dohle topics -b h --create --topic=a.b-2p --partitions 2 --replication-factor 2";
+    let mut facts = busy(12);
+    let overrides = [("retention.ms", "-1"), ("leader.replication.throttled.replicas", "11:1")];
+    facts
+        .overrides
+        .insert("a.b".into(), overrides.map(|(key, value)| (key.into(), value.into())).into());
+    let (kind, _, command) = only(&facts);
+    let expected = "dohle topics -b h --create --topic=a.b-2p --partitions 2 --replication-factor 2 --config retention.ms=-1";
     assert_eq!((kind, command.as_str()), (Kind::Partitions, expected));
     is_cleared(
         || busy(12),
         &[
             (|facts| drop(topic(facts).partitions.remove(&11)), ""),
+            (|facts| topic(facts).is_compacted = Some(true), ""),
+            (|facts| facts.overrides.clear(), "configuration"),
             (|facts| topic(facts).groups = [("g".into(), 4)].into(), ""),
             (|facts| follower(facts).written_bytes = 400 * 30 * DAY, ""),
             (|facts| facts.groups.gap = Some("not allowed".into()), "groups"),
@@ -145,6 +164,8 @@ fn retention_is_beyond_use_if_nobody_goes_back_so_far() {
         });
         first(&mut facts).committed_min = Some(80);
         follower(&mut facts).behind_max = 20;
+        // It has read each record when that was new.
+        (follower(&mut facts).unreplayed_ms, follower(&mut facts).behind_ago_ms) = (14 * DAY, 14 * DAY);
         facts
     };
     let (kind, evidence, command) = only(&old());
@@ -158,6 +179,15 @@ fn retention_is_beyond_use_if_nobody_goes_back_so_far() {
         old,
         &[
             (|facts| follower(facts).behind_max = 21, ""),
+            (|facts| follower(facts).unreplayed_ms = 2 * DAY, ""),
+            (
+                |facts| (follower(facts).behind_ago_ms, follower(facts).behind_offset) = (6 * DAY, 79),
+                "",
+            ),
+            (
+                |facts| (follower(facts).behind_ago_ms, follower(facts).behind_offset) = (13 * DAY, 49),
+                "",
+            ),
             (|facts| first(facts).committed_min = Some(79), ""),
             (|facts| topic(facts).retention_ms = Some(14 * DAY), ""),
             (|facts| topic(facts).is_compacted = Some(true), ""),
