@@ -31,6 +31,7 @@ pub(super) fn judge(node: &Node, ports: &[Port], acls: &[Acl]) -> Vec<Finding> {
                     )
                 }
                 Serves::Rest => (true, "has the rights of the proxy's own user", "Set rest.authentication.method"),
+                Serves::Console => (true, "may read and change everything", "Give the node a listener with SASL_SSL"),
                 Serves::Metrics => (
                     true,
                     "may read the names of topics and groups",
@@ -133,6 +134,9 @@ mod tests {
                 "rest.listeners=http://:1,https://:2 rest.authentication.method=BASIC",
                 "not_encrypted",
             ),
+            ("listeners=SSL://:1 console.listener=:2", "open_listener"),
+            ("listeners=SASL_SSL://:1 console.listener=:2", "not_encrypted"),
+            ("listeners=SASL_SSL://:1 console.listener=https://:2", ""),
             ("listeners=SASL_SSL://:1 metrics.listener=:2", "open_listener"),
             (
                 "listeners=SASL_SSL://:1 metrics.listener=:2 metrics.security.listener.name=sasl_ssl",

@@ -18,6 +18,7 @@ pub(super) enum Serves {
     Kafka,
     Rest,
     Metrics,
+    Console,
 }
 
 /// One listener.
@@ -91,7 +92,22 @@ impl Node {
             port.needs_certificate = port.is_encrypted && self.text("rest.ssl.client.authentication").eq_ignore_ascii_case("required");
             ports.push(port);
         }
+        ports.extend(self.console_port(&ports));
         ports
+    }
+
+    /// People log in there if any of the listeners for clients, which are among the `others`, has logins.
+    fn console_port(&self, others: &[Port]) -> Option<Port> {
+        let given = Some(self.text("console.listener")).filter(|given| !given.is_empty())?;
+        let (scheme, address) = given.split_once("://").unwrap_or(("http", given));
+        let of_controllers = self.text("controller.listener.names");
+        let is_for_clients = |port: &&Port| {
+            port.serves == Serves::Kafka && !of_controllers.split(',').any(|name| name.trim().eq_ignore_ascii_case(&port.name))
+        };
+        let mut port = self.http(Serves::Console, address.trim_end_matches('/'), scheme.eq_ignore_ascii_case("https"));
+        port.logins = others.iter().filter(is_for_clients).find_map(|port| port.logins.clone());
+        port.needs_certificate = port.is_encrypted && self.text("console.ssl.client.authentication").eq_ignore_ascii_case("required");
+        Some(port)
     }
 
     /// It is protected like one of the `others`.
@@ -124,9 +140,14 @@ impl Node {
     }
 
     fn http(&self, serves: Serves, address: &str, is_encrypted: bool) -> Port {
+        let name = match serves {
+            Serves::Rest => "rest",
+            Serves::Console => "console",
+            Serves::Kafka | Serves::Metrics => "metrics",
+        };
         Port {
             node: self.id,
-            name: if serves == Serves::Rest { "rest" } else { "metrics" }.to_owned(),
+            name: name.to_owned(),
             serves,
             address: address.to_owned(),
             dialled: self.dialled(address),
