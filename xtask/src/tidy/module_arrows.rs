@@ -15,7 +15,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("clock", &[]),
     ("late", &[]),
     ("config", &["limits"]),
-    ("metrics", &[]),
+    ("metrics", &["limits", "clock"]),
     ("logging", &[]),
     ("stop_signals", &[]),
     ("log_directories", &[]),
