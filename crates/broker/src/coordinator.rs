@@ -1,6 +1,6 @@
 //! Coordinators on this broker: the machines of `dohle_coordinator`, each over the log of one partition that is led here.
 //!
-//! Whoever leads a partition of `__consumer_offsets` coordinates the groups that [`placement`] puts there; the same is true of transactions and
+//! Whoever leads a partition of `__consumer_offsets` coordinates the groups that [`dohle_protocol::placement`] puts there; the same is true of transactions and
 //! `__transaction_state`. [`shard_table`] knows the partitions that are led here. A machine, its log and the requests that wait for it are one
 //! [`shard_runtime`], the same for every kind of machine: under the shard's lock a request is decided, what was decided is appended as one batch,
 //! and applied; what follows from it is parked at the partition until that batch is acknowledged. So a shard has no task of its own, only a timer
@@ -23,7 +23,6 @@ mod orders;
 mod parked_effects;
 mod parked_marker;
 mod pending_reply;
-mod placement;
 mod remote_questions;
 mod shard_runtime;
 mod shard_services;

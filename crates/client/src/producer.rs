@@ -31,8 +31,8 @@ mod verdict;
 use accumulator::Accumulator;
 pub use delivery::{Delivery, RecordMetadata};
 use partitioner::{StickyPartition, partition_for_key};
-pub use transactions::{SOFTWARE_THAT_RETURNS, TransactionError};
 use transactions::Transactions;
+pub use transactions::{SOFTWARE_THAT_RETURNS, TransactionError};
 
 /// What is sent.
 #[derive(Debug, Clone)]

@@ -8,11 +8,11 @@ use dohle_metadata::delta::Delta;
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, PartitionIndex};
+use dohle_protocol::placement;
 use parking_lot::RwLock;
 
 use super::coordinator_topic::CoordinatorTopic;
 use super::pending_reply::PendingReply;
-use super::placement;
 use super::shard_runtime::Shard;
 use super::shard_services::{ShardServices, Surroundings};
 use crate::replica::replica_node::ReplicaNode;

@@ -10,6 +10,7 @@ use dohle_client::TopicPartition;
 use dohle_client::admin::elections::Election;
 use dohle_client::cluster::Topics;
 use dohle_client::cluster_metadata::Partition;
+use dohle_protocol::placement::partition_of;
 use tokio::time::Instant;
 
 use super::failure::Failure;
@@ -39,7 +40,7 @@ impl Stage {
     pub(super) async fn coordinated_in(&self, topic: &str, id: &str) -> Result<TopicPartition, Failure> {
         let count = self.partitions_of(topic).await?.len();
         match i32::try_from(count) {
-            Ok(count) if count > 0 => Ok(TopicPartition::new(topic, java_hash(id).checked_abs().unwrap_or(0) % count)),
+            Ok(count) if count > 0 => Ok(TopicPartition::new(topic, partition_of(id, count))),
             _ => Failure::not_applicable(format!("the cluster has no topic {topic}")),
         }
     }
@@ -149,22 +150,5 @@ impl Stage {
             Some(error) => Failure::not_applicable(format!("the replicas of {tp} cannot be put into another order: {error}")),
             None => Ok(()),
         }
-    }
-}
-
-/// `String.hashCode` of Java.
-fn java_hash(text: &str) -> i32 {
-    text.encode_utf16()
-        .fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn strings_have_the_hash_that_java_gives_them() {
-        assert_eq!(java_hash("group"), 98_629_247);
-        assert_eq!(java_hash("polygenelubricants"), i32::MIN);
     }
 }

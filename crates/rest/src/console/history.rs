@@ -9,6 +9,7 @@ use dohle_client::config::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use dohle_client::{Admin, ConsumerRecord, TopicPartition};
 use dohle_protocol::consumer_protocol::ConsumerProtocolAssignment;
 use dohle_protocol::coordinator_records::{GroupMetadataValue, GroupRecord};
+use dohle_protocol::placement::partition_of;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -36,7 +37,7 @@ pub(super) async fn get(caller: Caller, Parameters(wanted): Parameters<Wanted>) 
     let admin = caller.clients().admin().await?;
     groups::describe(&admin, &wanted.group).await?;
     let topic = topics::describe(&admin, OFFSETS_TOPIC).await?;
-    let index = partition_of(&wanted.group, topic.partitions.len());
+    let index = partition_of(&wanted.group, i32::try_from(topic.partitions.len().max(1)).unwrap_or(i32::MAX));
     let mut led = with_leader(&topic);
     led.retain(|tp| tp.partition == index);
     let start = offsets(&admin, &led, at::EARLIEST, ReadCommitted).await?.into_values().next();
@@ -175,21 +176,9 @@ fn shown(offset: i64, time_ms: i64, generation: &GroupMetadataValue) -> Value {
     json!({"offset": offset, "time_ms": time_ms, "generation": generation.generation, "members": members.collect::<Value>()})
 }
 
-/// Where Kafka keeps a group: by Java's `String.hashCode`, of which the one value without a positive counterpart counts as 0.
-fn partition_of(group: &str, partitions: usize) -> i32 {
-    let units = group.encode_utf16();
-    let hash = units.fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    hash.checked_abs().unwrap_or(0) % i32::try_from(partitions.max(1)).unwrap_or(i32::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn groups_are_looked_for_where_kafka_places_them() {
-        assert_eq!(["group", "polygenelubricants"].map(|group| partition_of(group, 50)), [47, 0]);
-    }
 
     #[test]
     fn a_time_whose_commits_may_be_compacted_away_has_no_lag() {

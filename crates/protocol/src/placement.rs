@@ -1,9 +1,10 @@
-//! Which partition of `__consumer_offsets` a group belongs to. Clients and tools of Kafka compute the same.
+//! Which partition of `__consumer_offsets` a group belongs to, and which of `__transaction_state` a transactional id. Clients and tools
+//! of Kafka compute the same.
 
-/// The partition of a group among `partitions`, of which there is at least one.
-pub(super) fn partition_of(group: &str, partitions: i32) -> i32 {
+/// The partition of an id among `partitions`, of which there is at least one.
+pub fn partition_of(id: &str, partitions: i32) -> i32 {
     // As Kafka does it: the one number without a positive counterpart counts as 0.
-    java_hash(group).checked_abs().unwrap_or(0) % partitions
+    java_hash(id).checked_abs().unwrap_or(0) % partitions
 }
 
 /// `String.hashCode` of Java.
