@@ -9,6 +9,8 @@ use std::fs;
 
 /// Enough that what happens once does not count.
 const TIMES: u64 = 100;
+/// A step takes seconds, but lets all tests go first.
+const STEP_SECONDS_MAX: &str = "1200";
 const THRESHOLDS: &str = "benches/instructions/thresholds.txt";
 
 pub(crate) fn run() -> Result<()> {
@@ -36,6 +38,8 @@ pub(crate) fn run() -> Result<()> {
 fn count(step: &str) -> Result<u64> {
     let results = root().join("target/callgrind.out");
     let arguments = [
+        STEP_SECONDS_MAX,
+        "valgrind",
         "--tool=callgrind",
         &format!("--callgrind-out-file={}", results.display()),
         "--collect-atstart=no",
@@ -44,7 +48,7 @@ fn count(step: &str) -> Result<u64> {
         step,
         &TIMES.to_string(),
     ];
-    output(command("valgrind", &arguments))?;
+    output(command("timeout", &arguments))?;
     let text = fs::read_to_string(&results)?;
     let total = text.lines().find_map(|line| line.strip_prefix("totals: "));
     let total: u64 = total.context("callgrind wrote no totals")?.trim().parse()?;

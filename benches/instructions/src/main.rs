@@ -141,7 +141,7 @@ fn read_on(times: usize) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let mut log = log(&folder)?;
     let batch = batch(100, 1000);
-    for _ in 0..(times + 1) * BATCHES {
+    for _ in 0..3 * BATCHES {
         log.append_as_leader(batch.clone(), CONTEXT)?;
     }
     let request = |offset| ReadRequest {
@@ -151,17 +151,20 @@ fn read_on(times: usize) -> Result<()> {
         min_one_batch: true,
     };
     let view = log.read_view();
-    let mut offset = view.read(request(Offset(0)))?.next_offset;
-    for _ in 0..times {
-        let read = loop {
-            match measured(|| view.read_on(request(offset), usize::MAX)) {
-                Some(read) => break read,
-                // The kernel has taken it out of memory meanwhile.
-                None => view.read(request(offset))?,
-            };
-        };
-        assert_eq!(read.records.len(), BATCHES * batch.len());
-        offset = read.next_offset;
+    let offset = view.read(request(Offset(0)))?.next_offset;
+    let (mut done, mut missed) = (0, 0);
+    while done < times {
+        // The kernel may take the file out of memory at any time. The first read brings it back, and the second one ends where the step goes on.
+        view.read(request(offset))?;
+        view.read(request(Offset(0)))?;
+        match measured(|| view.read_on(request(offset), usize::MAX)) {
+            Some(read) => {
+                assert_eq!(read.records.len(), BATCHES * batch.len());
+                done += 1;
+            }
+            None if missed == times => bail!("what was just read cannot be read without waiting: does the file system know RWF_NOWAIT?"),
+            None => missed += 1,
+        }
     }
     Ok(())
 }
