@@ -45,7 +45,8 @@ def test_p21_console(node, report):
         console = Console(browser, node.console)
         console.page.add_init_script(NOTE_FIRST_FIGURE)
         console.go()
-        shown_ms = console.page.wait_for_function("window.shownMs").json_value()
+        console.page.locator(".figures dd").first.wait_for()
+        shown_ms = console.page.evaluate("window.shownMs")
         console.page.context.close()
         return shown_ms / 1000
 

@@ -20,7 +20,7 @@ from harness.certificates import Authority
 from harness.node import dohle
 from harness.ports import free_port
 from peers import ApacheKafka, Dohle
-from rounds import DEAR_ROUNDS, QUICK, column, load, measured, per_gb, rate_mb
+from rounds import DEAR_ROUNDS, QUICK, column, load, measured, per_gb, rate_mb, warm_page_cache
 from stage import KIB, names, produce
 from tables import Goal
 
@@ -151,7 +151,9 @@ def write(settings, topic):
 @pytest.mark.timeout(1800)
 def test_p20_tls(secured, page):
     def work(peer, topic):
+        warm_page_cache(peer.folder)
         plain = measured(peer, lambda: write({"bootstrap.servers": peer.address}, topic))
+        warm_page_cache(peer.folder)
         return per_gb(measured(peer, lambda: write(peer.tls, topic))) - per_gb(plain)
 
     page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", in_turns(secured, work), [Goal(0.35)])

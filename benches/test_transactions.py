@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from harness.node import BINARY
-from rounds import DEAR_ROUNDS, QUICK, column, load, measured
+from rounds import DEAR_ROUNDS, QUICK, column, load, measured, warm_page_cache
 from stage import KIB
 from tables import Goal
 
@@ -70,6 +70,7 @@ def records_per_s(peer, topic, *arguments):
 def test_p19_transactions_of_100_ms(stage, page):
     def work(peer, topic):
         plain = measured(peer, lambda: records_per_s(peer, topic))
+        warm_page_cache(peer.folder)
         transactional = measured(peer, lambda: records_per_s(peer, topic, "--transaction-duration-ms", 100))
         return {"share": transactional["rate"] / plain["rate"]}
 
