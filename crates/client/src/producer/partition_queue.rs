@@ -3,6 +3,9 @@
 //! A number (`position`) is given when a batch is first sent, and it keeps it over retries, so that the server can tell a repetition
 //! from a new batch. A numbered batch that is given up leaves a gap that the server would never let pass: then all in flight is
 //! awaited and the rest is numbered from zero under the next epoch.
+//!
+//! A server takes any number from a producer that it does not know. So one batch is in flight until the first has been delivered: if that
+//! were refused, the second could pass it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,6 +25,8 @@ pub(super) struct PartitionQueue {
     /// One that is in flight was sent before; nothing else is sent meanwhile.
     retry_in_flight: bool,
     identity: Option<Identity>,
+    /// The server knows its producer id.
+    is_known: bool,
     next_position: u64,
     has_gap: bool,
     not_before: Option<Instant>,
@@ -59,7 +64,8 @@ impl PartitionQueue {
     /// From when on the first waiting batch may be sent; `None` if that depends on an answer.
     pub(super) fn due_at(&self, linger: Duration, bytes_max: usize, at_once: bool) -> Option<Instant> {
         let first = self.waiting.front()?;
-        if self.in_flight > 0 && (first.is_back || self.has_gap || self.retry_in_flight) {
+        let is_stranger = self.identity.is_some() && !self.is_known;
+        if self.in_flight > 0 && (first.is_back || self.has_gap || self.retry_in_flight || is_stranger) {
             return None;
         }
         let complete = at_once || self.waiting.len() > 1 || first.is_back || first.bytes >= bytes_max;
@@ -97,6 +103,7 @@ impl PartitionQueue {
     /// The coordinator of transactions gives each of them its epoch; with a new one the numbering begins anew.
     pub(super) fn adopt(&mut self, identity: Identity) {
         if self.identity != Some(identity) {
+            self.is_known &= self.identity.is_some_and(|old| old.id == identity.id);
             self.number_anew_as(identity);
         }
     }
@@ -126,6 +133,7 @@ impl PartitionQueue {
             }),
             _ => fresh,
         };
+        self.is_known = false;
         self.number_anew_as(next.expect("the caller has one"));
     }
 
@@ -138,7 +146,12 @@ impl PartitionQueue {
     }
 
     /// The batch is done with, well or not.
-    pub(super) fn settle(&mut self, leaves_gap: bool) {
+    pub(super) fn finish(&mut self, is_delivered: bool) {
+        self.is_known |= is_delivered;
+        self.settle(!is_delivered);
+    }
+
+    fn settle(&mut self, leaves_gap: bool) {
         self.in_flight -= 1;
         self.retry_in_flight &= self.in_flight > 0;
         self.has_gap |= leaves_gap;

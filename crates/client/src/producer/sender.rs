@@ -120,7 +120,18 @@ impl Sender {
                 }
             }
         }
-        let (taken, wake) = self.take_due(now);
+        // A request holds one batch of a partition. Nothing else asks for the next while a backlog is flushed.
+        loop {
+            let (taken, wake) = self.take_due(now);
+            if taken.is_empty() {
+                return wake;
+            }
+            self.ship(taken);
+        }
+    }
+
+    /// One request for each node.
+    fn ship(&mut self, taken: Vec<Taken>) {
         let mut by_node: BTreeMap<i32, Vec<Taken>> = BTreeMap::new();
         for taken in taken {
             by_node.entry(taken.leader.node).or_default().push(taken);
@@ -129,7 +140,6 @@ impl Sender {
             let shipment = self.pack(taken);
             self.nodes.get_mut(&node).expect("its link is open").send(shipment);
         }
-        wake
     }
 
     /// Drops what belongs to a transaction that has failed, and has partitions added to it that are new.
@@ -157,9 +167,14 @@ impl Sender {
             let mut queues = state.queues.values();
             queues.any(|queue| {
                 let due = queue.due_at(linger, self.config.batch_bytes, at_once).is_some_and(|due| due <= now);
-                due && queue.needs_identity() && (self.identity.is_none() || queue.has_spent_identity(self.identity))
+                due && self.cannot_number(queue)
             })
         })
+    }
+
+    fn cannot_number(&self, queue: &PartitionQueue) -> bool {
+        let numbers_itself = self.config.idempotent && self.transactions.is_none();
+        numbers_itself && queue.needs_identity() && (self.identity.is_none() || queue.has_spent_identity(self.identity))
     }
 
     async fn acquire_identity(&self) -> Result<Identity, ClientError> {
@@ -204,7 +219,7 @@ impl Sender {
                 let queue = state.queues.get_mut(tp).expect("it is due");
                 let bytes = node_bytes.entry(leader.node).or_default();
                 let fits = *bytes == 0 || *bytes + queue.first_bytes() <= self.config.request_bytes_max;
-                if !fits || !has_room(leader.node) || !self.is_in_transaction(tp) {
+                if !fits || !has_room(leader.node) || !self.is_in_transaction(tp) || self.cannot_number(queue) {
                     continue;
                 }
                 *bytes += queue.first_bytes();
@@ -470,7 +485,7 @@ impl Sender {
     fn finish(&self, tp: &TopicPartition, batch: &Batch, outcome: Result<Ack, ProduceError>) {
         self.accumulator.with(|state| {
             let queue = state.queues.get_mut(tp).expect("the batch came from it");
-            queue.settle(outcome.is_err());
+            queue.finish(outcome.is_ok());
         });
         self.conclude(batch, outcome);
     }

@@ -209,3 +209,12 @@ async fn records_beyond_the_buffer_wait_for_room() {
     assert!(offsets.iter().all(Result::is_ok));
     assert_eq!(server.log(), all_numbers());
 }
+
+#[tokio::test]
+async fn a_backlog_leaves_with_five_requests_in_flight() {
+    let all_but_each_fifth = (0..RECORDS - 1).filter(|number| number % 5 > 0);
+    let server = Server::start(all_but_each_fifth.map(|number| (number, Answer::Hold)).collect()).await;
+    let offsets = send_all(&producer(&server, &[]).await).await;
+    assert!(offsets.iter().all(Result::is_ok), "{offsets:?}");
+    assert_eq!((server.log(), server.requests()), (all_numbers(), RECORDS));
+}

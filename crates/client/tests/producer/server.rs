@@ -29,6 +29,8 @@ pub(crate) enum Answer {
     Redirect,
     HangUp,
     AppendAndHangUp,
+    /// It is answered together with the next that is.
+    Hold,
 }
 
 pub(crate) struct Server {
@@ -106,6 +108,11 @@ impl Server {
         self.shared.log.borrow().values.clone()
     }
 
+    /// How many Produce requests have come.
+    pub(crate) fn requests(&self) -> usize {
+        self.shared.requests.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn last_epoch(&self) -> i16 {
         self.shared.log.borrow().epoch
     }
@@ -121,6 +128,7 @@ impl Server {
 }
 
 async fn serve(mut stream: TcpStream, port: u16, shared: Arc<Shared>) {
+    let mut held = Vec::new();
     while let Ok(length) = stream.read_i32().await {
         let mut bytes = vec![0; length as usize];
         if stream.read_exact(&mut bytes).await.is_err() {
@@ -129,6 +137,8 @@ async fn serve(mut stream: TcpStream, port: u16, shared: Arc<Shared>) {
         let mut decoder = Decoder::new(Bytes::from(bytes));
         let (api, header) = RequestHeader::read(&mut decoder).unwrap();
         let (version, id) = (header.request_api_version, header.correlation_id);
+        let next = shared.script.get(&shared.requests.load(Ordering::SeqCst));
+        let is_held = api == ApiKey::Produce && matches!(next, Some(Answer::Hold));
         let answer = match api {
             ApiKey::ApiVersions => frame::response(api, version, id, &versions()),
             ApiKey::Metadata => frame::response(api, version, id, &metadata(port)),
@@ -151,7 +161,8 @@ async fn serve(mut stream: TcpStream, port: u16, shared: Arc<Shared>) {
             }
             other => panic!("{other} was not expected"),
         };
-        if stream.write_all(&answer.unwrap().to_bytes()).await.is_err() {
+        held.extend(answer.unwrap().to_bytes());
+        if !is_held && stream.write_all(&std::mem::take(&mut held)).await.is_err() {
             return;
         }
     }
@@ -212,7 +223,7 @@ fn produce(request: &ProduceRequest, shared: &Shared, port: u16) -> Option<Produ
             let _ = append(&records, shared);
             return None;
         }
-        None => append(&records, shared),
+        Some(Answer::Hold) | None => append(&records, shared),
     };
     let (error, base_offset) = outcome.map_or_else(|error| (error, -1), |offset| (ErrorCode::None, offset));
     Some(produced(PartitionProduceResponse {

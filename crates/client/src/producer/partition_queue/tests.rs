@@ -127,3 +127,21 @@ fn the_epoch_of_another_transaction_begins_a_new_numbering_and_the_same_one_goes
         .to_vec();
     assert_eq!(taken, [(0, 0), (0, 1), (1, 0)]);
 }
+
+#[test]
+fn nothing_follows_the_first_batch_until_the_server_knows_the_producer() {
+    let mut queue = queue_of(4);
+    queue.take(IDENTITY);
+    assert!(!is_due(&queue));
+    queue.finish(true);
+    queue.take(IDENTITY);
+    assert!(is_due(&queue));
+    queue.finish(true);
+    queue.adopt(Identity::transactional(1, 1));
+    queue.take(None);
+    assert!(is_due(&queue), "the next transaction has the same id");
+
+    let mut queue = queue_of(2);
+    queue.take(None);
+    assert!(is_due(&queue), "without numbers no order is promised");
+}
