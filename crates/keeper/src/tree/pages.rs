@@ -13,6 +13,8 @@ use crate::limits::SHORT_DATA_BYTES_MAX;
 
 /// One bit of a `u64` each.
 const PAGE_NODES: usize = 64;
+/// Room that a page makes at once for nodes that have not come yet.
+const EXPECTED_BYTES_MAX: usize = 4096;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NodeId(pub(crate) u32);
@@ -152,6 +154,7 @@ impl Page {
     fn put(&mut self, slot: usize, node: Node, parent: NodeId, name: &str, data: Option<&[u8]>) {
         assert!(self.used & 1 << slot == 0, "slot {slot} already has a node");
         if self.nodes.len() <= slot {
+            self.nodes.reserve_exact(PAGE_NODES - self.nodes.len());
             self.nodes.resize(slot + 1, Stored::default());
         }
         self.used |= 1 << slot;
@@ -273,13 +276,15 @@ impl Page {
         };
     }
 
-    /// Grows by an eighth at least, so that bytes are copied a bounded number of times and little room is left unused.
+    /// Grows by an eighth at least, so that bytes are copied a bounded number of times and little room is left unused. A page that is being filled
+    /// expects more nodes like this one, up to a limit.
     fn make_room(&mut self, wanted: usize) {
         if self.garbage > self.text.len() / 2 {
             self.compact(wanted);
         }
         if self.text.capacity() - self.text.len() < wanted {
-            self.text.reserve_exact(wanted.max(self.text.len() / 8));
+            let expected = (wanted * (1 + PAGE_NODES - self.nodes.len())).min(EXPECTED_BYTES_MAX);
+            self.text.reserve_exact(wanted.max(expected).max(self.text.len() / 8));
         }
     }
 
@@ -333,6 +338,8 @@ impl Pages {
         page.put(id.slot(), node, parent, name, data);
         self.count += 1;
         if page.used == u64::MAX {
+            // Smaller nodes have come than were expected.
+            page.text.shrink_to(page.text.len() + page.text.len() / 8);
             self.open.remove(&id.page());
         }
     }
