@@ -99,7 +99,7 @@ def test_a_shell_reads_every_quoted_word_as_it_was(console):
     chance = random.Random(1)
     words = ["".join(chance.choices("a1 '\"\\$`!*?~#&;|<>(){}[]=-%\n\t\x1b\u202eü😀", k=chance.randrange(8))) for _ in range(500)]
     console.go()
-    quoted = console.page.evaluate("async words => words.map((await import('./command.js')).quote)", words)
+    quoted = console.page.evaluate("async words => words.map((await import('./console.js')).$command.quote)", words)
     assert all(word.isprintable() for word in quoted)
     printed = subprocess.run(["bash", "-c", "printf '%s\\0' " + " ".join(quoted)], capture_output=True, check=True).stdout
     assert printed.decode().split("\0")[:-1] == words

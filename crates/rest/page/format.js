@@ -1,11 +1,11 @@
 // Numbers, sizes, times and names, for people.
 
 const NONE = "–";
-const WHOLE = new Intl.NumberFormat("en");
-const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+/** Made when it is needed: the first use of `Intl` takes as long as all the rest of the first page. */
+let compact;
 
-export const count = (number) => (number == null ? NONE : WHOLE.format(number));
-export const short = (number) => SHORT.format(number);
+export const count = (number) => (number == null ? NONE : String(Math.round(number)).replace(/\B(?=(\d{3})+$)/g, ","));
+export const short = (number) => (compact ??= new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 })).format(number);
 export const counted = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 export const sum = (rows, of) => rows.reduce((total, row) => total + (of(row) ?? 0), 0);
 

@@ -3,8 +3,6 @@
 import { FOCUSABLE, button, h, input, muted, remember, replace } from "./dom.js";
 import { count } from "./format.js";
 
-const order = new Intl.Collator("en", { numeric: true }).compare;
-
 /**
  * A column has a `title`, and a `value` to sort by, a `cell` to show, or both; `number` aligns it right.
  * `filter` has a `label`, the `text` of a row, and what is `typed` at first.
@@ -18,7 +16,7 @@ export function table({ label, columns, filter, tools, empty, pageRows = 50 }) {
     const words = box?.value.toLowerCase().split(/\s+/).filter(Boolean) ?? [];
     const matching = state.rows.filter((row) => words.every((word) => filter.text(row).toLowerCase().includes(word)));
     if (state.by) {
-      const compare = state.by.number ? (a, b) => (a ?? -1) - (b ?? -1) : order;
+      const compare = state.by.number ? (a, b) => (a ?? -1) - (b ?? -1) : new Intl.Collator("en", { numeric: true }).compare;
       matching.sort((a, b) => state.sign * compare(state.by.value(a), state.by.value(b)));
     }
     const pages = Math.max(1, Math.ceil(matching.length / pageRows));

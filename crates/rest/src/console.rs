@@ -1,6 +1,6 @@
 //! The console: a page for people, and what it asks that version 3 has no short answer for. This is the list of its routes.
 //!
-//! The page is the folder `page` of this crate, as it stands. Its routes below `/api` are for it alone, and change with it. Nothing is
+//! The page is the folder `page` of this crate. Its routes below `/api` are for it alone, and change with it. Nothing is
 //! gathered or kept between requests, so a console that nobody looks at does no work.
 
 use std::sync::Arc;
