@@ -14,6 +14,10 @@ use crate::metrics::{Head, Meter, Traffic};
 use crate::outgoing::Outgoing;
 use crate::question::Request;
 
+mod held;
+
+use held::{Held, Item};
+
 /// The body of an answer, or its error.
 pub(crate) type Reply = Result<Response, Code>;
 
@@ -32,6 +36,18 @@ pub(crate) enum Turn {
     Leader { number: i32, request: Request },
     /// Nobody has to be asked any more.
     Answered(Reply),
+}
+
+impl Turn {
+    fn is_at_leader(&self, wanted: i32) -> bool {
+        matches!(self, Turn::Leader { number, .. } if *number == wanted)
+    }
+
+    fn settle(&mut self, reply: impl FnOnce(&Request) -> Reply) {
+        if let Turn::Leader { request, .. } = self {
+            *self = Turn::Answered(reply(request));
+        }
+    }
 }
 
 impl Asked {
@@ -66,6 +82,7 @@ pub(crate) struct Client {
     pub(crate) attached: Zxid,
     pub(crate) meter: Meter,
     outgoing: Outgoing,
+    held: Held,
     asked: VecDeque<Asked>,
     asked_bytes: usize,
     /// So many of `asked` have been passed on to the leader, or need not be.
@@ -89,6 +106,7 @@ impl Client {
             attached,
             meter: Meter::new(from),
             outgoing,
+            held: Held::default(),
             asked: VecDeque::new(),
             asked_bytes: 0,
             passed: 0,
@@ -114,7 +132,7 @@ impl Client {
     /// What has to be answered next, unless it waits for the leader or until the client has taken earlier answers. A read before a write that the leader
     /// has got never waits, because it must not see what the write changes.
     pub(crate) fn next(&mut self) -> Option<Asked> {
-        if self.at_leader == 0 && self.has_asked() && self.is_full() {
+        if self.at_leader == 0 && !self.asked.is_empty() && self.is_full() {
             return None;
         }
         let asked = self.asked.pop_front_if(|asked| !matches!(asked.turn, Turn::Leader { .. }))?;
@@ -123,13 +141,60 @@ impl Client {
         Some(asked)
     }
 
+    /// Before the transaction of request `number` is applied to the state at `zxid`. True if an older request was still waiting for the leader:
+    /// that has led to no transaction, so it leaves a gap, and what is behind it has its turn now.
+    pub(crate) fn make_way_for(&mut self, number: i32, zxid: Zxid) -> bool {
+        let place = self
+            .asked
+            .iter()
+            .take(self.passed)
+            .position(|asked| asked.turn.is_at_leader(number));
+        let is_overtaken = |first: &mut Asked| place > Some(0) && matches!(first.turn, Turn::Leader { .. });
+        let Some(overtaken) = self.asked.pop_front_if(is_overtaken) else {
+            return false;
+        };
+        self.asked_bytes -= overtaken.bytes;
+        self.passed -= 1;
+        self.at_leader -= 1;
+        self.held.push(Item::Gap(overtaken, zxid));
+        true
+    }
+
+    /// Sends what no gap holds back any more. False if the connection ends behind it.
+    pub(crate) fn release(&mut self, all: &mut Traffic) -> bool {
+        while let Some(item) = self.held.pop() {
+            match item {
+                Item::Frame(frame) => self.outgoing.send(frame),
+                Item::Gap(asked, zxid) => {
+                    let Turn::Answered(reply) = asked.turn else {
+                        unreachable!("it has its verdict")
+                    };
+                    let frame = self.frame_of(all, asked.head, zxid, &reply);
+                    self.outgoing.send(frame);
+                    if is_last(&reply) {
+                        return false;
+                    }
+                }
+            }
+        }
+        true
+    }
+
+    fn send(&mut self, frame: Bytes) {
+        if self.held.is_empty() {
+            self.outgoing.send(frame);
+        } else {
+            self.held.push(Item::Frame(frame));
+        }
+    }
+
     /// Requests that are not answered yet.
     pub(crate) fn asked_count(&self) -> usize {
         self.asked.len()
     }
 
     pub(crate) fn has_asked(&self) -> bool {
-        !self.asked.is_empty()
+        !self.asked.is_empty() || !self.held.is_empty()
     }
 
     /// The next request that the leader has not got yet, with its number. It stays here while many before it are unanswered.
@@ -154,7 +219,7 @@ impl Client {
 
     /// Whether the leader has got something that is not answered yet.
     pub(crate) fn waits_for_leader(&self) -> bool {
-        self.at_leader > 0
+        self.at_leader > 0 || !self.held.is_empty()
     }
 
     /// The leader has got it.
@@ -180,25 +245,19 @@ impl Client {
         });
     }
 
-    fn settle(&mut self, wanted: i32, reply: impl FnOnce(&Request) -> Reply) {
-        let turn = self
-            .asked
-            .iter_mut()
-            .map(|asked| &mut asked.turn)
-            .find(|turn| matches!(turn, Turn::Leader { number, .. } if *number == wanted));
-        if let Some(turn) = turn
-            && let Turn::Leader { request, .. } = turn
-        {
-            *turn = Turn::Answered(reply(request));
+    fn settle(&mut self, number: i32, reply: impl FnOnce(&Request) -> Reply) {
+        if let Some(gap) = self.held.gap(number) {
+            gap.settle(reply);
+        } else if let Some(asked) = self.asked.iter_mut().find(|asked| asked.turn.is_at_leader(number)) {
+            asked.turn.settle(reply);
             self.at_leader -= 1;
             self.reconfigures &= self.at_leader > 0;
         }
     }
 
     /// Whether this request waits for the leader.
-    pub(crate) fn waits_for(&self, wanted: i32) -> bool {
-        let mut turns = self.asked.iter().map(|asked| &asked.turn);
-        turns.any(|turn| matches!(turn, Turn::Leader { number, .. } if *number == wanted))
+    pub(crate) fn waits_for(&mut self, number: i32) -> bool {
+        self.held.gap(number).is_some() || self.asked.iter().any(|asked| asked.turn.is_at_leader(number))
     }
 
     /// Counts a request for the client and for its member.
@@ -208,6 +267,12 @@ impl Client {
     }
 
     pub(crate) fn reply(&mut self, all: &mut Traffic, to: Head, zxid: Zxid, reply: &Reply) {
+        let frame = self.frame_of(all, to, zxid, reply);
+        self.send(frame);
+    }
+
+    /// Also counts the answer.
+    fn frame_of(&mut self, all: &mut Traffic, to: Head, zxid: Zxid, reply: &Reply) -> Bytes {
         let error = reply.as_ref().map_or_else(|code| *code as i32, |_| 0);
         let header = ReplyHeader { xid: to.xid, zxid, error };
         let frame = framed(&header, |to| {
@@ -216,7 +281,7 @@ impl Client {
             }
         });
         self.meter.answered(all, to, zxid, frame.len());
-        self.outgoing.send(frame);
+        frame
     }
 
     /// One of its watches has fired.
@@ -229,12 +294,13 @@ impl Client {
         let frame = framed(&header, |to| event.write(to));
         self.meter.traffic.send(frame.len());
         all.send(frame.len());
-        self.outgoing.send(frame);
+        self.send(frame);
     }
 
     /// Further requests may be read. If not, whoever reads is told when frames have left.
     pub(crate) fn has_room(&self) -> bool {
-        let waits = self.asked.len() >= limits::UNANSWERED_REQUESTS_MAX || self.asked_bytes >= limits::UNANSWERED_BYTES_ENOUGH;
+        let waits =
+            self.asked.len() + self.held.len() >= limits::UNANSWERED_REQUESTS_MAX || self.asked_bytes >= limits::UNANSWERED_BYTES_ENOUGH;
         if waits {
             self.outgoing.await_room();
         }
@@ -243,7 +309,7 @@ impl Client {
 
     /// The client has to take what it was sent before it gets more. Whoever reads its requests is told when frames have left.
     pub(crate) fn is_full(&self) -> bool {
-        let is_full = || self.outgoing.unsent_bytes() >= limits::UNSENT_BYTES_ENOUGH;
+        let is_full = || self.outgoing.unsent_bytes() + self.held.bytes() >= limits::UNSENT_BYTES_ENOUGH;
         if !is_full() {
             return false;
         }
@@ -269,7 +335,7 @@ impl Client {
 
     /// So much waits for a client that does not read.
     pub(crate) fn is_hopeless(&self) -> bool {
-        self.outgoing.unsent_bytes() > limits::UNSENT_BYTES_MAX
+        self.outgoing.unsent_bytes() + self.held.bytes() > limits::UNSENT_BYTES_MAX
     }
 }
 

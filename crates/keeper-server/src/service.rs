@@ -447,6 +447,12 @@ impl Inner {
     }
 
     fn apply(&mut self, transaction: Transaction) -> Result<(), Contradiction> {
+        while transaction.xid != 0
+            && let Some(client) = self.clients.get_mut(&transaction.session)
+            && client.make_way_for(transaction.xid, self.state.zxid())
+        {
+            self.answer(transaction.session);
+        }
         let applied = self.state.apply(transaction)?;
         if self.ensemble.get().is_none() {
             self.learn_name();
@@ -568,6 +574,9 @@ impl Inner {
 
     fn answer(&mut self, session: SessionId) {
         let Some(client) = self.clients.get_mut(&session) else { return };
+        if !client.release(&mut self.traffic) {
+            return self.end(session);
+        }
         while let Some(asked) = client.next() {
             let reply = match asked.turn {
                 Turn::Answered(reply) => reply,

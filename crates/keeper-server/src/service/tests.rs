@@ -213,3 +213,27 @@ async fn answers_wait_for_the_client_and_reads_do_not_see_later_writes() {
     let wanted = [vec![0; 2], vec![b'a'; 40], vec![0], vec![b'b'; 20], vec![0], vec![b'c'; 20]].concat();
     assert_eq!(letters, wanted);
 }
+
+#[tokio::test]
+async fn a_verdict_that_comes_after_a_later_write_changes_neither_reads_nor_their_order() {
+    let (bench, frames) = Bench::new();
+    let watch = Request::Read(Read::Exists {
+        path: "/a".to_owned(),
+        watch: true,
+    });
+    let sync = Request::Sync { path: "/".to_owned() };
+    bench.ask([set(b'a'), get(), sync, watch, create(), create(), get(), Request::CloseSession]);
+    commit(&bench.service);
+    let mut sent = Vec::new();
+    frames.write_to(&mut sent).await.unwrap();
+    let (mut from, mut answers) = (Reader::new(sent.into()), Vec::new());
+    while from.left() > 0 {
+        let frame = Option::<Bytes>::read(&mut from).unwrap().unwrap();
+        let header = ReplyHeader::read(&mut Reader::new(frame)).unwrap();
+        answers.push((header.xid, header.error, header.zxid.0 - bench.ticket.attached.0));
+    }
+    let (no_node, exists, event) = (Code::NoNode as i32, Code::NodeExists as i32, -1);
+    let before = [(1, no_node, 0), (2, no_node, 0), (3, 0, 0), (4, no_node, 0)];
+    let after = [(event, 0, 1), (5, 0, 1), (6, exists, 1), (7, 0, 1), (8, 0, 2)];
+    assert_eq!(answers, [&before[..], &after].concat());
+}

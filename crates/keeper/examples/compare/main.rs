@@ -1,19 +1,17 @@
-//! Compares the machine with a real ZooKeeper: the same random requests of several sessions, and the same answers, errors and events.
+//! Compares keeper with a real ZooKeeper: the same random requests of several sessions, and the same answers, errors and events.
 //!
-//! `cargo run --example compare -- HOST:PORT [REQUESTS] [SEED]`. The server must serve alone and know `extendedTypesEnabled=true`; everything
-//! happens below a node of its own. Only times and zxids may differ.
+//! `cargo run --example compare -- ZOOKEEPER KEEPER [REQUESTS] [SEED]`, each server as `HOST:PORT`. Both must serve alone, know
+//! `extendedTypesEnabled=true` and leave empty containers alone; everything happens below a node of its own. Only times and zxids may differ.
 
-mod local;
 mod random;
 mod remote;
 
 use std::collections::VecDeque;
 use std::error::Error;
 
-use dohle_keeper::messages::{OpResult, Request, Response, Stat, WatcherEvent};
-use dohle_keeper::{SessionId, Zxid};
+use dohle_keeper::Zxid;
+use dohle_keeper::messages::{OpResult, Response, Stat, WatcherEvent};
 
-use local::Local;
 use random::{Random, Step};
 use remote::Remote;
 
@@ -37,16 +35,6 @@ struct Seen {
     events: Vec<WatcherEvent>,
 }
 
-trait Service {
-    fn session(&self, client: usize) -> SessionId;
-    fn call(&mut self, client: usize, requests: &[Request]) -> Result<Vec<Seen>, Box<dyn Error>>;
-    /// Connects the session again, and sets these watches.
-    fn reconnect(&mut self, client: usize, watches: &Request) -> Result<Seen, Box<dyn Error>>;
-    fn renew(&mut self, client: usize) -> Result<Seen, Box<dyn Error>>;
-    /// What each session has been sent and nobody has seen yet.
-    fn events(&mut self) -> Result<Vec<Vec<WatcherEvent>>, Box<dyn Error>>;
-}
-
 /// One step as a service answered it, and the events before and after it, if it was looked for them.
 #[derive(Debug, PartialEq)]
 struct Outcome {
@@ -55,7 +43,7 @@ struct Outcome {
     after: Vec<Vec<WatcherEvent>>,
 }
 
-fn run(service: &mut dyn Service, step: &Step, looks: bool) -> Result<Outcome, Box<dyn Error>> {
+fn run(service: &mut Remote, step: &Step, looks: bool) -> Result<Outcome, Box<dyn Error>> {
     // A connection that ends takes along what was not read.
     let ends = !matches!(step, Step::Calls(..));
     let before = if ends { service.events()? } else { Vec::new() };
@@ -79,7 +67,7 @@ fn run(service: &mut dyn Service, step: &Step, looks: bool) -> Result<Outcome, B
 }
 
 /// Leaves out what may differ.
-fn blur(response: &mut Response, service: &dyn Service) {
+fn blur(response: &mut Response, service: &Remote) {
     let blur_stat = |stat: &mut Stat| {
         let is = |one: Zxid, other: Zxid| Zxid(i64::from(one == other));
         (stat.mzxid, stat.pzxid) = (is(stat.mzxid, stat.czxid), is(stat.pzxid, stat.czxid));
@@ -132,12 +120,15 @@ fn difference(expected: &Outcome, found: &Outcome) -> String {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = std::env::args().skip(1);
-    let address = arguments.next().ok_or("compare HOST:PORT [REQUESTS] [SEED]")?;
+    let (theirs, ours) = arguments
+        .next()
+        .zip(arguments.next())
+        .ok_or("compare ZOOKEEPER KEEPER [REQUESTS] [SEED]")?;
     let requests: usize = arguments.next().map_or(Ok(100_000), |requests| requests.parse())?;
     let seed: u64 = arguments.next().map_or(Ok(1), |seed| seed.parse())?;
     let mut random = Random::new(seed, format!("/compare-{}-{seed}", std::process::id()));
-    let mut zookeeper = Remote::new(&address)?;
-    let mut keeper = Local::new();
+    let mut zookeeper = Remote::new(&theirs)?;
+    let mut keeper = Remote::new(&ours)?;
     let mut recent = VecDeque::new();
     let (mut number, mut asked, mut succeeded, mut differing) = (0, 0, 0, 0);
     while asked < requests {

@@ -1,4 +1,4 @@
-//! A real ZooKeeper, spoken to over its protocol.
+//! The sessions with one server.
 
 use std::error::Error;
 use std::io::{Read, Write};
@@ -10,7 +10,7 @@ use dohle_keeper::jute::{Jute, Reader, decode};
 use dohle_keeper::messages::{ConnectRequest, ConnectResponse, ReplyHeader, Request, RequestHeader, Response, WatcherEvent, framed, xid};
 use dohle_keeper::{SessionId, Zxid};
 
-use super::{SESSIONS, SINCE_LAST_TIME, Seen, Service};
+use super::{SESSIONS, SINCE_LAST_TIME, Seen};
 
 pub(crate) struct Remote {
     address: String,
@@ -31,11 +31,11 @@ impl Client {
     fn connect(address: &str, before: Option<&Client>) -> Result<Client, Box<dyn Error>> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(Duration::from_secs(20)))?;
+        stream.set_read_timeout(Some(Duration::from_secs(120)))?;
         let (session, password, zxid) = before.map_or_else(Default::default, |client| (client.session, client.password, client.zxid));
         let request = ConnectRequest {
             last_zxid_seen: zxid,
-            timeout_ms: 10_000,
+            timeout_ms: 600_000,
             session,
             password: Some(Bytes::copy_from_slice(&password)),
             read_only: Some(false),
@@ -117,18 +117,17 @@ impl Remote {
             mark: Zxid(0),
         })
     }
-}
 
-impl Service for Remote {
-    fn session(&self, client: usize) -> SessionId {
+    pub(crate) fn session(&self, client: usize) -> SessionId {
         self.clients[client].session
     }
 
-    fn call(&mut self, client: usize, requests: &[Request]) -> Result<Vec<Seen>, Box<dyn Error>> {
+    pub(crate) fn call(&mut self, client: usize, requests: &[Request]) -> Result<Vec<Seen>, Box<dyn Error>> {
         self.clients[client].call(requests)
     }
 
-    fn reconnect(&mut self, client: usize, watches: &Request) -> Result<Seen, Box<dyn Error>> {
+    /// Connects the session again, and sets these watches.
+    pub(crate) fn reconnect(&mut self, client: usize, watches: &Request) -> Result<Seen, Box<dyn Error>> {
         let again = Client::connect(&self.address, Some(&self.clients[client]))?;
         self.clients[client] = again;
         let mut watches = watches.clone();
@@ -140,7 +139,7 @@ impl Service for Remote {
         self.clients[client].call_one(&watches)
     }
 
-    fn renew(&mut self, client: usize) -> Result<Seen, Box<dyn Error>> {
+    pub(crate) fn renew(&mut self, client: usize) -> Result<Seen, Box<dyn Error>> {
         let answer = self.clients[client].call_one(&Request::CloseSession)?.answer;
         self.clients[client] = Client::connect(&self.address, None)?;
         Ok(Seen {
@@ -149,8 +148,8 @@ impl Service for Remote {
         })
     }
 
-    /// An event was sent before anything that is answered later.
-    fn events(&mut self) -> Result<Vec<Vec<WatcherEvent>>, Box<dyn Error>> {
+    /// What each session has been sent and nobody has seen yet. An event was sent before anything that is answered later.
+    pub(crate) fn events(&mut self) -> Result<Vec<Vec<WatcherEvent>>, Box<dyn Error>> {
         let events = self.clients.iter_mut().map(|client| Ok(client.call_one(&Request::WhoAmI)?.events));
         events.collect()
     }

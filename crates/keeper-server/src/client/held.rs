@@ -1,0 +1,69 @@
+//! What a client is to get behind an answer that is not known yet.
+//!
+//! A refusal or the answer to `sync` leaves no trace in the log, and the leader's verdict can arrive after a later write of the same client has
+//! been applied. Reads between the two must not see that write. So the earlier request leaves a gap, the others are answered in their turn, and
+//! their frames wait here until the gap is filled.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use dohle_keeper::Zxid;
+
+use super::{Asked, Turn};
+
+#[derive(Default)]
+pub(super) struct Held {
+    /// Begins with a gap.
+    items: VecDeque<Item>,
+    frame_bytes: usize,
+}
+
+pub(super) enum Item {
+    /// With the last transaction before its turn.
+    Gap(Asked, Zxid),
+    Frame(Bytes),
+}
+
+impl Held {
+    pub(super) fn len(&self) -> usize {
+        self.items.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.frame_bytes
+    }
+
+    pub(super) fn push(&mut self, item: Item) {
+        self.frame_bytes += item.frame_bytes();
+        self.items.push_back(item);
+    }
+
+    /// The gap of the request with this number, while it has no verdict.
+    pub(super) fn gap(&mut self, number: i32) -> Option<&mut Turn> {
+        self.items.iter_mut().find_map(|item| match item {
+            Item::Gap(asked, _) if asked.turn.is_at_leader(number) => Some(&mut asked.turn),
+            _ => None,
+        })
+    }
+
+    /// The first, unless it has no verdict yet.
+    pub(super) fn pop(&mut self) -> Option<Item> {
+        let waits = |item: &Item| matches!(item, Item::Gap(asked, _) if matches!(asked.turn, Turn::Leader { .. }));
+        let item = self.items.pop_front_if(|item| !waits(item))?;
+        self.frame_bytes -= item.frame_bytes();
+        Some(item)
+    }
+}
+
+impl Item {
+    fn frame_bytes(&self) -> usize {
+        match self {
+            Item::Gap(..) => 0,
+            Item::Frame(frame) => frame.len(),
+        }
+    }
+}
