@@ -86,9 +86,13 @@ impl PartitionQueue {
         self.identity.map(|identity| identity.id) == offered.map(|identity| identity.id)
     }
 
-    /// Whether an answer is awaited for more than one batch.
-    pub(super) fn has_other_in_flight(&self) -> bool {
+    /// Whether another batch may be why this one, which is in flight, is out of order: one that awaits its answer, or an earlier one that came back.
+    pub(super) fn has_other_unsettled(&self, batch: &Batch) -> bool {
         self.in_flight > 1
+            || self
+                .waiting
+                .front()
+                .is_some_and(|first| first.is_back && first.position < batch.position)
     }
 
     /// Bytes of the batch that takes records now.

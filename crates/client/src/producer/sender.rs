@@ -385,8 +385,8 @@ impl Sender {
                     if leader_id >= 0 {
                         self.cluster.learn_leader(&tp, leader_id, leader_epoch, &nodes);
                     }
-                    let others_in_flight = self.accumulator.with(|state| state.queues[&tp].has_other_in_flight());
-                    judge(&answer, self.numbering(), others_in_flight)
+                    let others_unsettled = self.accumulator.with(|state| state.queues[&tp].has_other_unsettled(&batch));
+                    judge(&answer, self.numbering(), others_unsettled)
                 }
                 None => Verdict::Retry("the answer does not mention the partition".to_owned()),
             };

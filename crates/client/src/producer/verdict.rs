@@ -28,7 +28,7 @@ pub(super) enum Verdict {
     GiveUp(ProduceError),
 }
 
-pub(super) fn judge(answer: &PartitionProduceResponse, numbering: Numbering, others_in_flight: bool) -> Verdict {
+pub(super) fn judge(answer: &PartitionProduceResponse, numbering: Numbering, others_unsettled: bool) -> Verdict {
     let code = ErrorCode::from_code(answer.error_code);
     let message = || answer.error_message.clone().unwrap_or_else(|| code.message().to_owned());
     match code {
@@ -39,7 +39,7 @@ pub(super) fn judge(answer: &PartitionProduceResponse, numbering: Numbering, oth
         }),
         ErrorCode::MessageTooLarge => Verdict::Split,
         // Out of order because one before it failed and will be sent again; alone, because the server forgot what came before.
-        ErrorCode::OutOfOrderSequenceNumber if numbering != Numbering::None && others_in_flight => Verdict::Retry(message()),
+        ErrorCode::OutOfOrderSequenceNumber if numbering != Numbering::None && others_unsettled => Verdict::Retry(message()),
         ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
             if numbering == Numbering::Own =>
         {
@@ -63,12 +63,12 @@ pub(super) fn judge(answer: &PartitionProduceResponse, numbering: Numbering, oth
 mod tests {
     use super::*;
 
-    fn verdict(code: ErrorCode, numbering: Numbering, others_in_flight: bool) -> &'static str {
+    fn verdict(code: ErrorCode, numbering: Numbering, others_unsettled: bool) -> &'static str {
         let answer = PartitionProduceResponse {
             error_code: code.code(),
             ..Default::default()
         };
-        match judge(&answer, numbering, others_in_flight) {
+        match judge(&answer, numbering, others_unsettled) {
             Verdict::Delivered(_) => "delivered",
             Verdict::Retry(_) => "retry",
             Verdict::RetryNumberedAnew(_) => "renumber",
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn every_kind_of_answer_has_its_consequence() {
         use Numbering::{None, OfTransaction, Own};
-        for (code, numbering, others_in_flight, expected) in [
+        for (code, numbering, others_unsettled, expected) in [
             (ErrorCode::None, Own, false, "delivered"),
             (ErrorCode::DuplicateSequenceNumber, Own, false, "delivered"),
             (ErrorCode::NotLeaderOrFollower, Own, false, "retry"),
@@ -100,7 +100,7 @@ mod tests {
             (ErrorCode::ConcurrentTransactions, OfTransaction, false, "retry"),
             (ErrorCode::TransactionAbortable, OfTransaction, false, "give up"),
         ] {
-            assert_eq!(verdict(code, numbering, others_in_flight), expected, "{code:?}");
+            assert_eq!(verdict(code, numbering, others_unsettled), expected, "{code:?}");
         }
     }
 }

@@ -72,7 +72,8 @@ async fn trap_19_what_fails_for_a_while_is_sent_again_in_order() {
         ErrorCode::UnknownTopicOrPartition,
         ErrorCode::RequestTimedOut,
     ] {
-        arrives_once_and_in_order(&[(0, Answer::Refuse(error)), (7, Answer::Refuse(error)), (8, Answer::Refuse(error))]).await;
+        let server = arrives_once_and_in_order(&[(0, Answer::Refuse(error)), (7, Answer::Refuse(error)), (8, Answer::Refuse(error))]).await;
+        assert_eq!(server.last_epoch(), 0, "under another epoch the server would not know a repetition");
     }
 }
 
