@@ -33,6 +33,11 @@ pub(crate) const COMPLAINTS_COUNTED: Duration = Duration::from_secs(60);
 /// Addresses and kinds of trouble that are told apart in that.
 pub(crate) const COMPLAINT_KINDS_MAX: usize = 1_000;
 
+/// So much of an encrypted request wakes its connection at once, during so long after the first wait for it. The second is far below
+/// [`ARRIVAL_SILENCE_MAX`].
+pub(crate) const GATHERED_BYTES_MAX: usize = 256 << 10;
+pub(crate) const GATHERING_MAX: Duration = Duration::from_millis(100);
+
 /// A connection that stays silent for this long in the middle of a request is closed.
 pub(crate) const HALF_REQUEST_SILENCE_MAX: Duration = Duration::from_secs(30);
 
@@ -212,7 +217,7 @@ pub(crate) const OPEN_TRANSACTIONS_PER_SCRAPE_MAX: usize = 10_000;
 /// Whoever sends a transaction marker that is not committed within this time is told so, and sends it again.
 pub(crate) const MARKER_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// A scrape of the metrics waits no longer for a disk to tell its room. Prometheus gives up after 10 s.
+/// Nobody waits longer for a disk to tell its room. Prometheus gives up after 10 s.
 pub(crate) const ROOM_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Lags that one scrape of the metrics may hold; further ones are counted, not shown.

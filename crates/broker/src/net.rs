@@ -7,6 +7,7 @@ pub(crate) mod complaints;
 mod connection;
 mod connection_counts;
 pub(crate) mod connection_services;
+mod gathering;
 pub(crate) mod listener;
 mod newcomers;
 mod outgoing;

@@ -5,6 +5,10 @@ use std::time::Duration;
 /// Largest answer that is read; the default `fetch.max.bytes` is 50 MiB, and one batch may exceed it.
 pub const RESPONSE_BYTES_MAX: i32 = 256 * 1024 * 1024;
 
+/// How much an encrypted connection reads from its socket at once: eight records of TLS, which stay in the processor's cache.
+/// A connection that is not read on keeps the rest of them.
+pub const READ_AHEAD_BYTES: usize = 128 << 10;
+
 /// How long a topic that is not known is asked for again: it may have been created a moment ago, but most likely its name is wrong.
 pub const UNKNOWN_TOPIC_PATIENCE: Duration = Duration::from_secs(3);
 

@@ -18,11 +18,15 @@ use tokio_util::either::Either;
 use crate::address;
 use crate::error::ClientError;
 
+mod read_ahead;
+
+use read_ahead::ReadAhead;
+
 /// A connection to a server, or from a client.
 #[derive(Debug)]
 pub enum Stream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
+    Tls(Box<TlsStream<ReadAhead<TcpStream>>>),
 }
 
 impl Stream {
@@ -57,7 +61,7 @@ impl Stream {
             let changed = Arc::clone(tls);
             renew(move || changed.renew()).await;
         }
-        let stream = tls.acceptor().accept(stream).await?;
+        let stream = tls.acceptor().accept(ReadAhead::new(stream)).await?;
         Ok(Stream::Tls(Box::new(stream.into())))
     }
 
@@ -66,6 +70,14 @@ impl Stream {
         match self {
             Stream::Plain(_) => None,
             Stream::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
+        }
+    }
+
+    /// The socket below TLS, for its options. `None` for plain text.
+    pub fn encrypted_socket(&self) -> Option<&TcpStream> {
+        match self {
+            Stream::Plain(_) => None,
+            Stream::Tls(stream) => Some(&stream.get_ref().0.socket),
         }
     }
 
@@ -110,7 +122,7 @@ async fn encrypt(stream: TcpStream, address: &str, host: &str, tls: &Arc<ClientT
         reason,
     };
     let name = dohle_tls::server_name(host).ok_or_else(|| insecure(format!("{host} is no name that a certificate could be for")))?;
-    match tls.connector().connect(name, stream).await {
+    match tls.connector().connect(name, ReadAhead::new(stream)).await {
         Ok(stream) => Ok(Stream::Tls(Box::new(stream.into()))),
         Err(error) => Err(match dohle_tls::explain(&error) {
             Some(failure) => insecure(failure.reason),

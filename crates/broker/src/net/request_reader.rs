@@ -16,6 +16,7 @@ use tokio_util::sync::PollSemaphore;
 
 use crate::limits;
 use crate::net::arrivals::{Arrival, Arrivals, GivenUp};
+use crate::net::gathering::Gathering;
 use crate::net::request_memory::RequestMemory;
 
 thread_local! {
@@ -52,6 +53,7 @@ pub(super) struct RequestReader {
     expected: Option<usize>,
     /// The large request that `buffer` is for, once that has grown.
     arrival: Option<Arrival>,
+    gathering: Gathering,
 }
 
 impl RequestReader {
@@ -64,6 +66,7 @@ impl RequestReader {
             buffer,
             expected: None,
             arrival: None,
+            gathering: Gathering::default(),
         }
     }
 
@@ -89,6 +92,7 @@ impl RequestReader {
         let memory = ready!(self.budget.poll_acquire_many(cx, count)).expect("the budget is never closed");
         self.arrival = None;
         self.expected = None;
+        self.gathering.end_request();
         let bytes = match total {
             ..=limits::COPIED_REQUEST_BYTES_MAX => {
                 let copy = Bytes::copy_from_slice(&self.buffer[LENGTH_BYTES..total]);
@@ -107,6 +111,10 @@ impl RequestReader {
         let read = self.poll_read_ready(stream, cx);
         if read.is_pending() {
             self.release_if_empty();
+            if let Some(socket) = stream.encrypted_socket() {
+                let whole = self.expected.map_or(0, |expected| LENGTH_BYTES + expected);
+                self.gathering.wait(socket, whole.saturating_sub(self.buffer.len()), cx);
+            }
         }
         read
     }
