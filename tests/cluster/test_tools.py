@@ -10,7 +10,7 @@ import requests
 from confluent_kafka import Producer
 
 from harness import kafka as apache
-from harness.cluster import IS_CONTROL, WAIT_S
+from harness.cluster import IS_CONTROL, WAIT_S, DohleCluster
 from harness.node import dohle
 from harness.rest import RestProcess
 
@@ -294,3 +294,24 @@ def test_a_broker_that_is_gone_is_unregistered(own, tmp_path, tools):
     unknown = tools.tool(CLUSTER_TOOL, "unregister", "--bootstrap-server", left[0], "--id", 9, check=False)
     assert unknown.returncode == 1 and "Broker ID 9 is not currently registered" in unknown.stderr
     cluster.wait("it is in sync nowhere", lambda: gone not in cluster.partitions("kept")[0].isr)
+
+
+@pytest.mark.skipif(IS_CONTROL, reason="the script makes combined nodes only")
+def test_status_shows_process_and_disk_of_controllers_that_answer(own, tmp_path):
+    cluster = own(DohleCluster(tmp_path, brokers=1, controllers=3)).start()
+    version = dohle("--version").stdout.split()[1]
+
+    def told():
+        finished = dohle("status", "--bootstrap-server", cluster.bootstrap, "--format", "json", check=False)
+        nodes = json.loads(finished.stdout)["nodes"] if finished.returncode != 2 else []
+        return {
+            node["id"]: [(directory["path"], directory["free_bytes"] > 0) for directory in node["log_dirs"]]
+            for node in nodes
+            if node["version"] == version and node["uptime_ms"] > 0 and node["memory_bytes"] > 0
+        }
+
+    expected = {number: [(str(member.data), True)] for number, member in (cluster.controllers | cluster.members).items()}
+    cluster.wait("all nodes tell of themselves", lambda: told() == expected)
+    cluster.controllers[3].pause()
+    del expected[3]
+    cluster.wait("a silent controller hides no other", lambda: told() == expected)

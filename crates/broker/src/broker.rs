@@ -62,6 +62,7 @@ use crate::replica::replica_reports::ReplicaReports;
 use crate::replica::schedule::Schedule;
 use crate::replica::table::ReplicaTable;
 use crate::replica::turned_away::TurnedAway;
+use crate::replica::volumes::Volumes;
 use crate::rights::Rights;
 use crate::state::BrokerState;
 use crate::zookeeper::{self, ThisNode};
@@ -491,6 +492,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
         quorum,
         epoch: Arc::default(),
         suspicion: Arc::default(),
+        volumes: Volumes::default(),
         replicas: Arc::new(Late::new()),
         services,
         fetch_sessions: Arc::new(fetch_sessions),

@@ -20,6 +20,7 @@ mod authorized_operations;
 pub(crate) mod broker_heartbeat;
 mod broker_loggers;
 pub(crate) mod broker_registration;
+mod controller_reports;
 pub(crate) mod create_acls;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;

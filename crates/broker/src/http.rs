@@ -3,8 +3,8 @@
 mod connections;
 mod door;
 mod health;
-mod rooms;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -14,6 +14,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use dohle_metadata::image::ClusterImage;
 use dohle_storage::PartitionLog;
+use futures_util::future::join_all;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +37,6 @@ use crate::replica::replica_node::ReplicaNode;
 use crate::rights::Rights;
 use door::{Door, Visitor};
 use health::Health;
-use rooms::Rooms;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -69,7 +69,6 @@ struct Port {
     shown: Shown,
     door: Arc<Door>,
     health: Health,
-    rooms: Rooms,
     scraping: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -79,7 +78,6 @@ pub(crate) async fn serve(shown: Shown, listener: TcpListener, stop: Cancellatio
     let port = Port {
         door: Arc::clone(&door),
         health: Health::new(Arc::clone(&shown.node), Arc::clone(&shown.controller)),
-        rooms: Rooms::default(),
         scraping: Arc::default(),
         shown,
     };
@@ -94,7 +92,7 @@ async fn metrics(State(port): State<Arc<Port>>, Extension(visitor): Extension<Vi
     if let Err(status) = port.door.admit(&visitor, &headers).await {
         return refusal(status);
     }
-    let rooms = port.rooms.of(port.shown.node.replicas.directories()).await;
+    let rooms = rooms(&port.shown.node).await;
     // Scrapes hold one thread, however many ask.
     let turn = Arc::clone(&port.scraping).lock_owned().await;
     let rendered = tokio::task::spawn_blocking(move || {
@@ -146,6 +144,22 @@ fn offline_directories(node: &ReplicaNode) -> usize {
         .filter(|directory| directory.is_offline())
         .count();
     failed + node.replicas.missing_directories().len()
+}
+
+/// Of the directories that are online and answer in time.
+async fn rooms(node: &ReplicaNode) -> Vec<Room> {
+    let online = node.replicas.directories().iter().filter(|directory| !directory.is_offline());
+    let asked: Vec<_> = online.map(|directory| room(node, directory.path())).collect();
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+async fn room(node: &ReplicaNode, path: &Path) -> Option<Room> {
+    let volume = node.volumes.of(path).await?;
+    Some(Room {
+        path: std::path::absolute(path).ok()?.display().to_string(),
+        free_bytes: volume.usable_bytes,
+        total_bytes: volume.total_bytes,
+    })
 }
 
 fn gauges(shown: &Shown, rooms: Vec<Room>) -> Gauges {

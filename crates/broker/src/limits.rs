@@ -220,6 +220,9 @@ pub(crate) const MARKER_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Nobody waits longer for a disk to tell its room. Prometheus gives up after 10 s.
 pub(crate) const ROOM_WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// A controller that takes longer to tell of itself is shown without its version, uptime, memory and disk.
+pub(crate) const CONTROLLER_REPORT_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// Lags that one scrape of the metrics may hold; further ones are counted, not shown.
 pub(crate) const GROUP_LAGS_PER_SCRAPE_MAX: usize = 10_000;
 

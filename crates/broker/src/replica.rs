@@ -28,3 +28,4 @@ pub(crate) mod table;
 mod tail_cache;
 pub(crate) mod topic_settings;
 pub(crate) mod turned_away;
+pub(crate) mod volumes;

@@ -1,7 +1,7 @@
 //! What a broker of Dohle tells of itself beyond Kafka's protocol: its process, and how its topics are used.
 //!
 //! Question and report travel as a tagged field (KIP-482) of DescribeLogDirs, and need the same right. Other servers pass over the question,
-//! and other clients get no report.
+//! and other clients get no report. Nodes that are controllers alone are asked by DescribeQuorum: a broker attaches their reports to its list of nodes.
 
 use crate::Message;
 use crate::wire::{DecodeError, Decoder, EncodeError, Encoder, TaggedFields};
@@ -23,7 +23,7 @@ pub struct NodeQuestion {
     pub unknown_tagged_fields: TaggedFields,
 }
 
-/// One broker, by itself.
+/// One node, by itself.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
 pub struct NodeReport {
@@ -40,6 +40,19 @@ pub struct NodeReport {
     pub senders: Vec<Sender>,
     /// There were more senders than a broker tells apart.
     pub has_more_senders: bool,
+    /// Of a controller alone; a broker tells them in Kafka's own fields.
+    pub directories: Vec<DirectoryRoom>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The volume that a directory is on.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct DirectoryRoom {
+    pub path: String,
+    /// -1 if the disk does not tell, as in the next.
+    pub total_bytes: i64,
+    pub usable_bytes: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

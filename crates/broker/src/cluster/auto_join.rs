@@ -113,7 +113,7 @@ async fn known_address(controller: &ControllerClient, server: &Endpoint) -> Resu
 /// By a connection of its own, since the answer may take long.
 async fn call<R: Request>(controller: &ControllerClient, server: &Endpoint, request: &R, version: i16) -> Result<R::Response, Failure> {
     let answer = async {
-        let connection = controller.peers.open(&server.to_string()).await?;
+        let connection = controller.open(server).await?;
         connection
             .start(request, version, limits::CONTROLLER_TIMEOUT_MAX)
             .await?

@@ -4,6 +4,7 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_client::{ClientError, Connection};
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
@@ -19,7 +20,7 @@ use crate::cluster::mutations::Mutations;
 use crate::cluster::operator_log::Asked;
 use crate::cluster::peers::NodeLinks;
 use crate::cluster::voters;
-use crate::config::NodeConfig;
+use crate::config::{Endpoint, NodeConfig};
 use crate::limits;
 use crate::quotas::Quotas;
 use crate::request_context::{ClientIdentity, RequestContext};
@@ -167,6 +168,11 @@ impl ControllerClient {
     /// The node that decides, unless it is this one, or nobody knows.
     pub(crate) fn other_leader(&self) -> Option<Leader> {
         self.quorum.leader().filter(|leader| leader.node_id != self.config.quorum_id())
+    }
+
+    /// A connection of its own to a voter.
+    pub(crate) async fn open(&self, voter: &Endpoint) -> Result<Connection, ClientError> {
+        self.peers.open(&voter.to_string()).await
     }
 
     /// Whether the active controller is on this node.

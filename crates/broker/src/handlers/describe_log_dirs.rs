@@ -11,10 +11,11 @@ use dohle_protocol::messages::describe_log_dirs::{
 };
 use dohle_protocol::node_report::{attach, attached};
 use dohle_protocol::wire::TaggedFields;
+use futures_util::future::join_all;
 
 use crate::handlers::node_report;
 use crate::replica::cell::Cell;
-use crate::replica::log_directory::{LogDirectory, Volume};
+use crate::replica::log_directory::LogDirectory;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -46,7 +47,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             }
         }
     }
-    let working = directories.iter().zip(held).map(|(directory, topics)| describe(directory, topics));
+    let working = directories
+        .iter()
+        .zip(held)
+        .map(|(directory, topics)| describe(broker, directory, topics));
+    let working = join_all(working.collect::<Vec<_>>()).await.into_iter();
     let missing = broker.replicas.missing_directories().iter().map(|path| offline(path));
     DescribeLogDirsResponse {
         results: working.chain(missing).collect(),
@@ -90,19 +95,25 @@ fn add(topics: &mut Vec<DescribeLogDirsTopic>, name: &str, partition: DescribeLo
     }
 }
 
-fn describe(directory: &LogDirectory, topics: Vec<DescribeLogDirsTopic>) -> DescribeLogDirsResult {
+async fn describe(broker: &BrokerState, directory: &LogDirectory, topics: Vec<DescribeLogDirsTopic>) -> DescribeLogDirsResult {
     if directory.is_offline() {
         return offline(directory.path());
     }
-    let volume = directory.volume();
-    let bytes = |of: fn(&Volume) -> u64| volume.as_ref().map_or(-1, |volume| i64::try_from(of(volume)).unwrap_or(i64::MAX));
+    let (total_bytes, usable_bytes) = room(broker, directory.path()).await;
     DescribeLogDirsResult {
         log_dir: shown(directory.path()),
         topics,
-        total_bytes: bytes(|volume| volume.total_bytes),
-        usable_bytes: bytes(|volume| volume.usable_bytes),
+        total_bytes,
+        usable_bytes,
         ..DescribeLogDirsResult::default()
     }
+}
+
+/// The bytes of the volume, and those that are left; -1 if the disk does not tell (KIP-827).
+pub(super) async fn room(broker: &BrokerState, path: &Path) -> (i64, i64) {
+    let signed = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
+    let volume = broker.replica_node.volumes.of(path).await;
+    volume.map_or((-1, -1), |volume| (signed(volume.total_bytes), signed(volume.usable_bytes)))
 }
 
 fn offline(path: &Path) -> DescribeLogDirsResult {
@@ -113,6 +124,6 @@ fn offline(path: &Path) -> DescribeLogDirsResult {
     }
 }
 
-fn shown(path: &Path) -> String {
+pub(super) fn shown(path: &Path) -> String {
     absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }

@@ -6,22 +6,30 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, PartitionData, ReplicaState, RequestTopicData, TopicData,
 };
+use dohle_protocol::node_report::{NodeQuestion, attach, attached};
 use dohle_quorum::{METADATA_TOPIC, QuorumStatus, ReplicaStatus};
 
 use crate::cluster::controller_api::{ControllerApi, Undecided};
 use crate::cluster::controller_client::ControllerClient;
 use crate::config::Endpoint;
+use crate::handlers::controller_reports;
 use crate::limits::CONTROLLER_TIMEOUT_MIN;
 use crate::request_context::{ClientIdentity, RequestContext};
 use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    let mut response = match ask_leader(broker, ctx, &request).await {
-        Some(response) => response,
-        None => describe(&broker.controller, request),
-    };
+    // A question that cannot be read may be somebody else's use of the tag.
+    let wants_reports = matches!(attached::<NodeQuestion>(&request.unknown_tagged_fields), Ok(Some(_)));
+    let wants_own = wants_reports && ctx.connection.listener.is_controller;
+    let of_leader = if wants_own { None } else { ask_leader(broker, ctx, &request).await };
+    let mut response = of_leader.unwrap_or_else(|| describe(&broker.controller, request.clone()));
     if ctx.api_version < 2 {
         response.nodes.clear();
+    }
+    if wants_own {
+        attach(&controller_reports::own(broker).await, &mut response.unknown_tagged_fields).expect("a path has a limit");
+    } else if wants_reports {
+        controller_reports::collect(broker, &request, &mut response.nodes).await;
     }
     response
 }

@@ -16,10 +16,11 @@ use crate::state::BrokerState;
 
 /// Names only topics that the caller may describe. A watch is a long poll: the connection drops it at a shutdown.
 pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question: &NodeQuestion) -> NodeReport {
-    let mut report = NodeReport::default();
+    let mut report = of_process(broker);
     if let Ok(watch_ms @ 1..) = u64::try_from(question.watch_ms) {
         let watch = broker.metrics.senders.watch();
         tokio::time::sleep(Duration::from_millis(watch_ms).min(SENDERS_WATCH_MAX)).await;
+        report = of_process(broker);
         watch.tell(&mut report);
     }
     if question.with_use {
@@ -35,11 +36,15 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
         report.topics.retain(|topic| sees(&topic.name));
         report.senders.retain(|sender| sees(&sender.topic));
     }
+    report
+}
+
+pub(super) fn of_process(broker: &BrokerState) -> NodeReport {
     NodeReport {
         release: env!("CARGO_PKG_VERSION").to_owned(),
         uptime_ms: broker.metrics.process.uptime_ms(),
         resident_bytes: process::resident_bytes().unwrap_or(-1),
-        ..report
+        ..NodeReport::default()
     }
 }
 

@@ -32,14 +32,6 @@ pub(crate) struct LogDirectory {
     futures: Mutex<Vec<FoundLog>>,
 }
 
-/// What a directory is on.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Volume {
-    pub(crate) total_bytes: u64,
-    /// Left for this process.
-    pub(crate) usable_bytes: u64,
-}
-
 struct CommitterHandle(Committer);
 
 impl std::fmt::Debug for CommitterHandle {
@@ -81,15 +73,6 @@ impl LogDirectory {
 
     pub(crate) fn disk(&self) -> &Arc<DirDisk> {
         self.dir.disk()
-    }
-
-    /// `None` if it is not known.
-    pub(crate) fn volume(&self) -> Option<Volume> {
-        let volume = rustix::fs::statvfs(self.path()).ok()?;
-        Some(Volume {
-            total_bytes: volume.f_blocks.saturating_mul(volume.f_frsize),
-            usable_bytes: volume.f_bavail.saturating_mul(volume.f_frsize),
-        })
     }
 
     /// The copies of logs that were being made here when the last process ended; empty when asked again.

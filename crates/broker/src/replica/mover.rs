@@ -18,6 +18,7 @@ use crate::replica::copy_queue::Move;
 use crate::replica::future_log::{Copied, CopyError, FutureLog};
 use crate::replica::log_directory::LogDirectory;
 use crate::replica::replica_node::ReplicaNode;
+use crate::replica::volumes::Volume;
 
 /// Moves logs until `stop`. What is not finished goes on after the next start.
 pub(crate) async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
@@ -144,7 +145,7 @@ impl Mover {
             return Some(self.give_up(&cell, future, &"its directory is offline"));
         }
         // Of the last room others are to live: a copy never fills a disk.
-        let has_room = future.directory.volume().is_none_or(|volume| {
+        let has_room = Volume::of(future.directory.path()).is_none_or(|volume| {
             let room_min = limits::MOVE_ROOM_BYTES_MIN.min(volume.total_bytes / 16);
             volume.usable_bytes >= room_min
         });

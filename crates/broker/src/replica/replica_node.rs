@@ -16,6 +16,7 @@ use crate::metrics::Metrics;
 use crate::replica::cell::CellServices;
 use crate::replica::fetch_watch::FetchWatch;
 use crate::replica::table::ReplicaTable;
+use crate::replica::volumes::Volumes;
 
 /// One node, from the point of view of whoever looks after its partitions.
 pub(crate) struct ReplicaNode {
@@ -25,6 +26,7 @@ pub(crate) struct ReplicaNode {
     pub(crate) quorum: Arc<Quorum>,
     pub(crate) epoch: Arc<BrokerEpoch>,
     pub(crate) suspicion: Arc<Suspicion>,
+    pub(crate) volumes: Volumes,
     pub(crate) replicas: Arc<Late<ReplicaTable>>,
     pub(crate) services: Arc<CellServices>,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,

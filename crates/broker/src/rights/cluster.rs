@@ -30,6 +30,7 @@ use dohle_protocol::messages::peer_rpc::{PeerRpcRequest, PeerRpcResponse};
 use dohle_protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use dohle_protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use dohle_protocol::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use dohle_protocol::node_report::{NodeQuestion, attached};
 
 use super::{Guarded, Judge, Verdict};
 
@@ -53,10 +54,24 @@ macro_rules! whole {
     };
 }
 
+/// A broker that collects the reports of controllers for a client needs no more than its own right.
+impl Guarded for DescribeQuorumRequest {
+    fn judge(&mut self, judge: &Judge<'_>) -> Verdict<DescribeQuorumResponse> {
+        let collects = matches!(attached::<NodeQuestion>(&self.unknown_tagged_fields), Ok(Some(_)));
+        if (collects && judge.sees_cluster(ClusterAction)) || judge.may_cluster(Describe) {
+            return Verdict::Allowed;
+        }
+        Verdict::Refused(DescribeQuorumResponse {
+            error_code: REFUSED.code(),
+            error_message: Some(REFUSED.message().to_owned()),
+            ..DescribeQuorumResponse::default()
+        })
+    }
+}
+
 whole! {
     Describe: DescribeAclsRequest => DescribeAclsResponse { error_message };
     Describe: DescribeLogDirsRequest => DescribeLogDirsResponse {};
-    Describe: DescribeQuorumRequest => DescribeQuorumResponse { error_message };
     Describe: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse { error_message };
     Describe: ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse { error_message };
     DescribeConfigs: DescribeClientQuotasRequest => DescribeClientQuotasResponse { error_message };

@@ -1,10 +1,13 @@
 //! What a broker of Dohle tells of itself beyond Kafka's protocol: its process, and how its topics are used.
 
+use std::collections::BTreeMap;
+
 use dohle_protocol::ApiKey;
 use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 use dohle_protocol::node_report::{ASKED_FROM, NodeQuestion, NodeReport, attach, attached};
 
 use super::Admin;
+use super::quorum::about_the_metadata;
 use crate::error::ClientError;
 
 impl Admin {
@@ -28,5 +31,18 @@ impl Admin {
         ClientError::check(response.error_code, None)?;
         attached(&response.unknown_tagged_fields)
             .map_err(|error| ClientError::Incomplete(format!("the report of broker {broker} is malformed: {error}")))
+    }
+
+    /// The reports of the voters that are no brokers, by id. Those that do not answer `broker` within a second are left out, and so are all of
+    /// Apache Kafka or an earlier release. Needs the right to describe the cluster.
+    pub async fn controller_reports(&self, broker: i32) -> Result<BTreeMap<i32, NodeReport>, ClientError> {
+        let mut request = about_the_metadata();
+        attach(&NodeQuestion::default(), &mut request.unknown_tagged_fields).expect("a question has nothing that could be too long");
+        let response = self.cluster.node(broker).await?.call(&request).await?;
+        ClientError::check(response.error_code, response.error_message)?;
+        let voters = response.nodes.iter();
+        Ok(voters
+            .filter_map(|voter| Some((voter.node_id, attached(&voter.unknown_tagged_fields).ok()??)))
+            .collect())
     }
 }

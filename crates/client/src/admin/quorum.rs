@@ -20,24 +20,21 @@ pub struct QuorumDescription {
     pub nodes: Vec<Node>,
 }
 
+pub(super) fn about_the_metadata() -> DescribeQuorumRequest {
+    let topic = RequestTopicData {
+        topic_name: METADATA_TOPIC.to_owned(),
+        partitions: vec![RequestPartitionData::default()],
+        ..Default::default()
+    };
+    DescribeQuorumRequest {
+        topics: vec![topic],
+        ..Default::default()
+    }
+}
+
 impl Admin {
     pub async fn describe_quorum(&self) -> Result<QuorumDescription, ClientError> {
-        let partition = RequestPartitionData {
-            partition_index: 0,
-            ..Default::default()
-        };
-        let topic = RequestTopicData {
-            topic_name: METADATA_TOPIC.to_owned(),
-            partitions: vec![partition],
-            ..Default::default()
-        };
-        let response = self
-            .cluster
-            .call_controller(&DescribeQuorumRequest {
-                topics: vec![topic],
-                ..Default::default()
-            })
-            .await?;
+        let response = self.cluster.call_controller(&about_the_metadata()).await?;
         ClientError::check(response.error_code, response.error_message)?;
         let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
         let partition = partition.ok_or_else(|| ClientError::Incomplete("the server's answer describes no quorum".to_owned()))?;

@@ -11,6 +11,7 @@ use dohle_client::admin::transactions::{TransactionDescription, TransactionFilte
 use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Admin, ClientError, ClusterMetadata, TopicPartition};
+use dohle_protocol::ErrorCode;
 use dohle_protocol::node_report::{NodeQuestion, NodeReport};
 use futures_util::future::join_all;
 
@@ -94,6 +95,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
     facts.adding = adding.collect();
     nodes.into_iter().for_each(|answers| take_answers(answers, &mut facts));
     ask_for_ends(admin, wait_max, &mut facts).await;
+    ask_controllers(admin, wait_max, &mut facts).await;
     Ok(facts)
 }
 
@@ -208,6 +210,34 @@ async fn ask_for_ends(admin: &Admin, wait_max: Duration, facts: &mut Facts) {
             let end = facts.unanswered.take(None, "the lag on some partitions", end);
             facts.ends.extend(end.map(|end| (tp, end.offset)));
         }
+    }
+}
+
+/// Asks a broker that has told of itself for the voters that are no brokers. Last, since one that is silent holds up the answers behind its own.
+async fn ask_controllers(admin: &Admin, wait_max: Duration, facts: &mut Facts) {
+    let mut voters = facts.quorum.iter().flat_map(|quorum| &quorum.voters);
+    if voters.all(|voter| facts.metadata.brokers.contains_key(&voter.replica_id)) {
+        return;
+    }
+    let Some(&broker) = facts.reports.keys().next() else { return };
+    let reports = within(
+        wait_max,
+        "the controllers",
+        "DescribeQuorum",
+        Box::pin(admin.controller_reports(broker)),
+    );
+    // Whether they are well, the quorum has told.
+    for (id, report) in reports.await.unwrap_or_default() {
+        let known = |bytes: i64| (bytes >= 0).then_some(bytes);
+        let directories = report.directories.iter().map(|directory| LogDirDescription {
+            path: directory.path.clone(),
+            error: ErrorCode::None,
+            total_bytes: known(directory.total_bytes),
+            usable_bytes: known(directory.usable_bytes),
+            replicas: Vec::new(),
+        });
+        facts.log_dirs.insert(id, directories.collect());
+        facts.reports.insert(id, report);
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Facts {
     pub(super) fenced: Vec<Broker>,
     pub(super) quorum: Option<QuorumDescription>,
     pub(super) log_dirs: BTreeMap<i32, Vec<LogDirDescription>>,
-    /// Of the brokers that tell of their processes.
+    /// Of the nodes that tell of their processes.
     pub(super) reports: BTreeMap<i32, NodeReport>,
     /// `min.insync.replicas` by topic.
     pub(super) min_in_sync: BTreeMap<String, usize>,

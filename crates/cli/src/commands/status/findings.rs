@@ -59,6 +59,11 @@ pub(super) static DIRECTORY_OFFLINE: Kind = trouble(
     "Log directories that are offline",
     "see \"Replace a dead disk\" in docs/howto.md",
 );
+pub(super) static DISK_SILENT: Kind = trouble(
+    "disk_silent",
+    "Log directories whose disk does not answer",
+    "look at the disk and at the kernel's log on that machine",
+);
 pub(super) static DISK_FULL: Kind = trouble(
     "disk_full",
     "Log directories without room",

@@ -6,7 +6,7 @@ use dohle_client::admin::log_dirs::LogDirDescription;
 use dohle_client::cluster_metadata::{Broker, Partition};
 
 use crate::commands::status::facts::Facts;
-use crate::commands::status::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, Findings, NODE_AWAY, NODE_SILENT};
+use crate::commands::status::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, NODE_AWAY, NODE_SILENT};
 use crate::commands::status::report::{LogDir, Node, NodeState, Process, Quorum, Voter, VoterState};
 use crate::limits::STATUS_ROOM_MIN;
 
@@ -103,6 +103,10 @@ fn find_trouble(facts: &Facts, node: &Node, findings: &mut Findings) {
             continue;
         }
         let (Some(free), Some(total)) = (dir.free_bytes, dir.total_bytes) else {
+            // Older servers never tell it.
+            if node.process.is_some() {
+                findings.add(&DISK_SILENT, || (name(), "it does not tell its room".to_owned()));
+            }
             continue;
         };
         let reason = || format!("{} free of {}", indicatif::HumanBytes(free), indicatif::HumanBytes(total));
@@ -190,5 +194,22 @@ mod tests {
             ("disk_low", 1, "node 1, /c: 9.00 GiB free of 100.00 GiB".to_owned()),
         ];
         assert_eq!(findings.told(), told);
+    }
+
+    #[test]
+    fn a_disk_that_tells_nothing_is_a_trouble_where_the_node_would_tell() {
+        let mut facts = facts(&[1, 2], vec![]);
+        let silent = || LogDirDescription {
+            usable_bytes: None,
+            ..dir("/a", ErrorCode::None, 0)
+        };
+        facts.log_dirs.extend([(1, vec![silent()]), (2, vec![silent()])]);
+        facts.reports.insert(2, Default::default());
+        let mut findings = Findings::default();
+        judge(&facts, None, &mut findings);
+        assert_eq!(
+            findings.told(),
+            [("disk_silent", 1, "node 2, /a: it does not tell its room".to_owned())]
+        );
     }
 }

@@ -1,0 +1,71 @@
+//! Asks the disks for their room. One that does not answer holds one thread, however many ask, and hides only its own figures.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::limits;
+
+/// What a directory is on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Volume {
+    pub(crate) total_bytes: u64,
+    /// Left for this process.
+    pub(crate) usable_bytes: u64,
+}
+
+impl Volume {
+    /// Blocks as long as the disk does. `None` if it is not known.
+    pub(super) fn of(path: &Path) -> Option<Volume> {
+        let volume = rustix::fs::statvfs(path).ok()?;
+        Some(Volume {
+            total_bytes: volume.f_blocks.saturating_mul(volume.f_frsize),
+            usable_bytes: volume.f_bavail.saturating_mul(volume.f_frsize),
+        })
+    }
+}
+
+/// For each directory, the turn to ask its disk.
+#[derive(Default)]
+pub(crate) struct Volumes(Mutex<HashMap<PathBuf, Arc<tokio::sync::Mutex<()>>>>);
+
+impl Volumes {
+    /// `None` if the disk does not tell in time.
+    pub(crate) async fn of(&self, path: &Path) -> Option<Volume> {
+        let own = path.to_owned();
+        self.ask(path, limits::ROOM_WAIT_MAX, move || Volume::of(&own)).await
+    }
+
+    async fn ask<T: Send + 'static>(&self, path: &Path, wait: Duration, read: impl FnOnce() -> Option<T> + Send + 'static) -> Option<T> {
+        let turn = Arc::clone(self.0.lock().entry(path.to_owned()).or_default());
+        let asked = async {
+            let turn = turn.lock_owned().await;
+            let reading = tokio::task::spawn_blocking(move || {
+                let _turn = turn;
+                read()
+            });
+            reading.await.ok()?
+        };
+        tokio::time::timeout(wait, asked).await.ok()?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_disk_that_hangs_is_left_out_and_not_asked_again_until_it_answers() {
+        let (volumes, hung, well) = (Volumes::default(), Path::new("hung"), Path::new("well"));
+        let (short, long) = (Duration::from_millis(10), Duration::from_secs(600));
+        let (release, released) = std::sync::mpsc::channel();
+        assert_eq!(volumes.ask(hung, short, move || released.recv().ok()).await, None);
+        assert_eq!(volumes.ask(hung, short, || Some(2)).await, None);
+        assert_eq!(volumes.ask(well, long, || Some(3)).await, Some(3));
+        release.send(1).unwrap();
+        assert_eq!(volumes.ask(hung, long, || Some(4)).await, Some(4));
+    }
+}
