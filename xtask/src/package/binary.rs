@@ -14,6 +14,9 @@ const STATIC: &str = "-Ctarget-feature=+crt-static";
 /// The first glibc that looks up names without loading a library.
 const GLIBC_MIN: (u32, u32) = (2, 34);
 
+/// The first that applies `DT_RELR`.
+const GLIBC_WITH_PACKED_RELOCATIONS: (u32, u32) = (2, 36);
+
 pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
     let built = match source {
         Source::Ready(path) => path.clone(),
@@ -29,7 +32,8 @@ pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
         Source::Dist | Source::Profile(_) => {
             check_glibc()?;
             let build = cargo(&["rustc", "--locked", "--package", "dohle", "--bin", "dohle", "--profile", "dist"]);
-            PathBuf::from(text(&program(&messages(build, &["--", STATIC])?)?["executable"])?)
+            let flags = [&["--", STATIC], smaller()].concat();
+            PathBuf::from(text(&program(&messages(build, &flags)?)?["executable"])?)
         }
     };
     let path = built.to_string_lossy();
@@ -45,19 +49,33 @@ pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
     Ok(fs::rename(stripped, to)?)
 }
 
+/// Major and minor version; `None` for another C library.
+fn glibc() -> Option<(u32, u32)> {
+    let said = output(command("getconf", &["GNU_LIBC_VERSION"])).ok()?;
+    let mut numbers = said.trim().strip_prefix("glibc ")?.split('.').map(|number| number.parse().ok());
+    numbers.next()?.zip(numbers.next()?)
+}
+
 fn check_glibc() -> Result<()> {
-    // Another C library does not answer, and has no such trouble.
-    let Ok(said) = output(command("getconf", &["GNU_LIBC_VERSION"])) else {
-        return Ok(());
-    };
-    let mut numbers = said.trim().trim_start_matches("glibc ").split('.').map(str::parse::<u32>);
-    let (major, minor) = GLIBC_MIN;
+    // Another C library has no such trouble.
+    let (has, needed) = (glibc().unwrap_or(GLIBC_MIN), GLIBC_MIN);
     ensure!(
-        matches!((numbers.next(), numbers.next()), (Some(Ok(first)), Some(Ok(second))) if (first, second) >= GLIBC_MIN),
-        "a static binary needs glibc {major}.{minor} or later to look up names, and this machine has {}",
-        said.trim()
+        has >= needed,
+        "a static binary needs glibc {}.{} or later to look up names, and this machine has {}.{}",
+        needed.0,
+        needed.1,
+        has.0,
+        has.1
     );
     Ok(())
+}
+
+/// Equal functions once, and relocations as a bitmap: a megabyte less. Rust links with lld, which can do both, on x86-64 only.
+fn smaller() -> &'static [&'static str] {
+    match cfg!(target_arch = "x86_64") && glibc() >= Some(GLIBC_WITH_PACKED_RELOCATIONS) {
+        true => &["-Clink-arg=-Wl,--icf=all,-z,pack-relative-relocs"],
+        false => &[],
+    }
 }
 
 /// Runs cargo, and returns what it says about all that it has built or found fresh.
