@@ -24,8 +24,8 @@ def load(*arguments, **settings):
 
 def cpu_s(pid):
     """User and system time of a process so far."""
-    fields = open(f"/proc/{pid}/stat").read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS_PER_S
+    # What clock_getcpuclockid(3) returns on Linux. /proc counts in steps of 10 ms.
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def resident_mib(pid, what="VmRSS"):

@@ -10,6 +10,8 @@ QUICK = os.environ.get("DOHLE_BENCH_QUICK") == "1"
 ROUNDS = int(os.environ.get("DOHLE_BENCH_ROUNDS", "1" if QUICK else "5"))
 # Of what takes long.
 DEAR_ROUNDS = min(ROUNDS, 3)
+# What compares two runs of one broker is the median of so many short pairs: the speed of a shared machine changes within seconds.
+PAIRS = 3 if QUICK else 9
 # Processor time of others, as a share of the machine, above which a measurement counts for nothing.
 FOREIGN_SHARE_MAX = 0.10
 ATTEMPTS = 3

@@ -8,6 +8,7 @@ import hmac
 import operator
 import os
 import socket
+import statistics
 import struct
 import threading
 import time
@@ -20,7 +21,7 @@ from harness.certificates import Authority
 from harness.node import dohle
 from harness.ports import free_port
 from peers import ApacheKafka, Dohle
-from rounds import DEAR_ROUNDS, QUICK, column, load, measured, per_gb, rate_mb, warm_page_cache
+from rounds import DEAR_ROUNDS, PAIRS, QUICK, column, load, measured, per_gb, rate_mb, warm_page_cache
 from stage import KIB, names, produce
 from tables import Goal
 
@@ -140,21 +141,25 @@ def in_turns(peers, work):
 
 def write(settings, topic):
     """With the librdkafka of Python's client: that of the load program has no TLS."""
-    failed, count = [], 10_000 if QUICK else 30_000
+    failed, count = [], 10_000
     producer = Producer({**settings, "delivery.report.only.error": True, "on_delivery": lambda error, _: failed.append(error)})
-    for _ in range(count):
+    for number in range(count):
         producer.produce(topic, VALUE)
+        # A longer queue would take the memory that was warmed for the broker.
+        while number % 100 == 0 and len(producer) > 1000:
+            producer.poll(0.001)
     assert producer.flush(300) == 0 and not any(failed)
     return {"bytes": count * len(VALUE)}
 
 
 @pytest.mark.timeout(1800)
 def test_p20_tls(secured, page):
+    def cost(peer, topic, settings):
+        warm_page_cache(peer.folder, 512 << 20)
+        return per_gb(measured(peer, lambda: write(settings, topic)))
+
     def work(peer, topic):
-        warm_page_cache(peer.folder)
-        plain = measured(peer, lambda: write({"bootstrap.servers": peer.address}, topic))
-        warm_page_cache(peer.folder)
-        return per_gb(measured(peer, lambda: write(peer.tls, topic))) - per_gb(plain)
+        return statistics.median(cost(peer, topic, peer.tls) - cost(peer, topic, {"bootstrap.servers": peer.address}) for _ in range(PAIRS))
 
     page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", in_turns(secured, work), [Goal(0.35)])
 
@@ -195,20 +200,23 @@ def test_p20_logins(secured, page):
 def test_p20_acls(secured, page):
     def work(peer, topic):
         def cost():
-            arguments = ["--bootstrap-server", peer.address, "--topic", topic, "--depth", 8, "--seconds", 2 if QUICK else 5]
+            arguments = ["--bootstrap-server", peer.address, "--topic", topic, "--depth", 8, "--seconds", 1]
             report = measured(peer, lambda: load("requests", *arguments))
             return report["broker_cpu_s"] / report["requests"]
 
         admin = AdminClient({"bootstrap.servers": peer.address})
         patterns = [(f"other{number}", "PREFIXED" if number % 2 else "LITERAL") for number in range(9_999)] + [(topic, "LITERAL")]
         acls = [AclBinding("TOPIC", *pattern, "User:ANONYMOUS", "*", "ALL", "ALLOW") for pattern in patterns]
-        before = cost()
-        for created in admin.create_acls(acls).values():
-            created.result()
-        with_acls = cost()
-        for pattern in ("LITERAL", "PREFIXED"):
-            (deleted,) = admin.delete_acls([AclBindingFilter("TOPIC", None, pattern, None, None, "ANY", "ANY")]).values()
-            deleted.result()
-        return with_acls / ((before + cost()) / 2)
+        without, ratios = [cost()], []
+        for _ in range(PAIRS):
+            for created in admin.create_acls(acls).values():
+                created.result()
+            with_acls = cost()
+            for pattern in ("LITERAL", "PREFIXED"):
+                (deleted,) = admin.delete_acls([AclBindingFilter("TOPIC", None, pattern, None, None, "ANY", "ANY")]).values()
+                deleted.result()
+            without.append(cost())
+            ratios.append(with_acls / statistics.mean(without[-2:]))
+        return statistics.median(ratios)
 
     page.beside.add("P20 CPU of a Produce request with 10,000 ACLs, as a multiple of none", "", in_turns(secured, work), [Goal(1.01)])

@@ -1,13 +1,14 @@
 """P19: transactions, with the second protocol, beside Apache Kafka."""
 
 import re
+import statistics
 import subprocess
 
 import pytest
 
 from harness.node import BINARY
-from rounds import DEAR_ROUNDS, QUICK, column, load, measured, warm_page_cache
-from stage import KIB
+from rounds import DEAR_ROUNDS, PAIRS, QUICK, column, load, measured, warm_page_cache
+from stage import KIB, names
 from tables import Goal
 
 # Of a topic; the producers write to them in turn.
@@ -59,7 +60,7 @@ def records_per_s(peer, topic, *arguments):
     """With our own tool, which speaks the second protocol with every broker."""
     words = [
         "producer-perf-test", "--bootstrap-server", peer.address, "--topic", topic, "--record-size", KIB, "--throughput", -1,
-        "--num-records", 200_000 if QUICK else 1_000_000, *arguments,
+        "--num-records", 200_000 if QUICK else 400_000, *arguments,
     ]  # fmt: skip
     finished = subprocess.run([BINARY, *map(str, words)], capture_output=True, text=True, timeout=300)
     assert finished.returncode == 0, finished.stderr
@@ -68,11 +69,16 @@ def records_per_s(peer, topic, *arguments):
 
 @pytest.mark.timeout(1800)
 def test_p19_transactions_of_100_ms(stage, page):
-    def work(peer, topic):
-        plain = measured(peer, lambda: records_per_s(peer, topic))
+    def rate(peer, *arguments):
+        topic = next(names)
+        peer.create(topic, file_delete_delay_ms=0)
         warm_page_cache(peer.folder)
-        transactional = measured(peer, lambda: records_per_s(peer, topic, "--transaction-duration-ms", 100))
-        return {"share": transactional["rate"] / plain["rate"]}
+        report = measured(peer, lambda: records_per_s(peer, topic, *arguments))
+        peer.delete(topic)
+        return report["rate"]
+
+    def work(peer, _topic):
+        return {"share": statistics.median(rate(peer, "--transaction-duration-ms", 100) / rate(peer) for _ in range(PAIRS))}
 
     shares = column(stage.turns(("dohle", "kafka"), work, DEAR_ROUNDS), lambda report: report["share"])
     what = "P19 rate with transactions of 100 ms, as a share of the rate without"
