@@ -98,6 +98,8 @@ pub(crate) struct Client {
     pub(crate) is_held_up: bool,
     /// Its session is closed; what it asked before that is still answered.
     pub(crate) leaves: bool,
+    /// The connection ends behind an answer that may still be held; nothing else is answered or passed on.
+    has_last_answer: bool,
 }
 
 impl Client {
@@ -116,6 +118,7 @@ impl Client {
             was_heard: false,
             is_held_up: false,
             leaves: false,
+            has_last_answer: false,
         }
     }
 
@@ -132,7 +135,7 @@ impl Client {
     /// What has to be answered next, unless it waits for the leader or until the client has taken earlier answers. A read before a write that the leader
     /// has got never waits, because it must not see what the write changes.
     pub(crate) fn next(&mut self) -> Option<Asked> {
-        if self.at_leader == 0 && !self.asked.is_empty() && self.is_full() {
+        if self.has_last_answer || (self.at_leader == 0 && self.has_asked() && self.is_full()) {
             return None;
         }
         let asked = self.asked.pop_front_if(|asked| !matches!(asked.turn, Turn::Leader { .. }))?;
@@ -141,23 +144,29 @@ impl Client {
         Some(asked)
     }
 
-    /// Before the transaction of request `number` is applied to the state at `zxid`. True if an older request was still waiting for the leader:
-    /// that has led to no transaction, so it leaves a gap, and what is behind it has its turn now.
+    /// Before the transaction of request `number` is applied to the state at `zxid`. True while older requests have their turn first. One that
+    /// still waits for the leader has led to no transaction, and leaves a gap.
     pub(crate) fn make_way_for(&mut self, number: i32, zxid: Zxid) -> bool {
         let place = self
             .asked
             .iter()
             .take(self.passed)
             .position(|asked| asked.turn.is_at_leader(number));
-        let is_overtaken = |first: &mut Asked| place > Some(0) && matches!(first.turn, Turn::Leader { .. });
-        let Some(overtaken) = self.asked.pop_front_if(is_overtaken) else {
+        if self.has_last_answer || place.is_none_or(|place| place == 0) {
             return false;
-        };
-        self.asked_bytes -= overtaken.bytes;
-        self.passed -= 1;
-        self.at_leader -= 1;
-        self.held.push(Item::Gap(overtaken, zxid));
+        }
+        if let Some(overtaken) = self.asked.pop_front_if(|first| matches!(first.turn, Turn::Leader { .. })) {
+            self.asked_bytes -= overtaken.bytes;
+            self.passed -= 1;
+            self.at_leader -= 1;
+            self.held.push(Item::Gap(overtaken, zxid));
+        }
         true
+    }
+
+    /// Whether its connection is to end now: it has got all that it will get.
+    pub(crate) fn is_done(&self) -> bool {
+        self.held.is_empty() && (self.has_last_answer || (self.leaves && self.asked.is_empty()))
     }
 
     /// Sends what no gap holds back any more. False if the connection ends behind it.
@@ -194,12 +203,12 @@ impl Client {
     }
 
     pub(crate) fn has_asked(&self) -> bool {
-        !self.asked.is_empty() || !self.held.is_empty()
+        !self.asked.is_empty()
     }
 
     /// The next request that the leader has not got yet, with its number. It stays here while many before it are unanswered.
     pub(crate) fn next_for_leader(&mut self) -> Option<(i32, &Request)> {
-        if self.reconfigures {
+        if self.reconfigures || self.has_last_answer {
             return None;
         }
         while let Some(asked) = self.asked.get(self.passed) {
@@ -268,6 +277,7 @@ impl Client {
 
     pub(crate) fn reply(&mut self, all: &mut Traffic, to: Head, zxid: Zxid, reply: &Reply) {
         let frame = self.frame_of(all, to, zxid, reply);
+        self.has_last_answer |= is_last(reply);
         self.send(frame);
     }
 
@@ -340,7 +350,7 @@ impl Client {
 }
 
 /// Whether the connection ends behind this answer.
-pub(crate) fn is_last(reply: &Reply) -> bool {
+fn is_last(reply: &Reply) -> bool {
     use Code::{AuthFailed, SessionExpired, SessionMoved, Unimplemented};
     matches!(reply, Err(AuthFailed | SessionExpired | SessionMoved | Unimplemented))
 }

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use uuid::Uuid;
 
 use crate::chair::Chair;
-use crate::client::{Asked, Client, Reply, Turn, is_last};
+use crate::client::{Asked, Client, Reply, Turn};
 use crate::config::{KeeperConfig, Roster};
 use crate::leading::{Batch, Leading};
 use crate::metrics::Traffic;
@@ -594,14 +594,11 @@ impl Inner {
                 Turn::Leader { .. } => unreachable!("it waits for the leader"),
             };
             client.reply(&mut self.traffic, asked.head, self.state.zxid(), &reply);
-            if is_last(&reply) {
-                return self.end(session);
-            }
             if client.is_hopeless() {
                 return self.give_up(session);
             }
         }
-        if client.leaves && !client.has_asked() {
+        if client.is_done() {
             self.end(session);
         }
     }

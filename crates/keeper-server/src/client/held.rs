@@ -15,7 +15,7 @@ use super::{Asked, Turn};
 pub(super) struct Held {
     /// Begins with a gap.
     items: VecDeque<Item>,
-    frame_bytes: usize,
+    bytes: usize,
 }
 
 pub(super) enum Item {
@@ -34,11 +34,11 @@ impl Held {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.frame_bytes
+        self.bytes
     }
 
     pub(super) fn push(&mut self, item: Item) {
-        self.frame_bytes += item.frame_bytes();
+        self.bytes += item.bytes();
         self.items.push_back(item);
     }
 
@@ -54,15 +54,15 @@ impl Held {
     pub(super) fn pop(&mut self) -> Option<Item> {
         let waits = |item: &Item| matches!(item, Item::Gap(asked, _) if matches!(asked.turn, Turn::Leader { .. }));
         let item = self.items.pop_front_if(|item| !waits(item))?;
-        self.frame_bytes -= item.frame_bytes();
+        self.bytes -= item.bytes();
         Some(item)
     }
 }
 
 impl Item {
-    fn frame_bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         match self {
-            Item::Gap(..) => 0,
+            Item::Gap(asked, _) => asked.bytes,
             Item::Frame(frame) => frame.len(),
         }
     }

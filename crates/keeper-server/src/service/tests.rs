@@ -214,6 +214,19 @@ async fn answers_wait_for_the_client_and_reads_do_not_see_later_writes() {
     assert_eq!(letters, wanted);
 }
 
+/// Of all frames until the connection has ended: xid, error, and how many transactions after the start of the session.
+async fn headers(bench: &Bench, frames: Frames) -> Vec<(i32, i32, i64)> {
+    let mut sent = Vec::new();
+    frames.write_to(&mut sent).await.unwrap();
+    let (mut from, mut answers) = (Reader::new(sent.into()), Vec::new());
+    while from.left() > 0 {
+        let frame = Option::<Bytes>::read(&mut from).unwrap().unwrap();
+        let header = ReplyHeader::read(&mut Reader::new(frame)).unwrap();
+        answers.push((header.xid, header.error, header.zxid.0 - bench.ticket.attached.0));
+    }
+    answers
+}
+
 #[tokio::test]
 async fn a_verdict_that_comes_after_a_later_write_changes_neither_reads_nor_their_order() {
     let (bench, frames) = Bench::new();
@@ -224,16 +237,22 @@ async fn a_verdict_that_comes_after_a_later_write_changes_neither_reads_nor_thei
     let sync = Request::Sync { path: "/".to_owned() };
     bench.ask([set(b'a'), get(), sync, watch, create(), create(), get(), Request::CloseSession]);
     commit(&bench.service);
-    let mut sent = Vec::new();
-    frames.write_to(&mut sent).await.unwrap();
-    let (mut from, mut answers) = (Reader::new(sent.into()), Vec::new());
-    while from.left() > 0 {
-        let frame = Option::<Bytes>::read(&mut from).unwrap().unwrap();
-        let header = ReplyHeader::read(&mut Reader::new(frame)).unwrap();
-        answers.push((header.xid, header.error, header.zxid.0 - bench.ticket.attached.0));
-    }
+    let answers = headers(&bench, frames).await;
     let (no_node, exists, event) = (Code::NoNode as i32, Code::NodeExists as i32, -1);
     let before = [(1, no_node, 0), (2, no_node, 0), (3, 0, 0), (4, no_node, 0)];
     let after = [(event, 0, 1), (5, 0, 1), (6, exists, 1), (7, 0, 1), (8, 0, 2)];
     assert_eq!(answers, [&before[..], &after].concat());
+}
+
+#[tokio::test]
+async fn an_answer_that_ends_the_connection_waits_for_the_gap_before_it() {
+    let (bench, frames) = Bench::new();
+    let auth = Request::Auth {
+        scheme: "unknown".to_owned(),
+        proof: None,
+    };
+    bench.ask([set(b'a'), create(), auth, get()]);
+    commit(&bench.service);
+    let expected = [(1, Code::NoNode as i32, 0), (2, 0, 1), (3, Code::AuthFailed as i32, 1)];
+    assert_eq!(headers(&bench, frames).await, expected);
 }
