@@ -92,7 +92,7 @@ impl PartitionQueue {
             || self
                 .waiting
                 .front()
-                .is_some_and(|first| first.is_back && first.position < batch.position)
+                .is_some_and(|first| first.position.is_some() && first.position < batch.position)
     }
 
     /// Bytes of the batch that takes records now.

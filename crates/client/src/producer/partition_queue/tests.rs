@@ -145,3 +145,17 @@ fn nothing_follows_the_first_batch_until_the_server_knows_the_producer() {
     queue.take(None);
     assert!(is_due(&queue), "without numbers no order is promised");
 }
+
+#[test]
+fn only_an_earlier_batch_explains_why_one_is_out_of_order() {
+    let mut queue = queue_of(2);
+    let ((first, _), (second, _)) = (queue.take(IDENTITY), queue.take(IDENTITY));
+    queue.put_back([first], None, false);
+    assert!(queue.has_other_unsettled(&second));
+    queue.put_back([second], None, true);
+    let (first, _) = queue.take(IDENTITY);
+    assert!(
+        !queue.has_other_unsettled(&first),
+        "the second has lost its number, and is later all the same"
+    );
+}
