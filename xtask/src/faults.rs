@@ -1,6 +1,7 @@
 //! `cargo xtask faults`: power cuts, kills, pauses, cut networks and broken disks against real processes, one node and three, with checkers
 //! that know what was acknowledged. docs/reliability.md says what is done and what was found.
 
+use crate::process::{self, cargo};
 use crate::test::{TESTS_TIME_MAX, pytest_on, release_binary};
 use anyhow::Result;
 use std::path::Path;
@@ -33,6 +34,15 @@ pub(crate) fn run(long: bool) -> Result<()> {
     } else {
         clusters(&binary, TESTS_TIME_MAX, &[])?;
     }
+    process::run(cargo(&[
+        "build",
+        "--release",
+        "--locked",
+        "--package",
+        "dohle-keeper",
+        "--example",
+        "compare",
+    ]))?;
     pytest_on(1, TIME_MAX, &binary, &["tests/keeper", "-m", "long"])?;
     pytest_on(3, TIME_MAX, &binary, CLIENTS_ON_THREE_NODES)
 }
