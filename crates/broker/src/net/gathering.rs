@@ -69,7 +69,7 @@ mod tests {
     use std::future::poll_fn;
     use std::task::Poll;
 
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -111,16 +111,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_sender_is_heard_in_the_end() {
-        let ((mut far, near), mut gathering) = (connected().await, Gathering::default());
-        wait_once(&mut gathering, &near, 1 << 20).await;
+        let ((mut far, mut near), mut gathering) = (connected().await, Gathering::default());
+        assert_eq!(wait_once(&mut gathering, &near, 1 << 20).await, GATHERED_BYTES_MAX);
         far.write_all(b"x").await.unwrap();
         poll_fn(|cx| {
             gathering.wait(&near, 1 << 20, cx);
-            near.poll_read_ready(cx)
+            if gathering.mark == 0 { Poll::Ready(()) } else { Poll::Pending }
         })
-        .await
-        .unwrap();
-        assert!(gathering.end.as_ref().unwrap().is_elapsed(), "one byte alone wakes nobody");
-        assert_eq!(gathering.mark, 0);
+        .await;
+        assert_eq!(near.read_u8().await.unwrap(), b'x');
     }
 }
