@@ -112,13 +112,16 @@ mod tests {
     #[tokio::test]
     async fn a_slow_sender_is_heard_in_the_end() {
         let ((mut far, mut near), mut gathering) = (connected().await, Gathering::default());
+        // tokio takes an accepted socket for readable until a read says otherwise.
+        near.try_read(&mut [0]).unwrap_err();
         assert_eq!(wait_once(&mut gathering, &near, 1 << 20).await, GATHERED_BYTES_MAX);
         far.write_all(b"x").await.unwrap();
-        poll_fn(|cx| {
+        let readable = poll_fn(|cx| {
             gathering.wait(&near, 1 << 20, cx);
-            if gathering.mark == 0 { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
-        assert_eq!(near.read_u8().await.unwrap(), b'x');
+            near.poll_read_ready(cx)
+        });
+        readable.await.unwrap();
+        assert!(gathering.end.as_ref().unwrap().is_elapsed(), "one byte alone wakes nobody");
+        assert_eq!((gathering.mark, near.read_u8().await.unwrap()), (0, b'x'));
     }
 }
