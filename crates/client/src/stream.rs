@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use dohle_tls::tokio_rustls::TlsStream;
+use dohle_tls::tokio_rustls::client::TlsStream;
 use dohle_tls::tokio_rustls::rustls::pki_types::CertificateDer;
 use dohle_tls::{ClientTls, ServerTls, TlsError};
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
@@ -18,15 +18,20 @@ use tokio_util::either::Either;
 use crate::address;
 use crate::error::ClientError;
 
+mod accepted;
 mod read_ahead;
 
+use accepted::Accepted;
 use read_ahead::ReadAhead;
 
 /// A connection to a server, or from a client.
 #[derive(Debug)]
 pub enum Stream {
     Plain(TcpStream),
+    /// To a server, with TLS.
     Tls(Box<TlsStream<ReadAhead<TcpStream>>>),
+    /// From a client, with TLS.
+    Accepted(Box<Accepted<TcpStream>>),
 }
 
 impl Stream {
@@ -61,8 +66,7 @@ impl Stream {
             let changed = Arc::clone(tls);
             renew(move || changed.renew()).await;
         }
-        let stream = tls.acceptor().accept(ReadAhead::new(stream)).await?;
-        Ok(Stream::Tls(Box::new(stream.into())))
+        Ok(Stream::Accepted(Box::new(Accepted::new(stream, tls).await?)))
     }
 
     /// What the other side has proved to hold the key of.
@@ -70,6 +74,7 @@ impl Stream {
         match self {
             Stream::Plain(_) => None,
             Stream::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
+            Stream::Accepted(stream) => stream.session.certificate(),
         }
     }
 
@@ -78,6 +83,7 @@ impl Stream {
         match self {
             Stream::Plain(_) => None,
             Stream::Tls(stream) => Some(&stream.get_ref().0.socket),
+            Stream::Accepted(stream) => Some(&stream.socket),
         }
     }
 
@@ -86,13 +92,14 @@ impl Stream {
         match self {
             Stream::Plain(stream) => stream.poll_read_ready(cx),
             Stream::Tls(stream) => Pin::new(&mut **stream).poll_fill_buf(cx).map_ok(|_| ()),
+            Stream::Accepted(stream) => stream.poll_read_ready(cx),
         }
     }
 
     /// Tells the other side that the end of the connection is meant, as far as it can be told at once.
     pub fn say_end(&mut self, cx: &mut Context<'_>) {
-        if let Stream::Tls(stream) = self {
-            let _ = Pin::new(&mut **stream).poll_shutdown(cx);
+        if !matches!(self, Stream::Plain(_)) {
+            let _ = Pin::new(self).poll_shutdown(cx);
         }
     }
 
@@ -103,8 +110,8 @@ impl Stream {
                 let (read_half, write_half) = stream.into_split();
                 (Either::Left(read_half), Either::Left(write_half))
             }
-            Stream::Tls(stream) => {
-                let (read_half, write_half) = tokio::io::split(stream);
+            encrypted => {
+                let (read_half, write_half) = tokio::io::split(encrypted);
                 (Either::Right(read_half), Either::Right(write_half))
             }
         }
@@ -123,7 +130,7 @@ async fn encrypt(stream: TcpStream, address: &str, host: &str, tls: &Arc<ClientT
     };
     let name = dohle_tls::server_name(host).ok_or_else(|| insecure(format!("{host} is no name that a certificate could be for")))?;
     match tls.connector().connect(name, ReadAhead::new(stream)).await {
-        Ok(stream) => Ok(Stream::Tls(Box::new(stream.into()))),
+        Ok(stream) => Ok(Stream::Tls(Box::new(stream))),
         Err(error) => Err(match dohle_tls::explain(&error) {
             Some(failure) => insecure(failure.reason),
             None => ClientError::Unreachable {
@@ -149,6 +156,7 @@ impl AsyncRead for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
             Stream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Stream::Accepted(stream) => Pin::new(stream).poll_read(cx, buffer),
         }
     }
 }
@@ -159,6 +167,7 @@ impl AsyncWrite for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
             Stream::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Stream::Accepted(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
 
@@ -166,6 +175,7 @@ impl AsyncWrite for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Stream::Accepted(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
         }
     }
 
@@ -173,6 +183,7 @@ impl AsyncWrite for Stream {
         match self {
             Stream::Plain(stream) => stream.is_write_vectored(),
             Stream::Tls(stream) => stream.is_write_vectored(),
+            Stream::Accepted(stream) => stream.is_write_vectored(),
         }
     }
 
@@ -180,6 +191,7 @@ impl AsyncWrite for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_flush(cx),
             Stream::Tls(stream) => Pin::new(stream).poll_flush(cx),
+            Stream::Accepted(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
@@ -187,6 +199,7 @@ impl AsyncWrite for Stream {
         match self.get_mut() {
             Stream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+            Stream::Accepted(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

@@ -38,6 +38,7 @@ pub fn explain(error: &io::Error) -> Option<Failure> {
             _ => format!("it ended the connection ({alert:?})"),
         },
         Error::PeerIncompatible(reason) => format!("no version or cipher suite of TLS is common to both sides ({reason:?})"),
+        Error::General(reason) => reason.clone(),
         other => other.to_string(),
     };
     Some(Failure { reason, is_final: true })

@@ -1,18 +1,20 @@
 //! Encrypted connections: keys and certificates from the files that Kafka's `ssl.*` settings name, and what rustls needs of them.
 //!
 //! Start with [`TlsSettings`], which become a [`ServerTls`] or a [`ClientTls`]. Both notice when their files have changed.
-//! An [`Authority`] makes such files.
+//! An [`Authority`] makes such files. A server's connection is a [`Handshake`], and then a [`Session`].
 
 mod authority;
 mod certificate;
 mod client;
 mod der;
 mod failure;
+mod handshake;
 mod jks;
 mod old_certificates;
 mod pem;
 mod principal_rules;
 mod server;
+mod session;
 mod settings;
 mod stores;
 mod subject;
@@ -27,7 +29,10 @@ mod witness;
 pub use authority::Authority;
 pub use client::{ClientTls, server_name};
 pub use failure::{Failure, explain};
+pub use handshake::Handshake;
 pub use server::ServerTls;
+pub use session::grammar::RECORD_BYTES_MAX;
+pub use session::{Opened, Session};
 pub use settings::{TlsError, TlsSettings};
 pub use subject::of as subject_of;
 pub use tokio_rustls;

@@ -12,6 +12,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::TlsAcceptor;
 
+use crate::handshake::Handshake;
 use crate::settings::{ClientAuth, TlsError, TlsSettings};
 use crate::stores::Identity;
 use crate::trust::ClientVerifier;
@@ -37,6 +38,12 @@ impl ServerTls {
         Ok(ServerTls { settings, current })
     }
 
+    /// For a client that has connected.
+    pub fn handshake(&self) -> Result<Handshake, rustls::Error> {
+        Handshake::new(Arc::clone(&self.current.get().config))
+    }
+
+    /// The same by tokio-rustls, where few bytes flow.
     pub fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(Arc::clone(&self.current.get().config))
     }
@@ -88,11 +95,13 @@ fn make(settings: &TlsSettings) -> Result<Current, TlsError> {
             Arc::new(verifier.map_err(|reason| TlsError(format!("ssl.truststore.location: {reason}")))?)
         }
     };
-    let config = ServerConfig::builder_with_provider(provider)
+    let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(settings.versions())
         .map_err(|error| TlsError(format!("ssl.cipher.suites and ssl.enabled.protocols do not fit together: {error}")))?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+    // For `Session`.
+    config.enable_secret_extraction = true;
     Ok(Current {
         config: Arc::new(config),
         ends: UNIX_EPOCH + Duration::from_secs(u64::try_from(ends).unwrap_or_default()),

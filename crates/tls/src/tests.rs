@@ -14,13 +14,13 @@ fn read(settings: &Settings) -> Result<TlsSettings, TlsError> {
     TlsSettings::read(&mut |key| settings.get(key).cloned())
 }
 
-fn server(certificate: &Certificate, more: &[(&'static str, &str)]) -> ServerTls {
+pub(crate) fn server(certificate: &Certificate, more: &[(&'static str, &str)]) -> ServerTls {
     let mut settings = shows(certificate);
     settings.extend(more.iter().map(|(key, value)| (*key, value.to_string())));
     ServerTls::new(read(&settings).unwrap()).unwrap()
 }
 
-fn client(authority: &str, certificate: Option<&Certificate>, more: &[(&'static str, &str)]) -> ClientTls {
+pub(crate) fn client(authority: &str, certificate: Option<&Certificate>, more: &[(&'static str, &str)]) -> ClientTls {
     let mut settings = certificate.map(shows).unwrap_or_default();
     settings.insert("ssl.truststore.certificates", authority.to_owned());
     settings.extend(more.iter().map(|(key, value)| (*key, value.to_string())));

@@ -62,6 +62,8 @@ enum Ended {
     Refused(#[from] RefusedRequest),
     #[error("{0}")]
     Handler(String),
+    #[error("{0}")]
+    Tls(String),
     #[error(transparent)]
     CutAnswer(#[from] CutAnswer),
     #[error("silence in the middle of a request")]
@@ -93,6 +95,7 @@ impl Ended {
         match self {
             Ended::Frame(_) | Ended::Refused(_) => Some("connection closed for a request that is none"),
             Ended::Handler(_) => Some("connection closed for an error that cannot be answered"),
+            Ended::Tls(_) => Some("connection closed for an error of TLS"),
             Ended::HalfRequest | Ended::GivenUp(_) => Some("connection closed in the middle of a request"),
             Ended::CutAnswer(_) => Some("connection closed in the middle of an answer"),
             Ended::Idle | Ended::Shutdown | Ended::Io(_) | Ended::ByClient => None,
@@ -247,6 +250,7 @@ impl<S: Service> Connection<S> {
                     }
                     Poll::Ready(Err(ReceiveError::Frame(error))) => self.ending = Some(error.into()),
                     Poll::Ready(Err(ReceiveError::GivenUp(given_up))) => return Err(given_up.into()),
+                    Poll::Ready(Err(ReceiveError::Tls(reason))) => return Err(Ended::Tls(reason)),
                     Poll::Ready(Err(ReceiveError::Io(error))) => return Err(error.into()),
                 },
             }

@@ -9,13 +9,11 @@ use std::pin::Pin;
 use std::sync::LazyLock;
 use std::task::Context;
 
+use dohle_tls::RECORD_BYTES_MAX;
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
 
 use crate::limits::{GATHERED_BYTES_MAX, GATHERING_MAX};
-
-/// The longest record of TLS with its header (RFC 5246, section 6.2.3). A part of one may have been read and not yet decrypted.
-const RECORD_BYTES_MAX: usize = 5 + (1 << 14) + 2048;
 
 static IS_SUPPORTED: LazyLock<bool> = LazyLock::new(|| is_supported(&rustix::system::uname().release().to_string_lossy()));
 
@@ -35,6 +33,7 @@ pub(super) struct Gathering {
 impl Gathering {
     /// Before each wait for the socket. `missing`: bytes of the present request that have not been decrypted; 0 between requests.
     pub(super) fn wait(&mut self, socket: &TcpStream, missing: usize, cx: &mut Context<'_>) {
+        // A part of a record may have been read and not yet decrypted.
         let mut mark = missing.saturating_sub(RECORD_BYTES_MAX).min(GATHERED_BYTES_MAX);
         if mark <= RECORD_BYTES_MAX || !*IS_SUPPORTED || self.is_over(cx) {
             mark = 0;

@@ -1,4 +1,4 @@
-//! The socket below TLS. rustls asks for 4 KiB at a time, and never for more than a record; the kernel is asked for many records at once.
+//! The socket below a client's TLS. rustls asks for 4 KiB at a time, and never for more than a record; the kernel is asked for many records at once.
 
 use std::cell::Cell;
 use std::io::{self, IoSlice};
@@ -13,7 +13,7 @@ use crate::limits::READ_AHEAD_BYTES;
 
 thread_local! {
     /// The buffer of whichever connection reads next: one that waits for its socket holds none.
-    static SPARE: Cell<BytesMut> = Cell::default();
+    pub(super) static SPARE: Cell<BytesMut> = Cell::default();
 }
 
 /// A socket, and what has been read from it before it was asked for.

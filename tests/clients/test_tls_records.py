@@ -1,0 +1,112 @@
+"""The records of TLS with other libraries than rustls: next keys, second hellos, every cipher, and what is refused."""
+
+import re
+import socket
+import ssl
+import struct
+import subprocess
+
+import pytest
+
+from harness import kafka as apache
+from harness.certificates import Authority
+from harness.load import eventually
+from harness.node import Node
+
+WAIT_S = 60
+
+
+@pytest.fixture(scope="module")
+def encrypted(tmp_path_factory):
+    """A node whose only listener has TLS."""
+    folder = tmp_path_factory.mktemp("records")
+    authority, node = Authority(folder), Node(folder / "node")
+    node.settings = {
+        "listeners": f"SSL://{node.address}",
+        "ssl.keystore.location": authority.sign("broker"),
+        "ssl.truststore.location": authority.path,
+        "group.initial.rebalance.delay.ms": 0,
+    }
+    node.start().authority = authority.path
+    yield node
+    node.kill()
+
+
+def api_versions(correlation_id):
+    """The request, in version 0."""
+    return struct.pack(">ihhih", 10, 18, 0, correlation_id, -1)
+
+
+class OpenSsl:
+    """`openssl s_client`, which takes a letter on a line of its own as a command. Each step waits for what shows that it is done."""
+
+    def __init__(self, node, path, *arguments):
+        self.path = path
+        command = ["stdbuf", "-o0", "openssl", "s_client", "-msg", "-connect", node.address, "-CAfile", node.authority, *arguments]
+        with open(path, "wb") as shown:
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=shown, stderr=shown, bufsize=0)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+    def count(self, pattern):
+        return len(re.findall(pattern, self.path.read_bytes()))
+
+    def send(self, data, then):
+        before = self.count(then)
+        self.process.stdin.write(data)
+        eventually(lambda: self.count(then) > before)
+
+    def ask(self, name):
+        """`name` has four bytes, and comes back as the correlation id."""
+        self.send(api_versions(int.from_bytes(name, "big")), then=name + b"\0\0")
+
+
+@pytest.mark.parametrize("suite", ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"])
+def test_openssl_says_hello_twice_changes_keys_and_pads_records(encrypted, tmp_path, suite):
+    # The node does not know the first group, so it asks for another hello.
+    arguments = ("-tls1_3", "-ciphersuites", suite, "-groups", "X448:P-256", "-record_padding", "512")
+    with OpenSsl(encrypted, tmp_path / "shown", *arguments) as client:
+        client.ask(b"one!")
+        assert client.count(rb">>> .*ClientHello") == 2
+        for command, name, answered in [(b"k\n", b"two!", 0), (b"K\n", b"six!", 1), (b"K\n", b"ten!", 2)]:
+            client.send(command, then=rb">>> .*KeyUpdate")
+            client.ask(name)
+            assert client.count(rb"<<< .*KeyUpdate") == answered
+
+
+@pytest.mark.parametrize("cipher", ["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"])
+def test_openssl_speaks_version_1_2_and_may_not_begin_again(encrypted, tmp_path, cipher):
+    with OpenSsl(encrypted, tmp_path / "shown", "-tls1_2", "-cipher", f"ECDHE-ECDSA-{cipher}") as client:
+        for name in (b"one!", b"two!", b"six!"):
+            client.ask(name)
+        client.send(b"R\n", then=rb"<<< .*fatal handshake_failure")
+    eventually(lambda: "it began a second handshake" in encrypted.log_path.read_text())
+
+
+def test_a_forged_record_ends_the_connection(encrypted):
+    host, port = encrypted.address.split(":")
+    context = ssl.create_default_context(cafile=encrypted.authority)
+    with context.wrap_socket(socket.create_connection((host, port), WAIT_S), server_hostname=host) as client:
+        with socket.fromfd(client.fileno(), socket.AF_INET, socket.SOCK_STREAM) as below:
+            below.sendall(b"\x17\x03\x03\x00\x20" + bytes(32))
+        with pytest.raises(ssl.SSLError, match="BAD_RECORD_MAC"):
+            client.recv(1)
+
+
+def test_java_changes_keys_while_it_writes_and_reads(encrypted, topic, tmp_path, monkeypatch):
+    limits, config = tmp_path / "java.security", tmp_path / "client.properties"
+    limits.write_text("jdk.tls.keyLimits=AES/GCM/NoPadding KeyUpdate 2^17\n")
+    config.write_text(f"security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={encrypted.authority}\n")
+    monkeypatch.setenv("JDK_JAVA_OPTIONS", f"-Djava.security.properties={limits} -Djavax.net.debug=ssl:handshake")
+    both = ("--bootstrap-server", encrypted.address, "--command-config", config, "--topic", topic)
+    lines = [f"{number:0999}" for number in range(3000)]
+    written = apache.tool("ConsoleProducer", *both, stdin="\n".join(lines) + "\n")
+    read = apache.tool("ConsoleConsumer", *both, "--from-beginning", "--max-messages", len(lines))
+    assert read.stdout.split() == lines
+    for java in (written, read):
+        assert "Consuming KeyUpdate" in java.stderr and "SSLException" not in java.stderr
