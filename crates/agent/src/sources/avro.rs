@@ -82,6 +82,7 @@ async fn converse(mut stream: Stream, mut deflated: Option<Deflated>, collector:
                 frame = deflated.pack(&frame)?;
             }
             stream.write_all(&frame).await?;
+            stream.flush().await?;
         }
         let read = async {
             match &deflated {

@@ -61,6 +61,8 @@ impl Replies {
             let is_closed = self.closed.is_cancelled();
             let Some((reply, count)) = self.take() else {
                 if is_closed {
+                    // With TLS the end is announced. The sender may be gone.
+                    let _ = writer.shutdown().await;
                     return;
                 }
                 tokio::select! {
@@ -73,7 +75,7 @@ impl Replies {
                 Reply::Accepted => "OK\n".repeat(count),
                 Reply::TooLong => format!("FAILED: Event exceeds the maximum length ({line_bytes_max} bytes)\n").repeat(count),
             };
-            if writer.write_all(text.as_bytes()).await.is_err() {
+            if writer.write_all(text.as_bytes()).await.is_err() || writer.flush().await.is_err() {
                 return;
             }
         }
@@ -88,5 +90,24 @@ impl Replies {
             waiting.pop_front();
         }
         Some((reply, taken))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::io::{AsyncReadExt, BufWriter, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reply_does_not_stay_in_a_writer_that_buffers_as_tls_does() {
+        let (replies, (mut far, near)) = (Replies::default(), duplex(100));
+        replies.add([Reply::Accepted].into_iter());
+        let mut writing = std::pin::pin!(replies.write(BufWriter::new(near), 10));
+        assert!(writing.as_mut().now_or_never().is_none());
+        let mut said = [0; 3];
+        far.read_exact(&mut said).now_or_never().unwrap().unwrap();
+        assert_eq!(&said, b"OK\n");
     }
 }
