@@ -20,6 +20,7 @@ use crate::rights::{Completion, Guarded, Verdict};
 use crate::state::BrokerState;
 
 /// One API that is served, in all the versions that the protocol crate knows.
+#[derive(Clone, Copy)]
 pub(crate) struct Api {
     pub(crate) key: ApiKey,
     /// Decodes the body, and returns the work that answers it.
@@ -32,9 +33,30 @@ pub(crate) struct Served {
     pub(crate) keys: &'static [ApiKey],
 }
 
+impl Served {
+    /// For another table: an API that is written out twice is compiled twice.
+    const fn get(&self, key: ApiKey) -> Api {
+        let mut at = 0;
+        while self.apis[at].key as i16 != key as i16 {
+            at += 1;
+        }
+        self.apis[at]
+    }
+}
+
 macro_rules! apis {
-    ($($api:ident($request:ident),)*) => { Served {
-        apis: &[$(Api {
+    ($($api:ident($request:ident) $(as in $table:ident)?,)*) => { Served {
+        apis: &[$(api!($api($request) $($table)?)),*],
+        keys: &[$(messages::$api::$request::KEY),*],
+    }};
+}
+
+macro_rules! api {
+    ($api:ident($request:ident) $table:ident) => {
+        $table.get(messages::$api::$request::KEY)
+    };
+    ($api:ident($request:ident)) => {
+        Api {
             key: messages::$api::$request::KEY,
             begin: |broker, ctx, correlation_id, mut decoder| {
                 let mut request = messages::$api::$request::decode(&mut decoder, ctx.api_version)?;
@@ -54,9 +76,8 @@ macro_rules! apis {
                     reply_with::<messages::$api::$request>(answer, ctx.api_version, correlation_id)
                 }))
             },
-        }),*],
-        keys: &[$(messages::$api::$request::KEY),*],
-    }};
+        }
+    };
 }
 
 /// Everything that is served to clients. The answer to ApiVersions is derived from it. A request is looked up from the front: the frequent come
@@ -126,32 +147,32 @@ pub(crate) static CONTROLLER_APIS: Served = apis! {
     broker_heartbeat(BrokerHeartbeatRequest),
     forward_to_controller(ForwardToControllerRequest),
     alter_partition(AlterPartitionRequest),
-    api_versions(ApiVersionsRequest),
-    create_topics(CreateTopicsRequest),
-    delete_topics(DeleteTopicsRequest),
-    describe_configs(DescribeConfigsRequest),
-    alter_configs(AlterConfigsRequest),
-    create_partitions(CreatePartitionsRequest),
-    elect_leaders(ElectLeadersRequest),
-    incremental_alter_configs(IncrementalAlterConfigsRequest),
-    alter_partition_reassignments(AlterPartitionReassignmentsRequest),
-    list_partition_reassignments(ListPartitionReassignmentsRequest),
-    describe_quorum(DescribeQuorumRequest),
-    update_features(UpdateFeaturesRequest),
-    describe_cluster(DescribeClusterRequest),
+    api_versions(ApiVersionsRequest) as in APIS,
+    create_topics(CreateTopicsRequest) as in APIS,
+    delete_topics(DeleteTopicsRequest) as in APIS,
+    describe_configs(DescribeConfigsRequest) as in APIS,
+    alter_configs(AlterConfigsRequest) as in APIS,
+    create_partitions(CreatePartitionsRequest) as in APIS,
+    elect_leaders(ElectLeadersRequest) as in APIS,
+    incremental_alter_configs(IncrementalAlterConfigsRequest) as in APIS,
+    alter_partition_reassignments(AlterPartitionReassignmentsRequest) as in APIS,
+    list_partition_reassignments(ListPartitionReassignmentsRequest) as in APIS,
+    describe_quorum(DescribeQuorumRequest) as in APIS,
+    update_features(UpdateFeaturesRequest) as in APIS,
+    describe_cluster(DescribeClusterRequest) as in APIS,
     broker_registration(BrokerRegistrationRequest),
-    unregister_broker(UnregisterBrokerRequest),
+    unregister_broker(UnregisterBrokerRequest) as in APIS,
     allocate_producer_ids(AllocateProducerIdsRequest),
-    add_raft_voter(AddRaftVoterRequest),
-    remove_raft_voter(RemoveRaftVoterRequest),
-    sasl_handshake(SaslHandshakeRequest),
-    sasl_authenticate(SaslAuthenticateRequest),
-    alter_user_scram_credentials(AlterUserScramCredentialsRequest),
-    describe_acls(DescribeAclsRequest),
-    create_acls(CreateAclsRequest),
-    delete_acls(DeleteAclsRequest),
-    describe_client_quotas(DescribeClientQuotasRequest),
-    alter_client_quotas(AlterClientQuotasRequest),
+    add_raft_voter(AddRaftVoterRequest) as in APIS,
+    remove_raft_voter(RemoveRaftVoterRequest) as in APIS,
+    sasl_handshake(SaslHandshakeRequest) as in APIS,
+    sasl_authenticate(SaslAuthenticateRequest) as in APIS,
+    alter_user_scram_credentials(AlterUserScramCredentialsRequest) as in APIS,
+    describe_acls(DescribeAclsRequest) as in APIS,
+    create_acls(CreateAclsRequest) as in APIS,
+    delete_acls(DeleteAclsRequest) as in APIS,
+    describe_client_quotas(DescribeClientQuotasRequest) as in APIS,
+    alter_client_quotas(AlterClientQuotasRequest) as in APIS,
 };
 
 /// Takes out of the request what the client may not do. `Err`: nothing is left of it.
