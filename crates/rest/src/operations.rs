@@ -9,11 +9,9 @@ use axum::response::Response;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
-
 use crate::answer::{Answer, json};
 use crate::clients::Clients;
+use crate::endpoints::endpoints;
 use crate::error::{ErrorBody, RestError};
 use crate::limits::READY_WAIT_MAX;
 use crate::media::JSON;
@@ -26,11 +24,8 @@ struct Status {
     status: &'static str,
 }
 
-pub(crate) fn routes() -> OpenApiRouter<Arc<Proxy>> {
-    OpenApiRouter::new()
-        .routes(routes!(healthz))
-        .routes(routes!(readyz))
-        .routes(routes!(metrics))
+endpoints! {
+    self::{healthz, readyz, metrics},
 }
 
 #[utoipa::path(

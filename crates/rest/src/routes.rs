@@ -8,35 +8,27 @@ use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use bytes::Bytes;
-use utoipa::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
 
 use crate::error::RestError;
 use crate::media::{Accepted, JSON};
 use crate::proxy::Proxy;
-use crate::{caller, console, metrics, operations, v2, v3};
+use crate::{caller, console, metrics, openapi, operations, v2, v3};
 
 pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
     if proxy.config.console.is_some() {
-        return console::router(proxy, Router::from(v3::routes()));
+        return console::router(proxy, v3::routes());
     }
-    let (operations, mut document) = OpenApiRouter::with_openapi(Document::openapi())
-        .merge(operations::routes())
-        .split_for_parts();
-    let served = |routes: OpenApiRouter<Arc<Proxy>>, is_served| if is_served { routes } else { OpenApiRouter::new() };
-    let (v2, records) = served(v2::routes(), proxy.config.serves_v2).split_for_parts();
-    document.merge(records);
-    let v2 = v2
+    let (serves_v2, serves_v3) = (proxy.config.serves_v2, proxy.config.serves_v3);
+    let v2 = if serves_v2 { v2::routes() } else { Router::new() }
         .fallback(async || RestError::http(StatusCode::NOT_FOUND))
         .method_not_allowed_fallback(other_method)
         .layer(middleware::from_fn(negotiate));
-    let (v3, administration) = served(v3::routes(), proxy.config.serves_v3).split_for_parts();
-    document.merge(administration);
-    let v3 = v3
+    let v3 = if serves_v3 { v3::routes() } else { Router::new() }
         .method_not_allowed_fallback(other_method)
         .layer(middleware::from_fn(negotiate_json));
-    let mut router = operations.merge(openapi(&document)).merge(v2).merge(v3);
+    let document = openapi::document(serves_v2, serves_v3);
+    let described = get(async move || ([(header::CONTENT_TYPE, JSON)], document));
+    let mut router = operations::routes().route("/openapi.json", described).merge(v2).merge(v3);
     if proxy.config.logins.is_some() {
         router = router.layer(middleware::from_fn_with_state(proxy.clone(), caller::admit));
     }
@@ -45,17 +37,6 @@ pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
         router = router.layer(cors);
     }
     router.with_state(proxy.clone())
-}
-
-/// What the document says of itself; the rest comes from the routes.
-#[derive(OpenApi)]
-#[openapi(info(title = "Dohle's REST proxy"))]
-struct Document;
-
-/// The description of all endpoints, made once.
-fn openapi(document: &utoipa::openapi::OpenApi) -> Router<Arc<Proxy>> {
-    let text = Bytes::from(document.to_json().expect("plain data into memory"));
-    Router::new().route("/openapi.json", get(async move || ([(header::CONTENT_TYPE, JSON)], text)))
 }
 
 /// Asked for its options, a place tells the methods that it has (the router adds them as a header); any other is not allowed.

@@ -1,17 +1,12 @@
 //! Version 2 of the API. One file per subject; this is the list of its endpoints.
 
-use std::sync::Arc;
-
 use dohle_client::TopicPartition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
-
 use crate::answer::{check_topic, json};
+use crate::endpoints::endpoints;
 use crate::error::{ErrorBody, RestError};
-use crate::proxy::Proxy;
 
 mod consumers;
 mod offsets;
@@ -24,29 +19,16 @@ mod topics;
 
 pub(crate) use produce::wait_for_topic;
 
-pub(crate) fn routes() -> OpenApiRouter<Arc<Proxy>> {
-    OpenApiRouter::new()
-        .routes(routes!(root, root_posted))
-        .routes(routes!(topics::brokers))
-        .routes(routes!(topics::list))
-        .routes(routes!(topics::describe, produce::to_topic))
-        .routes(routes!(topics::partitions))
-        .routes(routes!(topics::partition, produce::to_partition))
-        .routes(routes!(topics::offsets))
-        .routes(routes!(partition_records::read))
-        .routes(routes!(consumers::create))
-        .routes(routes!(consumers::delete))
-        .routes(routes!(
-            subscriptions::subscription,
-            subscriptions::subscribe,
-            subscriptions::unsubscribe
-        ))
-        .routes(routes!(subscriptions::assignments, subscriptions::assign))
-        .routes(routes!(records::read))
-        .routes(routes!(offsets::committed, offsets::commit))
-        .routes(routes!(positions::seek))
-        .routes(routes!(positions::seek_to_beginning))
-        .routes(routes!(positions::seek_to_end))
+endpoints! {
+    self::{root, root_posted},
+    topics::{brokers, list, describe, partitions, partition, offsets},
+    produce::{to_topic, to_partition},
+    partition_records::{read},
+    consumers::{create, delete},
+    subscriptions::{subscription, subscribe, unsubscribe, assignments, assign},
+    records::{read},
+    offsets::{committed, commit},
+    positions::{seek, seek_to_beginning, seek_to_end},
 }
 
 /// Says that somebody is there.
