@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dohle_lean::CollectTree;
 use dohle_text::properties::Property;
 
 use crate::limits;
@@ -21,7 +22,7 @@ impl<'a> Variables<'a> {
             keys: properties
                 .iter()
                 .map(|property| (property.key.trim(), property.value.trim()))
-                .collect(),
+                .collect_tree(),
             filters,
         }
     }

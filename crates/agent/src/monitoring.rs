@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use dohle_lean::boxed;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -107,12 +108,12 @@ pub(crate) async fn start(address: &str, metrics: Arc<Metrics>, stop: Cancellati
         .route("/", get(|| async { "The metrics are at /metrics.\n" }))
         .route("/metrics", get(show))
         .with_state(metrics);
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         let served = axum::serve(listener, router).with_graceful_shutdown(stop.cancelled_owned()).await;
         if let Err(error) = served {
             tracing::warn!("the port for metrics has ended: {error}");
         }
-    });
+    }));
     Ok(bound)
 }
 

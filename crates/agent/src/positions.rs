@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 
+use dohle_lean::CollectTree;
 use parking_lot::Mutex;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +48,7 @@ impl Position {
 impl Positions {
     /// All others are forgotten.
     pub(crate) fn replace(&self, all: impl IntoIterator<Item = (Place, Position)>) {
-        *self.0.lock() = all.into_iter().collect();
+        *self.0.lock() = all.into_iter().collect_tree();
     }
 
     pub(crate) fn advance(&self, place: Place, at: u64) {

@@ -33,6 +33,7 @@ pub(crate) use security::OutgoingSecurity;
 use crate::limits::LEADER_BALANCE_INTERVAL_MAX;
 use dohle_client::config_providers::ConfigProviderError;
 use dohle_keeper_client::Ensemble;
+use dohle_lean::CollectTree;
 use dohle_metadata::config::key::ConfigError as ValueError;
 use dohle_storage::LogDirError;
 use dohle_text::properties::PropertiesError;
@@ -156,7 +157,7 @@ impl NodeConfig {
         let keys = self.values.as_map().iter().filter(is_set);
         Some(
             keys.filter_map(|(key, value)| Some((key.strip_prefix("rest.")?, value.trim())))
-                .collect(),
+                .collect_tree(),
         )
     }
 

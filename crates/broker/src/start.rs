@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use dohle_client::SecurityProtocol;
+use dohle_lean::boxed;
 use dohle_storage::{LogDirError, RealDisk};
 use thiserror::Error;
 
@@ -123,7 +124,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
         let stop = StopSignals::listen(arguments.lifetime).map_err(MainError::Runtime)?;
         let secured = secured.map(Arc::new);
         if let Some(secured) = secured.clone() {
-            tokio::spawn(secured.keep_renewed());
+            tokio::spawn(boxed(secured.keep_renewed()));
         }
         serve(config, companion, stop, began, secured).await
     });
@@ -235,10 +236,10 @@ async fn serve(
         () = broker.superseded() => return Err(MainError::Superseded(node_id)),
     };
     tracing::info!("{name}: stopping; a second signal ends the process at once");
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         stop.insisted().await;
         std::process::exit(1);
-    });
+    }));
     companion.shutdown().await;
     broker.shutdown().await;
     tracing::info!("stopped");

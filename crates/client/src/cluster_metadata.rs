@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
+use dohle_lean::CollectTree;
 use dohle_protocol::error_code::ErrorCode;
 use dohle_protocol::messages::describe_cluster::DescribeClusterResponse;
 use dohle_protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
@@ -128,7 +129,7 @@ impl ClusterMetadata {
             )
         });
         let usable = self.topics.iter().filter(|(_, topic)| topic.error == ErrorCode::None);
-        let mut topics: BTreeMap<Arc<str>, Topic> = usable.map(|(name, topic)| (name.clone(), topic.clone())).collect();
+        let mut topics: BTreeMap<Arc<str>, Topic> = usable.map(|(name, topic)| (name.clone(), topic.clone())).collect_tree();
         for mut topic in response.topics.into_iter().filter_map(read_topic) {
             if let Some(known) = self.topics.get(&topic.name) {
                 topic.keep_newer_leaders(known);
@@ -138,7 +139,7 @@ impl ClusterMetadata {
         ClusterMetadata {
             cluster_id: response.cluster_id,
             controller_id: response.controller_id,
-            brokers: brokers.collect(),
+            brokers: brokers.collect_tree(),
             topics,
             fetched_at: Instant::now(),
         }
@@ -173,7 +174,7 @@ impl ClusterMetadata {
         ClusterMetadata {
             cluster_id: Some(response.cluster_id),
             controller_id: response.controller_id,
-            brokers: controllers.collect(),
+            brokers: controllers.collect_tree(),
             ..ClusterMetadata::empty()
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dohle_lean::boxed;
 use dohle_tls::ClientTls;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::http::request::Builder;
@@ -48,7 +49,7 @@ async fn ask(url: &str, tls: &Arc<ClientTls>, request: impl Fn(&str) -> Builder,
     let stream = TokioIo::new(stream.map_err(|error| error.to_string())?);
     let failed = |error: hyper::Error| error.to_string();
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(failed)?;
-    tokio::spawn(connection);
+    tokio::spawn(boxed(connection));
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let request = request(path)
         .header(header::HOST, uri.authority().map_or(host, |authority| authority.as_str()))

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use std::collections::BTreeMap;
 
 const ALLOWED: &[(&str, &[&str])] = &[
+    ("dohle-lean", &[]),
     ("dohle-text", &[]),
     ("dohle-protocol-derive", &[]),
     ("dohle-protocol", &["dohle-protocol-derive"]),
@@ -32,11 +33,15 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-replication",
         ],
     ),
-    ("dohle-client", &["dohle-protocol", "dohle-text", "dohle-auth", "dohle-tls"]),
+    (
+        "dohle-client",
+        &["dohle-lean", "dohle-protocol", "dohle-text", "dohle-auth", "dohle-tls"],
+    ),
     ("dohle-raft", &["dohle-protocol", "dohle-storage"]),
     (
         "dohle-keeper-server",
         &[
+            "dohle-lean",
             "dohle-keeper",
             "dohle-protocol",
             "dohle-raft",
@@ -49,6 +54,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-broker",
         &[
+            "dohle-lean",
             "dohle-protocol",
             "dohle-storage",
             "dohle-metadata",
@@ -62,10 +68,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-tls",
         ],
     ),
-    ("dohle-agent-config", &["dohle-text"]),
+    ("dohle-agent-config", &["dohle-lean", "dohle-text"]),
     (
         "dohle-agent",
         &[
+            "dohle-lean",
             "dohle-agent-config",
             "dohle-protocol",
             "dohle-client",
@@ -77,6 +84,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-cli",
         &[
+            "dohle-lean",
             "dohle-auth",
             "dohle-protocol",
             "dohle-client",
@@ -88,7 +96,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "dohle-rest",
-        &["dohle-protocol", "dohle-client", "dohle-text", "dohle-auth", "dohle-tls"],
+        &[
+            "dohle-lean",
+            "dohle-protocol",
+            "dohle-client",
+            "dohle-text",
+            "dohle-auth",
+            "dohle-tls",
+        ],
     ),
     (
         "dohle",

@@ -3,6 +3,7 @@
 use super::Source;
 
 const PURE: &[&str] = &[
+    "crates/lean/src",
     "crates/text/src",
     "crates/agent-config/src",
     "crates/protocol/src",

@@ -9,6 +9,7 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use dohle_client::Stream;
+use dohle_lean::CollectTree;
 use futures_util::future::BoxFuture;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -161,7 +162,7 @@ async fn read(request: Request<Incoming>, handler: Handler) -> Result<Vec<Event>
         Handler::Json => json::events(&body).map_err(|reason| (StatusCode::BAD_REQUEST, reason)),
         Handler::Blob { .. } => {
             let parameters = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
-            let mut headers: BTreeMap<String, String> = parameters.into_owned().collect();
+            let mut headers: BTreeMap<String, String> = parameters.into_owned().collect_tree();
             if let Some(kind) = head.headers.get(CONTENT_TYPE) {
                 headers.insert("Content-Type".to_owned(), String::from_utf8_lossy(kind.as_bytes()).into_owned());
             }

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::net::UdpSocket;
 
+use dohle_lean::CollectTree;
 use dohle_quorum::{Quorum, Role};
 use dohle_storage::{Disk, initial_controllers};
 
@@ -139,7 +140,7 @@ pub(crate) fn why_no_controller(controller: &ControllerClient) -> String {
 /// The voters as this node has heard of them.
 pub(crate) fn known(quorum: &Quorum) -> Voters {
     let voters = quorum.status().voters.into_iter();
-    voters.map(|voter| (voter.node_id, voter.address)).collect()
+    voters.map(|voter| (voter.node_id, voter.address)).collect_tree()
 }
 
 /// Which voters cannot be reached from this node; `None` if there is nothing to complain about.

@@ -9,6 +9,7 @@ use thiserror::Error;
 use super::Roles;
 use super::security::ListenerSecurity;
 use dohle_client::SecurityProtocol;
+use dohle_lean::CollectTree;
 
 /// An address as a person writes it: the host may be a name, or empty for "every interface".
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +48,7 @@ impl Endpoint {
                 (Ipv6Addr::LOCALHOST, self.port).into(),
             ]),
             host => {
-                let resolved: BTreeSet<SocketAddr> = (host, self.port).to_socket_addrs()?.collect();
+                let resolved: BTreeSet<SocketAddr> = (host, self.port).to_socket_addrs()?.collect_tree();
                 Ok(resolved.into_iter().collect())
             }
         }
@@ -170,11 +171,11 @@ pub struct ListenerKeys<'a> {
 impl Listeners {
     pub fn resolve(keys: ListenerKeys<'_>) -> Result<Listeners, ListenersError> {
         let protocols = parse_map(keys.security_protocol_map)?;
-        let controller_names: BTreeSet<String> = list(keys.controller_listener_names).map(str::to_uppercase).collect();
+        let controller_names: BTreeSet<String> = list(keys.controller_listener_names).map(str::to_uppercase).collect_tree();
         let bound = parse_list("listeners", keys.listeners)?;
         let mut advertised: BTreeMap<String, Endpoint> = parse_list("advertised.listeners", keys.advertised_listeners.unwrap_or_default())?
             .into_iter()
-            .collect();
+            .collect_tree();
         check_ports(&bound)?;
         check_advertised(&advertised)?;
         let mut listeners = Listeners::default();

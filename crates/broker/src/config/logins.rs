@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dohle_auth::jaas::LoginModule;
 use dohle_auth::{Mechanism, TokenRules};
+use dohle_lean::CollectTree;
 use dohle_tls::{ClientTls, TlsSettings};
 use uuid::Uuid;
 
@@ -153,7 +154,7 @@ fn passwords(module: &LoginModule) -> BTreeMap<String, String> {
         .options
         .iter()
         .filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password)));
-    users.map(|(user, password)| (user.to_string(), password.clone())).collect()
+    users.map(|(user, password)| (user.to_string(), password.clone())).collect_tree()
 }
 
 fn known() -> String {

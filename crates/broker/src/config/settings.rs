@@ -3,6 +3,7 @@
 use super::ConfigError;
 use super::registry::{BROKER_KEYS, broker_key};
 use super::security::{listener_of, without_listener};
+use dohle_lean::CollectTree;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigValue;
 use dohle_metadata::image::ClusterImage;
@@ -245,11 +246,11 @@ fn listener_connection_rates(view: BrokerView<'_>) -> BTreeMap<String, u32> {
     let rates = all.filter(|(key, _)| without_listener(key) == CONNECTION_RATE);
     let strongest: BTreeMap<_, _> = rates
         .filter_map(|(key, text)| Some((listener_of(key)?.to_uppercase(), text)))
-        .collect();
+        .collect_tree();
     let limits = strongest
         .into_iter()
         .map(|(listener, text)| Some((listener, connection_rate(text)?)));
-    limits.flatten().collect()
+    limits.flatten().collect_tree()
 }
 
 /// What is no address does not count.
@@ -260,5 +261,5 @@ fn address_limits(text: &str) -> BTreeMap<IpAddr, usize> {
             let address = address.trim_matches(['[', ']', ' ']).parse().ok()?;
             Some((address, limit.trim().parse().ok()?))
         })
-        .collect()
+        .collect_tree()
 }

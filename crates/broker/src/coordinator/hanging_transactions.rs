@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dohle_client::ClientError;
+use dohle_lean::CollectTree;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name::TRANSACTION_STATE;
 use dohle_protocol::ErrorCode;
@@ -48,7 +49,7 @@ pub(crate) async fn run(node: Arc<ReplicaNode>, groups: Arc<GroupCoordinator>, l
 
 async fn end_hanging(node: &ReplicaNode, groups: &GroupCoordinator, links: &NodeLinks, cells: Vec<Arc<Cell>>, suspects: &mut Suspects) {
     let now_ms = clock::now_ms();
-    let places: BTreeSet<_> = cells.iter().map(|cell| (cell.topic_id, cell.partition)).collect();
+    let places: BTreeSet<_> = cells.iter().map(|cell| (cell.topic_id, cell.partition)).collect_tree();
     let open: Vec<(Arc<Cell>, OpenTxn)> = cells
         .into_iter()
         .flat_map(|cell| {
@@ -60,14 +61,14 @@ async fn end_hanging(node: &ReplicaNode, groups: &GroupCoordinator, links: &Node
         return;
     }
     let epochs = coordinator_epochs(&node.quorum.image());
-    let producers = open.iter().map(|(_, open)| open.producer_id).collect();
+    let producers = open.iter().map(|(_, open)| open.producer_id).collect_tree();
     let known = match Known::ask(node, links, &producers).await {
         Ok(known) => known,
         // The cells report them again.
         Err(error) => return tracing::debug!("not all coordinators say which transactions are open: {error}"),
     };
     let is_looked_at = |(topic, partition, ..): &(TopicId, PartitionIndex, ProducerId, Offset)| places.contains(&(*topic, *partition));
-    let before: Suspects = suspects.extract_if(.., |suspect, _| is_looked_at(suspect)).collect();
+    let before: Suspects = suspects.extract_if(.., |suspect, _| is_looked_at(suspect)).collect_tree();
     for (cell, open) in open.into_iter().filter(|(cell, open)| !known.awaits(cell, open)) {
         let suspect = (cell.topic_id, cell.partition, open.producer_id, open.first_offset);
         if before.get(&suspect) == Some(&epochs) {
@@ -190,7 +191,7 @@ fn coordinators(image: &ClusterImage) -> Result<BTreeSet<BrokerId>, ClientError>
         .topic(TRANSACTION_STATE)
         .into_iter()
         .flat_map(|topic| topic.partitions.values());
-    let leaders: BTreeSet<BrokerId> = partitions.map(|partition| partition.leader).collect();
+    let leaders: BTreeSet<BrokerId> = partitions.map(|partition| partition.leader).collect_tree();
     if leaders.iter().any(|leader| leader.is_none()) {
         return Err(ClientError::Incomplete(format!("a partition of {TRANSACTION_STATE} has no leader")));
     }

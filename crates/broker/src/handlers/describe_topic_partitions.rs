@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use dohle_lean::CollectTree;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
 use dohle_metadata::topic_name;
@@ -25,7 +26,7 @@ pub(crate) async fn handle(
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = broker.quorum.image();
-    let asked: BTreeSet<String> = request.topics.into_iter().map(|topic| topic.name).collect();
+    let asked: BTreeSet<String> = request.topics.into_iter().map(|topic| topic.name).collect_tree();
     if let Some(cursor) = &request.cursor
         && (cursor.partition_index < 0 || !asked.is_empty() && !asked.contains(&cursor.topic_name))
     {

@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_lean::boxed;
 use dohle_storage::{AppendError, ReadError, Trouble};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -39,7 +40,7 @@ pub(crate) async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     let mut moves = JoinSet::new();
     loop {
         for one in broker.services.copies.take() {
-            moves.spawn(Arc::clone(&mover).carry_out(one));
+            moves.spawn(boxed(Arc::clone(&mover).carry_out(one)));
         }
         tokio::select! {
             () = stop.cancelled() => break,

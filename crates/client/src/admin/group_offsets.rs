@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use dohle_lean::CollectTree;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
@@ -59,14 +60,14 @@ impl Admin {
                     .into_iter()
                     .flat_map(|topic| topic.partitions.into_iter().map(move |p| (topic.name.clone(), p)));
                 let answers = answers.map(|(topic, p)| answer(topic, p.partition_index, p.error_code));
-                unless_to_be_retried(answers.collect())
+                unless_to_be_retried(answers.collect_tree())
             })
             .await
     }
 
     /// Forgets what the group has committed for partitions that none of its members subscribes to.
     pub async fn delete_group_offsets(&self, group: &str, partitions: &[TopicPartition]) -> Result<PerPartition, ClientError> {
-        let partitions: BTreeMap<TopicPartition, ()> = partitions.iter().cloned().map(|tp| (tp, ())).collect();
+        let partitions: BTreeMap<TopicPartition, ()> = partitions.iter().cloned().map(|tp| (tp, ())).collect_tree();
         let topics = by_topic(&partitions)
             .into_iter()
             .map(|(topic, partitions)| OffsetDeleteRequestTopic {
@@ -88,7 +89,9 @@ impl Admin {
                     .topics
                     .into_iter()
                     .flat_map(|topic| topic.partitions.into_iter().map(move |p| (topic.name.clone(), p)));
-                Ok(answers.map(|(topic, p)| answer(topic, p.partition_index, p.error_code)).collect())
+                Ok(answers
+                    .map(|(topic, p)| answer(topic, p.partition_index, p.error_code))
+                    .collect_tree())
             })
             .await
     }

@@ -5,6 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
+use dohle_lean::boxed;
 use tokio::time::Instant;
 
 use super::Cluster;
@@ -50,7 +51,7 @@ impl Cluster {
             since: Instant::now(),
         });
         if !std::mem::replace(&mut spare.watched, true) {
-            tokio::spawn(close_idle(Arc::downgrade(self)));
+            tokio::spawn(boxed(close_idle(Arc::downgrade(self))));
         }
     }
 

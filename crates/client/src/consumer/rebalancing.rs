@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_lean::CollectTree;
 use tokio::time::Instant;
 
 use super::group::{Commit, GivingUp, MemberHandle, PendingCommit, Polling, Stage, Subscription, Wanted, Wish};
@@ -16,7 +17,7 @@ use crate::error::ClientError;
 impl Consumer {
     /// Reads this member's share of the topics. Needs a `group.id`. The partitions come and go with `poll`.
     pub fn subscribe<T: Into<Arc<str>>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<(), ConsumeError> {
-        self.subscribe_to(Subscription::Topics(topics.into_iter().map(Into::into).collect()))
+        self.subscribe_to(Subscription::Topics(topics.into_iter().map(Into::into).collect_tree()))
     }
 
     /// Like `subscribe`, for all topics whose names the function approves of, now or later.
@@ -252,7 +253,7 @@ impl Consumer {
 
     /// Begins with what is new; what is missing is given up, and joined without.
     fn take_over(&mut self, assigned: &[TopicPartition]) {
-        let assigned: BTreeSet<&TopicPartition> = assigned.iter().collect();
+        let assigned: BTreeSet<&TopicPartition> = assigned.iter().collect_tree();
         let missing: Vec<TopicPartition> = self.partitions.keys().filter(|tp| !assigned.contains(tp)).cloned().collect();
         let new: Vec<TopicPartition> = assigned
             .into_iter()
@@ -298,7 +299,7 @@ impl Consumer {
             };
             Some((tp.clone(), committed))
         };
-        self.partitions.iter().filter_map(known).collect()
+        self.partitions.iter().filter_map(known).collect_tree()
     }
 
     fn positions_to_auto_commit(&self, partitions: &[TopicPartition]) -> Offsets {
@@ -307,7 +308,7 @@ impl Consumer {
             return Offsets::new();
         }
         let changed = |tp: &TopicPartition| Some((tp.clone(), self.partitions.get(tp)?.to_commit()?));
-        partitions.iter().filter_map(changed).collect()
+        partitions.iter().filter_map(changed).collect_tree()
     }
 
     pub(super) fn auto_commit_at(&self) -> Option<Instant> {

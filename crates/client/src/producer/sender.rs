@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use dohle_lean::{CollectTree, boxed};
 use dohle_protocol::error_code::ErrorCode;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
 use dohle_protocol::messages::init_producer_id::InitProducerIdRequest;
@@ -153,10 +154,10 @@ impl Sender {
         });
         if !new.is_empty() {
             let (transactions, accumulator) = (transactions.clone(), self.accumulator.clone());
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 transactions.add_partitions(new).await;
                 accumulator.work.notify_one();
-            });
+            }));
         }
     }
 
@@ -533,9 +534,9 @@ impl Sender {
         self.refresh_not_before = now + self.config.client.retry_backoff;
         let topics: BTreeSet<Arc<str>> = self
             .accumulator
-            .with(|state| state.queues.keys().map(|tp| tp.topic.clone()).collect());
+            .with(|state| state.queues.keys().map(|tp| tp.topic.clone()).collect_tree());
         let (cluster, accumulator, refreshing) = (self.cluster.clone(), self.accumulator.clone(), self.refreshing.clone());
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let names: Vec<Arc<str>> = topics.into_iter().collect();
             if let Err(error) = cluster
                 .refresh(Topics::Named {
@@ -549,7 +550,7 @@ impl Sender {
             }
             refreshing.store(false, Ordering::Release);
             accumulator.work.notify_one();
-        });
+        }));
     }
 }
 

@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
+use dohle_lean::boxed;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -45,13 +46,13 @@ pub(crate) fn open_ports(tasks: &mut JoinSet<()>, reporter: &Arc<dyn Reporter>, 
     if let Some(admin) = &config.admin {
         let router = commands(Arc::clone(reporter), Arc::clone(config), &admin.path);
         for listener in listen(&admin.address, "admin.serverPort")? {
-            tasks.spawn(serve(listener, router.clone()));
+            tasks.spawn(boxed(serve(listener, router.clone())));
         }
     }
     if let Some(address) = &config.metrics {
         let router = prometheus(Arc::clone(reporter));
         for listener in listen(address, "metricsProvider.httpPort")? {
-            tasks.spawn(serve(listener, router.clone()));
+            tasks.spawn(boxed(serve(listener, router.clone())));
         }
     }
     Ok(())

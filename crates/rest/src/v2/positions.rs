@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use dohle_client::TopicPartition;
 use dohle_client::admin::offsets::at;
 use dohle_client::consumer::OffsetAndMetadata;
+use dohle_lean::CollectTree;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -135,7 +136,7 @@ async fn go_to(caller: &Caller, (group, id): (String, String), wishes: Wishes) -
                 };
                 (tp, offset)
             });
-            visit.reader().seek(offsets.collect())
+            visit.reader().seek(offsets.collect_tree())
         })
         .await?;
     Ok(no_content())
@@ -148,9 +149,9 @@ async fn found_times(caller: &Caller, wishes: &Wishes) -> Result<BTreeMap<TopicP
         Target::Offset(_) => None,
     });
     let admin = caller.clients().admin().await?;
-    let mut found = offsets_at(&admin, &times.collect()).await?;
+    let mut found = offsets_at(&admin, &times.collect_tree()).await?;
     let too_late = found.iter().filter(|(_, offset)| **offset == -1);
-    let ends = too_late.map(|(tp, _)| (tp.clone(), at::LATEST)).collect();
+    let ends = too_late.map(|(tp, _)| (tp.clone(), at::LATEST)).collect_tree();
     found.extend(offsets_at(&admin, &ends).await?);
     Ok(found)
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dohle_lean::CollectTree;
 use dohle_protocol::batch;
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::record::{DecodeLimits, Header, Record};
@@ -51,7 +52,7 @@ fn taken(record: Record, id: &Arc<str>) -> Taken {
     let header = |header: &Header| (text(&header.key), text(header.value.as_deref().unwrap_or_default()));
     Taken {
         event: Event {
-            headers: record.headers.iter().map(header).collect(),
+            headers: record.headers.iter().map(header).collect_tree(),
             body: record.value.unwrap_or_default(),
         },
         id: EventId {

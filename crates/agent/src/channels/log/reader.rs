@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dohle_client::consumer::{ConsumeError, Offsets};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord};
+use dohle_lean::boxed;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Format;
@@ -141,10 +142,10 @@ fn commit_owned(consumer: &mut Consumer, mut commit: Commit) {
     commit.offsets.retain(|partition, _| owned.contains(partition));
     match consumer.start_commit_of(commit.offsets) {
         Ok(pending) => {
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 // The taker may not want to know any more.
                 let _ = commit.done.send(pending.wait().await.map_err(Failure::from));
-            });
+            }));
         }
         Err(error) => drop(commit.done.send(Err(Failure::new(error)))),
     }

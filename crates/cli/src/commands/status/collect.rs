@@ -11,6 +11,7 @@ use dohle_client::admin::transactions::{TransactionDescription, TransactionFilte
 use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Admin, ClientError, ClusterMetadata, TopicPartition};
+use dohle_lean::CollectTree;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::node_report::{NodeQuestion, NodeReport};
 use futures_util::future::join_all;
@@ -92,7 +93,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
         .take(None, "replicas that are on the move", moves)
         .unwrap_or_default();
     let adding = moves.into_iter().map(|(tp, reassignment)| (tp, reassignment.adding));
-    facts.adding = adding.collect();
+    facts.adding = adding.collect_tree();
     nodes.into_iter().for_each(|answers| take_answers(answers, &mut facts));
     ask_for_ends(admin, wait_max, &mut facts).await;
     ask_controllers(admin, wait_max, &mut facts).await;
@@ -150,7 +151,7 @@ async fn groups_of(admin: &Admin, node: i32) -> Result<Vec<AskedGroup>, ClientEr
             id: group.id,
             state: described.as_ref().map_or(group.state, |described| described.state.clone()),
             members: described.map(|described| described.members.len()),
-            committed: committed.into_iter().map(|(tp, committed)| (tp, committed.offset)).collect(),
+            committed: committed.into_iter().map(|(tp, committed)| (tp, committed.offset)).collect_tree(),
         };
         (group, refusal)
     };
@@ -197,7 +198,7 @@ fn take_answers(answers: NodeAnswers, facts: &mut Facts) {
 
 /// Asks the leaders that answer for the ends of the partitions that groups have committed for.
 async fn ask_for_ends(admin: &Admin, wait_max: Duration, facts: &mut Facts) {
-    let committed: BTreeSet<&TopicPartition> = facts.groups.iter().flat_map(|group| group.committed.keys()).collect();
+    let committed: BTreeSet<&TopicPartition> = facts.groups.iter().flat_map(|group| group.committed.keys()).collect_tree();
     let by_leader = by_leader(&facts.metadata, committed);
     let leaders = by_leader.iter().filter(|(leader, _)| !facts.unanswered.silent.contains_key(leader));
     let asked = leaders.map(async |(leader, wanted)| {

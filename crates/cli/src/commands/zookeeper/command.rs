@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use dohle_keeper_client::messages::{Create, CreateForm, Read, Request, Response, Stat, Write};
 use dohle_keeper_client::{Session, SessionError};
+use dohle_lean::boxed;
 
 use super::words::Line;
 use super::{members, print};
@@ -123,11 +124,11 @@ impl Shell {
         }
         let again = read.clone();
         let (response, watch) = self.session.call_and_watch(read).await?;
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             if let Ok(event) = watch.fired().await {
                 println!("{}", print::event(&event));
             }
-        });
+        }));
         match response {
             Some(response) => Ok(response),
             // For its refusal.

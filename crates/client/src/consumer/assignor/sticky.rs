@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dohle_lean::CollectTree;
 use dohle_protocol::Message;
 use dohle_protocol::consumer_protocol;
 use dohle_protocol::wire::{Decoder, Encoder};
@@ -52,7 +53,7 @@ fn settle<'a>(members: &'a Members, counts: &PartitionCounts, claim: fn(&MemberS
         .iter()
         .map(|(id, member)| {
             let claim = claim(member);
-            let partitions = claim.partitions.into_iter().filter(exists).collect();
+            let partitions = claim.partitions.into_iter().filter(exists).collect_tree();
             (id.as_str(), claim.generation.unwrap_or(NO_GENERATION), partitions)
         })
         .collect();
@@ -82,7 +83,7 @@ fn settle<'a>(members: &'a Members, counts: &PartitionCounts, claim: fn(&MemberS
             claims.owned.entry(id).or_default().insert(tp);
         }
     }
-    claims.earlier = earlier.into_iter().map(|(tp, (_, id))| (tp, id)).collect();
+    claims.earlier = earlier.into_iter().map(|(tp, (_, id))| (tp, id)).collect_tree();
     claims
 }
 

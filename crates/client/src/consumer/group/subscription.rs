@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use dohle_lean::CollectTree;
+
 use crate::cluster_metadata::ClusterMetadata;
 
 #[derive(Clone)]
@@ -28,7 +30,7 @@ impl Subscription {
             Subscription::Matching(matches) => {
                 let topics = metadata.topics.values();
                 let wanted = topics.filter(|topic| !(exclude_internal && topic.is_internal) && matches(&topic.name));
-                wanted.map(|topic| topic.name.clone()).collect()
+                wanted.map(|topic| topic.name.clone()).collect_tree()
             }
         }
     }

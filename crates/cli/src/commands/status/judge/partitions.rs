@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use dohle_client::TopicPartition;
 use dohle_client::cluster_metadata::Partition;
+use dohle_lean::CollectTree;
 
 use crate::commands::status::facts::Facts;
 use crate::commands::status::findings::{Findings, MOVING, NOT_PREFERRED, PARTITION_OFFLINE, UNDER_MIN_IN_SYNC, UNDER_REPLICATED};
 use crate::commands::status::report::{Node, NodeState};
 
 pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) {
-    let nodes: BTreeMap<i32, &Node> = nodes.iter().map(|node| (node.id, node)).collect();
+    let nodes: BTreeMap<i32, &Node> = nodes.iter().map(|node| (node.id, node)).collect_tree();
     for topic in facts.metadata.topics.values() {
         let min_in_sync = facts.min_in_sync.get(&*topic.name).copied().unwrap_or(1);
         for partition in &topic.partitions {
