@@ -87,7 +87,7 @@ impl Stream {
         }
     }
 
-    /// Returns when there is something to read, or the connection has ended: before that no memory is needed for it.
+    /// Returns when there may be something to read, or the connection has ended: before that no memory is needed for it.
     pub fn poll_read_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Stream::Plain(stream) => stream.poll_read_ready(cx),

@@ -1,8 +1,9 @@
 //! The server's side of a connection after the handshake, without the socket.
 //!
 //! rustls copies what it reads twice before it hands it out, which costs more than the cipher. So it hands the connection over, through its
-//! module `kernel`, and records are decrypted where they arrived. Handshake, ciphers and next keys remain the work of rustls. What is ours:
-//! where records end, their numbers, alerts, and when keys change. The tests compare that with a server of rustls alone.
+//! module `kernel`, and records are decrypted straight into the reader's memory, or else where they arrived. Handshake, ciphers and next
+//! keys remain the work of the libraries. What is ours: where records end, their numbers, alerts, and when keys change.
+//! The tests compare that with a server of rustls alone.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -31,6 +32,8 @@ pub enum Opened {
     Incomplete,
     /// The first `length` bytes were a record. The application's bytes now lie at `data`, inside of them; there may be none.
     Record { length: usize, data: Range<usize> },
+    /// The same, and the application's bytes are the first `count` of the room that was given.
+    Delivered { length: usize, count: usize },
     /// The client has said that nothing more comes. It may still read.
     End,
 }
@@ -76,8 +79,16 @@ impl Session {
         self.certificate.as_ref()
     }
 
-    /// Decrypts the record that `received` begins with. After an error, [`Session::unsent`] may hold an alert for the client.
-    pub fn open(&mut self, received: &mut [u8]) -> Result<Opened, Error> {
+    /// Whether [`Session::open`] would find `received` incomplete.
+    pub fn needs_more(&self, received: &[u8]) -> bool {
+        self.failure.is_none() && !self.has_heard_end && self.grammar.whole_record(received) == Ok(None)
+    }
+
+    /// Decrypts the record that `received` begins with. `room` may be asked for memory of exactly a length, to spare the caller a copy;
+    /// what it holds afterwards counts only as far as [`Opened::Delivered`] says.
+    ///
+    /// After an error, [`Session::unsent`] may hold an alert for the client.
+    pub fn open<'a>(&mut self, received: &'a mut [u8], room: impl FnOnce(usize) -> Option<&'a mut [u8]>) -> Result<Opened, Error> {
         self.check()?;
         if self.has_heard_end {
             return Ok(Opened::End);
@@ -86,10 +97,18 @@ impl Session {
             return Ok(Opened::Incomplete);
         };
         let start = received.as_ptr().addr();
-        let plain = self.opening.open(&mut received[..length]).map_err(|error| self.fail(error))?;
+        let (is_delivered, plain) = match self.opening.room_for(length).and_then(room) {
+            Some(room) => (true, self.opening.open_into(&received[..length], room)),
+            None => (false, self.opening.open(&mut received[..length])),
+        };
+        let plain = plain.map_err(|error| self.fail(error))?;
         let meaning = self.grammar.read(plain.typ.into(), plain.payload);
         let mut data = 0..0;
         match meaning.map_err(|refusal| self.refuse(refusal))? {
+            Meaning::Data if is_delivered => {
+                let count = plain.payload.len();
+                return Ok(Opened::Delivered { length, count });
+            }
             Meaning::Data => {
                 let offset = plain.payload.as_ptr().addr() - start;
                 data = offset..offset + plain.payload.len();
@@ -148,6 +167,7 @@ impl Session {
             (self.sealing, self.owes_key) = (next, false);
         }
         self.unsent.push_back(self.sealing.seal(DATA, content)?);
+        self.grammar.note_sent();
         Ok(())
     }
 

@@ -250,8 +250,9 @@ impl<S: Service> Connection<S> {
                     }
                     Poll::Ready(Err(ReceiveError::Frame(error))) => self.ending = Some(error.into()),
                     Poll::Ready(Err(ReceiveError::GivenUp(given_up))) => return Err(given_up.into()),
-                    Poll::Ready(Err(ReceiveError::Tls(reason))) => return Err(Ended::Tls(reason)),
-                    Poll::Ready(Err(ReceiveError::Io(error))) => return Err(error.into()),
+                    Poll::Ready(Err(ReceiveError::Io(error))) => {
+                        return Err(dohle_tls::explain(&error).map_or(Ended::Io(error), |failure| Ended::Tls(failure.reason)));
+                    }
                 },
             }
             progress = true;

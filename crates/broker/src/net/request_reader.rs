@@ -37,8 +37,6 @@ pub(super) enum ReceiveError {
     Frame(#[from] FrameError),
     #[error(transparent)]
     GivenUp(#[from] GivenUp),
-    #[error("{0}")]
-    Tls(String),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -125,8 +123,8 @@ impl RequestReader {
         if let Some(arrival) = &self.arrival {
             arrival.wait(cx)?;
         }
-        if let Err(error) = ready!(stream.poll_read_ready(cx)) {
-            return Poll::Ready(dohle_tls::explain(&error).map_or(Ok(0), |failure| Err(ReceiveError::Tls(failure.reason))));
+        if ready!(stream.poll_read_ready(cx)).is_err() {
+            return Poll::Ready(Ok(0));
         }
         ready!(self.poll_make_room(cx))?;
         let room = match self.expected {

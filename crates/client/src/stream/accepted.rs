@@ -1,5 +1,5 @@
-//! An encrypted connection from a client: the socket around a [`Session`]. Records are decrypted in the buffer that the kernel filled, and
-//! copied once, to whoever reads.
+//! An encrypted connection from a client: the socket around a [`Session`]. A record is decrypted into the reader's memory. One that does not
+//! fit there, or is of TLS 1.2, is decrypted in the buffer that the kernel filled, and copied.
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -70,33 +70,41 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Accepted<S> {
         })
     }
 
-    /// Returns when there is something to read, or the client has announced the end.
+    /// Returns when a record is whole, or the connection has ended.
     pub(super) fn poll_read_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        loop {
-            match self.open() {
-                Ok(true) => return Poll::Ready(Ok(())),
-                Ok(false) => ready!(self.poll_receive(cx))?,
-                Err(error) => {
-                    // The alert, if the socket takes it at once.
-                    let _ = self.poll_send(cx);
-                    return Poll::Ready(Err(of_tls(error)));
-                }
-            }
+        while self.opened == 0 && self.session.needs_more(&self.received) {
+            ready!(self.poll_receive(cx))?;
         }
+        Poll::Ready(Ok(()))
     }
 
-    /// Decrypts up to the next data, or the end. False: more must come first.
-    fn open(&mut self) -> Result<bool, Error> {
-        while self.unread.is_empty() {
-            self.received.advance(std::mem::take(&mut self.opened));
-            self.unread = 0..0;
-            match self.session.open(&mut self.received)? {
-                Opened::Record { length, data } => (self.opened, self.unread) = (length, data),
-                Opened::End => break,
-                Opened::Incomplete => return Ok(false),
+    /// Fills `buffer` from the records that are whole. True: the client has announced the end.
+    fn deliver(&mut self, buffer: &mut ReadBuf<'_>) -> Result<bool, Error> {
+        while buffer.remaining() > 0 {
+            if self.opened == 0 {
+                let room = &mut *buffer;
+                let room = |count| (count <= room.remaining()).then(move || room.initialize_unfilled_to(count));
+                match self.session.open(&mut self.received, room)? {
+                    Opened::Record { length, data } => (self.opened, self.unread) = (length, data),
+                    Opened::Delivered { length, count } => {
+                        buffer.advance(count);
+                        (self.opened, self.unread) = (length, 0..0);
+                    }
+                    Opened::End => return Ok(true),
+                    Opened::Incomplete => break,
+                }
+            }
+            let count = self.unread.len().min(buffer.remaining());
+            buffer.put_slice(&self.received[self.unread.start..][..count]);
+            self.unread.start += count;
+            if self.unread.is_empty() {
+                self.received.advance(std::mem::take(&mut self.opened));
             }
         }
-        Ok(true)
+        if self.received.is_empty() {
+            self.return_spare();
+        }
+        Ok(false)
     }
 
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -166,14 +174,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Accepted<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Accepted<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        ready!(this.poll_read_ready(cx))?;
-        while !this.unread.is_empty() && buffer.remaining() > 0 {
-            let count = this.unread.len().min(buffer.remaining());
-            buffer.put_slice(&this.received[this.unread.start..][..count]);
-            this.unread.start += count;
-            // An error stays, and the next read meets it: what came before it is genuine.
-            if this.open() == Ok(false) && this.received.is_empty() {
-                this.return_spare();
+        let room = buffer.remaining();
+        while room > 0 && buffer.remaining() == room {
+            ready!(this.poll_read_ready(cx))?;
+            match this.deliver(buffer) {
+                Ok(true) => break,
+                Err(error) if buffer.remaining() == room => {
+                    // The alert, if the socket takes it at once.
+                    let _ = this.poll_send(cx);
+                    return Poll::Ready(Err(of_tls(error)));
+                }
+                // An error stays, and the next read meets it: what came before it is genuine.
+                Ok(false) | Err(_) => {}
             }
         }
         Poll::Ready(Ok(()))

@@ -78,6 +78,9 @@ pub(crate) struct Grammar {
     /// How many bytes of a [`KEY_UPDATE`] have come: it may be spread over records.
     begun: usize,
     idle_records: u8,
+    /// How many KeyUpdates do not count as idle: one for each record that was sent. When Java 17 has read 2^37 bytes with a key, it answers
+    /// every record with one, until the next key reaches it.
+    excused_updates: u64,
 }
 
 impl Grammar {
@@ -87,7 +90,13 @@ impl Grammar {
             is_13,
             begun: 0,
             idle_records: 0,
+            excused_updates: 0,
         }
+    }
+
+    /// A record of data goes to the client.
+    pub(crate) fn note_sent(&mut self) {
+        self.excused_updates += 1;
     }
 
     /// The length of the record that `bytes` begin with, once all of it is there. A wrong header is refused at once.
@@ -125,6 +134,7 @@ impl Grammar {
         match meaning {
             Meaning::Data => self.idle_records = 0,
             Meaning::End | Meaning::Failure(_) => {}
+            Meaning::NextKey { .. } if self.excused_updates > 0 => self.excused_updates -= 1,
             _ if self.idle_records == IDLE_RECORDS_MAX => return refuse(UNEXPECTED_MESSAGE, "it sent many records without data"),
             _ => self.idle_records += 1,
         }

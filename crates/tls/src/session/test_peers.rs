@@ -24,6 +24,9 @@ pub(super) const SUITES: [&str; 6] = [
     "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
 ];
 
+/// A reader's room for no record, for short ones, and for all.
+pub(super) const ROOMS: [usize; 3] = [0, 4, 1 << 15];
+
 pub(super) const OF_13: &str = SUITES[0];
 pub(super) const OF_12: &str = SUITES[3];
 
@@ -95,17 +98,25 @@ pub(super) fn give<Side>(connection: &mut ConnectionCommon<Side>, mut bytes: &[u
     (data, end)
 }
 
-/// What a session makes of `bytes`.
-pub(super) fn open_all(session: &mut Session, mut bytes: &mut [u8]) -> Heard {
-    let mut all = Vec::new();
+/// What a session makes of `bytes` in place.
+pub(super) fn open_all(session: &mut Session, bytes: &mut [u8]) -> Heard {
+    open_all_with(session, bytes, 0)
+}
+
+/// The same for a reader with so much room.
+pub(super) fn open_all_with(session: &mut Session, mut bytes: &mut [u8], room: usize) -> Heard {
+    let (mut all, mut room) = (Vec::new(), vec![0; room]);
     loop {
-        match session.open(bytes) {
-            Ok(Opened::Record { length, data }) => {
-                all.extend(&bytes[data]);
-                bytes = &mut bytes[length..];
-            }
+        let needs_more = session.needs_more(bytes);
+        let opened = session.open(bytes, |count| room.get_mut(..count));
+        assert_eq!(needs_more, opened == Ok(Opened::Incomplete));
+        let (length, data) = match opened {
+            Ok(Opened::Record { length, data }) => (length, &bytes[data]),
+            Ok(Opened::Delivered { length, count }) => (length, &room[..count]),
             other => return (all, other.map(|opened| opened == Opened::End)),
-        }
+        };
+        all.extend(data);
+        bytes = &mut bytes[length..];
     }
 }
 

@@ -14,20 +14,24 @@ fn numbered(count: usize) -> Vec<u8> {
     (0..count).map(|at| (at % 251) as u8).collect()
 }
 
+fn in_all_ways() -> impl Iterator<Item = (&'static str, usize)> {
+    SUITES.into_iter().flat_map(|suite| ROOMS.map(|room| (suite, room)))
+}
+
 fn told(alert: AlertDescription) -> Heard {
     (vec![], Err(Error::AlertReceived(alert)))
 }
 
 #[test]
 fn data_of_every_size_pass_both_ways_in_every_suite() {
-    for suite in SUITES {
+    for (suite, room) in in_all_ways() {
         let (mut client, mut session) = connected(suite);
         assert_eq!(SERVER.user(session.certificate().unwrap()).unwrap(), "CN=alice");
         for count in [0, 1, 16_383, 16_384, 16_385, 100_000] {
             let data = numbered(count);
             client.writer().write_all(&data).unwrap();
             assert!(
-                open_all(&mut session, &mut sent_by(&mut client)) == (data.clone(), Ok(false)),
+                open_all_with(&mut session, &mut sent_by(&mut client), room) == (data.clone(), Ok(false)),
                 "{suite}, {count}"
             );
             let parts = [&data[..count / 3], &[], &data[count / 3..], b"too much"];
@@ -121,14 +125,14 @@ fn early_data_in_endless_crumbs_are_not_tried_again_and_again() {
 
 #[test]
 fn no_byte_of_a_record_can_be_changed() {
-    for suite in SUITES {
+    for (suite, room) in in_all_ways().filter(|(suite, room)| *room == 0 || *room == 4 && SUITES[..3].contains(suite)) {
         let length = Forger::with_session(suite).0.record(DATA, b"pay").len();
         for at in 0..length {
             let (mut forger, mut session) = Forger::with_session(suite);
             let mut bytes = forger.record(DATA, b"pay");
             bytes[at] ^= 1 << (at % 8);
             bytes.extend(forger.record(DATA, &[0; 3000]));
-            let (data, end) = open_all(&mut session, &mut bytes);
+            let (data, end) = open_all_with(&mut session, &mut bytes, room);
             assert!(data.is_empty() && end.is_err(), "{suite}, byte {at}");
         }
     }
@@ -136,18 +140,18 @@ fn no_byte_of_a_record_can_be_changed() {
 
 #[test]
 fn records_cannot_be_repeated_dropped_or_swapped_and_nothing_passes_afterwards() {
-    for (suite, order) in SUITES
-        .into_iter()
-        .flat_map(|suite| [[0, 0, 1], [0, 2, 1]].map(|order| (suite, order)))
-    {
+    for ((suite, room), order) in in_all_ways().flat_map(|way| [[0, 0, 1], [0, 2, 1]].map(|order| (way, order))) {
         let (mut client, mut session) = connected(suite);
         let mut records = [b"a", b"b", b"c"].map(|data| {
             client.writer().write_all(data).unwrap();
             sent_by(&mut client)
         });
         let mut bytes = order.map(|at| records[at].clone()).concat();
-        assert_eq!(open_all(&mut session, &mut bytes), (b"a".to_vec(), Err(Error::DecryptError)));
-        assert_eq!(session.open(&mut records[2]), Err(Error::DecryptError));
+        assert_eq!(
+            open_all_with(&mut session, &mut bytes, room),
+            (b"a".to_vec(), Err(Error::DecryptError))
+        );
+        assert_eq!(session.open(&mut records[2], |_| None), Err(Error::DecryptError));
         assert_eq!(session.seal(&[b"x"], 1), Err(Error::DecryptError));
         session.say_end();
         assert_eq!(session.unsent().len(), 1);
@@ -159,16 +163,19 @@ fn records_cannot_be_repeated_dropped_or_swapped_and_nothing_passes_afterwards()
 fn an_end_in_plain_text_is_not_believed() {
     for suite in [OF_13, OF_12] {
         let (_, mut session) = connected(suite);
-        assert!(session.open(&mut [ALERT, 3, 3, 0, 2, WARNING, CLOSE_NOTIFY]).is_err(), "{suite}");
+        assert!(
+            session.open(&mut [ALERT, 3, 3, 0, 2, WARNING, CLOSE_NOTIFY], |_| None).is_err(),
+            "{suite}"
+        );
     }
 }
 
 #[test]
 fn a_record_that_is_too_long_is_refused_by_its_header() {
     let (mut client, mut session) = connected(OF_13);
-    assert_eq!(session.open(&mut [DATA, 3, 3, 0x48]), Ok(Opened::Incomplete));
-    assert_eq!(session.open(&mut [DATA, 3, 3, 0x48, 0]), Ok(Opened::Incomplete));
-    assert!(session.open(&mut [DATA, 3, 3, 0x48, 1]).is_err());
+    assert_eq!(session.open(&mut [DATA, 3, 3, 0x48], |_| None), Ok(Opened::Incomplete));
+    assert_eq!(session.open(&mut [DATA, 3, 3, 0x48, 0], |_| None), Ok(Opened::Incomplete));
+    assert!(session.open(&mut [DATA, 3, 3, 0x48, 1], |_| None).is_err());
     assert_eq!(give(&mut client, &unsent(&mut session)), told(AlertDescription::RecordOverflow));
 }
 
@@ -179,7 +186,7 @@ fn each_side_ends_alone() {
         client.writer().write_all(b"question").unwrap();
         client.send_close_notify();
         assert_eq!(open_all(&mut session, &mut sent_by(&mut client)), (b"question".to_vec(), Ok(true)));
-        assert_eq!(session.open(&mut [0; HEADER_BYTES]), Ok(Opened::End));
+        assert_eq!(session.open(&mut [0; HEADER_BYTES], |_| None), Ok(Opened::End));
         session.seal(&[b"answer"], 6).unwrap();
         session.say_end();
         assert!(session.seal(&[b"more"], 4).is_err());
@@ -239,6 +246,24 @@ fn records_without_data_are_not_taken_for_ever() {
     }
 }
 
+#[test]
+fn a_client_may_answer_each_record_with_a_key_update_as_java_does() {
+    let (mut client, mut session) = connected(OF_13);
+    (0..100).for_each(|_| assert_eq!(session.seal(&[b"x"], 1), Ok(1)));
+    (0..100 + IDLE_RECORDS_MAX).for_each(|_| client.refresh_traffic_keys().unwrap());
+    assert_eq!(open_all(&mut session, &mut sent_by(&mut client)), (vec![], Ok(false)));
+    client.refresh_traffic_keys().unwrap();
+    assert!(open_all(&mut session, &mut sent_by(&mut client)).1.is_err());
+}
+
+#[test]
+fn a_record_of_version_1_3_goes_straight_to_a_reader_with_room() {
+    let (mut forger, mut session) = Forger::with_session(OF_13);
+    let (mut record, mut room) = (forger.record(DATA, b"pay"), [0; 4]);
+    let opened = session.open(&mut record, |count| room.get_mut(..count));
+    assert_eq!((opened, &room[..3]), (Ok(Opened::Delivered { length: 25, count: 3 }), &b"pay"[..]));
+}
+
 /// What a client with the keys does next.
 #[derive(Debug, Clone)]
 enum Step {
@@ -296,7 +321,11 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, rng_seed: RngSeed::Fixed(8446), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_session_hears_what_a_server_of_rustls_hears(suite in prop::sample::select(&SUITES[..]), steps in steps()) {
+    fn a_session_hears_what_a_server_of_rustls_hears(
+        suite in prop::sample::select(&SUITES[..]),
+        steps in steps(),
+        room in prop::sample::select(&ROOMS[..]),
+    ) {
         let mut server = ServerConnection::new(SERVER.acceptor().config().clone()).unwrap();
         let forger = Forger::connect(suite, |bytes| {
             give(&mut server, bytes).1.unwrap();
@@ -304,7 +333,7 @@ proptest! {
         });
         let theirs = give(&mut server, &forge(forger, &steps));
         let (forger, mut session) = Forger::with_session(suite);
-        let ours = open_all(&mut session, &mut forge(forger, &steps));
+        let ours = open_all_with(&mut session, &mut forge(forger, &steps), room);
         prop_assert!(ours.0 == theirs.0 && ours.1.as_ref().ok() == theirs.1.as_ref().ok(), "{:?} beside {:?}", ours.1, theirs.1);
     }
 
