@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use dohle_client::{Admin, ClientConfig, Properties};
+use futures_util::FutureExt;
 
 use crate::output::quoted;
 
@@ -62,7 +63,8 @@ pub(crate) fn properties_of(file: Option<&PathBuf>) -> anyhow::Result<Properties
 /// Runs the asynchronous part of a tool.
 pub(crate) fn block_on<T>(tool: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let result = runtime.block_on(tool);
+    // As one type, for which the runtime is compiled once.
+    let result = runtime.block_on(tool.boxed_local());
     // A thread may be stuck in a read of standard input.
     runtime.shutdown_background();
     result

@@ -201,7 +201,7 @@ impl ClusterMetadata {
 
 fn read_topic(topic: MetadataResponseTopic) -> Option<Topic> {
     let mut partitions: Vec<Partition> = topic.partitions.into_iter().map(read_partition).collect();
-    partitions.sort_by_key(|partition| partition.index);
+    partitions.sort_unstable_by_key(|partition| partition.index);
     Some(Topic {
         name: Arc::from(topic.name?),
         id: topic.topic_id,

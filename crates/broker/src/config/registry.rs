@@ -662,7 +662,7 @@ pub(crate) fn broker_keys() -> impl Iterator<Item = ConfigKey> {
 pub(crate) fn shown_keys(view: BrokerView<'_>) -> Vec<ConfigKey> {
     let kafkas = KAFKA_KEYS.iter().copied().filter(|key| view.get(key.name).is_some());
     let mut keys: Vec<ConfigKey> = broker_keys().chain(kafkas).collect();
-    keys.sort_by_key(|key| key.name);
+    keys.sort_unstable_by_key(|key| key.name);
     keys
 }
 

@@ -29,7 +29,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     broker.clients.greet(ctx, software);
     let public = ctx.served.iter().filter(|key| !key.is_private());
     let mut api_keys: Vec<ApiVersion> = public.map(|key| served(*key)).collect();
-    api_keys.sort_by_key(|api| api.api_key);
+    api_keys.sort_unstable_by_key(|api| api.api_key);
     let features = features(&broker.quorum.image());
     let in_use = features.iter().filter(|feature| feature.level > 0);
     let mut response = ApiVersionsResponse {

@@ -197,7 +197,7 @@ fn write_configs(out: &mut impl Write, resource: &Resource, mut entries: Vec<Con
         _ => "Dynamic",
     };
     writeln!(out, "{scope} {name} are:")?;
-    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     let text = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
     for entry in entries.iter().filter(|entry| all || entry.source == own_source(resource)) {
         let synonyms = entry

@@ -60,7 +60,7 @@ impl Admin {
                 level: levels.get(&*feature.name).copied().unwrap_or(0),
             })
             .collect();
-        features.sort_by(|one, other| one.name.cmp(&other.name));
+        features.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         Ok(Features {
             features,
             epoch: Some(response.finalized_features_epoch).filter(|epoch| *epoch >= 0),

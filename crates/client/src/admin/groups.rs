@@ -199,7 +199,7 @@ fn read_group(group: DescribedGroup, coordinator: i32) -> Result<GroupDescriptio
         assignment: read_assignment(&group.protocol_type, member.member_assignment),
     };
     let mut members: Vec<MemberDescription> = group.members.into_iter().map(read_member).collect();
-    members.sort_by(|a, b| a.id.cmp(&b.id));
+    members.sort_unstable_by(|a, b| a.id.cmp(&b.id));
     Ok(GroupDescription {
         state: if missing { "Dead".to_owned() } else { group.group_state },
         protocol_type: group.protocol_type,

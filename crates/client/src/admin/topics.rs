@@ -187,7 +187,7 @@ impl Admin {
         }
         described
             .iter_mut()
-            .for_each(|topic| topic.partitions.sort_by_key(|partition| partition.index));
+            .for_each(|topic| topic.partitions.sort_unstable_by_key(|partition| partition.index));
         Ok(described)
     }
 

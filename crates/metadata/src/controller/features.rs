@@ -48,7 +48,7 @@ pub fn features(image: &ClusterImage) -> Vec<Feature> {
         level,
     });
     let mut features: Vec<Feature> = altered.chain(always_on).collect();
-    features.sort_by_key(|feature| feature.name);
+    features.sort_unstable_by_key(|feature| feature.name);
     features
 }
 

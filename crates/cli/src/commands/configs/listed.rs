@@ -27,7 +27,7 @@ pub(super) async fn describe(admin: &Admin, entity: Entity, all: bool, format: F
             Resource::BrokerLogger(id) => json!({"broker-logger": id}),
         };
         entries.retain(|entry| all || entry.source == own_source(resource));
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         let entries = entries.iter();
         rows.extend(entries.map(|entry| row![entity, entry.name, entry.value, entry.source.name(), entry.is_sensitive]));
     }

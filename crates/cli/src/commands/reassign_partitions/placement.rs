@@ -60,7 +60,9 @@ fn alternate_racks(candidates: &[Candidate]) -> Vec<&Candidate> {
     for candidate in candidates {
         by_rack.entry(&candidate.rack).or_default().push(candidate);
     }
-    by_rack.values_mut().for_each(|brokers| brokers.sort_by_key(|broker| broker.id));
+    by_rack
+        .values_mut()
+        .for_each(|brokers| brokers.sort_unstable_by_key(|broker| broker.id));
     let rounds = by_rack.values().map(Vec::len).max().unwrap_or(0);
     let round = |round: usize| by_rack.values().filter_map(move |brokers| brokers.get(round).copied());
     (0..rounds).flat_map(round).collect()

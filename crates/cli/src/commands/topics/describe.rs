@@ -25,7 +25,7 @@ pub(super) async fn describe(admin: &Admin, args: &TopicsArgs, out: &mut impl Wr
         None => existing_topics(admin, args).await?,
     };
     let mut topics = admin.describe_topics(&names, args.partition_size_limit_per_response).await?;
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     let resources: Vec<Resource> = topics.iter().map(|topic| Resource::Topic(topic.name.clone())).collect();
     let configs = admin.describe_configs(&resources, false).await?;
     let reassignments = ongoing_reassignments(admin, &topics).await?;

@@ -46,7 +46,7 @@ impl<'a> UnequalSubscriptions<'a> {
             members.values().enumerate().filter(subscribes).map(|(index, _)| index).collect()
         };
         let mut topics: Vec<(Vec<usize>, _, i32)> = counts.iter().map(|(topic, count)| (subscribers_of(topic), topic, *count)).collect();
-        topics.sort_by_key(|(subscribers, topic, _)| (subscribers.len(), *topic));
+        topics.sort_unstable_by_key(|(subscribers, topic, _)| (subscribers.len(), *topic));
         let mut partitions = Vec::new();
         let mut topic_of = Vec::new();
         for (index, (_, topic, count)) in topics.iter().enumerate() {

@@ -16,7 +16,7 @@ pub(super) fn judge(groups: &[Group], ends: &BTreeMap<TopicPartition, i64>, find
         .map(|group| (lag(group, ends), group))
         .filter(|(lag, _)| *lag > 0)
         .collect();
-    lagging.sort_by_key(|(lag, group)| (Reverse(*lag), &group.id));
+    lagging.sort_unstable_by_key(|(lag, group)| (Reverse(*lag), &group.id));
     for (lag, group) in lagging.iter().filter(|(_, group)| !has_members(group)) {
         findings.add(&GROUP_STOPPED, || (group.id.clone(), format!("{lag} records behind")));
     }
