@@ -23,7 +23,7 @@ usage: cargo xtask NAME
 
   tidy              check the house rules (layers, lengths, module docs, words)
   verify            tidy, rustfmt --check, clippy, commit subjects; writes nothing
-  fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/
+  fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/ and the OpenAPI document
   setup             install what the tests need (Debian, PyPI, Maven Central); `test` does it by itself
   test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, console, packages, powercut, faults, fuzz, instructions, lints
   package [--profile NAME | --binary FILE] [--out DIR]

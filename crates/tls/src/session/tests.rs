@@ -257,6 +257,14 @@ fn a_client_may_answer_each_record_with_a_key_update_as_java_does() {
 }
 
 #[test]
+fn key_updates_cannot_be_saved_up_without_end() {
+    let mut grammar = Grammar::new(true);
+    (0..100_000).for_each(|_| grammar.note_sent());
+    let taken = (0..).take_while(|_| grammar.read(HANDSHAKE, &KEY_UPDATE).is_ok()).count();
+    assert_eq!(taken, 16_384 + 32);
+}
+
+#[test]
 fn a_record_of_version_1_3_goes_straight_to_a_reader_with_room() {
     let (mut forger, mut session) = Forger::with_session(OF_13);
     let (mut record, mut room) = (forger.record(DATA, b"pay"), [0; 4]);
