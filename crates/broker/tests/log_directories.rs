@@ -58,7 +58,8 @@ async fn describe(client: &mut Client) -> DescribeLogDirsResponse {
 async fn a_full_disk_only_delays_the_copy_and_a_broken_one_ends_it() {
     for is_full in [true, false] {
         let disk = FaultyDisk::new();
-        let broker = TestBroker::open(Arc::new(disk.clone()), &[DIRS]).await;
+        // The records are dated 1970, and a directory without room applies retention at once.
+        let broker = TestBroker::open(Arc::new(disk.clone()), &[DIRS, ("log.retention.ms", "-1")]).await;
         broker.create_test_topics().await;
         let mut client = broker.connect().await;
         assert_eq!(client.produce("t", 0, batch_of(&["a"])).await.error_code, 0);
