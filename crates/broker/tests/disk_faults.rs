@@ -148,7 +148,9 @@ async fn who_connects_while_the_only_node_starts_is_answered_when_it_is_ready() 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_records_until_there_is_room_again() {
     let disk = FaultyDisk::new();
-    let broker = start(&disk).await;
+    // The records are dated 1970, and a directory without room applies retention at once.
+    let broker = TestBroker::open(Arc::new(disk.clone()), &[DIR, ("log.retention.ms", "-1")]).await;
+    broker.create_test_topics().await;
     let mut client = broker.connect().await;
     assert_eq!(client.produce("t", 0, batch_of(&["a"])).await.error_code, 0);
     disk.set_free_bytes(Some(0));

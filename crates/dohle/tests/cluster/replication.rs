@@ -186,13 +186,16 @@ async fn a_leader_whose_disk_fails_makes_room_for_another() {
     until(ALL.to_vec(), async || log.isr(&nodes, next).await).await;
 }
 
+/// The records are dated 1970, and a directory without room applies retention at once.
+const KEPT: (&str, &str) = ("retention.ms", "-1");
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_disk_is_full_makes_room_for_another_until_it_has_room_itself() {
     let mut nodes = Nodes::of(&ALL);
     let disks = ALL.map(|id| nodes.give_disk(id));
     nodes.start(&ALL).await;
     until(ALL.to_vec(), async || nodes.brokers(1).await).await;
-    let log = Log::create(&nodes, 1, "t", 3, &[("min.insync.replicas", "2")]).await;
+    let log = Log::create(&nodes, 1, "t", 3, &[("min.insync.replicas", "2"), KEPT]).await;
     let leader = log.led(&nodes, Some(&ALL)).await;
     let full = &disks[leader as usize - 1];
     full.fail(Operation::Write, "t-0", ErrorKind::StorageFull, u64::MAX);
@@ -214,7 +217,7 @@ async fn what_only_a_broker_with_a_full_disk_has_is_still_read_there() {
     let disks = ALL.map(|id| nodes.give_disk(id));
     nodes.start(&ALL).await;
     until(ALL.to_vec(), async || nodes.brokers(1).await).await;
-    let log = Log::create(&nodes, 1, "t", 1, &[]).await;
+    let log = Log::create(&nodes, 1, "t", 1, &[KEPT]).await;
     let leader = log.led(&nodes, None).await;
     log.write(&nodes, leader, "kept").await;
     disks[leader as usize - 1].fail(Operation::Write, "t-0", ErrorKind::StorageFull, u64::MAX);
