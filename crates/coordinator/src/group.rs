@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dohle_lean::CollectTree;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::consumer_protocol::ConsumerProtocolSubscription;
 use dohle_protocol::coordinator_records::{GroupMetadataValue, GroupRecord};
@@ -226,7 +227,7 @@ impl Group {
     pub(crate) fn select_protocol(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         let candidates: BTreeSet<&str> = match self.members.values().next() {
-            Some(first) => first.protocol_names().filter(|name| self.all_support(name)).collect(),
+            Some(first) => first.protocol_names().filter(|name| self.all_support(name)).collect_tree(),
             None => return None,
         };
         for member in self.members.values() {

@@ -1,6 +1,6 @@
 //! THE LAYERS. Which of our crates may import which; no other arrow is allowed.
 //!
-//! Think before you add one: the table is the architecture. `text` and `protocol` know no one; the other pure crates know `protocol` only; `broker` is the
+//! Think before you add one: the table is the architecture. `lean`, `text` and `protocol` know no one; the other pure crates know only these; `broker` is the
 //! only crate that knows everyone; tools reach the disk only to dump it.
 
 use crate::process::{cargo, output};
@@ -13,9 +13,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-protocol-derive", &[]),
     ("dohle-protocol", &["dohle-protocol-derive"]),
     ("dohle-storage", &["dohle-protocol"]),
-    ("dohle-metadata", &["dohle-protocol"]),
+    ("dohle-metadata", &["dohle-lean", "dohle-protocol"]),
     ("dohle-replication", &["dohle-protocol"]),
-    ("dohle-coordinator", &["dohle-protocol"]),
+    ("dohle-coordinator", &["dohle-lean", "dohle-protocol"]),
     ("dohle-auth", &["dohle-protocol"]),
     ("dohle-tls", &["dohle-text"]),
     ("dohle-keeper", &[]),
@@ -37,7 +37,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-client",
         &["dohle-lean", "dohle-protocol", "dohle-text", "dohle-auth", "dohle-tls"],
     ),
-    ("dohle-raft", &["dohle-protocol", "dohle-storage"]),
+    ("dohle-raft", &["dohle-lean", "dohle-protocol", "dohle-storage"]),
     (
         "dohle-keeper-server",
         &[
@@ -50,7 +50,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-tls",
         ],
     ),
-    ("dohle-quorum", &["dohle-protocol", "dohle-storage", "dohle-metadata", "dohle-raft"]),
+    (
+        "dohle-quorum",
+        &["dohle-lean", "dohle-protocol", "dohle-storage", "dohle-metadata", "dohle-raft"],
+    ),
     (
         "dohle-broker",
         &[

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use dohle_lean::CollectTree;
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 
@@ -57,7 +58,7 @@ impl Doubts {
                 let partitions = topic.partitions.iter().filter(|(_, partition)| partition.is_in_doubt());
                 partitions.map(|(index, _)| ((topic.id, *index), Doubt::default()))
             });
-            self.partitions = Some(all.collect());
+            self.partitions = Some(all.collect_tree());
             return;
         };
         for record in records {
