@@ -5,6 +5,7 @@ use crate::process::{cargo, command, output, root, run};
 use crate::test::ci_build;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -31,7 +32,8 @@ pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
         }
         Source::Dist | Source::Profile(_) => {
             check_glibc()?;
-            let build = cargo(&["rustc", "--locked", "--package", "dohle", "--bin", "dohle", "--profile", "dist"]);
+            let mut build = cargo(&["rustc", "--locked", "--package", "dohle", "--bin", "dohle", "--profile", "dist"]);
+            build.args(["--config", &format!("build.rustflags={}", Value::from(without_home()?))]);
             let flags = [&["--", STATIC], smaller()].concat();
             PathBuf::from(text(&program(&messages(build, &flags)?)?["executable"])?)
         }
@@ -76,6 +78,16 @@ fn smaller() -> &'static [&'static str] {
         true => &["-Clink-arg=-Wl,--icf=all,-z,pack-relative-relocs"],
         false => &[],
     }
+}
+
+/// Flags that keep the folders of this machine out of the places that panics and log lines name: they stand there a thousand times.
+fn without_home() -> Result<Vec<String>> {
+    let question = cargo(&["metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"]);
+    let metadata: Value = serde_json::from_str(&output(question)?)?;
+    let fetched = items(&metadata["packages"]).filter(|package| package["source"].is_string());
+    let folders = fetched.filter_map(|package| Path::new(package["manifest_path"].as_str()?).ancestors().nth(2));
+    let flag = |folder: &Path| format!("--remap-path-prefix={}/=", folder.display());
+    Ok(BTreeSet::from_iter(folders).into_iter().map(flag).collect())
 }
 
 /// Runs cargo, and returns what it says about all that it has built or found fresh.
