@@ -1,6 +1,6 @@
 //! The server's side of a connection after the handshake, without the socket.
 //!
-//! rustls copies what it reads twice before it hands it out, which costs more than the cipher. So it hands the connection over, through its
+//! rustls copies what it reads twice before it hands it out, which costs as much as the cipher. So it hands the connection over, through its
 //! module `kernel`, and records are decrypted straight into the reader's memory, or else where they arrived. Handshake, ciphers and next
 //! keys remain the work of the libraries. What is ours: where records end, their numbers, alerts, and when keys change.
 //! The tests compare that with a server of rustls alone.
