@@ -9,6 +9,10 @@ pub const RESPONSE_BYTES_MAX: i32 = 256 * 1024 * 1024;
 /// A connection that is not read on keeps the rest of them.
 pub const READ_AHEAD_BYTES: usize = 128 << 10;
 
+/// So many records of TLS count as one of the 128 operations that tokio allows a task before others get their turn. One read can bring
+/// thousands of tiny ones.
+pub const RECORDS_PER_OPERATION: u8 = 16;
+
 /// How much a connection reads at once during its handshake. Whoever connects gets this much memory.
 pub const HANDSHAKE_READ_BYTES: usize = 4 << 10;
 

@@ -10,10 +10,11 @@ use bytes::{Buf, BytesMut};
 use dohle_tls::tokio_rustls::rustls::Error;
 use dohle_tls::{Opened, ServerTls, Session};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::task::coop;
 use tokio_util::io::poll_read_buf;
 
 use super::read_ahead::SPARE;
-use crate::limits::{HANDSHAKE_READ_BYTES, READ_AHEAD_BYTES, SEALED_BYTES_MAX};
+use crate::limits::{HANDSHAKE_READ_BYTES, READ_AHEAD_BYTES, RECORDS_PER_OPERATION, SEALED_BYTES_MAX};
 
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,8 @@ pub struct Accepted<S> {
     opened: usize,
     /// Where in it the bytes lie that nobody has read.
     unread: Range<usize>,
+    /// Records that have been opened since tokio last counted an operation for them.
+    uncounted: u8,
     /// How much of the first unsent record the socket has taken.
     sent: usize,
 }
@@ -66,6 +69,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Accepted<S> {
             has_spare: false,
             opened: 0,
             unread: 0..0,
+            uncounted: 0,
             sent: 0,
         })
     }
@@ -82,6 +86,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Accepted<S> {
     fn deliver(&mut self, buffer: &mut ReadBuf<'_>) -> Result<bool, Error> {
         while buffer.remaining() > 0 {
             if self.opened == 0 {
+                if self.uncounted == RECORDS_PER_OPERATION {
+                    break;
+                }
                 let room = &mut *buffer;
                 let room = |count| (count <= room.remaining()).then(move || room.initialize_unfilled_to(count));
                 match self.session.open(&mut self.received, room)? {
@@ -93,6 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Accepted<S> {
                     Opened::End => return Ok(true),
                     Opened::Incomplete => break,
                 }
+                self.uncounted += 1;
             }
             let count = self.unread.len().min(buffer.remaining());
             buffer.put_slice(&self.received[self.unread.start..][..count]);
@@ -176,6 +184,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Accepted<S> {
         let this = self.get_mut();
         let room = buffer.remaining();
         while room > 0 && buffer.remaining() == room {
+            if this.uncounted == RECORDS_PER_OPERATION {
+                ready!(coop::poll_proceed(cx)).made_progress();
+                this.uncounted = 0;
+            }
             ready!(this.poll_read_ready(cx))?;
             match this.deliver(buffer) {
                 Ok(true) => break,

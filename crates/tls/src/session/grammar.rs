@@ -14,8 +14,8 @@ pub const RECORD_BYTES_MAX: usize = HEADER_BYTES + CONTENT_BYTES_MAX + 2048;
 /// Records in a row that bring no data. They cost time, and no quota counts them. BoringSSL and rustls allow as many.
 pub(crate) const IDLE_RECORDS_MAX: u8 = 32;
 
-/// A client may send a KeyUpdate for each record that is on its way to it: 256 MiB of full ones are more than a consumer fetches at once.
-const EXCUSED_UPDATES_MAX: u16 = 1 << 14;
+/// A client may send a KeyUpdate for each record that is on its way to it: 1 GiB of full ones is the largest answer to a Fetch.
+const EXCUSED_UPDATES_MAX: u32 = 1 << 16;
 
 /// The types of records.
 pub(crate) const ALERT: u8 = 21;
@@ -83,7 +83,7 @@ pub(crate) struct Grammar {
     idle_records: u8,
     /// How many KeyUpdates do not count as idle: one for each record that was sent. When Java 17 has read 2^37 bytes with a key, it answers
     /// every record with one, until the next key reaches it.
-    excused_updates: u16,
+    excused_updates: u32,
 }
 
 impl Grammar {

@@ -261,7 +261,7 @@ fn key_updates_cannot_be_saved_up_without_end() {
     let mut grammar = Grammar::new(true);
     (0..100_000).for_each(|_| grammar.note_sent());
     let taken = (0..).take_while(|_| grammar.read(HANDSHAKE, &KEY_UPDATE).is_ok()).count();
-    assert_eq!(taken, 16_384 + 32);
+    assert_eq!(taken, 65_536 + 32);
 }
 
 #[test]

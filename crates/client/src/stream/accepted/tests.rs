@@ -96,6 +96,26 @@ async fn data_that_come_with_the_end_of_the_handshake_are_read() {
 }
 
 #[tokio::test]
+async fn tiny_records_do_not_keep_the_thread_from_others() {
+    let (mut client, mut server) = connected(1 << 20).await;
+    let sent = numbered(5000, 251);
+    for byte in &sent {
+        client.write_u8(*byte).await.unwrap();
+    }
+    tokio::task::yield_now().await;
+    let mut read = Vec::with_capacity(sent.len());
+    while read.len() < sent.len() && server.read_buf(&mut read).now_or_never().is_some() {}
+    assert!(
+        (1..=129 * usize::from(RECORDS_PER_OPERATION)).contains(&read.len()),
+        "{}",
+        read.len()
+    );
+    client.shutdown().await.unwrap();
+    server.read_to_end(&mut read).await.unwrap();
+    assert!(read == sent);
+}
+
+#[tokio::test]
 async fn little_is_kept_for_a_client_that_does_not_read() {
     let (_client, mut server) = connected(1000).await;
     let much = vec![0; 1 << 20];
