@@ -56,6 +56,7 @@ pub enum TokenError {
     Signature,
     Ended,
     Early,
+    IssuedLater,
     Issuer,
     Audience,
     Claims,
@@ -71,6 +72,10 @@ impl TokenError {
             TokenError::Signature => "the signature of its token is wrong",
             TokenError::Ended => "its token has ended",
             TokenError::Early => "its token is not valid yet",
+            TokenError::IssuedLater => {
+                "its token was issued in the future: the clocks of its provider and of this node are further apart than \
+                 sasl.oauthbearer.clock.skew.seconds"
+            }
             TokenError::Issuer => "its token is not from sasl.oauthbearer.expected.issuer",
             TokenError::Audience => "its token is for none of sasl.oauthbearer.expected.audience",
             TokenError::Claims => "its token does not say when it was issued, when it ends, or who the user is",
@@ -179,11 +184,14 @@ impl TokenRules {
     fn judge(&self, claims: &Value, now_s: i64) -> Result<Token, TokenError> {
         // Some providers count in fractions.
         let seconds = |name: &str| claims.get(name).and_then(Value::as_f64).map(|seconds| seconds as i64);
-        let (Some(ends_s), Some(_)) = (seconds("exp"), seconds("iat")) else {
+        let (Some(ends_s), Some(issued_s)) = (seconds("exp"), seconds("iat")) else {
             return Err(TokenError::Claims);
         };
         if now_s >= ends_s.saturating_add(self.clock_skew_s) {
             return Err(TokenError::Ended);
+        }
+        if now_s < issued_s.saturating_sub(self.clock_skew_s) {
+            return Err(TokenError::IssuedLater);
         }
         if seconds("nbf").is_some_and(|begins_s| now_s < begins_s.saturating_sub(self.clock_skew_s)) {
             return Err(TokenError::Early);
@@ -284,7 +292,11 @@ mod tests {
         let user = "alice".to_owned();
         assert_eq!(verify(&claims(), NOW_S), Ok(Token { user, ends_s: NOW_S + 60 }));
         assert!(verify(&with("aud", json!("events")), NOW_S + 89).is_ok());
+        assert!(verify(&claims(), NOW_S - 30).is_ok());
         for (claims, now_s, error) in [
+            (claims(), NOW_S - 31, TokenError::IssuedLater),
+            (claims(), NOW_S - 3600, TokenError::IssuedLater),
+            (with("iat", json!(1e300)), NOW_S, TokenError::IssuedLater),
             (claims(), NOW_S + 90, TokenError::Ended),
             (with("nbf", json!(NOW_S + 3600)), NOW_S, TokenError::Early),
             (with("iss", json!("https://other.example.org")), NOW_S, TokenError::Issuer),
