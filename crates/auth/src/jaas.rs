@@ -1,4 +1,5 @@
-//! Java's way to write down logins (`sasl.jaas.config`): `class required name="value" ...;`.
+//! Java's way to write down logins (`sasl.jaas.config`): `class required name="value" ...;`. A file has sections of them:
+//! `Name { ... };`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,54 +27,106 @@ pub enum JaasError {
     Several,
     #[error("behind the class must stand required, requisite, sufficient or optional")]
     Flag,
-    #[error("the option {0} has no value; write {0}=\"value\"")]
-    NoValue(String),
-    #[error("it does not end with a semicolon")]
+    /// What stands there may be a part of a password.
+    #[error("an option has no value, or a semicolon is missing before it; write name=\"value\"")]
+    NoValue,
+    #[error("a login module does not end with a semicolon")]
     Unfinished,
     #[error("a quotation mark is missing")]
     Quotes,
+    #[error("a section must have the form Name {{ modules }}; and a comment begins with // or /*")]
+    Section,
+    #[error("a section of this name stands further up; each name is allowed once")]
+    SectionAgain,
+}
+
+/// The modules that a file has under one name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Section {
+    pub name: String,
+    /// Where it begins, counted from 1.
+    pub line: usize,
+    pub modules: Vec<LoginModule>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Token {
     Word(String),
-    Equals,
-    End,
+    /// One of `;`, `=`, and in a file `{` and `}`.
+    Mark(char),
+}
+
+struct Tokens<'a> {
+    text: &'a str,
+    rest: &'a str,
+    /// Behind the last token that was taken.
+    taken: usize,
+    is_file: bool,
+}
+
+impl Section {
+    /// Reads a file. An error comes with its line.
+    pub fn parse_all(text: &str) -> Result<Vec<Section>, (usize, JaasError)> {
+        let mut tokens = Tokens::new(text, true);
+        let mut sections = Vec::new();
+        while !tokens.rest.is_empty() {
+            sections.push(Section::read(&mut tokens, &sections).map_err(|error| (tokens.line(), error))?);
+        }
+        Ok(sections)
+    }
+
+    fn read(tokens: &mut Tokens<'_>, earlier: &[Section]) -> Result<Section, JaasError> {
+        let Some(Token::Word(name)) = tokens.next()? else {
+            return Err(JaasError::Section);
+        };
+        if earlier.iter().any(|section| section.name == name) {
+            return Err(JaasError::SectionAgain);
+        }
+        let (line, mut modules) = (tokens.line(), Vec::new());
+        tokens.expect('{', JaasError::Section)?;
+        while !tokens.rest.is_empty() && !tokens.rest.starts_with('}') {
+            modules.push(LoginModule::read(tokens)?);
+        }
+        tokens.expect('}', JaasError::Section)?;
+        tokens.expect(';', JaasError::Section)?;
+        Ok(Section { name, line, modules })
+    }
 }
 
 impl LoginModule {
     /// Reads a text with one module.
     pub fn parse(text: &str) -> Result<LoginModule, JaasError> {
-        let mut tokens = tokens(text)?.into_iter();
+        let mut tokens = Tokens::new(text, false);
         let module = LoginModule::read(&mut tokens)?;
-        tokens.next().map_or(Ok(module), |_| Err(JaasError::Several))
+        tokens.next()?.map_or(Ok(module), |_| Err(JaasError::Several))
     }
 
     /// Reads a text with any number of modules.
     pub fn parse_all(text: &str) -> Result<Vec<LoginModule>, JaasError> {
-        let mut tokens = tokens(text)?.into_iter().peekable();
-        std::iter::from_fn(|| tokens.peek().is_some().then(|| LoginModule::read(&mut tokens))).collect()
+        let mut tokens = Tokens::new(text, false);
+        std::iter::from_fn(|| (!tokens.rest.is_empty()).then(|| LoginModule::read(&mut tokens))).collect()
     }
 
-    fn read(tokens: &mut impl Iterator<Item = Token>) -> Result<LoginModule, JaasError> {
-        let Some(Token::Word(class)) = tokens.next() else {
+    fn read(tokens: &mut Tokens<'_>) -> Result<LoginModule, JaasError> {
+        let Some(Token::Word(class)) = tokens.next()? else {
             return Err(JaasError::Empty);
         };
         let flags = ["required", "requisite", "sufficient", "optional"];
-        match tokens.next() {
+        match tokens.next()? {
             Some(Token::Word(flag)) if flags.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
             _ => return Err(JaasError::Flag),
         }
         let mut options = BTreeMap::new();
         loop {
-            let name = match tokens.next() {
+            let name = match tokens.next()? {
                 Some(Token::Word(name)) => name,
-                Some(Token::End) => break,
-                Some(Token::Equals) => return Err(JaasError::NoValue(String::new())),
-                None => return Err(JaasError::Unfinished),
+                Some(Token::Mark(';')) => break,
+                Some(Token::Mark('=')) => return Err(JaasError::NoValue),
+                Some(Token::Mark(_)) | None => return Err(JaasError::Unfinished),
             };
-            let (Some(Token::Equals), Some(Token::Word(value))) = (tokens.next(), tokens.next()) else {
-                return Err(JaasError::NoValue(name));
+            tokens.expect('=', JaasError::NoValue)?;
+            let Some(Token::Word(value)) = tokens.next()? else {
+                return Err(JaasError::NoValue);
             };
             options.insert(name, value);
         }
@@ -90,37 +143,66 @@ impl LoginModule {
     }
 }
 
-fn tokens(text: &str) -> Result<Vec<Token>, JaasError> {
-    let mut found = Vec::new();
-    let mut rest = text.trim_start();
-    while let Some(first) = rest.chars().next() {
-        let behind = &rest[first.len_utf8()..];
-        rest = match first {
-            ';' => {
-                found.push(Token::End);
-                behind
-            }
-            '=' => {
-                found.push(Token::Equals);
-                behind
-            }
+impl<'a> Tokens<'a> {
+    fn new(text: &'a str, is_file: bool) -> Tokens<'a> {
+        Tokens {
+            text,
+            rest: without_comments(text),
+            taken: 0,
+            is_file,
+        }
+    }
+
+    fn line(&self) -> usize {
+        self.text[..self.taken].split('\n').count()
+    }
+
+    /// What is missing is missed on the line of the token before it.
+    fn expect(&mut self, mark: char, otherwise: JaasError) -> Result<(), JaasError> {
+        match self.rest.starts_with(mark) {
+            true => self.next().map(drop),
+            false => Err(otherwise),
+        }
+    }
+
+    fn next(&mut self) -> Result<Option<Token>, JaasError> {
+        let Some(first) = self.rest.chars().next() else { return Ok(None) };
+        let behind = &self.rest[first.len_utf8()..];
+        self.taken = self.text.len() - behind.len();
+        let is_mark = |character: char| matches!(character, ';' | '=') || self.is_file && matches!(character, '{' | '}' | '/');
+        let (token, after) = match first {
             '"' | '\'' => {
                 let (word, after) = quoted(behind, first).ok_or(JaasError::Quotes)?;
-                found.push(Token::Word(word));
-                after
+                if self.is_file && behind[..behind.len() - after.len()].contains('\n') {
+                    return Err(JaasError::Quotes);
+                }
+                (Token::Word(word), after)
             }
-            '/' if behind.starts_with('/') => behind.split_once('\n').map_or("", |(_, after)| after),
-            '/' if behind.starts_with('*') => behind.split_once("*/").map_or("", |(_, after)| after),
+            // Java would drop the rest of the line, and with it perhaps half of a password.
+            '/' if self.is_file => return Err(JaasError::Quotes),
+            _ if is_mark(first) => (Token::Mark(first), behind),
             _ => {
-                let is_end = |character: char| character.is_whitespace() || matches!(character, ';' | '=' | '"' | '\'');
-                let (word, after) = rest.split_at(rest.find(is_end).unwrap_or(rest.len()));
-                found.push(Token::Word(word.to_owned()));
-                after
+                let is_end = |character: char| character.is_whitespace() || is_mark(character) || matches!(character, '"' | '\'');
+                let (word, after) = self.rest.split_at(self.rest.find(is_end).unwrap_or(self.rest.len()));
+                (Token::Word(word.to_owned()), after)
             }
-        }
-        .trim_start();
+        };
+        self.rest = without_comments(after);
+        Ok(Some(token))
     }
-    Ok(found)
+}
+
+/// From the next token on.
+fn without_comments(mut text: &str) -> &str {
+    loop {
+        text = text.trim_start();
+        let end = match text.get(..2) {
+            Some("//") => "\n",
+            Some("/*") => "*/",
+            _ => return text,
+        };
+        text = text[2..].split_once(end).map_or("", |(_, after)| after);
+    }
 }
 
 /// The text up to the closing mark, with Java's escapes, and what follows.
@@ -168,12 +250,45 @@ mod tests {
             ("A", JaasError::Flag),
             ("A username=b;", JaasError::Flag),
             ("A required a=\"b\"", JaasError::Unfinished),
-            ("A required a;", JaasError::NoValue("a".to_owned())),
-            ("A required a=;", JaasError::NoValue("a".to_owned())),
+            ("A required a;", JaasError::NoValue),
+            ("A required password=two words;", JaasError::NoValue),
+            ("A required a=;", JaasError::NoValue),
             ("A required a=\"b;", JaasError::Quotes),
             ("A required; B required;", JaasError::Several),
         ] {
             assert_eq!(LoginModule::parse(text).unwrap_err(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_has_sections_of_modules() {
+        let text =
+            "// Logins; {\r\nKafkaServer{a.A required x=\"};//\"; /* B required;\n */ a.C optional y=z/**/;};\n\nclient.KafkaServer {\n};";
+        let sections = Section::parse_all(text).unwrap();
+        let found: Vec<_> = sections.iter().map(|it| (&*it.name, it.line, it.modules.len())).collect();
+        assert_eq!(found, [("KafkaServer", 2, 2), ("client.KafkaServer", 5, 0)]);
+        let modules = &sections[0].modules;
+        assert_eq!((modules[0].option("x"), modules[1].option("y")), (Some("};//"), Some("z")));
+        assert_eq!(LoginModule::parse("A required a={b/c};").unwrap().option("a"), Some("{b/c}"));
+        for end in 0..text.len() {
+            let _ = Section::parse_all(&text[..end]);
+        }
+    }
+
+    #[test]
+    fn a_fault_in_a_file_has_its_line() {
+        for (text, line, expected) in [
+            ("# é\nS {};", 1, JaasError::Section),
+            ("S {\nA required;\n}\nT {};", 3, JaasError::Section),
+            ("S {\nA required;\n", 2, JaasError::Section),
+            ("S {};\nS {};", 2, JaasError::SectionAgain),
+            ("S {\nA needed;\n};", 2, JaasError::Flag),
+            ("S {\nA required a=b\n};", 3, JaasError::Unfinished),
+            ("S {\nA required a=b\nB required;\n};", 3, JaasError::NoValue),
+            ("S {\nA required a=\"b\nc=\"d\";\n};", 2, JaasError::Quotes),
+            ("S {\nA required a=b/c\n;};", 2, JaasError::Quotes),
+        ] {
+            assert_eq!(Section::parse_all(text), Err((line, expected)), "{text}");
         }
     }
 }

@@ -122,6 +122,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
         .map_err(MainError::Runtime)?;
     let outcome = runtime.block_on(async {
         let stop = StopSignals::listen(arguments.lifetime).map_err(MainError::Runtime)?;
+        config.listeners.fetch_token_keys();
         let secured = secured.map(Arc::new);
         if let Some(secured) = secured.clone() {
             tokio::spawn(boxed(secured.keep_renewed()));

@@ -4,45 +4,89 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dohle_lean::boxed;
-use dohle_tls::ClientTls;
+use dohle_tls::{ClientTls, TlsError, TlsSettings};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::http::request::Builder;
-use hyper::{Request, Uri, header};
+use hyper::{Method, Request, Uri, header};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 
 use crate::limits::{HTTP_ANSWER_BYTES_MAX, HTTP_TIMEOUT};
+use crate::login_modules::LoginModules;
 use crate::stream::Stream;
 
-/// What the server of an `http` or `https` URL answers with. The sentence says why there is nothing.
-pub async fn get(url: &str, tls: &Arc<ClientTls>) -> Result<Bytes, String> {
-    exchange(url, tls, |path| Request::get(path), Bytes::new()).await
+/// An `http` or `https` URL at a provider of tokens, and whom to believe there.
+#[derive(Debug)]
+pub struct Provider {
+    url: String,
+    /// `None` for `http`.
+    tls: Option<Arc<ClientTls>>,
+    /// Said with the first question: a node has no log yet while it reads its settings.
+    warning: Mutex<Option<String>>,
 }
 
-/// The answer to a form. `authorization` is the value of that header.
-pub(crate) async fn post_form(url: &str, tls: &Arc<ClientTls>, authorization: &str, form: String) -> Result<Bytes, String> {
-    let request = |path: &str| {
-        Request::post(path)
+impl Provider {
+    /// As in Kafka, TLS follows the options `ssl.*` of the login module. The stores that they do not name are those of the settings, see
+    /// [`TlsSettings::outside_of`]. The sentence says what is wrong.
+    pub fn new(url: &str, modules: &LoginModules, setting: &mut dyn FnMut(&str) -> Option<String>) -> Result<Provider, String> {
+        let module = modules.of_class("OAuthBearerLoginModule").next();
+        let mut options = module.map(|module| module.options.clone()).unwrap_or_default();
+        let has_own = options.keys().any(|name| name.starts_with("ssl."));
+        let wrong = |error: TlsError| match has_own {
+            true => format!("{}: {error}", modules.place()),
+            false => error.to_string(),
+        };
+        let tls = match url.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase()).as_deref() {
+            Some("http") => None,
+            Some("https") => {
+                let cluster = TlsSettings::read(setting).map_err(|error| error.to_string())?;
+                let own = TlsSettings::read(&mut |key| options.remove(key)).map_err(wrong)?;
+                Some(Arc::new(ClientTls::new(own.outside_of(cluster)).map_err(wrong)?))
+            }
+            _ => return Err(format!("{url}: it must begin with https://, http:// or file://")),
+        };
+        let left: Vec<&str> = options.keys().map(String::as_str).filter(|name| name.starts_with("ssl.")).collect();
+        let warning = (!left.is_empty()).then(|| format!("{}: not acted on for {url}: {}", modules.place(), left.join(", ")));
+        Ok(Provider {
+            url: url.to_owned(),
+            tls,
+            warning: Mutex::new(warning),
+        })
+    }
+
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// What the server answers with. The sentence says why there is nothing.
+    pub async fn get(&self) -> Result<Bytes, String> {
+        self.exchange(Request::builder(), Bytes::new()).await
+    }
+
+    /// The answer to a form. `authorization` is the value of that header.
+    pub(crate) async fn post_form(&self, authorization: &str, form: String) -> Result<Bytes, String> {
+        let request = Request::builder()
+            .method(Method::POST)
             .header(header::AUTHORIZATION, authorization)
-            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
-    };
-    exchange(url, tls, request, form.into()).await
-}
+            .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+        self.exchange(request, form.into()).await
+    }
 
-/// `request` begins one for a path.
-async fn exchange(url: &str, tls: &Arc<ClientTls>, request: impl Fn(&str) -> Builder, body: Bytes) -> Result<Bytes, String> {
-    match tokio::time::timeout(HTTP_TIMEOUT, Box::pin(ask(url, tls, request, body))).await {
-        Ok(answer) => answer.map_err(|reason| format!("{url}: {reason}")),
-        Err(_) => Err(format!("{url}: no answer within {} s", HTTP_TIMEOUT.as_secs())),
+    async fn exchange(&self, request: Builder, body: Bytes) -> Result<Bytes, String> {
+        if let Some(warning) = self.warning.lock().take() {
+            tracing::warn!("{warning}");
+        }
+        let url = &self.url;
+        match tokio::time::timeout(HTTP_TIMEOUT, Box::pin(ask(url, self.tls.as_ref(), request, body))).await {
+            Ok(answer) => answer.map_err(|reason| format!("{url}: {reason}")),
+            Err(_) => Err(format!("{url}: no answer within {} s", HTTP_TIMEOUT.as_secs())),
+        }
     }
 }
 
-async fn ask(url: &str, tls: &Arc<ClientTls>, request: impl Fn(&str) -> Builder, body: Bytes) -> Result<Bytes, String> {
+async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: Bytes) -> Result<Bytes, String> {
     let uri: Uri = url.parse().map_err(|error: hyper::http::uri::InvalidUri| error.to_string())?;
-    let (port, tls) = match uri.scheme_str() {
-        Some("https") => (443, Some(tls)),
-        Some("http") => (80, None),
-        _ => return Err("it must begin with https:// or http://".to_owned()),
-    };
+    let port = if tls.is_some() { 443 } else { 80 };
     let host = uri.host().ok_or("it names no host")?;
     let address = format!("{host}:{}", uri.port_u16().unwrap_or(port));
     let stream = Stream::dial(&address, HTTP_TIMEOUT, tls).await;
@@ -51,7 +95,8 @@ async fn ask(url: &str, tls: &Arc<ClientTls>, request: impl Fn(&str) -> Builder,
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(failed)?;
     tokio::spawn(boxed(connection));
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let request = request(path)
+    let request = request
+        .uri(path)
         .header(header::HOST, uri.authority().map_or(host, |authority| authority.as_str()))
         .header(header::ACCEPT, "application/json")
         .body(Full::new(body))

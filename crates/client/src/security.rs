@@ -1,13 +1,15 @@
 //! How a client protects its connections: Kafka's `security.protocol`, and what the settings beside it come to.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use dohle_auth::jaas::{JaasError, LoginModule};
-use dohle_auth::{ClientLogin, LoginFailure, Mechanism};
+use dohle_auth::{ClientLogin, Mechanism};
 use dohle_tls::{ClientTls, TlsError, TlsSettings};
 
 use crate::error::ClientError;
+use crate::http::Provider;
+use crate::login_modules::LoginModules;
 use crate::token_source::TokenSource;
 
 /// What protects the connections of a listener.
@@ -86,12 +88,9 @@ pub enum SecurityError {
     Tls(#[from] TlsError),
     #[error("sasl.mechanism must be one of {}, not {name}", Mechanism::ALL.map(Mechanism::name).join(", "))]
     Mechanism { name: String },
-    #[error("sasl.jaas.config is not set: it holds the name and the password")]
-    NoLogin,
-    #[error("sasl.jaas.config: {0}")]
-    Jaas(#[from] JaasError),
-    #[error("sasl.jaas.config: {0}")]
-    Login(#[from] LoginFailure),
+    /// The sentence names the setting, or the file and its line.
+    #[error("{0}")]
+    Login(String),
     #[error("{0} is not set: OAUTHBEARER needs it")]
     Token(&'static str),
 }
@@ -99,9 +98,12 @@ pub enum SecurityError {
 impl Security {
     /// `setting` knows the text of each of Kafka's settings `ssl.*` and `sasl.*` that is there.
     pub fn read(protocol: SecurityProtocol, setting: &mut dyn FnMut(&str) -> Option<String>) -> Result<Security, SecurityError> {
+        // A provider of tokens needs `ssl.*` as well, and `setting` may tell each only once.
+        let mut told = BTreeMap::<String, Option<String>>::new();
+        let setting = &mut |key: &str| told.entry(key.to_owned()).or_insert_with(|| setting(key)).clone();
         let mut security = Security::default();
         if protocol.has_login() {
-            security.login = Some(LoginSource::read(setting)?);
+            security.login = Some(LoginSource::read(setting, &["KafkaClient"])?);
         }
         if protocol.is_encrypted() {
             security.tls = Some(Arc::new(ClientTls::new(TlsSettings::read(setting)?)?));
@@ -111,18 +113,28 @@ impl Security {
 }
 
 impl LoginSource {
-    /// `setting` knows the text of each of Kafka's settings that is there.
-    pub fn read(setting: &mut dyn FnMut(&str) -> Option<String>) -> Result<LoginSource, SecurityError> {
+    /// `setting` knows the text of each of Kafka's settings that is there. `sections` are those of [`LoginModules::find`].
+    pub fn read(setting: &mut dyn FnMut(&str) -> Option<String>, sections: &[&str]) -> Result<LoginSource, SecurityError> {
         let name = setting("sasl.mechanism").unwrap_or_else(|| "GSSAPI".to_owned());
         let mechanism = Mechanism::named(name.trim()).ok_or(SecurityError::Mechanism { name })?;
-        let module = setting("sasl.jaas.config").map(|text| LoginModule::parse(&text)).transpose()?;
+        let modules = LoginModules::find(setting("sasl.jaas.config").as_deref(), sections).map_err(SecurityError::Login)?;
         if mechanism != Mechanism::OAuthBearer {
-            let login = ClientLogin::from_module(mechanism, &module.ok_or(SecurityError::NoLogin)?)?;
+            // As in Kafka, the first name counts, whichever mechanism its module is for.
+            let module = modules.all().iter().find(|module| module.option("username").is_some());
+            let lack = || {
+                modules.lack(
+                    "sasl.jaas.config",
+                    "a PlainLoginModule or ScramLoginModule with username and password",
+                )
+            };
+            let login = ClientLogin::from_module(mechanism, module.ok_or_else(|| SecurityError::Login(lack()))?);
+            let login = login.map_err(|error| SecurityError::Login(format!("{}: {error}", modules.place())))?;
             return Ok(LoginSource::Password(Arc::new(login)));
         }
+        let module = modules.of_class("OAuthBearerLoginModule").next();
         // Earlier versions of Kafka have the second name of each, in the login module.
         let mut either = |key: &'static str, option: &str| {
-            let older = module.as_ref().and_then(|module| module.option(option)).map(str::to_owned);
+            let older = module.and_then(|module| module.option(option)).map(str::to_owned);
             setting(key).or(older).ok_or(SecurityError::Token(key))
         };
         let url = either("sasl.oauthbearer.token.endpoint.url", "")?;
@@ -132,8 +144,8 @@ impl LoginSource {
         let id = either("sasl.oauthbearer.client.credentials.client.id", "clientId")?;
         let secret = either("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?;
         let scope = either("sasl.oauthbearer.scope", "scope").ok();
-        let tls = Arc::new(ClientTls::new(TlsSettings::read(setting)?)?);
-        Ok(LoginSource::Token(Arc::new(TokenSource::provider(url, tls, id, secret, scope))))
+        let provider = Provider::new(&url, &modules, setting).map_err(SecurityError::Login)?;
+        Ok(LoginSource::Token(Arc::new(TokenSource::provider(provider, id, secret, scope))))
     }
 
     pub(crate) async fn login(&self, address: &str) -> Result<Arc<ClientLogin>, ClientError> {

@@ -2,17 +2,15 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dohle_tls::ClientTls;
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::http;
+use crate::http::Provider;
 use crate::limits::{HTTP_TIMEOUT, SESSION_USED};
 
 /// `sasl.oauthbearer.token.endpoint.url`, and what is shown there.
@@ -25,8 +23,7 @@ pub struct TokenSource {
 enum Place {
     File(PathBuf),
     Provider {
-        url: String,
-        tls: Arc<ClientTls>,
+        provider: Provider,
         id: String,
         secret: String,
         scope: Option<String>,
@@ -39,10 +36,9 @@ impl TokenSource {
         TokenSource::at(Place::File(path.into()))
     }
 
-    pub fn provider(url: String, tls: Arc<ClientTls>, id: String, secret: String, scope: Option<String>) -> TokenSource {
+    pub fn provider(provider: Provider, id: String, secret: String, scope: Option<String>) -> TokenSource {
         TokenSource::at(Place::Provider {
-            url,
-            tls,
+            provider,
             id,
             secret,
             scope,
@@ -56,19 +52,19 @@ impl TokenSource {
 
     /// The sentence says why there is none.
     pub async fn token(&self) -> Result<String, String> {
-        let (url, tls, id, secret, scope) = match &self.place {
+        let (provider, id, secret, scope) = match &self.place {
             Place::File(path) => {
                 let read = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()));
                 return read.map(|token| token.trim().to_owned());
             }
             Place::Provider {
-                url,
-                tls,
+                provider,
                 id,
                 secret,
                 scope,
-            } => (url, tls, id, secret, scope),
+            } => (provider, id, secret, scope),
         };
+        let url = provider.url();
         // Locked while it is asked: many connections need one token.
         let Ok(mut last) = tokio::time::timeout(HTTP_TIMEOUT, self.last.lock()).await else {
             return Err(format!("{url}: no answer to those who asked before"));
@@ -81,7 +77,7 @@ impl TokenSource {
             .map_or_else(String::new, |scope| format!("&scope={}", encoded(scope)));
         let form = format!("grant_type=client_credentials{scope}");
         let shown = format!("Basic {}", STANDARD.encode(format!("{id}:{secret}")));
-        let answer = http::post_form(url, tls, &shown, form).await?;
+        let answer = provider.post_form(&shown, form).await?;
         let answer: Value = serde_json::from_slice(&answer).map_err(|error| format!("{url}: {error}"))?;
         let token = answer.get("access_token").and_then(Value::as_str);
         let token = token.ok_or_else(|| format!("{url}: the answer has no access_token"))?;
@@ -107,11 +103,11 @@ fn encoded(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use dohle_tls::TlsSettings;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::LoginModules;
 
     #[tokio::test]
     async fn a_provider_is_asked_once_for_as_long_as_its_token_lasts() {
@@ -128,9 +124,9 @@ mod tests {
             stream.write_all(answer.as_bytes()).await.unwrap();
             request
         });
-        let settings = TlsSettings::read(&mut |key| (key == "ssl.truststore.certificates").then(|| CERTIFICATE.to_owned())).unwrap();
-        let tls = Arc::new(ClientTls::new(settings).unwrap());
-        let source = TokenSource::provider(url, tls, "me".into(), "mine".into(), Some("a b&c".into()));
+        let modules = LoginModules::find(Some("OAuthBearerLoginModule required;"), &[]).unwrap();
+        let provider = Provider::new(&url, &modules, &mut |_| None).unwrap();
+        let source = TokenSource::provider(provider, "me".into(), "mine".into(), Some("a b&c".into()));
         assert_eq!(source.token().await.as_deref(), Ok("secret"));
         assert_eq!(source.token().await.as_deref(), Ok("secret"), "nobody listens any more");
         let request = served.await.unwrap().to_lowercase();
@@ -155,7 +151,4 @@ mod tests {
                 .contains("/nonexistent")
         );
     }
-
-    /// Any will do: the provider of the test speaks plain text.
-    const CERTIFICATE: &str = include_str!("../testdata/authority.pem");
 }

@@ -83,7 +83,10 @@ fn make(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
     let provider = Arc::new(settings.provider()?);
     let verifier = match &settings.role {
         ClientRole::Witness(witness) => ServerVerifier::believing_all(Arc::clone(witness), &provider),
-        ClientRole::Own | ClientRole::Subject(_) => ServerVerifier::new(settings.trusted()?, settings.checks_names, &provider),
+        ClientRole::Own | ClientRole::Subject(_) => {
+            let others = settings.also_trusted().map(|others| ServerVerifier::new(others, true, &provider));
+            ServerVerifier::new(settings.trusted()?, settings.checks_names, &provider).or(others)
+        }
     };
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(settings.versions())

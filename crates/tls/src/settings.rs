@@ -27,6 +27,8 @@ pub struct TlsSettings {
     pub(crate) client_auth: ClientAuth,
     pub(crate) checks_names: bool,
     trusts_own_chain: bool,
+    /// Beside the trust store.
+    trusts_system_too: bool,
     pub(crate) principals: PrincipalRules,
     versions: Vec<&'static SupportedProtocolVersion>,
     /// Empty: all.
@@ -98,6 +100,7 @@ impl TlsSettings {
             client_auth,
             checks_names: !names.is_empty(),
             trusts_own_chain: false,
+            trusts_system_too: false,
             role: ClientRole::Own,
             principals: PrincipalRules::parse(&rules).map_err(|reason| TlsError(format!("ssl.principal.mapping.rules: {reason}")))?,
             versions: versions(&mut text)?,
@@ -110,6 +113,24 @@ impl TlsSettings {
     pub fn trusting_own_chain(mut self) -> TlsSettings {
         self.trusts_own_chain = true;
         self
+    }
+
+    /// For a server that is no part of the cluster. A store that is missing is taken from the settings for the cluster. Such a trust store
+    /// counts beside the system's authorities, whose certificates must always be for the host.
+    #[must_use]
+    pub fn outside_of(mut self, cluster: TlsSettings) -> TlsSettings {
+        if self.trust_store.is_none() {
+            self.trusts_system_too = true;
+            self.trust_store = cluster.trust_store;
+            self.checks_names = self.trust_store.is_none() || self.checks_names && cluster.checks_names;
+        }
+        self.key_store = self.key_store.or(cluster.key_store);
+        self
+    }
+
+    /// The system's authorities, if they count beside a trust store.
+    pub(crate) fn also_trusted(&self) -> Option<Vec<CertificateDer<'static>>> {
+        (self.trusts_system_too && self.trust_store.is_some()).then(|| rustls_native_certs::load_native_certs().certs)
     }
 
     /// The files that are read.

@@ -82,6 +82,8 @@ pub(crate) struct ServerVerifier {
     checks_names: bool,
     /// It is shown the certificates in place of any check.
     witness: Option<Arc<Witness>>,
+    /// It judges the certificates that lead to nobody here.
+    other: Option<Box<ServerVerifier>>,
 }
 
 impl ServerVerifier {
@@ -91,7 +93,13 @@ impl ServerVerifier {
             trust,
             checks_names,
             witness: None,
+            other: None,
         }
+    }
+
+    pub(crate) fn or(mut self, other: Option<ServerVerifier>) -> ServerVerifier {
+        self.other = other.map(Box::new);
+        self
     }
 
     pub(crate) fn believing_all(witness: Arc<Witness>, provider: &CryptoProvider) -> ServerVerifier {
@@ -124,7 +132,7 @@ impl ServerCertVerifier for ServerVerifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
+        ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(witness) = &self.witness {
@@ -140,7 +148,11 @@ impl ServerCertVerifier for ServerVerifier {
         if let Err(error) = leads_there
             && !self.trust.knows(end_entity, now)
         {
-            return Err(error);
+            let Some(other) = &self.other else { return Err(error) };
+            return match other.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
+                Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Err(error),
+                judged => judged,
+            };
         }
         self.verify_name(end_entity, server_name)?;
         Ok(ServerCertVerified::assertion())

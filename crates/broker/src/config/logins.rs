@@ -6,16 +6,19 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_auth::jaas::LoginModule;
 use dohle_auth::{Mechanism, TokenRules};
-use dohle_lean::CollectTree;
-use dohle_tls::{ClientTls, TlsSettings};
+use dohle_client::http::Provider;
+use dohle_client::{LoginModules, LoginSource};
+use dohle_lean::boxed;
 use uuid::Uuid;
 
 use super::token_keys::TokenKeys;
-use super::{StaticValues, list, security};
+use super::{Listeners, StaticValues, list, security};
 
 const JAAS: &str = "sasl.jaas.config";
+
+/// The section of a JAAS file for all listeners. One with the name of a listener and a dot before it comes first.
+const SECTION: &str = "KafkaServer";
 
 /// What a listener knows of logins.
 pub(crate) struct LoginRules {
@@ -51,7 +54,7 @@ impl LoginRules {
             mechanisms.insert(mechanism, session_max(values, listener, mechanism)?);
         }
         let passwords = match mechanisms.contains_key(&Mechanism::Plain) {
-            true => passwords(&module(values, listener, Mechanism::Plain)?),
+            true => passwords(values, listener)?,
             false => BTreeMap::new(),
         };
         let tokens = mechanisms
@@ -104,33 +107,52 @@ impl Tokens {
             "sasl.oauthbearer.jwks.endpoint.url",
             "it leads to the keys that sign the tokens, as https:// or file://",
         )?;
-        let tls = || {
-            let settings = TlsSettings::read(&mut |key| security::setting(values, listener, key));
-            settings.and_then(ClientTls::new).map(Arc::new).map_err(|error| error.to_string())
+        let provider = || {
+            let modules = modules(values, listener, Mechanism::OAuthBearer)?;
+            Provider::new(&url, &modules, &mut |key| security::setting(values, listener, key))
         };
         let refresh_ms = number("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
-        let keys = TokenKeys::new(&url, tls, Duration::from_millis(refresh_ms.into()))?;
+        let keys = TokenKeys::new(&url, provider, Duration::from_millis(refresh_ms.into()))?;
         Ok(Tokens { rules, keys })
     }
 }
 
-/// What a client's setting is for this node at the listener of another. `mechanism_key` names the one with the mechanism.
-pub(super) fn of_client(values: &StaticValues, listener: &str, mechanism_key: &str, key: &str) -> Option<String> {
-    let mechanism = values.optional(mechanism_key)?;
-    match (key, Mechanism::named(mechanism)) {
-        ("sasl.mechanism", _) => Some(mechanism.to_string()),
-        (_, Some(mechanism)) => of_mechanism(values, listener, mechanism, key),
-        (_, None) => None,
+impl Listeners {
+    /// Asks the providers of tokens for their keys, so that a fault is in the log before a client meets it. Returns at once.
+    pub(crate) fn fetch_token_keys(&self) {
+        for listener in self.clients.iter().chain(&self.controllers) {
+            let Some(rules) = &listener.security.logins else { continue };
+            let (name, rules) = (listener.name.clone(), Arc::clone(rules));
+            tokio::spawn(boxed(async move {
+                if let Some(tokens) = &rules.tokens
+                    && let Err(reason) = tokens.keys.fetch_first().await
+                {
+                    tracing::warn!("the listener {name} refuses all tokens until it gets their keys: {reason}");
+                }
+            }));
+        }
     }
 }
 
-fn module(values: &StaticValues, listener: &str, mechanism: Mechanism) -> Result<LoginModule, String> {
-    let text = of_mechanism(values, listener, mechanism, JAAS);
-    let text = text.ok_or_else(|| {
-        let (listener, mechanism) = (listener.to_lowercase(), mechanism.name().to_lowercase());
-        format!("listener.name.{listener}.{mechanism}.{JAAS} is not set: it says who may log in")
-    })?;
-    LoginModule::parse(&text).map_err(|error| format!("{JAAS}: {error}"))
+/// What this node logs in with at the listener of another. `mechanism_key` names the setting with the mechanism.
+pub(super) fn of_node(values: &StaticValues, listener: &str, mechanism_key: &str) -> Result<LoginSource, String> {
+    let mut setting = |key: &str| {
+        let mechanism = values.optional(mechanism_key)?;
+        match key {
+            "sasl.mechanism" => Some(mechanism.to_string()),
+            _ => of_mechanism(values, listener, Mechanism::named(mechanism)?, key),
+        }
+    };
+    LoginSource::read(&mut setting, &[&own_section(listener), SECTION]).map_err(|error| error.to_string())
+}
+
+fn modules(values: &StaticValues, listener: &str, mechanism: Mechanism) -> Result<LoginModules, String> {
+    let setting = of_mechanism(values, listener, mechanism, JAAS);
+    LoginModules::find(setting.as_deref(), &[&own_section(listener), SECTION])
+}
+
+fn own_section(listener: &str) -> String {
+    format!("{}.{SECTION}", listener.to_lowercase())
 }
 
 fn session_max(values: &StaticValues, listener: &str, mechanism: Mechanism) -> Result<Option<Duration>, String> {
@@ -148,13 +170,21 @@ fn of_mechanism(values: &StaticValues, listener: &str, mechanism: Mechanism, key
         .filter(|text| !text.is_empty())
 }
 
-/// As Kafka's `PlainLoginModule` has them.
-fn passwords(module: &LoginModule) -> BTreeMap<String, String> {
-    let users = module
-        .options
-        .iter()
-        .filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password)));
-    users.map(|(user, password)| (user.to_string(), password.clone())).collect_tree()
+/// As Kafka's `PlainLoginModule` has them. Of two modules that name a user, the first counts.
+fn passwords(values: &StaticValues, listener: &str) -> Result<BTreeMap<String, String>, String> {
+    const CLASS: &str = "PlainLoginModule";
+    let modules = modules(values, listener, Mechanism::Plain)?;
+    if modules.of_class(CLASS).next().is_none() {
+        let setting = format!("listener.name.{}.plain.{JAAS}", listener.to_lowercase());
+        return Err(modules.lack(&setting, "a PlainLoginModule, which says who may log in by PLAIN"));
+    }
+    let mut passwords = BTreeMap::new();
+    for (name, password) in modules.of_class(CLASS).flat_map(|module| &module.options) {
+        if let Some(user) = name.strip_prefix("user_").filter(|user| !passwords.contains_key(*user)) {
+            passwords.insert(user.to_string(), password.clone());
+        }
+    }
+    Ok(passwords)
 }
 
 fn known() -> String {

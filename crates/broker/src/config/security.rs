@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use dohle_auth::Mechanism;
-use dohle_client::{LoginSource, Security, SecurityProtocol};
+use dohle_client::{Security, SecurityProtocol};
 use dohle_tls::{ClientTls, ServerTls, TlsSettings};
 
 use super::logins::{self, LoginRules};
@@ -78,7 +78,7 @@ fn outgoing(values: &StaticValues, listener: &str, protocol: SecurityProtocol, m
         security.tls = Some(Arc::new(tls.map_err(|error| wrong(listener, &error))?));
     }
     if protocol.has_login() {
-        let login = LoginSource::read(&mut |key| logins::of_client(values, listener, mechanism_key, key));
+        let login = logins::of_node(values, listener, mechanism_key);
         security.login = Some(login.map_err(|error| wrong(listener, &format!("{mechanism_key}: {error}")))?);
     }
     Ok(security)

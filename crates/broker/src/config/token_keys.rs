@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use dohle_auth::KeySet;
-use dohle_tls::ClientTls;
+use dohle_client::http::Provider;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -23,11 +23,7 @@ pub(crate) struct TokenKeys {
 
 enum Source {
     File(PathBuf),
-    Url {
-        url: String,
-        tls: Arc<ClientTls>,
-        refresh: Duration,
-    },
+    Url { provider: Provider, refresh: Duration },
 }
 
 /// When the keys were read, and when a file was written.
@@ -35,16 +31,17 @@ enum Source {
 struct Read {
     at: Instant,
     written: Option<SystemTime>,
+    /// For so long no key is looked for: strangers can name any.
+    pause: Duration,
 }
 
 impl TokenKeys {
     /// A file is read at once.
-    pub(super) fn new(url: &str, tls: impl FnOnce() -> Result<Arc<ClientTls>, String>, refresh: Duration) -> Result<TokenKeys, String> {
+    pub(super) fn new(url: &str, provider: impl FnOnce() -> Result<Provider, String>, refresh: Duration) -> Result<TokenKeys, String> {
         let source = match url.strip_prefix("file://") {
             Some(path) => Source::File(path.into()),
             None => Source::Url {
-                url: url.to_string(),
-                tls: tls()?,
+                provider: provider()?,
                 refresh,
             },
         };
@@ -65,6 +62,17 @@ impl TokenKeys {
         self.keys.load_full()
     }
 
+    /// Reads the keys unless that has been done. Whether it fails or not, the first token with a key that is not known has them read again.
+    pub(super) async fn fetch_first(&self) -> Result<(), String> {
+        let mut read = self.read.lock().await;
+        if read.is_some() {
+            return Ok(());
+        }
+        let pause = Duration::ZERO;
+        *read = Some(Read { pause, ..self.now() });
+        self.fetch().await
+    }
+
     /// Reads the keys again if they may be others by now, or if the token was signed with one that is not known. The sentence says why that failed; the
     /// keys stay as they were.
     pub(crate) async fn prepare_for(&self, token: &str) -> Result<(), String> {
@@ -79,22 +87,23 @@ impl TokenKeys {
             (Source::Url { .. }, None) => true,
             (Source::Url { refresh, .. }, Some(read)) => {
                 let age = now.at - read.at;
-                age >= *refresh || age >= limits::TOKEN_KEYS_PAUSE && !self.get().may_know(token)
+                age >= *refresh || age >= read.pause && !self.get().may_know(token)
             }
         };
         if !is_due {
             return Ok(());
         }
         *read = Some(now);
+        self.fetch().await
+    }
+
+    async fn fetch(&self) -> Result<(), String> {
         match &self.source {
             Source::File(path) => {
                 let read = std::fs::read_to_string(path);
                 self.take(&read.map_err(|error| format!("{}: {error}", path.display()))?)
             }
-            Source::Url { url, tls, .. } => {
-                let answer = dohle_client::http::get(url, tls).await?;
-                self.take(&String::from_utf8_lossy(&answer))
-            }
+            Source::Url { provider, .. } => self.take(&String::from_utf8_lossy(&provider.get().await?)),
         }
     }
 
@@ -112,6 +121,7 @@ impl TokenKeys {
         Read {
             at: Instant::now(),
             written,
+            pause: limits::TOKEN_KEYS_PAUSE,
         }
     }
 }
@@ -119,5 +129,29 @@ impl TokenKeys {
 impl fmt::Debug for TokenKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TokenKeys").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dohle_client::LoginModules;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The provider hangs up, so each question to it shows as an error.
+    #[tokio::test]
+    async fn keys_that_nobody_knows_are_looked_for_once_in_each_pause() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/keys", listener.local_addr().unwrap());
+        tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+        let modules = LoginModules::find(Some("OAuthBearerLoginModule required;"), &[]).unwrap();
+        let keys = TokenKeys::new(&url, || Provider::new(&url, &modules, &mut |_| None), Duration::MAX).unwrap();
+        assert!(keys.fetch_first().await.is_err());
+        assert!(keys.prepare_for("a.b.c").await.is_err(), "the start begins no pause");
+        keys.read.lock().await.as_mut().unwrap().at = Instant::now();
+        assert_eq!(keys.prepare_for("a.b.c").await, Ok(()));
+        keys.read.lock().await.as_mut().unwrap().at -= limits::TOKEN_KEYS_PAUSE;
+        assert!(keys.prepare_for("a.b.c").await.is_err());
     }
 }

@@ -1,0 +1,179 @@
+//! Where logins are written down: in `sasl.jaas.config`, or else in a section of the file that `KAFKA_OPTS` names for Java.
+
+use dohle_auth::jaas::{LoginModule, Section};
+
+const SETTING: &str = "sasl.jaas.config";
+const FILE_PROPERTY: &str = "java.security.auth.login.config";
+
+/// The classes of Kafka that there are mechanisms for.
+const CLASSES: [&str; 3] = ["PlainLoginModule", "ScramLoginModule", "OAuthBearerLoginModule"];
+
+/// The login modules of a client or a listener; there may be none.
+#[derive(Debug)]
+pub struct LoginModules {
+    modules: Vec<LoginModule>,
+    /// In words: where they stand, or why there are none.
+    place: String,
+    kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Setting,
+    Section,
+    Missing,
+}
+
+impl LoginModules {
+    /// `setting` is the text of `sasl.jaas.config`. Without it, the first of `sections` counts that the file has. The sentence says what is
+    /// wrong, and repeats no secret.
+    pub fn find(setting: Option<&str>, sections: &[&str]) -> Result<LoginModules, String> {
+        let Some(text) = setting else {
+            let options = std::env::var_os("KAFKA_OPTS").unwrap_or_default();
+            return LoginModules::of_file(&options.to_string_lossy(), sections);
+        };
+        Ok(LoginModules {
+            modules: vec![LoginModule::parse(text).map_err(|error| format!("{SETTING}: {error}"))?],
+            place: SETTING.to_owned(),
+            kind: Kind::Setting,
+        })
+    }
+
+    fn of_file(java_options: &str, names: &[&str]) -> Result<LoginModules, String> {
+        let missing = |place| LoginModules {
+            modules: Vec::new(),
+            place,
+            kind: Kind::Missing,
+        };
+        let Some(path) = property(java_options, FILE_PROPERTY) else {
+            return Ok(missing(format!("KAFKA_OPTS has no -D{FILE_PROPERTY}=FILE")));
+        };
+        // A second `=` tells Java to read no other file. It takes a URL, too.
+        let path = path.strip_prefix('=').unwrap_or(path);
+        let path = path.strip_prefix("file://").or(path.strip_prefix("file:")).unwrap_or(path);
+        let bytes = std::fs::read(path).map_err(|error| format!("KAFKA_OPTS: -D{FILE_PROPERTY}={path}: {error}"))?;
+        let sections = Section::parse_all(&String::from_utf8_lossy(&bytes));
+        let sections = sections.map_err(|(line, error)| format!("{path} line {line}: {error}"))?;
+        let named = |name: &&str| sections.iter().find(|section| section.name == *name && !section.modules.is_empty());
+        let Some(section) = names.iter().find_map(named) else {
+            return Ok(missing(format!("{path} has no section {}", names.join(" or "))));
+        };
+        let place = format!("{path} line {}, section {}", section.line, section.name);
+        let mut modules = section.modules.clone();
+        modules.retain(|module| CLASSES.contains(&module.name()));
+        for (name, value) in modules.iter_mut().flat_map(|module| &mut module.options) {
+            let wrong = || format!("{place}: {name} has a ${{NAME}} for which KAFKA_OPTS has no -DNAME=VALUE");
+            *value = expanded(value, java_options).ok_or_else(wrong)?;
+        }
+        let kind = Kind::Section;
+        Ok(LoginModules { modules, place, kind })
+    }
+
+    /// In the order in which they are written.
+    pub fn all(&self) -> &[LoginModule] {
+        &self.modules
+    }
+
+    /// Those of a class, named without its package. The one module of a setting counts for every class.
+    pub fn of_class(&self, class: &'static str) -> impl Iterator<Item = &LoginModule> {
+        let counts = move |module: &&LoginModule| self.kind == Kind::Setting || module.name() == class;
+        self.modules.iter().filter(counts)
+    }
+
+    /// The sentence for a module that is needed and not there. `setting` is the name under which it could be set.
+    pub fn lack(&self, setting: &str, what: &str) -> String {
+        match self.kind {
+            Kind::Missing => format!("{setting} is not set, and {}: one of them must have {what}", self.place),
+            Kind::Setting | Kind::Section => format!("{}: it must have {what}", self.place),
+        }
+    }
+
+    /// The setting, or the file with line and section.
+    pub fn place(&self) -> &str {
+        &self.place
+    }
+}
+
+/// Kafka's scripts split the options at white space, and Java takes the last of two.
+fn property<'a>(java_options: &'a str, name: &str) -> Option<&'a str> {
+    let value = |option: &'a str| option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=');
+    java_options.split_ascii_whitespace().rev().find_map(value)
+}
+
+/// With the property in place of each `${NAME}`; `None` if there is none. The name must not become a password.
+fn expanded(mut value: &str, java_options: &str) -> Option<String> {
+    let mut text = String::new();
+    while let Some((before, rest)) = value.split_once("${")
+        && let Some((name, after)) = rest.split_once('}')
+    {
+        text.push_str(before);
+        text.push_str(property(java_options, name)?);
+        value = after;
+    }
+    Some(text + value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `FILE` stands for the path, in the options and in what is said.
+    fn users(text: &str, options: &str, sections: &[&str]) -> Result<String, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), text).unwrap();
+        let path = file.path().to_str().unwrap();
+        let found = LoginModules::of_file(&options.replace("FILE", path), sections).and_then(|found| {
+            let module = found.of_class("PlainLoginModule").next();
+            Ok(module.ok_or_else(|| found.lack("it", "users"))?.options["user"].clone())
+        });
+        found.map_err(|reason| reason.replace(path, "FILE"))
+    }
+
+    const OPTION: &str = "-Djava.security.auth.login.config=FILE";
+
+    #[test]
+    fn the_file_is_the_one_that_java_would_read() {
+        for options in [
+            OPTION,
+            "-Xmx1G\t-Djava.security.auth.login.config=other\n-Djava.security.auth.login.config==FILE -Djava.security.auth.login.config2=x",
+            "-Djava.security.auth.login.config=file:FILE",
+            "-Djava.security.auth.login.config=file://FILE",
+        ] {
+            assert_eq!(users("S { PlainLoginModule required user=a; };", options, &["S"]).unwrap(), "a");
+        }
+        assert!(
+            users("", "-Xmx1G", &["S"])
+                .unwrap_err()
+                .starts_with("it is not set, and KAFKA_OPTS has no -Djava")
+        );
+        assert!(
+            users("", &format!("{OPTION}.gone"), &["S"])
+                .unwrap_err()
+                .contains("=FILE.gone: No such file")
+        );
+    }
+
+    #[test]
+    fn the_first_section_with_modules_counts_alone() {
+        let text = "S { PlainLoginModule required user=all; };\na.S { ScramLoginModule required user=b; x.PlainLoginModule required user=a; };\n\
+                    empty.S {};\nscram.S { ScramLoginModule required user=b; };";
+        let of = |sections: &[&str]| users(text, OPTION, sections).unwrap_or_else(|reason| reason);
+        assert_eq!([of(&["a.S", "S"]), of(&["b.S", "S"]), of(&["empty.S", "S"])], ["a", "all", "all"]);
+        assert_eq!(of(&["scram.S", "S"]), "FILE line 4, section scram.S: it must have users");
+        assert_eq!(
+            of(&["a.T", "T"]),
+            "it is not set, and FILE has no section a.T or T: one of them must have users"
+        );
+    }
+
+    #[test]
+    fn a_property_stands_for_its_value_and_never_for_itself() {
+        let text = r#"S { Krb5LoginModule required keyTab="${user.home}"; PlainLoginModule required user="$a${b}c${"; };"#;
+        assert_eq!(users(text, &format!("{OPTION} -Db=B"), &["S"]).unwrap(), "$aBc${");
+        let said = users(text, OPTION, &["S"]).unwrap_err();
+        assert_eq!(
+            said,
+            "FILE line 1, section S: user has a ${NAME} for which KAFKA_OPTS has no -DNAME=VALUE"
+        );
+    }
+}
