@@ -1,7 +1,7 @@
 //! The server's side of a login, whatever the mechanism: tokens in, tokens out, and in the end a user or a refusal.
 
 use crate::mechanism::Mechanism;
-use crate::scram::{ScramCredential, ScramMechanism, ScramServer};
+use crate::scram::{ScramCredential, ScramMechanism, ScramServer, ScramShape};
 use crate::token::{Token, TokenError};
 use crate::{bearer, plain};
 
@@ -12,8 +12,11 @@ pub trait Users {
 
     fn credential(&self, user: &str, mechanism: ScramMechanism) -> Option<ScramCredential>;
 
-    /// Any credential of this mechanism: what unknown users are asked looks like it.
+    /// The same credential of this mechanism on every node: its key decides what unknown users are asked.
     fn any_credential(&self, mechanism: ScramMechanism) -> Option<ScramCredential>;
+
+    /// The shapes of the credentials of this mechanism, each once and in the same order on every node.
+    fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape>;
 
     /// For OAUTHBEARER: what a token says, if it is good.
     fn token(&self, token: &str) -> Result<Token, TokenError>;

@@ -13,7 +13,7 @@ use std::num::NonZeroU32;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 
 pub use client::ScramClient;
-pub use dohle_protocol::scram_mechanism::ScramMechanism;
+pub use dohle_protocol::scram_mechanism::{ScramMechanism, ScramShape};
 pub use server::ScramServer;
 pub use stored_user::StoredUser;
 

@@ -39,3 +39,24 @@ impl fmt::Display for ScramMechanism {
         f.write_str(self.name())
     }
 }
+
+/// What anybody learns of a credential before a login, but for the salt's random part. Each tool that makes credentials has its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ScramShape {
+    pub mechanism: ScramMechanism,
+    pub iterations: i32,
+    /// The length of the salt. `None`: it is a number of 130 bits in base 36, as Kafka's `ScramFormatter` makes.
+    pub random_bytes: Option<usize>,
+}
+
+impl ScramShape {
+    /// Of a credential with this salt.
+    pub fn of(mechanism: ScramMechanism, iterations: i32, salt: &[u8]) -> ScramShape {
+        let is_number = (20..=26).contains(&salt.len()) && salt.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'z'));
+        ScramShape {
+            mechanism,
+            iterations,
+            random_bytes: (!is_number).then_some(salt.len()),
+        }
+    }
+}

@@ -50,7 +50,9 @@ impl ScramServer {
         }
         let known = users.credential(&client.user, self.mechanism);
         let is_known = known.is_some();
-        let credential = known.unwrap_or_else(|| self.made_up(&client.user, users));
+        // Made for a known user too, so that both take the same time.
+        let made_up = std::hint::black_box(self.made_up(&client.user, users));
+        let credential = known.unwrap_or(made_up);
         self.nonce.insert_str(0, &client.nonce);
         let question = ServerFirst {
             nonce: self.nonce.clone(),
@@ -98,30 +100,42 @@ impl ScramServer {
         })
     }
 
-    /// What an unknown user is asked with: always the same, on every node, and like what a known one is asked with. Salts are bytes, or with Kafka's
-    /// tools digits and letters.
+    /// What an unknown user is asked with: always the same, on every node, and like what one of the known is asked with. Each shape is as
+    /// likely as any other, so that the only user of one does not stand out.
     fn made_up(&self, user: &str, users: &dyn Users) -> ScramCredential {
-        const DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
-        const TEXT_BYTES: usize = 25;
-        let like = users.any_credential(self.mechanism).unwrap_or_else(|| ScramCredential {
-            salt: vec![b'0'],
-            stored_key: Vec::new(),
-            server_key: users.secret().to_vec(),
-            iterations: SCRAM_ITERATIONS_MIN,
-        });
-        let bytes = (0_u8..).flat_map(|part| self.mechanism.hmac(&like.server_key, &[user.as_bytes(), &[0, part]].concat()));
-        let is_text = like.salt.iter().all(u8::is_ascii_alphanumeric);
-        let salt = match is_text {
-            true => bytes
-                .map(|byte| DIGITS[usize::from(byte) % DIGITS.len()])
-                .take(TEXT_BYTES)
-                .collect(),
-            false => bytes.take(like.salt.len()).collect(),
+        let any = users.any_credential(self.mechanism);
+        let key = any.map_or_else(|| users.secret().to_vec(), |any| any.server_key);
+        let part = |number: u32| self.mechanism.hmac(&key, &[user.as_bytes(), &number.to_be_bytes()].concat());
+        let (shapes, drawn) = (users.shapes(self.mechanism), part(0));
+        let choice = usize::from(u16::from_be_bytes([drawn[0], drawn[1]])).checked_rem(shapes.len());
+        let shape = choice.map(|choice| shapes[choice]);
+        let salt = match shape.and_then(|shape| shape.random_bytes) {
+            Some(count) => (1..).flat_map(part).take(count).collect(),
+            None => as_kafka_writes(part(1)),
         };
+        let iterations = shape.and_then(|shape| shape.iterations.try_into().ok());
         ScramCredential {
             salt,
-            stored_key: self.mechanism.hmac(&like.server_key, b"nobody"),
-            ..like
+            stored_key: drawn,
+            server_key: key,
+            iterations: iterations.unwrap_or(SCRAM_ITERATIONS_MIN),
         }
     }
+}
+
+/// 130 of these bits in base 36, without zeros at the front: most have 25 digits, and those with 26 begin with a 1.
+fn as_kafka_writes(mut number: Vec<u8>) -> Vec<u8> {
+    const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
+    number.truncate(17);
+    number[0] &= 0b11;
+    let mut digits = Vec::new();
+    while number.iter().any(|byte| *byte != 0) {
+        let mut rest = 0;
+        for byte in &mut number {
+            let dividend = rest << 8 | usize::from(*byte);
+            (*byte, rest) = ((dividend / DIGITS.len()) as u8, dividend % DIGITS.len());
+        }
+        digits.insert(0, DIGITS[rest]);
+    }
+    digits
 }

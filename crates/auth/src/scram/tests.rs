@@ -1,10 +1,11 @@
 //! The example of RFC 7677, logins of both sides with each other, and messages that are none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
 
+use super::messages::ServerFirst;
 use super::*;
 use crate::{ClientExchange, ClientLogin, Exchange, Mechanism, Refused, Step, Token, TokenError, Users};
 
@@ -26,6 +27,12 @@ impl Users for Known {
     fn any_credential(&self, mechanism: ScramMechanism) -> Option<ScramCredential> {
         let mut all = self.credentials.iter();
         all.find_map(|((_, its), credential)| (*its == mechanism).then(|| credential.clone()))
+    }
+
+    fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {
+        let all = self.credentials.iter().filter(|((_, its), _)| *its == mechanism);
+        let shape = |one: &ScramCredential| ScramShape::of(mechanism, one.iterations.try_into().unwrap(), &one.salt);
+        all.map(|(_, credential)| shape(credential)).collect()
     }
 
     /// The token is the name, if that is known.
@@ -146,6 +153,30 @@ fn an_unknown_user_is_asked_like_a_known_one() {
     assert_eq!(ask("bob"), ask("bob"));
     assert_ne!(ask("bob"), ask("carol"));
     assert!(ask("bob").starts_with("r=xy,s=") && ask("bob").ends_with(",i=4096"));
+}
+
+#[test]
+fn no_user_stands_out_by_the_tool_that_made_its_password() {
+    let (mechanism, mut users) = (ScramMechanism::Sha512, knows("alice", "a"));
+    let carol = ScramCredential::of_password(mechanism, "c", b"1ntz7jxk5j3ei5mvqf0ftbjbz1".to_vec(), 8192);
+    users.credentials.insert(("carol".to_owned(), mechanism), carol);
+    let mut seen = BTreeSet::new();
+    for number in 0..200 {
+        let first = format!("n,,n=u{number},r=x");
+        let Ok(Step::Challenge(question)) = Exchange::begin(Mechanism::Scram(mechanism), "y").take(first.as_bytes(), &users) else {
+            panic!("it is asked");
+        };
+        let ServerFirst { salt, iterations, .. } = ServerFirst::parse(&question).unwrap();
+        let shape = ScramShape::of(mechanism, 0, &salt);
+        assert_eq!(shape.random_bytes, (iterations == 4096).then_some(4));
+        // 2^130 in base 36.
+        assert!(
+            salt.len() < 26 || (salt[0] == b'1' && salt[..] < b"1omfro7zwmumr3umxudzyj6scg"[..]),
+            "{salt:?}"
+        );
+        seen.insert((iterations, salt.len()));
+    }
+    assert!(seen.is_superset(&BTreeSet::from([(4096, 4), (8192, 25), (8192, 26)])), "{seen:?}");
 }
 
 #[test]

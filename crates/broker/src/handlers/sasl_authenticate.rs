@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use dohle_auth::scram::{ScramCredential, ScramMechanism};
+use dohle_auth::scram::{ScramCredential, ScramMechanism, ScramShape};
 use dohle_auth::{Token, TokenError, Users};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::scram::ScramCredential as StoredCredential;
@@ -84,6 +84,10 @@ impl Users for Known<'_> {
     fn any_credential(&self, mechanism: ScramMechanism) -> Option<ScramCredential> {
         let mut users = self.image.scram().iter();
         users.find_map(|(_, of_user)| of_user.get(&mechanism)).map(credential)
+    }
+
+    fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {
+        self.image.scram().shapes(mechanism)
     }
 
     fn token(&self, token: &str) -> Result<Token, TokenError> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dohle_auth::scram::{ScramCredential, ScramMechanism};
+use dohle_auth::scram::{ScramCredential, ScramMechanism, ScramShape};
 use dohle_auth::{Token, TokenError};
 
 use super::*;
@@ -20,6 +20,10 @@ impl Users for Nobody {
 
     fn any_credential(&self, _mechanism: ScramMechanism) -> Option<ScramCredential> {
         None
+    }
+
+    fn shapes(&self, _mechanism: ScramMechanism) -> Vec<ScramShape> {
+        Vec::new()
     }
 
     fn token(&self, _token: &str) -> Result<Token, TokenError> {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dohle_protocol::scram_mechanism::ScramMechanism;
+use dohle_protocol::scram_mechanism::{ScramMechanism, ScramShape};
 
 use super::shared_map::SharedMap;
 use crate::record::{MetadataRecord, RemoveScramCredentialRecord, ScramCredentialRecord};
@@ -17,6 +17,8 @@ pub type UserCredentials = BTreeMap<ScramMechanism, ScramCredential>;
 pub struct ScramImage {
     /// A user without credentials has no entry.
     users: SharedMap<Arc<str>, Arc<UserCredentials>>,
+    /// In order, each with the number of credentials that have it. There are few.
+    shapes: Vec<(ScramShape, usize)>,
 }
 
 /// What a server keeps of a password (RFC 5802, section 3).
@@ -26,6 +28,12 @@ pub struct ScramCredential {
     pub stored_key: Bytes,
     pub server_key: Bytes,
     pub iterations: i32,
+}
+
+impl ScramCredential {
+    fn shape(&self, mechanism: ScramMechanism) -> ScramShape {
+        ScramShape::of(mechanism, self.iterations, &self.salt)
+    }
 }
 
 /// Without what must not be in any log.
@@ -50,6 +58,22 @@ impl ScramImage {
         self.users.get(name).map(|credentials| &**credentials)
     }
 
+    /// The shapes that credentials of this mechanism have, each once and in the same order on every node.
+    pub fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {
+        let all = self.shapes.iter().map(|(shape, _)| *shape);
+        all.filter(|shape| shape.mechanism == mechanism).collect()
+    }
+
+    /// One more credential has this shape, or one less.
+    fn count(&mut self, shape: ScramShape, change: isize) {
+        let at = self.shapes.partition_point(|(other, _)| *other < shape);
+        match self.shapes.get_mut(at).filter(|(other, _)| *other == shape) {
+            None => self.shapes.insert(at, (shape, 1)),
+            Some((_, 1)) if change < 0 => drop(self.shapes.remove(at)),
+            Some((_, count)) => *count = count.saturating_add_signed(change),
+        }
+    }
+
     pub(super) fn set(&mut self, record: &ScramCredentialRecord) {
         let credential = ScramCredential {
             salt: record.salt.clone(),
@@ -59,7 +83,11 @@ impl ScramImage {
         };
         let user = record.user.as_str();
         let mut credentials = self.users.get(user).cloned().unwrap_or_default();
-        Arc::make_mut(&mut credentials).insert(known(record.mechanism), credential);
+        let mechanism = known(record.mechanism);
+        self.count(credential.shape(mechanism), 1);
+        if let Some(former) = Arc::make_mut(&mut credentials).insert(mechanism, credential) {
+            self.count(former.shape(mechanism), -1);
+        }
         self.users.insert(user.into(), credentials);
     }
 
@@ -67,9 +95,13 @@ impl ScramImage {
         let user = record.user.as_str();
         let credentials = self.users.get_mut(user).map(Arc::make_mut);
         let credentials = credentials.expect("the controller removes only what there is");
-        credentials.remove(&known(record.mechanism));
+        let mechanism = known(record.mechanism);
+        let former = credentials.remove(&mechanism);
         if credentials.is_empty() {
             self.users.remove(user);
+        }
+        if let Some(former) = former {
+            self.count(former.shape(mechanism), -1);
         }
     }
 

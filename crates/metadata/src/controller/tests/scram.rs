@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dohle_protocol::scram_mechanism::ScramMechanism::{self, Sha256, Sha512};
+use dohle_protocol::scram_mechanism::ScramShape;
 
 use super::*;
 use crate::record::{RemoveScramCredentialRecord, ScramCredentialRecord};
@@ -61,6 +62,8 @@ fn each_user_has_a_password_for_each_mechanism() {
     assert_eq!(iterations(&cluster, "a", Sha256), None);
     assert_eq!(iterations(&cluster, "a", Sha512), Some(5000));
     assert_eq!(cluster.image.scram().iter().map(|(user, _)| user).collect::<Vec<_>>(), ["a"]);
+    let shapes = [Sha256, Sha512].map(|mechanism| cluster.image.scram().shapes(mechanism));
+    assert_eq!(shapes, [vec![], vec![ScramShape::of(Sha512, 5000, b"salt")]]);
     assert_eq!(ClusterImage::from_records(&cluster.image.to_records()), cluster.image);
     assert_eq!(ClusterImage::from_records(&cluster.log), cluster.image);
 }
