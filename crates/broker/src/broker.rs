@@ -12,7 +12,7 @@ use dohle_protocol::id::BrokerId;
 use dohle_quorum::{Quorum, QuorumConfig};
 use dohle_replication::FetchSessionCache;
 use dohle_storage::limits::TROUBLE_LOOK_PAUSE;
-use dohle_storage::{Disk, LogDirError, RealDisk};
+use dohle_storage::{Disk, LogDirError, METADATA_LOG_DIR, RealDisk};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -39,7 +39,7 @@ use crate::coordinator::transaction_questions::TransactionQuestions;
 use crate::http;
 use crate::late::Late;
 use crate::limits;
-use crate::log_directories::{LockedDirectories, LogDirectories};
+use crate::log_directories::{LockedDirectories, LogDirectories, keep_metadata_private};
 use crate::membership::{Introduction, Member, RegistrationError};
 use crate::metadata_applier::MetadataApplier;
 use crate::metrics::Metrics;
@@ -67,9 +67,6 @@ use crate::replica::volumes::Volumes;
 use crate::rights::Rights;
 use crate::state::BrokerState;
 use crate::zookeeper::{self, ThisNode};
-
-/// Name of the directory of the metadata log in the first log directory.
-const METADATA_DIR: &str = "__cluster_metadata-0";
 
 /// A running node. Dropping it without [`Broker::shutdown`] is like a crash.
 pub struct Broker {
@@ -158,6 +155,7 @@ impl Broker {
                 started => break started?,
             }
         };
+        keep_metadata_private(&config, quorum.image().scram().iter().next().is_some());
         let mut node = Broker::assemble(config, quorum, peers);
         let controller = controllers.first().map(BoundListener::reachable);
         node.serve(controllers)?;
@@ -234,6 +232,7 @@ impl Broker {
         let subscription = state.quorum.subscribe();
         let settings = Settings::of(&subscription.start.image, state.services.me, &state.config.values);
         state.settings.store(Arc::new(settings));
+        config::altered::warn_of_stored(&state.config, &subscription.start.image);
         let applier = MetadataApplier {
             node: Arc::clone(&state.replica_node),
             controller: Arc::clone(&state.controller),
@@ -433,7 +432,7 @@ async fn start_quorum(
         node_id: config.quorum_id(),
         role: voting.role,
         cluster_id,
-        dir: config.log_dirs[0].join(METADATA_DIR),
+        dir: config.log_dirs[0].join(METADATA_LOG_DIR),
         voters: voting.voters,
         bootstrap: voting.bootstrap,
         peers: Arc::new(peers.clone()),

@@ -1,11 +1,14 @@
 //! The log directories of a node, taken into use before anything else.
 
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use dohle_protocol::id::BrokerId;
 use dohle_storage::meta_properties::MetaPropertiesError;
-use dohle_storage::{Disk, LockedDir, LogDir, LogDirError};
+use dohle_storage::{Disk, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR};
 
 use crate::config::NodeConfig;
 
@@ -86,6 +89,21 @@ fn working<T>(
         }
     }
     Ok(working)
+}
+
+/// The metadata hold the keys of SCRAM, so where users log in only the owner may read them. Other nodes leave their directory as it is.
+pub(crate) fn keep_metadata_private(config: &NodeConfig, has_users: bool) {
+    let mut listeners = config.listeners.clients.iter().chain(&config.listeners.controllers);
+    if has_users || listeners.any(|listener| listener.security.logins.is_some()) {
+        let dir = config.log_dirs[0].join(METADATA_LOG_DIR);
+        match fs::set_permissions(&dir, Permissions::from_mode(0o700)) {
+            // A node that does not vote may have none.
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                tracing::warn!("others may be able to read the keys of users in {}: {error}", dir.display());
+            }
+            _ => {}
+        }
+    }
 }
 
 /// The disk is at fault, not what is written on it.

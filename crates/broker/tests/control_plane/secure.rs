@@ -1,6 +1,7 @@
 //! Listeners that encrypt, or ask who is there: who gets in, and what the others are told.
 
 use std::num::NonZeroU32;
+use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
 use dohle_broker::Broker;
@@ -209,6 +210,8 @@ async fn a_password_in_the_metadata_lets_in_by_scram_until_it_is_deleted() {
         ("connection.failed.authentication.delay.ms", "1"),
     ];
     let broker = node::start(dir.path(), &settings).await;
+    let metadata = dir.path().join("__cluster_metadata-0").metadata().unwrap();
+    assert_eq!(metadata.permissions().mode() & 0o777, 0o700, "it holds the keys");
     let log_in = async |user: &str, password: &str, mechanism: &str| {
         let login = jaas(user, password);
         let settings = [
