@@ -232,7 +232,6 @@ impl Broker {
         let subscription = state.quorum.subscribe();
         let settings = Settings::of(&subscription.start.image, state.services.me, &state.config.values);
         state.settings.store(Arc::new(settings));
-        config::altered::warn_of_stored(&state.config, &subscription.start.image);
         let applier = MetadataApplier {
             node: Arc::clone(&state.replica_node),
             controller: Arc::clone(&state.controller),

@@ -1,5 +1,6 @@
 //! What a node is told by its `server.properties` and command line: read once, checked at once, one clear sentence for what is wrong.
 
+pub(crate) mod altered;
 mod console;
 mod directories;
 pub(crate) mod docs;
@@ -117,11 +118,10 @@ impl NodeConfig {
     pub fn load(file: Option<&Path>, overrides: &Overrides) -> Result<(NodeConfig, Vec<String>), ConfigError> {
         let given = Given::read(file, overrides)?;
         let mut warnings = given.warnings;
-        let at_start = not_enforced::Given::at_start(&given.values);
         let mut values = BTreeMap::new();
         let mut not_acted_on = Vec::new();
-        for (key, value) in given.values {
-            let is_enforced = not_enforced::consequence(&key, &value, at_start).is_none();
+        for (key, value) in given.values.clone() {
+            let is_enforced = not_enforced::consequence(&key, &value, &given.values).is_none();
             match known_keys::look_up(&key) {
                 Known::ToKafka if is_enforced => not_acted_on.push(key.clone()),
                 Known::Here if registry::not_acted_on(&key).is_some() => not_acted_on.push(key.clone()),

@@ -67,6 +67,7 @@ pub(crate) mod produce;
 pub(crate) mod remove_raft_voter;
 pub(crate) mod sasl_authenticate;
 pub(crate) mod sasl_handshake;
+mod security_configs;
 pub(crate) mod sync_group;
 mod transaction_errors;
 pub(crate) mod txn_offset_commit;

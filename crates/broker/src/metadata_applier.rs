@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::controller_client::ControllerClient;
+use crate::config::altered;
 use crate::config::settings::Settings;
 use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::transaction_coordinator::TransactionCoordinator;
@@ -38,6 +39,7 @@ impl MetadataApplier {
     pub(crate) async fn start(&self, start: MetadataVersion) {
         self.rights.load(&start.image);
         self.quotas.load(&start.image);
+        altered::warn_of_stored(&self.node.config, &start.image);
         let version = start.clone();
         blocking(&self.node, move |node| {
             let assignments = Assignments::new(&version.image, &node.config);

@@ -1,5 +1,6 @@
 //! The page `docs/config.md`, written from the registries.
 
+use super::altered::is_of_security;
 use super::kafka_keys::KAFKA_KEYS;
 use super::not_enforced;
 use super::registry::BROKER_KEYS;
@@ -36,7 +37,8 @@ pub fn render_docs() -> String {
     }
     page.push_str(
         "\n## Protected listeners\n\nWith `listener.name.NAME.` before it, a key counts for one listener. Listeners are protected as the \
-                   file says; what is altered while the node runs is kept, and not acted on.\n\n| key | default |\n|---|---|\n",
+                   file says: while the node runs, a key can be [altered](security.md#changing-the-settings) only to the value that is in \
+                   force.\n\n| key | default |\n|---|---|\n",
     );
     for ConfigKey { name, doc, default, .. } in SECURITY_KEYS {
         let default = default.map(|text| format!("`{text}`")).unwrap_or_default();
@@ -66,12 +68,12 @@ pub fn render_docs() -> String {
         )
         .expect(ANY_TEXT);
     }
-    page.push_str("\n## Not enforced\n\nThese settings restrict access or load in Kafka, and Dohle does not enforce them. A node that has one logs a warning just before it is ready.\n\n");
+    page.push_str("\n## Not enforced\n\nThese settings restrict access or load in Kafka, and Dohle does not enforce them. A node that has one logs a warning just before it is ready. A key behind `listener.name.NAME.` is judged by the protocol of that listener.\n\n");
     page.push_str("| key | consequence |\n|---|---|\n");
     page.push_str(&not_enforced::table());
     page.push_str("\n## Known to Kafka, not acted on\n\n`dohle configs --describe` shows their values. ");
     page.push_str("Keys with a star can be altered while the broker runs, as in Kafka.\n\n");
-    let star = |key: &ConfigKey| if key.is_read_only() { "" } else { "*" };
+    let star = |key: &ConfigKey| if key.is_read_only() || is_of_security(key.name) { "" } else { "*" };
     let ignored: Vec<String> = KAFKA_KEYS.iter().map(|key| format!("`{}`{}", key.name, star(key))).collect();
     page.push_str(&ignored.join(", "));
     page.push_str(", and all other keys that begin with `listener.name.`, `config.providers.`, `rlmm.config.` or `rsm.config.`.\n");

@@ -36,9 +36,8 @@ impl Given {
         }
         let as_written = given.values.clone();
         let unresolved = config_providers::resolve(&mut given.values)?;
-        let pairs = given.values.iter().map(|(key, value)| (&**key, &**value));
-        given.not_enforced = not_enforced::lines(pairs, not_enforced::Given::at_start(&given.values));
-        given.not_enforced.extend(not_enforced::for_nobody(&given.values));
+        let pairs: Vec<(&str, &str)> = given.values.iter().map(|(key, value)| (&**key, &**value)).collect();
+        given.not_enforced = not_enforced::lines(&pairs, &given.values);
         given.check_keys()?;
         given.check_unresolved(&unresolved)?;
         directories::must_not_move(&as_written, &given.values)?;

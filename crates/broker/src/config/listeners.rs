@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use thiserror::Error;
 
 use super::Roles;
+use super::registry::broker_key;
 use super::security::ListenerSecurity;
 use dohle_client::SecurityProtocol;
 use dohle_lean::CollectTree;
@@ -261,18 +262,36 @@ impl Listeners {
     }
 }
 
-/// What protects the listeners among these settings, as far as they can be read.
-pub(super) fn protocols(values: &BTreeMap<String, String>) -> Vec<SecurityProtocol> {
-    let text = |key: &str| values.get(key).map_or("", String::as_str);
-    let protocols = parse_map(text("listener.security.protocol.map")).unwrap_or_default();
-    let here = list(text("listeners")).filter_map(|listener| listener.split_once("://"));
-    // Controllers may be elsewhere.
-    let names = here.map(|(name, _)| name).chain(list(text("controller.listener.names")));
-    let protocols = names.filter_map(|name| {
-        let mapped = protocols.get(&name.to_uppercase()).copied();
-        mapped.or(SecurityProtocol::named(name))
-    });
-    protocols.collect()
+/// The listeners that a node with these settings opens, and what protects them, as far as that can be read.
+pub(super) fn opened(values: &BTreeMap<String, String>) -> Vec<(&str, SecurityProtocol)> {
+    let names = list(text_of(values, "listeners")).filter_map(|listener| listener.split_once("://"));
+    names.map(|(name, _)| (name, mapped(values, name))).collect()
+}
+
+/// Those, and the listeners of other nodes that it connects to.
+pub(super) fn used(values: &BTreeMap<String, String>) -> Vec<(&str, SecurityProtocol)> {
+    let mut used = opened(values);
+    for key in ["controller.listener.names", "inter.broker.listener.name"] {
+        used.extend(list(text_of(values, key)).map(|name| (name, mapped(values, name))));
+    }
+    used
+}
+
+/// `None` if the node neither opens such a listener nor connects to one.
+pub(super) fn protocol_of(values: &BTreeMap<String, String>, name: &str) -> Option<SecurityProtocol> {
+    let found = used(values).into_iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
+    found.map(|(_, protocol)| protocol)
+}
+
+fn mapped(values: &BTreeMap<String, String>, name: &str) -> SecurityProtocol {
+    let protocols = parse_map(text_of(values, "listener.security.protocol.map")).unwrap_or_default();
+    let mapped = protocols.get(&name.to_uppercase()).copied();
+    mapped.or(SecurityProtocol::named(name)).unwrap_or_default()
+}
+
+fn text_of<'a>(values: &'a BTreeMap<String, String>, key: &str) -> &'a str {
+    let given = values.get(key).map(String::as_str);
+    given.or_else(|| broker_key(key)?.default).unwrap_or_default()
 }
 
 /// Whether these settings name such a listener, here or on other nodes.

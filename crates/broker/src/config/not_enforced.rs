@@ -1,9 +1,10 @@
 //! Settings that would keep somebody from something, and do not: what follows from that is said by itself, where it is not overlooked.
 
-use std::collections::BTreeMap;
+use dohle_client::SecurityProtocol;
 
-use super::listeners::{is_listener, protocols};
-use super::security::{listener_of, without_listener};
+use super::listeners::{is_listener, opened, protocol_of, used};
+use super::security::{CLIENT_AUTH, FOR_LISTENER, after_listener, listener_of, without_listener};
+use super::settings::Values;
 
 struct Restriction {
     /// Names of settings; those that end with a dot are the beginnings of names.
@@ -16,40 +17,16 @@ struct Restriction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unless {
     Never,
-    /// A listener has TLS.
+    /// The listener that the setting is for has TLS; any, if it is for all.
     Encrypted,
-    /// A listener has SASL.
+    /// The same with SASL.
     LoggedIn,
     /// There is an authorizer.
     Guarded,
 }
 
-/// What settings are for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Given {
-    /// The node starts with them.
-    AtStart {
-        is_encrypted: bool,
-        has_logins: bool,
-        is_guarded: bool,
-    },
-    /// The node runs.
-    Later,
-}
-
-impl Given {
-    /// By `listeners` and `listener.security.protocol.map`.
-    pub(super) fn at_start(values: &BTreeMap<String, String>) -> Given {
-        let protocols = protocols(values);
-        Given::AtStart {
-            is_encrypted: protocols.iter().any(|protocol| protocol.is_encrypted()),
-            has_logins: protocols.iter().any(|protocol| protocol.has_login()),
-            is_guarded: values.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty()),
-        }
-    }
-}
-
-const KEPT: &str = "a running node goes on protecting its listeners as its file says";
+/// The beginnings of the settings that count behind the name of a mechanism.
+const OF_MECHANISM: [&str; 3] = ["connections.max.reauth.ms", "sasl.jaas.config", "sasl.oauthbearer."];
 
 const RESTRICTIONS: &[Restriction] = &[
     Restriction {
@@ -129,7 +106,7 @@ fn restriction(key: &str) -> Option<&'static Restriction> {
 }
 
 /// Whether the key stands here with its whole name.
-pub(super) fn is_named(key: &str) -> bool {
+pub(crate) fn is_named(key: &str) -> bool {
     RESTRICTIONS.iter().any(|restriction| restriction.keys.contains(&key))
 }
 
@@ -146,39 +123,88 @@ pub(super) fn table() -> String {
     RESTRICTIONS.iter().map(row).collect()
 }
 
-/// What follows from setting this key to this value, if somebody would rely on it.
-pub(super) fn consequence(key: &str, value: &str, given: Given) -> Option<&'static str> {
-    let value = value.trim();
-    let is_harmless = value.is_empty() || HARMLESS.contains(&(without_listener(key), value));
-    let restriction = restriction(key).filter(|_| !is_harmless)?;
-    match (restriction.unless, given) {
-        (Unless::Encrypted, Given::AtStart { is_encrypted: true, .. }) => None,
-        (Unless::LoggedIn, Given::AtStart { has_logins: true, .. }) => None,
-        // Logins in plain text protect nodes as it says.
-        (Unless::Encrypted, Given::AtStart { has_logins: true, .. }) if value.eq_ignore_ascii_case("SASL_PLAINTEXT") => None,
-        (Unless::Guarded, Given::AtStart { is_guarded: true, .. }) => None,
-        (Unless::Encrypted | Unless::LoggedIn, Given::Later) => Some(KEPT),
-        _ => Some(restriction.consequence),
+/// What follows from setting this key to this value on a node with the settings `file`, if somebody would rely on it.
+pub(super) fn consequence(key: &str, value: &str, file: &Values) -> Option<String> {
+    let (bare, value) = (without_listener(key), value.trim());
+    let is_harmless = value.is_empty()
+        || HARMLESS
+            .iter()
+            .any(|(key, harmless)| *key == bare && harmless.eq_ignore_ascii_case(value));
+    let restriction = restriction(key).filter(|_| !is_harmless);
+    let listener = listener_of(key);
+    let protocol = listener.and_then(|name| protocol_of(file, name));
+    // A name that only other nodes have is no mistake in a file that they share, unless it is to keep somebody out.
+    if listener.is_some_and(|name| protocol.is_none() && (restriction.is_some() || !is_listener(file, name))) {
+        return Some("this node has no listener of this name".to_owned());
     }
+    let restriction = restriction?;
+    let any = |listeners: Vec<(&str, SecurityProtocol)>, has: fn(SecurityProtocol) -> bool| listeners.iter().any(|(_, it)| has(*it));
+    let is_enforced = match (restriction.unless, listener.zip(protocol)) {
+        (Unless::Never, _) => false,
+        (Unless::Guarded, _) => file.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty()),
+        (unless, Some((name, protocol))) => return at_listener(key, unless, name, protocol, file),
+        (Unless::LoggedIn, None) => any(used(file), SecurityProtocol::has_login),
+        (Unless::Encrypted, None) if key == CLIENT_AUTH && any(opened(file), SecurityProtocol::is_encrypted) => {
+            return beside_logins(value, file);
+        }
+        (Unless::Encrypted, None) if key == CLIENT_AUTH => false,
+        // Logins in plain text protect nodes as it says.
+        (Unless::Encrypted, None) if value.eq_ignore_ascii_case("SASL_PLAINTEXT") => any(used(file), SecurityProtocol::has_login),
+        (Unless::Encrypted, None) => any(used(file), SecurityProtocol::is_encrypted),
+    };
+    (!is_enforced).then(|| restriction.consequence.to_owned())
 }
 
-/// A line for the settings of listeners that there are not, if any: a name may be misspelt.
-pub(super) fn for_nobody(values: &BTreeMap<String, String>) -> Option<String> {
-    let is_for_nobody = |key: &&str| listener_of(key).is_some_and(|listener| !is_listener(values, listener));
-    let keys: Vec<&str> = values.keys().map(String::as_str).filter(is_for_nobody).collect();
-    (!keys.is_empty()).then(|| format!("NOT ENFORCED: {}: no listener has this name", keys.join(", ")))
+/// For a setting of TLS or SASL behind the name of a listener.
+fn at_listener(key: &str, unless: Unless, name: &str, protocol: SecurityProtocol, file: &Values) -> Option<String> {
+    let bare = without_listener(key);
+    // Tokens, and the keys that sign them, may be fetched by HTTPS.
+    let is_for_tokens = || bare.starts_with("ssl.truststore.") && file.keys().any(|key| key.ends_with(".endpoint.url"));
+    let follows = match unless {
+        Unless::LoggedIn if !protocol.has_login() => "nobody logs in there",
+        Unless::Encrypted if !(protocol.is_encrypted() || protocol.has_login() && is_for_tokens()) => {
+            "its connections are not encrypted, and nobody shows a certificate"
+        }
+        _ if bare != after_listener(key) && !OF_MECHANISM.iter().any(|begin| bare.starts_with(begin)) => {
+            return Some(format!("it is no setting of a mechanism; write {FOR_LISTENER}{name}.{bare}"));
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "the listener {} has the protocol {protocol}: {follows}",
+        name.to_uppercase()
+    ))
+}
+
+/// For `ssl.client.auth` of all listeners, which passes over those with `SASL_SSL`.
+fn beside_logins(value: &str, file: &Values) -> Option<String> {
+    let mut settings = Vec::new();
+    for (name, protocol) in opened(file) {
+        let own = format!("{FOR_LISTENER}{}.{CLIENT_AUTH}", name.to_lowercase());
+        if protocol.is_encrypted() && protocol.has_login() && !file.keys().any(|key| key.eq_ignore_ascii_case(&own)) {
+            settings.push(format!("{own}={value}"));
+        }
+    }
+    let settings = Some(settings.join(" and ")).filter(|settings| !settings.is_empty())?;
+    Some(format!(
+        "a listener with SASL_SSL asks for no certificate unless its own setting says so; set {settings}, or to none if logins are enough"
+    ))
 }
 
 /// One line for each consequence, with the keys that lead to it.
-pub(crate) fn lines<'a>(values: impl IntoIterator<Item = (&'a str, &'a str)>, given: Given) -> Vec<String> {
-    let mut keys_by_consequence = BTreeMap::<&str, Vec<&str>>::new();
+pub(crate) fn lines(values: &[(&str, &str)], file: &Values) -> Vec<String> {
+    let mut found: Vec<(String, String)> = Vec::new();
     for (key, value) in values {
-        if let Some(consequence) = consequence(key, value, given) {
-            keys_by_consequence.entry(consequence).or_default().push(key);
+        let Some(consequence) = consequence(key, value, file) else {
+            continue;
+        };
+        match found.iter_mut().find(|(_, known)| *known == consequence) {
+            Some((keys, _)) => *keys = format!("{keys}, {key}"),
+            None => found.push(((*key).to_owned(), consequence)),
         }
     }
-    keys_by_consequence
-        .into_iter()
-        .map(|(consequence, keys)| format!("NOT ENFORCED: {}: {consequence}", keys.join(", ")))
-        .collect()
+    let lines = found
+        .iter()
+        .map(|(keys, consequence)| format!("NOT ENFORCED: {keys}: {consequence}"));
+    lines.collect()
 }

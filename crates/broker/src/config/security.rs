@@ -15,6 +15,8 @@ use super::{ConfigError, Listener, Listeners, StaticValues};
 /// Begins the names of settings that are for one listener.
 pub(super) const FOR_LISTENER: &str = "listener.name.";
 
+pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
+
 /// The end of a certificate that is nearer than this is worth a word at the start.
 const ENDS_SOON: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
@@ -36,12 +38,7 @@ impl ListenerSecurity {
     fn resolve(values: &StaticValues, listener: &Listener) -> Result<ListenerSecurity, ConfigError> {
         let mut security = ListenerSecurity::default();
         if listener.protocol.is_encrypted() {
-            // As in Kafka: who logs in shows a certificate only where that very listener asks for one.
-            let is_own = |key: &str| key == "ssl.client.auth" && listener.protocol.has_login();
-            let settings = TlsSettings::read(&mut |key| match is_own(key) {
-                true => own_setting(values, &listener.name, key),
-                false => setting(values, &listener.name, key),
-            });
+            let settings = TlsSettings::read(&mut |key| of_listener(values, &listener.name, listener.protocol, key));
             let tls = settings.and_then(ServerTls::new).map_err(|error| wrong(&listener.name, &error))?;
             security.tls = Some(Arc::new(tls));
         }
@@ -102,6 +99,14 @@ pub(super) fn resolve(values: &StaticValues, listeners: &mut Listeners) -> Resul
     Ok((outgoing, warnings))
 }
 
+/// What counts for those who connect to this listener. As in Kafka, who logs in shows a certificate only where that very listener asks for one.
+pub(super) fn of_listener(values: &StaticValues, listener: &str, protocol: SecurityProtocol, key: &str) -> Option<String> {
+    match key == CLIENT_AUTH && protocol.has_login() {
+        true => own_setting(values, listener, key),
+        false => setting(values, listener, key),
+    }
+}
+
 /// The setting of this listener, or else that of all.
 pub(super) fn setting(values: &StaticValues, listener: &str, key: &str) -> Option<String> {
     own_setting(values, listener, key).or_else(|| values.explicit(key).map(str::to_owned))
@@ -117,6 +122,12 @@ fn own_setting(values: &StaticValues, listener: &str, key: &str) -> Option<Strin
 pub(super) fn listener_of(key: &str) -> Option<&str> {
     let (listener, _) = key.strip_prefix(FOR_LISTENER)?.split_once('.')?;
     Some(listener)
+}
+
+/// The name of a setting without that of the listener that it is for.
+pub(super) fn after_listener(key: &str) -> &str {
+    let of_listener = key.strip_prefix(FOR_LISTENER).and_then(|rest| rest.split_once('.'));
+    of_listener.map_or(key, |(_, rest)| rest)
 }
 
 /// The name of a setting without those of the listener and the mechanism that it is for.

@@ -1,7 +1,7 @@
 //! Keys that protect listeners. Each can stand behind `listener.name.NAME.` as well, and then counts for that listener.
 //!
-//! Their values are looked at where a listener needs them: those of a node that has none may be anything, as in earlier versions. As in Kafka they can be
-//! altered while a node runs; what is altered is kept and shown, and named in the log as not enforced.
+//! Their values are looked at where a listener needs them: those of a node that has none may be anything, as in earlier versions. What becomes of
+//! an alteration while a node runs is in [`super::altered`].
 
 use dohle_metadata::config::key::ConfigKind::{List, Password, String as Text};
 use dohle_metadata::config::key::{ConfigKey, ConfigKind, Dynamic};

@@ -8,6 +8,7 @@ use registry::{BROKER_KEYS, broker_keys};
 use settings::Settings;
 
 mod kafka_values;
+mod security;
 
 /// The settings of Apache Kafka's own file for a node that is broker and controller (config/server.properties of version 4).
 const KAFKA_4_SERVER_PROPERTIES: &str = "\
@@ -288,7 +289,7 @@ fn a_misspelt_listener_is_named() {
         ("listener.name.controller.ssl.client.auth", "none"),
     ])
     .unwrap();
-    let expected = "NOT ENFORCED: listener.name.externl.connections.max.reauth.ms: no listener has this name";
+    let expected = "NOT ENFORCED: listener.name.externl.connections.max.reauth.ms: this node has no listener of this name";
     assert_eq!(config.not_enforced, [expected]);
 }
 

@@ -70,7 +70,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
 
 fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, Refusal> {
     let me = BrokerId(broker.config.node_id);
-    let view = BrokerView::of(image, me, broker.config.values.as_map());
+    let stored = BrokerView::of(image, me, broker.config.values.as_map());
+    let view = BrokerView {
+        broker: &config::altered::without_security(stored.broker),
+        ..stored
+    };
     match kind {
         ConfigResource::TOPIC => {
             topic_name::validate(name).map_err(|error| (ErrorCode::InvalidTopicException, error.to_string()))?;

@@ -10,10 +10,13 @@ use dohle_protocol::messages::incremental_alter_configs::{
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use super::broker_loggers;
-use crate::config::not_enforced::{self, Given};
+use super::security_configs::{self, Change};
 use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
+
+const SET: i8 = 0;
+const DELETE: i8 = 1;
 
 pub(crate) async fn handle(
     broker: &Arc<BrokerState>,
@@ -42,23 +45,42 @@ pub(crate) async fn handle(
 async fn alter(
     broker: &Arc<BrokerState>,
     ctx: &RequestContext,
-    request: IncrementalAlterConfigsRequest,
+    mut request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let named = request
-        .resources
-        .iter()
-        .map(|resource| (resource.resource_type, resource.resource_name.clone()))
-        .collect();
-    let pairs = request.resources.iter().flat_map(|resource| &resource.configs);
-    let not_enforced = not_enforced::lines(
-        pairs.filter_map(|config| Some((&*config.name, config.value.as_deref()?))),
-        Given::Later,
-    );
-    let outcome = broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await;
-    let response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
-    if response.responses.iter().all(|result| result.error_code == ErrorCode::None.code()) {
-        not_enforced.iter().for_each(|sentence| tracing::warn!("{sentence}"));
+    let (mut named, mut refusals, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+    for mut resource in std::mem::take(&mut request.resources) {
+        let (kind, name) = (resource.resource_type, resource.resource_name.clone());
+        let kept = resource.configs.iter().filter(|it| it.config_operation != DELETE);
+        let changes: Vec<Change> = kept
+            .map(|it| (&*it.name, it.value.as_deref().filter(|_| it.config_operation == SET)))
+            .collect();
+        match security_configs::check(&broker.config, kind, &name, &changes).await {
+            Ok(lines) => {
+                warnings.extend(lines);
+                // They are in force as the file has them, and no other value stays behind.
+                for config in resource
+                    .configs
+                    .iter_mut()
+                    .filter(|it| security_configs::is_of_security(kind, &it.name))
+                {
+                    (config.config_operation, config.value) = (DELETE, None);
+                }
+                request.resources.push(resource);
+                named.push((kind, name));
+            }
+            Err(refusal) => refusals.extend(refused(vec![(kind, name)], &refusal).responses),
+        }
     }
+    let validate_only = request.validate_only;
+    let mut response = IncrementalAlterConfigsResponse::default();
+    if refusals.is_empty() || !named.is_empty() {
+        let outcome = broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await;
+        response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
+    }
+    if !validate_only && response.responses.iter().any(|result| result.error_code == ErrorCode::None.code()) {
+        warnings.iter().for_each(|sentence| tracing::warn!("{sentence}"));
+    }
+    response.responses.extend(refusals);
     response
 }
 

@@ -11,6 +11,7 @@ mod refusals;
 mod rights;
 mod secure;
 mod secure_cluster;
+mod security_settings;
 mod start;
 mod topics;
 mod users;

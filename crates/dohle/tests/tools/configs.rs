@@ -1,6 +1,11 @@
 //! `configs`: what is set, what is not, for topics and brokers.
 
-use crate::harness::Node;
+use dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest;
+use dohle_protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest};
+use dohle_protocol::wire::Encoder;
+use dohle_protocol::{ApiKey, Message};
+
+use crate::harness::{Connection, Node, free_port};
 use crate::tool::at;
 
 #[test]
@@ -101,22 +106,68 @@ fn the_configuration_of_a_broker_and_of_all_brokers() {
 #[test]
 fn what_kafka_changes_at_run_time_is_kept_and_shown() {
     let node = Node::start(&["num.network.threads=5"]);
-    let add = "num.io.threads=16,max.connections.per.ip.overrides=[127.0.0.2:5],ssl.keystore.password=secret";
+    let add = "num.io.threads=16,max.connections.per.ip.overrides=[127.0.0.2:5],cordoned.log.dirs=/data";
     at(&node, &["configs", "--alter", "--broker", "1", "--add-config", add]).quiet();
     let own = at(&node, &["configs", "--describe", "--broker", "1"]).quiet();
     assert!(
         own.contains("  num.io.threads=16 sensitive=false synonyms={DYNAMIC_BROKER_CONFIG:num.io.threads=16}\n"),
         "{own}"
     );
-    assert!(
-        own.contains("  ssl.keystore.password=null sensitive=true ") && !own.contains("secret"),
-        "{own}"
-    );
-    assert!(node.log().contains("NOT ENFORCED: ssl.keystore.password"), "{}", node.log());
+    assert!(node.log().contains("NOT ENFORCED: cordoned.log.dirs"), "{}", node.log());
     let all = at(&node, &["configs", "--describe", "--broker", "1", "--all"]).quiet();
     assert!(all.contains("  num.network.threads=5 "), "{all}");
     let refused = at(&node, &["configs", "--alter", "--broker", "1", "--add-config", "num.io.threads=0"]).failed();
     assert!(refused.contains("it must be a whole number from 1"), "{refused}");
+}
+
+/// As a broker does that hands every alteration on to the controller.
+fn store_for_broker_1(controller_port: u16, key: &str, value: &str) {
+    let config = AlterableConfig {
+        name: key.to_owned(),
+        value: Some(value.to_owned()),
+        ..Default::default()
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![AlterConfigsResource {
+            resource_type: 4,
+            resource_name: "1".to_owned(),
+            configs: vec![config],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let mut body = Encoder::new();
+    request.encode(&mut body, 0).unwrap();
+    let envelope = ForwardToControllerRequest {
+        request_api_key: ApiKey::IncrementalAlterConfigs.code(),
+        body: body.finish().to_bytes(),
+        ..Default::default()
+    };
+    assert_eq!(Connection::open(controller_port).call(0, &envelope).unwrap().error_code, 0);
+}
+
+#[test]
+fn no_setting_of_security_looks_applied_when_it_is_not() {
+    let (mut node, controller) = (Node::prepare(&[]), free_port());
+    node.set(&format!(
+        "listeners=PLAINTEXT://{},CONTROLLER://127.0.0.1:{controller}",
+        node.address()
+    ));
+    node.start_again();
+    let alter = |node: &Node, flag, setting| at(node, &["configs", "--alter", "--broker", "1", flag, setting]);
+    let refused = alter(&node, "--add-config", "ssl.client.auth=required").failed();
+    assert!(refused.contains("Set it in server.properties and restart the node"), "{refused}");
+
+    store_for_broker_1(controller, "ssl.client.auth", "required");
+    node.stop();
+    node.start_again();
+    let all = at(&node, &["configs", "--describe", "--broker", "1", "--all"]).quiet();
+    assert!(all.contains("  ssl.client.auth=none "), "{all}");
+    assert!(node.log().contains("--broker 1 --delete-config ssl.client.auth`"), "{}", node.log());
+    alter(&node, "--delete-config", "ssl.client.auth").quiet();
+    node.stop();
+    node.start_again();
+    assert!(!node.log().contains("NOT ENFORCED"), "{}", node.log());
 }
 
 #[test]

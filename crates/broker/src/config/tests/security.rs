@@ -1,0 +1,127 @@
+//! Which settings of security are named as not enforced, and to what they can be altered.
+
+use super::with;
+use crate::config::altered::{is_of_security, must_be_in_force};
+use crate::config::not_enforced::lines;
+use crate::config::settings::{StaticValues, Values};
+
+/// `settings` have spaces between them.
+fn file(settings: &str) -> Values {
+    let pairs = settings.split_whitespace().map(|pair| pair.split_once('=').unwrap());
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+fn not_enforced(settings: &str) -> String {
+    let file = file(settings);
+    let pairs: Vec<(&str, &str)> = file.iter().map(|(key, value)| (&**key, &**value)).collect();
+    lines(&pairs, &file).join("\n")
+}
+
+#[test]
+fn a_certificate_that_a_listener_with_logins_does_not_ask_for_is_named_with_the_key_that_would() {
+    let map = "listener.security.protocol.map=IN:SSL,OUT:SASL_SSL,CONTROLLER:SASL_SSL";
+    for (listeners, keys) in [
+        ("OUT://:1", "set listener.name.out.ssl.client.auth=required,"),
+        ("IN://:1,OUT://:2", "set listener.name.out.ssl.client.auth=required,"),
+        (
+            "OUT://:1,CONTROLLER://:2",
+            "required and listener.name.controller.ssl.client.auth=required,",
+        ),
+    ] {
+        let said = not_enforced(&format!("{map} listeners={listeners} ssl.client.auth=required"));
+        assert!(said.starts_with("NOT ENFORCED: ssl.client.auth: ") && said.contains(keys), "{said}");
+    }
+    for settings in [
+        "listeners=IN://:1 ssl.client.auth=required",
+        "listeners=OUT://:1 ssl.client.auth=NONE",
+        "listeners=OUT://:1 ssl.client.auth=required listener.name.OUT.ssl.client.auth=required",
+        "listeners=IN://:1,OUT://:2 ssl.client.auth=required listener.name.out.ssl.client.auth=none",
+    ] {
+        assert_eq!(not_enforced(&format!("{map} {settings}")), "", "{settings}");
+    }
+    let only_to_controllers = not_enforced("listener.security.protocol.map=CONTROLLER:SSL ssl.client.auth=required");
+    assert!(only_to_controllers.contains("no listener has the protocol SSL"));
+}
+
+#[test]
+fn a_setting_of_one_listener_is_judged_by_that_listener() {
+    let node = "listeners=PLAINTEXT://:1,SSL://:2,SASL_PLAINTEXT://:3,OUT://:4 \
+                listener.security.protocol.map=OUT:SASL_SSL,SASL_SSL:SASL_SSL,FAR:SSL,CONTROLLER:SSL";
+    for (setting, expected) in [
+        (
+            "plaintext.ssl.client.auth=required",
+            "the protocol PLAINTEXT: its connections are not",
+        ),
+        (
+            "sasl_plaintext.ssl.truststore.location=f",
+            "the protocol SASL_PLAINTEXT: its connections are not",
+        ),
+        ("ssl.sasl.enabled.mechanisms=PLAIN", "SSL has the protocol SSL: nobody logs in"),
+        ("ssl.plain.sasl.jaas.config=x", "nobody logs in"),
+        ("plaintext.connections.max.reauth.ms=5", "nobody logs in"),
+        ("out.plain.ssl.client.auth=required", "write listener.name.out.ssl.client.auth"),
+        ("sasl_ssl.ssl.client.auth=required", "no listener of this name"),
+        ("far.ssl.client.auth=required", "no listener of this name"),
+        ("uot.ssl.client.auth=required", "no listener of this name"),
+        ("far.max.connection.creation.rate=5", ""),
+        ("plaintext.ssl.client.auth=none", ""),
+        ("ssl.ssl.client.auth=required", ""),
+        ("out.ssl.client.auth=required", ""),
+        ("out.plain.sasl.jaas.config=x", ""),
+        ("controller.ssl.keystore.location=f", ""),
+        ("sasl_plaintext.ssl.truststore.location=f sasl.oauthbearer.jwks.endpoint.url=u", ""),
+    ] {
+        let said = not_enforced(&format!("{node} listener.name.{setting}"));
+        assert!(
+            said.contains(expected) && said.is_empty() == expected.is_empty(),
+            "{setting}: {said}"
+        );
+    }
+    let (config, _) = with(&[("listener.name.plaintext.ssl.client.auth", "required")]).unwrap();
+    assert!(config.not_enforced[0].contains("the listener PLAINTEXT has"));
+}
+
+#[test]
+fn a_setting_is_altered_only_to_what_is_in_force() {
+    let settings = "listeners=PLAINTEXT://:1,SSL://:2,SASL_SSL://:3 ssl.keystore.location=all ssl.keystore.password=secret \
+                    listener.name.ssl.ssl.keystore.location=own ssl.client.auth=required sasl.jaas.config=all \
+                    listener.name.sasl_ssl.plain.sasl.jaas.config=own";
+    let values = StaticValues::check(file(settings)).unwrap();
+    for (setting, expected) in [
+        ("ssl.keystore.location=all", ""),
+        ("ssl.keystore.password=secret", ""),
+        ("ssl.keystore.type=pkcs12", ""),
+        ("ssl.enabled.protocols=TLSv1.2, TLSv1.3", ""),
+        ("listener.name.ssl.ssl.keystore.location=own", ""),
+        ("listener.name.SASL_SSL.ssl.keystore.location=all", ""),
+        ("listener.name.ssl.ssl.client.auth=REQUIRED", ""),
+        ("listener.name.sasl_ssl.ssl.client.auth=none", ""),
+        ("listener.name.sasl_ssl.plain.sasl.jaas.config=own", ""),
+        ("listener.name.ssl.ssl.keystore.location=all", "replace the file"),
+        ("ssl.truststore.location=new", "replace the file"),
+        ("ssl.keystore.password=secres", "restart the node."),
+        ("ssl.keystore.password=secret2", "restart the node."),
+        ("ssl.keystore.type=other", "restart the node."),
+        ("ssl.enabled.protocols=TLSv1.3", "restart the node."),
+        ("ssl.client.auth=none", "restart the node."),
+        ("ssl.client.auth=required", "set listener.name.sasl_ssl.ssl.client.auth=required"),
+        ("listener.name.sasl_ssl.ssl.client.auth=required", "restart the node."),
+        ("listener.name.sasl_ssl.plain.sasl.jaas.config=all", "restart the node."),
+        ("listener.name.plaintext.ssl.keystore.location=all", "not encrypted"),
+        ("listener.name.other.ssl.keystore.location=all", "no listener of this name"),
+        ("principal.builder.class=Own", "not acted on"),
+        ("listener.name.ssl.ssl.provider=Own", "not acted on"),
+    ] {
+        let (key, value) = setting.split_once('=').unwrap();
+        assert!(is_of_security(key), "{key}");
+        let said = must_be_in_force(&values, key, Some(value)).err().unwrap_or_default();
+        assert!(
+            said.contains(expected) && said.is_empty() == expected.is_empty(),
+            "{setting}: {said}"
+        );
+        assert!(!said.contains("secre"), "{said}");
+    }
+    for key in ["num.io.threads", "ssl.principal.mapping.rules", "listener.name.ssl.max.connections"] {
+        assert!(!is_of_security(key), "{key}");
+    }
+}
