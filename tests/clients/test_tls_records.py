@@ -14,9 +14,10 @@ from harness.load import eventually
 from harness.node import Node
 
 WAIT_S = 60
+PLAIN_USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="b" password="c" user_b="c";'
 
 
-def with_tls(folder):
+def with_tls(folder, logins=False):
     """A node whose only listener has TLS."""
     authority, node = Authority(folder), Node(folder / "node")
     node.settings = {
@@ -25,6 +26,13 @@ def with_tls(folder):
         "ssl.truststore.location": authority.path,
         "group.initial.rebalance.delay.ms": 0,
     }
+    if logins:
+        node.settings |= {
+            "listeners": f"SASL_SSL://{node.address}",
+            "sasl.enabled.mechanisms": "PLAIN",
+            "sasl.mechanism.inter.broker.protocol": "PLAIN",
+            "sasl.jaas.config": PLAIN_USERS,
+        }
     node.start().authority = authority.path
     return node
 
@@ -91,9 +99,10 @@ def test_openssl_speaks_version_1_2_and_may_not_begin_again(encrypted, tmp_path,
         client.send(b"R\n", then=rb"<<< .*fatal handshake_failure")
 
 
-def test_a_forged_record_ends_the_connection_and_the_log_says_why(tmp_path, request):
+@pytest.mark.parametrize("logins", [False, True], ids=["admitted", "before its login"])
+def test_a_forged_record_ends_the_connection_and_the_log_says_why(tmp_path, request, logins):
     # A node of its own: one that has just complained does not do so again.
-    encrypted = with_tls(tmp_path)
+    encrypted = with_tls(tmp_path, logins)
     request.addfinalizer(encrypted.kill)
     host, port = encrypted.address.split(":")
     context = ssl.create_default_context(cafile=encrypted.authority)

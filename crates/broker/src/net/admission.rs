@@ -28,6 +28,8 @@ use crate::request_context::{ConnectionInfo, Principal};
 pub(super) enum NotAdmitted {
     #[error("the handshake of TLS failed: {0}")]
     Handshake(String),
+    #[error("{0}")]
+    Tls(String),
     #[error("ssl.principal.mapping.rules has no rule for the subject of its certificate")]
     NoRule,
     #[error(transparent)]
@@ -47,7 +49,13 @@ pub(super) enum NotAdmitted {
     #[error("the broker is shutting down")]
     Shutdown,
     #[error(transparent)]
-    Io(#[from] io::Error),
+    Io(io::Error),
+}
+
+impl From<io::Error> for NotAdmitted {
+    fn from(error: io::Error) -> NotAdmitted {
+        dohle_tls::explain(&error).map_or(NotAdmitted::Io(error), |failure| NotAdmitted::Tls(failure.reason))
+    }
 }
 
 impl NotAdmitted {
@@ -55,6 +63,7 @@ impl NotAdmitted {
     pub(super) fn complaint(&self) -> Option<&'static str> {
         match self {
             NotAdmitted::Handshake(_) | NotAdmitted::NoRule => Some("connection closed because it is not secure"),
+            NotAdmitted::Tls(_) => Some("connection closed for an error of TLS"),
             NotAdmitted::Frame(_) | NotAdmitted::Request(_) | NotAdmitted::TooEarly(_) | NotAdmitted::NoRequest => {
                 Some("connection closed for a request that is none")
             }

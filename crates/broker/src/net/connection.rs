@@ -75,9 +75,15 @@ enum Ended {
     #[error("the broker is shutting down")]
     Shutdown,
     #[error(transparent)]
-    Io(#[from] io::Error),
+    Io(io::Error),
     #[error("closed by the client")]
     ByClient,
+}
+
+impl From<io::Error> for Ended {
+    fn from(error: io::Error) -> Ended {
+        dohle_tls::explain(&error).map_or(Ended::Io(error), |failure| Ended::Tls(failure.reason))
+    }
 }
 
 impl From<WriteError> for Ended {
@@ -250,9 +256,7 @@ impl<S: Service> Connection<S> {
                     }
                     Poll::Ready(Err(ReceiveError::Frame(error))) => self.ending = Some(error.into()),
                     Poll::Ready(Err(ReceiveError::GivenUp(given_up))) => return Err(given_up.into()),
-                    Poll::Ready(Err(ReceiveError::Io(error))) => {
-                        return Err(dohle_tls::explain(&error).map_or(Ended::Io(error), |failure| Ended::Tls(failure.reason)));
-                    }
+                    Poll::Ready(Err(ReceiveError::Io(error))) => return Err(error.into()),
                 },
             }
             progress = true;
