@@ -6,6 +6,7 @@ import logging
 import os
 import pathlib
 import re
+import socket
 import subprocess
 import time
 from typing import NamedTuple
@@ -127,7 +128,10 @@ def secure(tmp_path_factory):
     node.token.write_text(provider.token("alice"))
     add_alice(lambda name, *arguments: dohle(name, "--bootstrap-server", node.address, *arguments))
     node.ports = ports
-    yield node
+    # The node waits 30 s for the rest of this hello; other tests run meanwhile.
+    with socket.create_connection(("127.0.0.1", ports["SSL"]), WAIT_S) as node.stalled:
+        node.stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03")
+        yield node
     node.kill()
 
 
@@ -374,3 +378,8 @@ def test_a_password_on_the_command_line_counts_and_is_not_listed(tmp_path, reque
     eventually(lambda: node.runs and "is ready" in node.said())
     listed = pathlib.Path(f"/proc/{node.process.pid}/cmdline").read_text()
     assert listed.endswith("ssl.keystore.password=********\0") and "k-secret" not in listed + node.said()
+
+
+def test_a_handshake_that_stalls_is_ended_and_the_log_says_so(secure):
+    assert secure.stalled.recv(1) == b""
+    eventually(lambda: "has not shown within 30 s who it is" in secure.log_path.read_text())

@@ -2,9 +2,11 @@
 
 import base64
 import hmac
+import os
 import pathlib
 import shutil
 import ssl
+import subprocess
 import time
 
 import pytest
@@ -13,8 +15,8 @@ from confluent_kafka import Producer
 from harness.certificates import Authority
 from harness.cluster import WAIT_S, DohleCluster
 from harness.load import eventually
-from harness.node import dohle
-from harness.ports import free_port
+from harness.node import BINARY, dohle
+from harness.ports import free_port, free_ports
 from harness.secure import SecureCluster, SecureNode
 from harness.stand import Stand
 
@@ -53,6 +55,19 @@ def test_three_nodes_of_one_token_go_on_without_any_of_them(secure):
     for name in ("admin.password", "node.password", "join.token"):
         secret = (first.security / name).read_text().strip()
         assert not any(secret in node.said() for node in secure.nodes), name
+
+
+def test_a_terminal_is_shown_the_block_that_a_client_needs(tmp_path, request):
+    address, (screen, terminal) = f"127.0.0.1:{free_ports(2)}", os.openpty()
+    node = subprocess.Popen([BINARY, "start", "--secure", "--listen", address], cwd=tmp_path, stdin=subprocess.DEVNULL, stdout=terminal)
+    request.addfinalizer(lambda: (node.kill(), node.wait(), os.close(screen)))
+    os.close(terminal)
+    shown = b""
+    while b"The same lines are in" not in shown:
+        shown += os.read(screen, 4096)
+    block = shown.partition(b"file of a client:")[2].partition(b"The same lines are in")[0]
+    (pasted := tmp_path / "client.properties").write_bytes(block)
+    assert "Created" in dohle("topics", "--bootstrap-server", address, "--command-config", str(pasted), "--create", "--topic", "t").stdout
 
 
 def speaks_tls(port):

@@ -25,7 +25,7 @@ fn is_supported(kernel_release: &str) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Gathering {
     /// What the socket was told; 0: any byte wakes.
-    mark: usize,
+    pub(super) mark: usize,
     /// After this every byte of the present request wakes again: a slow sender must not look like a silent one.
     end: Option<Pin<Box<Sleep>>>,
 }

@@ -191,3 +191,60 @@ impl RequestReader {
         Poll::Ready(Ok(()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::future::poll_fn;
+    use std::time::SystemTime;
+
+    use dohle_tls::{Authority, ClientTls, ServerTls, TlsSettings};
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    fn settings(pairs: &[(&str, &str)]) -> TlsSettings {
+        TlsSettings::read(&mut |key| pairs.iter().find(|pair| pair.0 == key).map(|pair| pair.1.to_owned())).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_kernel_gathers_a_large_encrypted_request_and_not_the_next() {
+        let authority = Authority::new(SystemTime::now()).unwrap();
+        let signed = authority
+            .sign(&BTreeSet::from(["localhost".to_owned()]), SystemTime::now())
+            .unwrap();
+        let (key, chain) = signed.split_at(signed.find("-----BEGIN CERTIFICATE").unwrap());
+        let shown = [
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.key", key),
+            ("ssl.keystore.certificate.chain", chain),
+        ];
+        let server = Arc::new(ServerTls::new(settings(&shown)).unwrap());
+        let client = ClientTls::new(settings(&[("ssl.truststore.certificates", authority.certificate())])).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let far = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let dialled = client.connector().connect(dohle_tls::server_name("localhost").unwrap(), far);
+        let (mut far, mut near) = tokio::try_join!(dialled, Stream::accept(listener.accept().await.unwrap().0, &server)).unwrap();
+
+        let mut reader = RequestReader::new(1 << 20, RequestMemory::new(0, 1 << 20));
+        // Reads until it has so much and would wait. Returns the mark that it waits with.
+        let mut mark_at = async |reader: &mut RequestReader, length| {
+            poll_fn(|cx| {
+                while let Poll::Ready(read) = reader.poll_read(&mut near, cx) {
+                    assert!(read.unwrap() > 0);
+                    assert!(matches!(reader.poll_request(cx), Poll::Ready(Ok(_))));
+                }
+                match reader.buffer.len() == length {
+                    true => Poll::Ready(reader.gathering.mark),
+                    false => Poll::Pending,
+                }
+            })
+            .await
+        };
+        far.write_all(&[&1_000_000_i32.to_be_bytes()[..], &[0; 1]].concat()).await.unwrap();
+        assert_eq!(mark_at(&mut reader, 5).await, limits::GATHERED_BYTES_MAX);
+        let rest = async { far.write_all(&vec![0; 999_999]).await.and(far.flush().await).unwrap() };
+        assert_eq!(tokio::join!(mark_at(&mut reader, 0), rest).0, 0);
+    }
+}
