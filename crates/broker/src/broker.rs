@@ -155,7 +155,6 @@ impl Broker {
                 started => break started?,
             }
         };
-        keep_metadata_private(&config, quorum.image().scram().iter().next().is_some());
         let mut node = Broker::assemble(config, quorum, peers);
         let controller = controllers.first().map(BoundListener::reachable);
         node.serve(controllers)?;
@@ -437,7 +436,9 @@ async fn start_quorum(
         peers: Arc::new(peers.clone()),
         controller: controller(config, &**disk)?,
     };
-    Ok(Quorum::start(quorum, Arc::clone(disk)).await?)
+    let quorum = Quorum::start(quorum, Arc::clone(disk)).await?;
+    keep_metadata_private(config, quorum.image().scram().iter().next().is_some());
+    Ok(quorum)
 }
 
 /// What the controller of this node decides with.
