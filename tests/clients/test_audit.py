@@ -1,11 +1,25 @@
-"""The log says who has administered what."""
+"""The log says who has administered what, and who was refused."""
 
 import json
+import re
 
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
+from kafka.admin import KafkaAdminClient, MemberToRemove
 
 from harness.load import Load, create_topic, eventually
 from harness.node import dohle
+
+BY_OPERATOR = r", by client operator at 127\.0\.0\.1:\d+$"
+
+
+def as_operator(node, tmp_path):
+    """The flags of a tool that calls itself `operator`."""
+    (tmp_path / "operator.properties").write_text("client.id=operator\n")
+    return "--bootstrap-server", node.address, "--command-config", str(tmp_path / "operator.properties")
+
+
+def has_line(node, pattern):
+    return re.search(pattern, node.log(), re.MULTILINE)
 
 
 def test_what_was_carried_out_has_a_line_and_nothing_else(make_node, tmp_path):
@@ -37,3 +51,49 @@ def test_what_was_carried_out_has_a_line_and_nothing_else(make_node, tmp_path):
         "features set: transaction.version=1",
     ]
     assert len(acts) == len(expected) and all(map(str.endswith, acts, expected)), acts
+
+
+def test_a_refusal_names_user_client_address_and_right(make_node):
+    node = make_node(authorizer_class_name="org.apache.kafka.metadata.authorizer.StandardAuthorizer").start()
+    Producer({"bootstrap.servers": node.address, "client.id": "till\nforged"}).list_topics("orders", timeout=30)
+    line = "denied: User:ANONYMOUS, client till\\nforged at 127.0.0.1 may not DESCRIBE TOPIC orders, asked for by Metadata"
+    assert line in node.log()
+
+
+def test_a_transaction_that_an_operator_aborts_has_a_line(make_node, tmp_path):
+    node = make_node(transaction_state_log_num_partitions=1).start()
+    create_topic(node.address, "t", 1)
+    producer = Producer({"bootstrap.servers": node.address, "transactional.id": "x"})
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    producer.produce("t", b"committed")
+    producer.commit_transaction(30)
+    producer.begin_transaction()
+    producer.produce("t", b"left open")
+    assert producer.flush(30) == 0
+    dohle("transactions", *as_operator(node, tmp_path), "abort", "--topic", "t", "--partition", "0", "--start-offset", "2")
+    assert has_line(node, r"transaction of producer \d+ aborted: topic t, partitions \[0\]" + BY_OPERATOR), node.log()
+    assert node.log().count("transaction of producer") == 1
+
+
+def test_a_member_that_an_operator_removes_has_a_line(make_node):
+    node = make_node(group_initial_rebalance_delay_ms=0, offsets_topic_num_partitions=1).start()
+    create_topic(node.address, "t", 1)
+    member = Consumer({"bootstrap.servers": node.address, "group.id": "g", "group.instance.id": "one"})
+    member.subscribe(["t"])
+    eventually(lambda: member.poll(0.05) is None and member.assignment())
+    # A static member stays in its group.
+    member.close()
+    admin = KafkaAdminClient(bootstrap_servers=node.address, client_id="operator")
+    admin.remove_group_members("g", [MemberToRemove(group_instance_id=name) for name in ("one", "unknown")])
+    admin.close()
+    assert has_line(node, "member one removed from group g" + BY_OPERATOR), node.log()
+    assert "member unknown" not in node.log()
+
+
+def test_who_silences_the_log_or_ends_its_silence_is_in_it(make_node, tmp_path):
+    node = make_node().start()
+    loggers = ("configs", *as_operator(node, tmp_path), "--alter", "--entity-type", "broker-loggers", "--entity-name", "1")
+    for level in ("WARN", "ERROR", "INFO"):
+        dohle(*loggers, "--add-config", f"root={level}")
+    assert re.findall(r"the log level of root is (\w+) now" + BY_OPERATOR, node.log(), re.MULTILINE) == ["WARN", "ERROR", "INFO"]

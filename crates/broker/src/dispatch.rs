@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dohle_protocol::acl::Operation;
 use dohle_protocol::header::RequestHeader;
 use dohle_protocol::wire::{DecodeError, Decoder};
 use dohle_protocol::{ApiKey, Message, Request, frame, messages};
@@ -309,13 +308,7 @@ fn meter(broker: &BrokerState, ctx: &RequestContext) -> Option<Meter> {
         return None;
     }
     let (connection, client_id) = (&ctx.connection, ctx.client_id.as_deref().unwrap_or_default());
-    let may_be_node = || {
-        broker
-            .rights
-            .judge(ctx.api, ctx)
-            .is_none_or(|judge| judge.sees_cluster(Operation::ClusterAction))
-    };
-    let is_node = peers::is_client_id_of_node(client_id) && may_be_node();
+    let is_node = peers::is_client_id_of_node(client_id) && broker.rights.may_be_node(ctx);
     if is_node {
         broker.quotas.note_node(connection.peer_addr.ip());
     }

@@ -6,6 +6,7 @@ use dohle_protocol::messages::describe_configs::DescribeConfigsResourceResult;
 use dohle_protocol::messages::incremental_alter_configs::AlterableConfig;
 
 use crate::logging::{self, LEVELS, LogLevels, ROOT_LOGGER};
+use crate::request_context::RequestContext;
 
 type Refusal = (ErrorCode, String);
 
@@ -27,7 +28,13 @@ pub(super) fn describe(node_id: i32, name: &str) -> Result<Vec<DescribeConfigsRe
 }
 
 /// All changes, or none.
-pub(super) fn alter(node_id: i32, name: &str, changes: &[AlterableConfig], validate_only: bool) -> Result<(), Refusal> {
+pub(super) fn alter(
+    ctx: &RequestContext,
+    node_id: i32,
+    name: &str,
+    changes: &[AlterableConfig],
+    validate_only: bool,
+) -> Result<(), Refusal> {
     let levels = of_this_node(node_id, name)?;
     for change in changes {
         check(levels, change)?;
@@ -39,11 +46,21 @@ pub(super) fn alter(node_id: i32, name: &str, changes: &[AlterableConfig], valid
         .iter()
         .map(|change| (&*change.name, change.value.as_deref().filter(|_| change.config_operation == SET)))
         .collect();
+    // The change may silence the log, or end its silence.
+    let is_told_before = tracing::enabled!(tracing::Level::WARN);
+    tell(ctx, &changes);
     levels.alter(&changes).map_err(|reason| (ErrorCode::UnknownServerError, reason))?;
-    for (logger, level) in changes {
-        tracing::warn!("the log level of {logger} is {} now", level.unwrap_or("that of the start"));
+    if !is_told_before {
+        tell(ctx, &changes);
     }
     Ok(())
+}
+
+fn tell(ctx: &RequestContext, changes: &[(&str, Option<&str>)]) {
+    for (logger, level) in changes {
+        let level = level.unwrap_or("that of the start");
+        tracing::warn!("the log level of {logger} is {level} now, by {}", ctx.client());
+    }
 }
 
 fn of_this_node(node_id: i32, name: &str) -> Result<&'static LogLevels, Refusal> {
@@ -62,8 +79,10 @@ fn of_this_node(node_id: i32, name: &str) -> Result<&'static LogLevels, Refusal>
 fn check(levels: &LogLevels, change: &AlterableConfig) -> Result<(), Refusal> {
     let logger = &change.name;
     let level = change.value.as_deref().unwrap_or_default();
+    // Other characters would begin another directive of the filter, or another line of the log.
+    let is_name = logger.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     let (code, message) = match change.config_operation {
-        SET | DELETE if !levels.exists(logger) => (ErrorCode::InvalidConfig, format!("Logger {logger} does not exist!")),
+        SET | DELETE if !is_name || !levels.exists(logger) => (ErrorCode::InvalidConfig, format!("Logger {logger} does not exist!")),
         SET if !LEVELS.iter().any(|(name, _)| *name == level) => {
             let valid: Vec<&str> = LEVELS.iter().map(|(name, _)| *name).collect();
             let valid = valid.join(", ");
@@ -102,6 +121,8 @@ mod tests {
         let levels = LogLevels::new("info", Box::new(|_| Ok(())));
         for (change, expected) in [
             (change("kafka.server.KafkaApis", SET, Some("INFO")), "does not exist!"),
+            (change("dohle_broker.a,off,b", SET, Some("INFO")), "does not exist!"),
+            (change("dohle_broker.a\nb", DELETE, None), "does not exist!"),
             (
                 change("root", SET, Some("LOUD")),
                 "Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",

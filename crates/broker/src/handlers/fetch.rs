@@ -75,7 +75,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let mut pass = FetchPass::new(&broker.replica_node, plan, limits, near);
     if !is_follower && broker.rights.are_guarded() {
         let (rights, connection, version) = (Arc::clone(&broker.rights), Arc::clone(&ctx.connection), ctx.api_version);
-        pass.guard(Box::new(move |topic| rights.may_read(&connection, version, topic)));
+        let client_id = ctx.client_id.clone();
+        pass.guard(Box::new(move |topic| {
+            rights.may_read(&connection, client_id.as_deref(), version, topic)
+        }));
     }
     if bytes_min > 1 {
         bytes_min = bytes_min.min(pass.bytes_possible()).max(1);

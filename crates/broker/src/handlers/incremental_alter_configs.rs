@@ -31,9 +31,11 @@ pub(crate) async fn handle(
     } else {
         IncrementalAlterConfigsResponse::default()
     };
-    response
-        .responses
-        .extend(loggers.into_iter().map(|resource| alter_loggers(broker, resource, validate_only)));
+    response.responses.extend(
+        loggers
+            .into_iter()
+            .map(|resource| alter_loggers(broker, ctx, resource, validate_only)),
+    );
     broker.metrics.errors(
         ApiKey::IncrementalAlterConfigs,
         response.responses.iter().map(|result| result.error_code),
@@ -84,8 +86,19 @@ async fn alter(
     response
 }
 
-fn alter_loggers(broker: &BrokerState, resource: AlterConfigsResource, validate_only: bool) -> AlterConfigsResourceResponse {
-    let altered = broker_loggers::alter(broker.config.node_id, &resource.resource_name, &resource.configs, validate_only);
+fn alter_loggers(
+    broker: &BrokerState,
+    ctx: &RequestContext,
+    resource: AlterConfigsResource,
+    validate_only: bool,
+) -> AlterConfigsResourceResponse {
+    let altered = broker_loggers::alter(
+        ctx,
+        broker.config.node_id,
+        &resource.resource_name,
+        &resource.configs,
+        validate_only,
+    );
     let (code, message) = altered.map_or_else(|(code, message)| (code, Some(message)), |()| (ErrorCode::None, None));
     AlterConfigsResourceResponse {
         resource_type: resource.resource_type,

@@ -7,6 +7,7 @@ use dohle_protocol::ApiKey;
 use dohle_protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
 
 use crate::coordinator::client;
+use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -22,6 +23,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             ..LeaveGroupResponse::default()
         },
     };
+    // Members that go by themselves know their ids. Operators name static members by their instances alone.
+    for member in response.members.iter().filter(|member| member.member_id.is_empty()) {
+        let name = member.group_instance_id.as_deref().unwrap_or_default();
+        audit::done(ctx, member.error_code, format_args!("member {name} removed from group {group}"));
+    }
     let of_members = response.members.iter().map(|member| member.error_code);
     broker.metrics.errors(ApiKey::LeaveGroup, of_members.chain([response.error_code]));
     response

@@ -11,8 +11,9 @@ use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_replication::Marker;
 
 use crate::answer::Answer;
-use crate::cluster::elsewhere;
+use crate::cluster::{elsewhere, peers};
 use crate::coordinator::transaction_markers::{self, EndedTransaction};
+use crate::handlers::audit;
 use crate::replica::cell::TransactionEnd;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
@@ -47,10 +48,10 @@ pub(crate) async fn handle(
         }
     };
     let mut markers = Vec::with_capacity(ended.len());
-    for EndedTransaction { end, partitions } in ended {
-        let topics = partitions.into_iter().map(|(name, indexes)| WritableTxnMarkerTopicResult {
-            partitions: indexes.into_iter().map(|index| outcome_of(&name, index)).collect(),
-            name,
+    for EndedTransaction { end, partitions } in &ended {
+        let topics = partitions.iter().map(|(name, indexes)| WritableTxnMarkerTopicResult {
+            partitions: indexes.iter().map(|index| outcome_of(name, *index)).collect(),
+            name: name.clone(),
             ..WritableTxnMarkerTopicResult::default()
         });
         markers.push(WritableTxnMarkerResult {
@@ -59,11 +60,26 @@ pub(crate) async fn handle(
             ..WritableTxnMarkerResult::default()
         });
     }
+    let is_node = ctx.client_id.as_deref().is_some_and(peers::is_client_id_of_node) && broker.rights.may_be_node(ctx);
+    if !is_node {
+        tell(ctx, &ended, &markers);
+    }
     WriteTxnMarkersResponse {
         markers,
         ..WriteTxnMarkersResponse::default()
     }
     .into()
+}
+
+/// A marker that no coordinator has sent is an administrative act.
+fn tell(ctx: &RequestContext, ended: &[EndedTransaction], results: &[WritableTxnMarkerResult]) {
+    for (transaction, result) in ended.iter().zip(results) {
+        let (producer, how) = (result.producer_id, if transaction.end.committed { "committed" } else { "aborted" });
+        for topic in &result.topics {
+            let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
+            audit::done_in(ctx, format_args!("transaction of producer {producer} {how}"), &topic.name, outcomes);
+        }
+    }
 }
 
 fn ended(marker: WritableTxnMarker, connection: u64) -> EndedTransaction {

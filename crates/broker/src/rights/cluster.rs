@@ -90,9 +90,16 @@ whole! {
     ClusterAction: PeerRpcRequest => PeerRpcResponse {};
 }
 
-/// Everybody may know where the nodes are.
+/// Everybody may know where the brokers are. Controllers tell only those who may alter the cluster (KIP-919).
 impl Guarded for DescribeClusterRequest {
-    fn judge(&mut self, _judge: &Judge<'_>) -> Verdict<DescribeClusterResponse> {
+    fn judge(&mut self, judge: &Judge<'_>) -> Verdict<DescribeClusterResponse> {
+        if judge.is_at_controller && !judge.may_cluster(Alter) {
+            return Verdict::Refused(DescribeClusterResponse {
+                error_code: REFUSED.code(),
+                error_message: Some(REFUSED.message().to_owned()),
+                ..DescribeClusterResponse::default()
+            });
+        }
         if !self.include_cluster_authorized_operations {
             return Verdict::Allowed;
         }

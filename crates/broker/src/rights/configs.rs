@@ -18,6 +18,9 @@ fn why_not(judge: &Judge<'_>, operation: Operation, (kind, name): (i8, &str)) ->
         Kind::GROUP => (ResourceType::Group, name),
         _ => (ResourceType::Cluster, CLUSTER_NAME),
     };
+    // As in Kafka, the levels of a controller's log are altered only with the right of nodes.
+    let is_for_nodes = judge.is_at_controller && kind == Kind::BROKER_LOGGER && operation == Operation::AlterConfigs;
+    let operation = if is_for_nodes { Operation::ClusterAction } else { operation };
     (!judge.may(operation, resource_type, name)).then(|| refusal(resource_type))
 }
 

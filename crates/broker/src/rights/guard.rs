@@ -92,10 +92,22 @@ impl Rights {
 
     /// `None`: the client may do everything.
     pub(crate) fn judge<'a>(&'a self, api: ApiKey, ctx: &'a RequestContext) -> Option<Judge<'a>> {
-        self.judge_connection(api, ctx.api_version, &ctx.connection)
+        self.judge_connection(api, ctx.api_version, &ctx.connection, ctx.client_id.as_deref())
     }
 
-    fn judge_connection<'a>(&'a self, api: ApiKey, api_version: i16, connection: &'a ConnectionInfo) -> Option<Judge<'a>> {
+    /// Whether a client that calls itself a node is to be believed.
+    pub(crate) fn may_be_node(&self, ctx: &RequestContext) -> bool {
+        let has_right = |judge: Judge<'_>| judge.sees_cluster(Operation::ClusterAction);
+        self.judge(ctx.api, ctx).is_none_or(has_right)
+    }
+
+    fn judge_connection<'a>(
+        &'a self,
+        api: ApiKey,
+        api_version: i16,
+        connection: &'a ConnectionInfo,
+        client_id: Option<&'a str>,
+    ) -> Option<Judge<'a>> {
         let guard = self.0.as_ref()?;
         Some(Judge {
             guard,
@@ -103,6 +115,8 @@ impl Rights {
                 principal: connection.principal.as_str(),
                 address: connection.peer_addr.ip(),
             },
+            client_id: client_id.unwrap_or_default(),
+            is_at_controller: connection.listener.is_controller,
             known: Some(&connection.rights),
             api,
             api_version,
@@ -110,8 +124,8 @@ impl Rights {
     }
 
     /// Whether a consumer may read a topic of its session.
-    pub(crate) fn may_read(&self, connection: &ConnectionInfo, api_version: i16, topic: &TopicRef) -> bool {
-        let judge = self.judge_connection(ApiKey::Fetch, api_version, connection);
+    pub(crate) fn may_read(&self, connection: &ConnectionInfo, client_id: Option<&str>, api_version: i16, topic: &TopicRef) -> bool {
+        let judge = self.judge_connection(ApiKey::Fetch, api_version, connection, client_id);
         judge.is_none_or(|judge| match topic {
             TopicRef::Name(name) => judge.may_topic(Operation::Read, name, Uuid::nil()),
             TopicRef::Id(id) => judge.may_topic(Operation::Read, "", id.0),
@@ -127,6 +141,8 @@ impl Rights {
                 principal: client.principal.as_str(),
                 address: client.ip(),
             },
+            client_id: &client.client_id,
+            is_at_controller: false,
             known: None,
             api,
             api_version,
@@ -169,12 +185,15 @@ impl Guard {
     }
 
     /// One line for each refusal, as long as they are few.
-    pub(super) fn tell(&self, asker: Asker<'_>, api: ApiKey, (operation, resource_type, name): (Operation, ResourceType, &str)) {
+    pub(super) fn tell(&self, judge: &Judge<'_>, (operation, resource_type, name): (Operation, ResourceType, &str)) {
+        let (asker, api) = (judge.asker, judge.api);
         self.metrics.error(api, refusal(resource_type));
         if self.complaints.deserves_a_line("denied by the rules about rights", asker.address) {
             let (principal, name) = (asker.principal.escape_debug(), name.escape_debug());
-            let address = asker.address.to_canonical();
-            tracing::warn!("denied: {principal} at {address} may not {operation} {resource_type} {name}, asked for by {api}");
+            let (client_id, address) = (judge.client_id.escape_debug(), asker.address.to_canonical());
+            tracing::warn!(
+                "denied: {principal}, client {client_id} at {address} may not {operation} {resource_type} {name}, asked for by {api}"
+            );
         }
     }
 }

@@ -15,6 +15,10 @@ use crate::request_context::KnownRights;
 pub(crate) struct Judge<'a> {
     pub(super) guard: &'a Guard,
     pub(super) asker: Asker<'a>,
+    /// For the log only: clients choose it.
+    pub(super) client_id: &'a str,
+    /// The client has come by a listener of the controller.
+    pub(super) is_at_controller: bool,
     /// What was found out before by the same connection.
     pub(super) known: Option<&'a KnownRights>,
     pub(super) api: ApiKey,
@@ -45,7 +49,7 @@ impl Judge<'_> {
     pub(crate) fn may(&self, operation: Operation, resource_type: ResourceType, name: &str) -> bool {
         let may = self.sees(operation, resource_type, name);
         if !may {
-            self.guard.tell(self.asker, self.api, (operation, resource_type, name));
+            self.guard.tell(self, (operation, resource_type, name));
         }
         may
     }
