@@ -2,7 +2,11 @@
 
 mod certificates;
 mod configs;
+mod guarded;
+mod guarded_cluster;
+mod hidden;
 mod metadata;
+mod needed_rights;
 mod node;
 #[path = "../../../dohle/tests/harness/ports.rs"]
 mod ports;

@@ -64,8 +64,9 @@ impl Client {
 
     /// Sends bytes behind their length, and returns those of the answer.
     pub(crate) async fn exchange(&mut self, bytes: &[u8]) -> Vec<u8> {
-        self.stream.write_i32(i32::try_from(bytes.len()).unwrap()).await.unwrap();
-        self.stream.write_all(bytes).await.unwrap();
+        // In one piece: a second would wait for the acknowledgement of the first.
+        let length = i32::try_from(bytes.len()).unwrap().to_be_bytes();
+        self.stream.write_all(&[&length[..], bytes].concat()).await.unwrap();
         let mut answer = vec![0; usize::try_from(self.stream.read_i32().await.unwrap()).unwrap()];
         self.stream.read_exact(&mut answer).await.unwrap();
         answer

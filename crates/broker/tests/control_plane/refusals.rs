@@ -1,24 +1,31 @@
-//! One request of each kind, and the error that a client without rights gets for it.
+//! Requests of each kind, with the rights that they need in Apache Kafka 4. `needed_rights.rs` sends them.
 
-use std::collections::BTreeSet;
-
+use dohle_protocol::ErrorCode;
+use dohle_protocol::acl::Operation::{
+    self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
+};
 use dohle_protocol::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use dohle_protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use dohle_protocol::messages::add_raft_voter::AddRaftVoterRequest;
+use dohle_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, QuotaAlteration};
 use dohle_protocol::messages::alter_configs::{self, AlterConfigsRequest};
+use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use dohle_protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
 use dohle_protocol::messages::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialDeletion};
+use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
 use dohle_protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use dohle_protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use dohle_protocol::messages::delete_groups::DeleteGroupsRequest;
 use dohle_protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use dohle_protocol::messages::delete_topics::DeleteTopicsRequest;
+use dohle_protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use dohle_protocol::messages::describe_acls::DescribeAclsRequest;
 use dohle_protocol::messages::describe_client_quotas::DescribeClientQuotasRequest;
+use dohle_protocol::messages::describe_cluster::DescribeClusterRequest;
 use dohle_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use dohle_protocol::messages::describe_groups::DescribeGroupsRequest;
 use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
@@ -27,10 +34,11 @@ use dohle_protocol::messages::describe_quorum::DescribeQuorumRequest;
 use dohle_protocol::messages::describe_topic_partitions::{self, DescribeTopicPartitionsRequest};
 use dohle_protocol::messages::describe_transactions::DescribeTransactionsRequest;
 use dohle_protocol::messages::describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
-use dohle_protocol::messages::elect_leaders::ElectLeadersRequest;
+use dohle_protocol::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use dohle_protocol::messages::end_txn::EndTxnRequest;
-use dohle_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use dohle_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
 use dohle_protocol::messages::find_coordinator::FindCoordinatorRequest;
+use dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest;
 use dohle_protocol::messages::heartbeat::HeartbeatRequest;
 use dohle_protocol::messages::incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
 use dohle_protocol::messages::init_producer_id::InitProducerIdRequest;
@@ -39,11 +47,15 @@ use dohle_protocol::messages::leave_group::LeaveGroupRequest;
 use dohle_protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use dohle_protocol::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
+use dohle_protocol::messages::look_for_clients::LookForClientsRequest;
 use dohle_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use dohle_protocol::messages::offset_delete::OffsetDeleteRequest;
-use dohle_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
+use dohle_protocol::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
 use dohle_protocol::messages::offset_for_leader_epoch::{OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic};
+use dohle_protocol::messages::peer_rpc::PeerRpcRequest;
 use dohle_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use dohle_protocol::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use dohle_protocol::messages::sync_group::SyncGroupRequest;
@@ -51,230 +63,358 @@ use dohle_protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOff
 use dohle_protocol::messages::unregister_broker::UnregisterBrokerRequest;
 use dohle_protocol::messages::update_features::UpdateFeaturesRequest;
 use dohle_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
-use dohle_protocol::{ApiKey, ErrorCode, Request};
+use dohle_protocol::node_report::{NodeQuestion, attach};
+use dohle_protocol::wire::TaggedFields;
+use uuid::Uuid;
 
-use crate::node::Client;
+use crate::guarded::{Right, with};
+use crate::needed_rights::{Need, Row};
 
-const TOPIC: ErrorCode = ErrorCode::TopicAuthorizationFailed;
-const GROUP: ErrorCode = ErrorCode::GroupAuthorizationFailed;
-const CLUSTER: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
-const TRANSACTIONAL_ID: ErrorCode = ErrorCode::TransactionalIdAuthorizationFailed;
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const BROKER_LOGGER: i8 = 8;
+const GROUP: i8 = 32;
 
-fn key<R: Request>(_: &R) -> ApiKey {
-    R::KEY
+/// Each request with its versions, the error in its response, and all that it needs, in the order in which that is asked about.
+macro_rules! rows {
+    ($($request:ident { $($field:ident: $value:expr),* } in $versions:expr => |$response:ident| $code:expr, [$($need:expr),+];)*) => {
+        vec![$(Row::new($request { $($field: $value,)* ..$request::default() }, $versions, move |$response| $code, vec![$($need),+])),*]
+    };
 }
 
-fn newest<R: Request>(_: &R) -> i16 {
-    *R::KEY.valid_versions().end()
+fn topic(name: &'static str, operation: Operation) -> Need {
+    Need::of(Right::topic(name, operation))
 }
 
-/// Each request with the error in its response, and the newest version in which topics have names.
-macro_rules! refused {
-    ($client:ident; $($request:ident { $($field:ident: $value:expr),* } in $version:expr => |$response:ident| $code:expr, $error:expr;)*) => {{
-        let mut tried = BTreeSet::new();
-        $({
-            let request = $request { $($field: $value,)* ..$request::default() };
-            let version = newest(&request).min($version);
-            let $response = $client.call(version, &request).await;
-            assert_eq!(ErrorCode::from_code($code), $error, "{}", key(&request));
-            tried.insert(key(&request));
-        })*
-        tried
-    }};
+fn t(operation: Operation) -> Need {
+    topic("t", operation)
 }
 
-/// All that is about topic `t`, group `g` and transactional id `x`.
-pub(crate) async fn ask_for_everything(client: &mut Client) -> BTreeSet<ApiKey> {
-    let mut tried = about_records(client).await;
-    tried.extend(about_topics(client).await);
-    tried.extend(about_groups(client).await);
-    tried.extend(about_transactions(client).await);
-    tried.extend(about_the_cluster(client).await);
-    tried
+fn g(operation: Operation) -> Need {
+    Need::of(Right::group("g", operation))
 }
 
-fn t() -> String {
-    "t".to_owned()
+fn x(operation: Operation) -> Need {
+    Need::of(Right::transactional_id("x", operation))
 }
 
-async fn about_records(client: &mut Client) -> BTreeSet<ApiKey> {
-    let written = TopicProduceData {
-        name: t(),
-        partition_data: vec![PartitionProduceData::default()],
-        ..TopicProduceData::default()
+fn cluster(operation: Operation) -> Need {
+    Need::of(Right::cluster(operation))
+}
+
+/// The error of the whole response, or else that of its first part.
+fn or_part(code: i16, part: impl FnOnce() -> i16) -> i16 {
+    if code == 0 { part() } else { code }
+}
+
+/// What needs the same at every listener that serves it. There are the topics `t`, `old` and `older`; these are the ids of the first and the
+/// last. Versions that name topics by id leave out the name, and the others the id.
+pub(crate) fn everywhere(t_id: Uuid, older_id: Uuid) -> Vec<Row> {
+    let parts = [
+        about_records(t_id),
+        about_logs(),
+        about_topics(t_id, older_id),
+        about_configurations(),
+        about_groups(),
+        about_offsets(t_id),
+        about_transactions(t_id),
+        about_the_cluster(),
+        between_nodes(),
+    ];
+    parts.into_iter().flatten().collect()
+}
+
+fn loggers() -> Vec<incremental_alter_configs::AlterConfigsResource> {
+    vec![with!(incremental_alter_configs::AlterConfigsResource {
+        resource_type: BROKER_LOGGER,
+        resource_name: "1".into()
+    })]
+}
+
+pub(crate) fn at_brokers() -> Vec<Row> {
+    // It has no error: whoever may not ask is told that all are there.
+    let as_code = |is_there| {
+        if is_there {
+            ErrorCode::ClusterAuthorizationFailed.code()
+        } else {
+            0
+        }
     };
-    let read = FetchTopic {
-        topic: t(),
-        partitions: vec![FetchPartition::default()],
-        ..FetchTopic::default()
-    };
-    let listed = ListOffsetsTopic {
-        name: t(),
-        partitions: vec![ListOffsetsPartition::default()],
-        ..ListOffsetsTopic::default()
-    };
-    let epoch = OffsetForLeaderTopic {
-        topic: t(),
-        partitions: vec![OffsetForLeaderPartition::default()],
-        ..OffsetForLeaderTopic::default()
-    };
-    let deleted = DeleteRecordsTopic {
-        name: t(),
-        partitions: vec![DeleteRecordsPartition::default()],
-        ..DeleteRecordsTopic::default()
-    };
-    let described = describe_producers::TopicRequest {
-        name: t(),
-        partition_indexes: vec![0],
-        ..describe_producers::TopicRequest::default()
-    };
-    refused! { client;
-        ProduceRequest { acks: 1, topic_data: vec![written] } in 12 => |it| it.responses[0].partition_responses[0].error_code, TOPIC;
-        FetchRequest { topics: vec![read] } in 12 => |it| it.responses[0].partitions[0].error_code, TOPIC;
-        ListOffsetsRequest { topics: vec![listed] } in 99 => |it| it.topics[0].partitions[0].error_code, TOPIC;
-        OffsetForLeaderEpochRequest { topics: vec![epoch] } in 99 => |it| it.topics[0].partitions[0].error_code, TOPIC;
-        DeleteRecordsRequest { topics: vec![deleted] } in 99 => |it| it.topics[0].partitions[0].error_code, TOPIC;
-        DescribeProducersRequest { topics: vec![described] } in 99 => |it| it.topics[0].partitions[0].error_code, TOPIC;
+    rows! {
+        IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(AlterConfigs)];
+        LookForClientsRequest { clients: vec!["gone".into()] } in .. => |it| as_code(it.are_connected[0]), [cluster(ClusterAction)];
     }
 }
 
-async fn about_topics(client: &mut Client) -> BTreeSet<ApiKey> {
-    let known = MetadataRequestTopic {
-        name: Some(t()),
-        ..MetadataRequestTopic::default()
+pub(crate) fn at_controllers() -> Vec<Row> {
+    rows! {
+        IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(ClusterAction)];
+        DescribeClusterRequest { endpoint_type: 2 } in 1.. => |it| it.error_code, [cluster(Alter)];
+        ForwardToControllerRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
+        PeerRpcRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
+    }
+}
+
+fn between_nodes() -> Vec<Row> {
+    let mut question = TaggedFields::default();
+    attach(&NodeQuestion::default(), &mut question).unwrap();
+    rows! {
+        AllocateProducerIdsRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
+        AlterPartitionRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
+        BrokerHeartbeatRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
+        BrokerRegistrationRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
+        AddPartitionsToTxnRequest {} in 4.. => |it| it.error_code, [cluster(ClusterAction)];
+        // Not Kafka's: a broker collects the reports of controllers.
+        DescribeQuorumRequest { unknown_tagged_fields: question } in .. => |it| it.error_code,
+            [cluster(Describe).or(cluster(ClusterAction))];
+    }
+}
+
+fn about_records(t_id: Uuid) -> Vec<Row> {
+    let partition_data = || vec![PartitionProduceData::default()];
+    let written = || {
+        vec![with!(TopicProduceData {
+            name: "t".into(),
+            topic_id: t_id,
+            partition_data: partition_data()
+        })]
     };
-    let paged = describe_topic_partitions::TopicRequest {
-        name: t(),
-        ..describe_topic_partitions::TopicRequest::default()
+    let read = || {
+        vec![with!(FetchTopic {
+            topic: "t".into(),
+            topic_id: t_id,
+            partitions: vec![FetchPartition::default()]
+        })]
     };
-    let new = CreatableTopic {
-        name: "new".to_owned(),
+    let of_followers = || cluster(ClusterAction).told_as(ErrorCode::TopicAuthorizationFailed);
+    rows! {
+        ProduceRequest { acks: 1, topic_data: written() } in .. => |it| it.responses[0].partition_responses[0].error_code, [t(Write)];
+        ProduceRequest { acks: -1, transactional_id: Some("x".into()), topic_data: written() } in ..
+            => |it| it.responses[0].partition_responses[0].error_code, [x(Write), t(Write)];
+        FetchRequest { topics: read() } in .. => |it| it.responses[0].partitions[0].error_code, [t(Read)];
+        // The id with which tools look at a replica makes nobody a follower.
+        FetchRequest { replica_id: -2, topics: read() } in ..=14 => |it| it.responses[0].partitions[0].error_code, [t(Read)];
+        FetchRequest { replica_id: 0, topics: read() } in ..=14 => |it| it.responses[0].partitions[0].error_code, [of_followers()];
+        FetchRequest { replica_state: with!(ReplicaState { replica_id: 0 }), topics: read() } in 15..
+            => |it| it.responses[0].partitions[0].error_code, [of_followers()];
+    }
+}
+
+fn about_logs() -> Vec<Row> {
+    let listed = || {
+        vec![with!(ListOffsetsTopic {
+            name: "t".into(),
+            partitions: vec![ListOffsetsPartition::default()]
+        })]
+    };
+    let epoch = with!(OffsetForLeaderTopic {
+        topic: "t".into(),
+        partitions: vec![OffsetForLeaderPartition::default()]
+    });
+    let deleted = with!(DeleteRecordsTopic {
+        name: "t".into(),
+        partitions: vec![DeleteRecordsPartition::default()]
+    });
+    let described = with!(describe_producers::TopicRequest {
+        name: "t".into(),
+        partition_indexes: vec![0]
+    });
+    rows! {
+        ListOffsetsRequest { replica_id: -1, topics: listed() } in .. => |it| it.topics[0].partitions[0].error_code, [t(Describe)];
+        // Kafka's followers need Describe for it.
+        ListOffsetsRequest { replica_id: 2, topics: listed() } in .. => |it| it.topics[0].partitions[0].error_code,
+            [t(Describe).or(cluster(ClusterAction))];
+        OffsetForLeaderEpochRequest { topics: vec![epoch] } in .. => |it| it.topics[0].partitions[0].error_code,
+            [t(Describe).or(cluster(ClusterAction))];
+        DeleteRecordsRequest { topics: vec![deleted] } in .. => |it| it.topics[0].partitions[0].error_code, [t(Delete)];
+        DescribeProducersRequest { topics: vec![described] } in .. => |it| it.topics[0].partitions[0].error_code, [t(Read)];
+    }
+}
+
+fn about_topics(t_id: Uuid, older_id: Uuid) -> Vec<Row> {
+    let named = |name: &str| Some(vec![with!(MetadataRequestTopic { name: Some(name.into()) })]);
+    let by_id = with!(MetadataRequestTopic {
+        name: None,
+        topic_id: t_id
+    });
+    let paged = with!(describe_topic_partitions::TopicRequest { name: "t".into() });
+    let new = with!(CreatableTopic {
+        name: "new".into(),
         num_partitions: 1,
-        replication_factor: 1,
-        ..CreatableTopic::default()
-    };
-    let grown = CreatePartitionsTopic {
-        name: t(),
-        count: 5,
-        ..CreatePartitionsTopic::default()
-    };
-    let described = DescribeConfigsResource {
-        resource_type: 2,
-        resource_name: t(),
-        ..DescribeConfigsResource::default()
-    };
-    let replaced = alter_configs::AlterConfigsResource {
-        resource_type: 2,
-        resource_name: t(),
-        ..alter_configs::AlterConfigsResource::default()
-    };
-    let altered = incremental_alter_configs::AlterConfigsResource {
-        resource_type: 4,
-        ..incremental_alter_configs::AlterConfigsResource::default()
-    };
-    refused! { client;
-        MetadataRequest { topics: Some(vec![known]) } in 99 => |it| it.topics[0].error_code, TOPIC;
-        DescribeTopicPartitionsRequest { topics: vec![paged] } in 99 => |it| it.topics[0].error_code, TOPIC;
-        CreateTopicsRequest { topics: vec![new] } in 99 => |it| it.topics[0].error_code, TOPIC;
-        DeleteTopicsRequest { topic_names: vec![t()] } in 5 => |it| it.responses[0].error_code, TOPIC;
-        CreatePartitionsRequest { topics: vec![grown] } in 99 => |it| it.results[0].error_code, TOPIC;
-        DescribeConfigsRequest { resources: vec![described] } in 99 => |it| it.results[0].error_code, TOPIC;
-        AlterConfigsRequest { resources: vec![replaced] } in 99 => |it| it.responses[0].error_code, TOPIC;
-        IncrementalAlterConfigsRequest { resources: vec![altered] } in 99 => |it| it.responses[0].error_code, CLUSTER;
+        replication_factor: 1
+    });
+    let older = with!(DeleteTopicState {
+        name: None,
+        topic_id: older_id
+    });
+    let grown = with!(CreatePartitionsTopic {
+        name: "t".into(),
+        count: 2
+    });
+    rows! {
+        MetadataRequest { topics: named("t") } in .. => |it| it.topics[0].error_code, [t(Describe)];
+        MetadataRequest { topics: Some(vec![by_id]) } in 12.. => |it| it.topics[0].error_code, [t(Describe)];
+        // Two topics: once there is one, nobody is asked whether it may be created.
+        MetadataRequest { topics: named("a"), allow_auto_topic_creation: true } in .. => |it| it.topics[0].error_code,
+            [topic("a", Describe), topic("a", Create).or(cluster(Create))];
+        MetadataRequest { topics: named("b"), allow_auto_topic_creation: true } in .. => |it| it.topics[0].error_code,
+            [topic("b", Describe), cluster(Create).or(topic("b", Create)).told_as(ErrorCode::TopicAuthorizationFailed)];
+        DescribeTopicPartitionsRequest { topics: vec![paged] } in .. => |it| it.topics[0].error_code, [t(Describe)];
+        CreateTopicsRequest { topics: vec![new] } in .. => |it| it.topics[0].error_code, [topic("new", Create).or(cluster(Create))];
+        DeleteTopicsRequest { topic_names: vec!["old".into()] } in ..=5 => |it| it.responses[0].error_code,
+            [topic("old", Delete).or(cluster(Delete))];
+        DeleteTopicsRequest { topics: vec![older] } in 6.. => |it| it.responses[0].error_code,
+            [topic("older", Delete).or(cluster(Delete))];
+        CreatePartitionsRequest { topics: vec![grown] } in .. => |it| it.results[0].error_code, [t(Alter)];
     }
 }
 
-async fn about_groups(client: &mut Client) -> BTreeSet<ApiKey> {
-    let g = || "g".to_owned();
-    let committed = OffsetCommitRequestTopic {
-        name: t(),
-        partitions: vec![OffsetCommitRequestPartition::default()],
-        ..OffsetCommitRequestTopic::default()
+fn about_configurations() -> Vec<Row> {
+    let of = |kind: i8, name: &str, need: fn(Operation) -> Need| {
+        let described = with!(DescribeConfigsResource {
+            resource_type: kind,
+            resource_name: name.into()
+        });
+        let replaced = with!(alter_configs::AlterConfigsResource {
+            resource_type: kind,
+            resource_name: name.into()
+        });
+        let altered = with!(incremental_alter_configs::AlterConfigsResource {
+            resource_type: kind,
+            resource_name: name.into()
+        });
+        rows! {
+            DescribeConfigsRequest { resources: vec![described] } in .. => |it| it.results[0].error_code, [need(DescribeConfigs)];
+            AlterConfigsRequest { resources: vec![replaced] } in .. => |it| it.responses[0].error_code, [need(AlterConfigs)];
+            IncrementalAlterConfigsRequest { resources: vec![altered] } in .. => |it| it.responses[0].error_code, [need(AlterConfigs)];
+        }
     };
-    let fetched = OffsetFetchRequestGroup {
-        group_id: g(),
-        ..OffsetFetchRequestGroup::default()
-    };
-    refused! { client;
-        FindCoordinatorRequest { coordinator_keys: vec![g()] } in 99 => |it| it.coordinators[0].error_code, GROUP;
-        JoinGroupRequest { group_id: g() } in 99 => |it| it.error_code, GROUP;
-        SyncGroupRequest { group_id: g() } in 99 => |it| it.error_code, GROUP;
-        HeartbeatRequest { group_id: g() } in 99 => |it| it.error_code, GROUP;
-        LeaveGroupRequest { group_id: g() } in 99 => |it| it.error_code, GROUP;
-        OffsetCommitRequest { group_id: g(), topics: vec![committed] } in 9 => |it| it.topics[0].partitions[0].error_code, GROUP;
-        OffsetFetchRequest { groups: vec![fetched] } in 99 => |it| it.groups[0].error_code, GROUP;
-        OffsetDeleteRequest { group_id: g() } in 99 => |it| it.error_code, GROUP;
-        DescribeGroupsRequest { groups: vec![g()] } in 99 => |it| it.groups[0].error_code, GROUP;
-        DeleteGroupsRequest { groups_names: vec![g()] } in 99 => |it| it.results[0].error_code, GROUP;
+    let parts = [of(TOPIC, "t", t), of(GROUP, "g", g), of(BROKER, "", cluster)];
+    parts.into_iter().flatten().collect()
+}
+
+fn about_groups() -> Vec<Row> {
+    rows! {
+        FindCoordinatorRequest { key: "g".into() } in ..=3 => |it| it.error_code, [g(Describe)];
+        FindCoordinatorRequest { coordinator_keys: vec!["g".into()] } in 4.. => |it| it.coordinators[0].error_code, [g(Describe)];
+        JoinGroupRequest { group_id: "g".into() } in .. => |it| it.error_code, [g(Read)];
+        SyncGroupRequest { group_id: "g".into() } in .. => |it| it.error_code, [g(Read)];
+        HeartbeatRequest { group_id: "g".into() } in .. => |it| it.error_code, [g(Read)];
+        LeaveGroupRequest { group_id: "g".into() } in .. => |it| it.error_code, [g(Read)];
+        DescribeGroupsRequest { groups: vec!["g".into()] } in .. => |it| it.groups[0].error_code, [g(Describe)];
+        DeleteGroupsRequest { groups_names: vec!["g".into()] } in .. => |it| it.results[0].error_code, [g(Delete)];
     }
 }
 
-async fn about_transactions(client: &mut Client) -> BTreeSet<ApiKey> {
-    let x = || "x".to_owned();
-    let added = AddPartitionsToTxnTopic {
-        name: t(),
-        partitions: vec![0],
-        ..AddPartitionsToTxnTopic::default()
-    };
-    let committed = TxnOffsetCommitRequestTopic {
-        name: t(),
-        partitions: vec![TxnOffsetCommitRequestPartition::default()],
-        ..TxnOffsetCommitRequestTopic::default()
-    };
-    let marker = WritableTxnMarker {
-        topics: vec![WritableTxnMarkerTopic {
-            name: t(),
-            partition_indexes: vec![0],
-            ..WritableTxnMarkerTopic::default()
-        }],
-        ..WritableTxnMarker::default()
-    };
-    refused! { client;
-        InitProducerIdRequest { transactional_id: Some(x()) } in 99 => |it| it.error_code, TRANSACTIONAL_ID;
-        AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: x(), v3_and_below_topics: vec![added]
-        } in 3 => |it| it.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, TRANSACTIONAL_ID;
-        AddPartitionsToTxnRequest {} in 99 => |it| it.error_code, CLUSTER;
-        AddOffsetsToTxnRequest { transactional_id: x() } in 99 => |it| it.error_code, TRANSACTIONAL_ID;
-        TxnOffsetCommitRequest { transactional_id: x(), topics: vec![committed] } in 5 => |it| it.topics[0].partitions[0].error_code, TRANSACTIONAL_ID;
-        EndTxnRequest { transactional_id: x() } in 99 => |it| it.error_code, TRANSACTIONAL_ID;
-        DescribeTransactionsRequest { transactional_ids: vec![x()] } in 99 => |it| it.transaction_states[0].error_code, TRANSACTIONAL_ID;
-        WriteTxnMarkersRequest { markers: vec![marker] } in 99 => |it| it.markers[0].topics[0].partitions[0].error_code, CLUSTER;
+#[allow(clippy::needless_update, reason = "the macros are for messages with more fields, too")]
+fn about_offsets(t_id: Uuid) -> Vec<Row> {
+    let partitions = vec![OffsetCommitRequestPartition::default()];
+    let committed = with!(OffsetCommitRequestTopic {
+        name: "t".into(),
+        topic_id: t_id,
+        partitions: partitions
+    });
+    let of_one = with!(OffsetFetchRequestTopic {
+        name: "t".into(),
+        partition_indexes: vec![0]
+    });
+    let fetched = with!(OffsetFetchRequestTopics {
+        name: "t".into(),
+        topic_id: t_id,
+        partition_indexes: vec![0]
+    });
+    let of_many = with!(OffsetFetchRequestGroup {
+        group_id: "g".into(),
+        topics: Some(vec![fetched])
+    });
+    let deleted = with!(OffsetDeleteRequestTopic {
+        name: "t".into(),
+        partitions: vec![OffsetDeleteRequestPartition::default()]
+    });
+    rows! {
+        OffsetCommitRequest { group_id: "g".into(), topics: vec![committed] } in ..
+            => |it| it.topics[0].partitions[0].error_code, [g(Read), t(Read)];
+        OffsetFetchRequest { group_id: "g".into(), topics: Some(vec![of_one]) } in ..=7
+            => |it| or_part(it.error_code, || it.topics[0].partitions[0].error_code), [g(Describe), t(Describe)];
+        OffsetFetchRequest { groups: vec![of_many] } in 8..
+            => |it| or_part(it.groups[0].error_code, || it.groups[0].topics[0].partitions[0].error_code), [g(Describe), t(Describe)];
+        OffsetDeleteRequest { group_id: "g".into(), topics: vec![deleted] } in ..
+            => |it| or_part(it.error_code, || it.topics[0].partitions[0].error_code), [g(Delete), t(Read)];
     }
 }
 
-async fn about_the_cluster(client: &mut Client) -> BTreeSet<ApiKey> {
-    let dir = AlterReplicaLogDir {
-        topics: vec![AlterReplicaLogDirTopic {
-            name: t(),
-            partitions: vec![0],
-            ..AlterReplicaLogDirTopic::default()
-        }],
-        ..AlterReplicaLogDir::default()
-    };
-    let deletion = ScramCredentialDeletion {
-        name: "alice".to_owned(),
-        mechanism: 1,
-        ..ScramCredentialDeletion::default()
-    };
-    refused! { client;
-        AddRaftVoterRequest {} in 99 => |it| it.error_code, CLUSTER;
-        RemoveRaftVoterRequest {} in 99 => |it| it.error_code, CLUSTER;
-        AlterPartitionReassignmentsRequest {} in 99 => |it| it.error_code, CLUSTER;
-        ListPartitionReassignmentsRequest {} in 99 => |it| it.error_code, CLUSTER;
-        AlterReplicaLogDirsRequest { dirs: vec![dir] } in 99 => |it| it.results[0].partitions[0].error_code, CLUSTER;
-        DescribeLogDirsRequest {} in 99 => |it| it.error_code, CLUSTER;
-        DescribeQuorumRequest {} in 99 => |it| it.error_code, CLUSTER;
-        ElectLeadersRequest {} in 99 => |it| it.error_code, CLUSTER;
-        ListConfigResourcesRequest {} in 99 => |it| it.error_code, CLUSTER;
-        UnregisterBrokerRequest { broker_id: 1 } in 99 => |it| it.error_code, CLUSTER;
-        UpdateFeaturesRequest {} in 99 => |it| it.error_code, CLUSTER;
-        DescribeClientQuotasRequest {} in 99 => |it| it.error_code, CLUSTER;
-        AlterClientQuotasRequest { entries: vec![QuotaAlteration::default()] } in 99 => |it| it.entries[0].error_code, CLUSTER;
-        DescribeAclsRequest {} in 99 => |it| it.error_code, CLUSTER;
-        CreateAclsRequest { creations: vec![AclCreation::default()] } in 99 => |it| it.results[0].error_code, CLUSTER;
-        DeleteAclsRequest { filters: vec![DeleteAclsFilter::default()] } in 99 => |it| it.filter_results[0].error_code, CLUSTER;
-        DescribeUserScramCredentialsRequest {} in 99 => |it| it.error_code, CLUSTER;
-        AlterUserScramCredentialsRequest { deletions: vec![deletion] } in 99 => |it| it.results[0].error_code, CLUSTER;
+fn about_transactions(t_id: Uuid) -> Vec<Row> {
+    let added = with!(AddPartitionsToTxnTopic {
+        name: "t".into(),
+        partitions: vec![0]
+    });
+    let partitions = vec![TxnOffsetCommitRequestPartition::default()];
+    let committed = with!(TxnOffsetCommitRequestTopic {
+        name: "t".into(),
+        topic_id: t_id,
+        partitions: partitions
+    });
+    let marker = with!(WritableTxnMarker {
+        topics: vec![with!(WritableTxnMarkerTopic {
+            name: "t".into(),
+            partition_indexes: vec![0]
+        })]
+    });
+    rows! {
+        FindCoordinatorRequest { key_type: 1, key: "x".into() } in 1..=3 => |it| it.error_code, [x(Describe)];
+        FindCoordinatorRequest { key_type: 1, coordinator_keys: vec!["x".into()] } in 4..
+            => |it| it.coordinators[0].error_code, [x(Describe)];
+        InitProducerIdRequest { transactional_id: None } in .. => |it| it.error_code, [cluster(IdempotentWrite).or(topic("*", Write))];
+        InitProducerIdRequest { transactional_id: Some("x".into()) } in .. => |it| it.error_code, [x(Write)];
+        AddPartitionsToTxnRequest { v3_and_below_transactional_id: "x".into(), v3_and_below_topics: vec![added] } in ..=3
+            => |it| it.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, [x(Write), t(Write)];
+        AddOffsetsToTxnRequest { transactional_id: "x".into(), group_id: "g".into() } in .. => |it| it.error_code, [x(Write), g(Read)];
+        TxnOffsetCommitRequest { transactional_id: "x".into(), group_id: "g".into(), topics: vec![committed] } in ..
+            => |it| it.topics[0].partitions[0].error_code, [x(Write), g(Read), t(Read)];
+        EndTxnRequest { transactional_id: "x".into() } in .. => |it| it.error_code, [x(Write)];
+        // Kafka's brokers do not ask each other about transactions that hang.
+        DescribeTransactionsRequest { transactional_ids: vec!["x".into()] } in .. => |it| it.transaction_states[0].error_code,
+            [x(Describe).or(cluster(ClusterAction))];
+        WriteTxnMarkersRequest { markers: vec![marker] } in .. => |it| it.markers[0].topics[0].partitions[0].error_code,
+            [cluster(ClusterAction).or(cluster(Alter))];
+    }
+}
+
+fn about_the_cluster() -> Vec<Row> {
+    let dir = with!(AlterReplicaLogDir {
+        topics: vec![with!(AlterReplicaLogDirTopic {
+            name: "t".into(),
+            partitions: vec![0]
+        })]
+    });
+    let elected = with!(TopicPartitions {
+        topic: "t".into(),
+        partitions: vec![0]
+    });
+    let deletion = with!(ScramCredentialDeletion {
+        name: "alice".into(),
+        mechanism: 1
+    });
+    rows! {
+        AddRaftVoterRequest {} in .. => |it| it.error_code, [cluster(Alter)];
+        RemoveRaftVoterRequest { voter_id: 9 } in .. => |it| it.error_code, [cluster(Alter)];
+        AlterPartitionReassignmentsRequest {} in .. => |it| it.error_code, [cluster(Alter)];
+        ListPartitionReassignmentsRequest {} in .. => |it| it.error_code, [cluster(Describe)];
+        AlterReplicaLogDirsRequest { dirs: vec![dir] } in .. => |it| it.results[0].partitions[0].error_code, [cluster(Alter)];
+        DescribeLogDirsRequest {} in 3.. => |it| it.error_code, [cluster(Describe)];
+        DescribeQuorumRequest {} in .. => |it| it.error_code, [cluster(Describe)];
+        ElectLeadersRequest { topic_partitions: Some(vec![elected]) } in ..
+            => |it| or_part(it.error_code, || it.replica_election_results[0].partition_result[0].error_code), [cluster(Alter)];
+        ListConfigResourcesRequest {} in .. => |it| it.error_code, [cluster(DescribeConfigs)];
+        UnregisterBrokerRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(Alter)];
+        UpdateFeaturesRequest {} in .. => |it| it.error_code, [cluster(Alter)];
+        DescribeClientQuotasRequest {} in .. => |it| it.error_code, [cluster(DescribeConfigs)];
+        AlterClientQuotasRequest { entries: vec![QuotaAlteration::default()] } in ..
+            => |it| it.entries[0].error_code, [cluster(AlterConfigs)];
+        DescribeAclsRequest {} in .. => |it| it.error_code, [cluster(Describe)];
+        CreateAclsRequest { creations: vec![AclCreation::default()] } in .. => |it| it.results[0].error_code, [cluster(Alter)];
+        DeleteAclsRequest { filters: vec![DeleteAclsFilter::default()] } in .. => |it| it.filter_results[0].error_code, [cluster(Alter)];
+        DescribeUserScramCredentialsRequest {} in .. => |it| it.error_code, [cluster(Describe)];
+        AlterUserScramCredentialsRequest { deletions: vec![deletion] } in .. => |it| it.results[0].error_code, [cluster(Alter)];
     }
 }

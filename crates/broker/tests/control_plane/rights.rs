@@ -4,23 +4,20 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use dohle_broker::Broker;
+use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::{Operation, PatternType, Permission, ResourceType};
-use dohle_protocol::messages::api_versions::ApiVersionsRequest;
 use dohle_protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
 use dohle_protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use dohle_protocol::messages::describe_acls::DescribeAclsRequest;
 use dohle_protocol::messages::describe_cluster::DescribeClusterRequest;
 use dohle_protocol::messages::describe_topic_partitions::DescribeTopicPartitionsRequest;
 use dohle_protocol::messages::init_producer_id::InitProducerIdRequest;
-use dohle_protocol::messages::list_groups::ListGroupsRequest;
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use dohle_protocol::messages::list_transactions::ListTransactionsRequest;
 use dohle_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use dohle_protocol::{ApiKey, ErrorCode};
 
+use crate::guarded::AUTHORIZER;
 use crate::node::{self, Client};
 
-const AUTHORIZER: (&str, &str) = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
 const EVERYBODY_IS_ADMIN: (&str, &str) = ("super.users", "User:admin; User:ANONYMOUS");
 
 /// A rule about whoever has proved nothing.
@@ -142,8 +139,6 @@ async fn clients_are_told_of_what_they_may_know() {
         Some("open".to_owned()),
         "new-1 comes first"
     );
-    assert!(client.ask(&ListGroupsRequest::default()).await.groups.is_empty());
-    assert!(client.ask(&ListTransactionsRequest::default()).await.transaction_states.is_empty());
     let request = DescribeClusterRequest {
         include_cluster_authorized_operations: true,
         ..DescribeClusterRequest::default()
@@ -224,31 +219,4 @@ async fn without_an_authorizer_there_are_no_rules() {
     let code = ErrorCode::SecurityDisabled.code();
     assert_eq!(client.ask(&request).await.results[0].error_code, code);
     assert_eq!(client.ask(&DescribeAclsRequest::default()).await.error_code, code);
-}
-
-/// Every API that is served, and what a client without rights is told.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_done_for_a_client_without_rights() {
-    let dir = tempfile::tempdir().unwrap();
-    let broker = guarded(dir.path(), &["t"], Vec::new()).await;
-    let mut client = Client::connect(&broker).await;
-    let request = ApiVersionsRequest {
-        client_software_name: "test".to_owned(),
-        client_software_version: "1".to_owned(),
-        ..ApiVersionsRequest::default()
-    };
-    let served = client.ask(&request).await.api_keys;
-    let served: BTreeSet<ApiKey> = served.iter().filter_map(|api| ApiKey::from_code(api.api_key)).collect();
-    let mut tried = crate::refusals::ask_for_everything(&mut client).await;
-    // They reveal nothing, or only what the client may know, as the tests above show.
-    tried.extend([
-        ApiKey::ApiVersions,
-        ApiKey::DescribeCluster,
-        ApiKey::ListGroups,
-        ApiKey::ListTransactions,
-        ApiKey::SaslHandshake,
-        ApiKey::SaslAuthenticate,
-    ]);
-    let untried: Vec<_> = served.difference(&tried).collect();
-    assert!(untried.is_empty(), "refusals.rs asks for no {untried:?}");
 }

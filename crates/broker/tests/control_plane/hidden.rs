@@ -1,0 +1,97 @@
+//! Lists of groups, transactions and offsets leave out what a client may not describe.
+
+use dohle_protocol::acl::Operation::Describe;
+use dohle_protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use dohle_protocol::messages::describe_transactions::DescribeTransactionsRequest;
+use dohle_protocol::messages::list_groups::ListGroupsRequest;
+use dohle_protocol::messages::list_transactions::ListTransactionsRequest;
+use dohle_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+
+use crate::guarded::{GuardedNode, Right, ask_until, with};
+use crate::node::Client;
+
+/// There is a topic, a group and a transaction of each name.
+const NAMES: [&str; 2] = ["open", "secret"];
+
+fn sorted(names: impl Iterator<Item = String>) -> Vec<String> {
+    let mut names: Vec<String> = names.collect();
+    names.sort();
+    names
+}
+
+async fn groups(client: &mut Client) -> Vec<String> {
+    let groups = client.ask(&ListGroupsRequest::default()).await.groups;
+    sorted(groups.into_iter().map(|group| group.group_id))
+}
+
+async fn transactions(client: &mut Client) -> Vec<String> {
+    let states = client.ask(&ListTransactionsRequest::default()).await.transaction_states;
+    sorted(states.into_iter().map(|state| state.transactional_id))
+}
+
+/// `names` is what the client is to find in each list.
+async fn assert_sees(client: &mut Client, names: &[&str]) {
+    assert_eq!(groups(client).await, names);
+    assert_eq!(transactions(client).await, names);
+
+    let request = with!(DescribeTransactionsRequest {
+        transactional_ids: vec!["open".into()]
+    });
+    let topics = client.ask(&request).await.transaction_states.remove(0).topics;
+    assert_eq!(sorted(topics.into_iter().map(|topic| topic.topic)), names);
+
+    let of_one = with!(OffsetFetchRequest {
+        group_id: "open".into(),
+        topics: None
+    });
+    let topics = client.call(7, &of_one).await.topics;
+    assert_eq!(sorted(topics.into_iter().map(|topic| topic.name)), names);
+    let of_many = with!(OffsetFetchRequest {
+        groups: vec![with!(OffsetFetchRequestGroup {
+            group_id: "open".into(),
+            topics: None
+        })]
+    });
+    let topics = client.call(9, &of_many).await.groups.remove(0).topics;
+    assert_eq!(sorted(topics.into_iter().map(|topic| topic.name)), names);
+    let by_id = client.call(10, &of_many).await.groups.remove(0).topics;
+    assert_eq!(by_id.len(), names.len());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lists_leave_out_what_a_client_may_not_describe() {
+    let mut node = GuardedNode::start().await;
+    for name in NAMES {
+        assert_eq!(node.admin.create(name, 1).await.error_code, 0);
+    }
+    for name in NAMES {
+        node.commit(name, &NAMES).await;
+        let producer = node.init(name).await;
+        let added = AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: name.into(),
+            v3_and_below_producer_id: producer.producer_id,
+            v3_and_below_producer_epoch: producer.producer_epoch,
+            v3_and_below_topics: NAMES
+                .map(|name| {
+                    with!(AddPartitionsToTxnTopic {
+                        name: name.into(),
+                        partitions: vec![0]
+                    })
+                })
+                .into(),
+            ..AddPartitionsToTxnRequest::default()
+        };
+        ask_until(&mut node.admin, 3, &added, |it| {
+            it.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
+        })
+        .await;
+    }
+    assert_sees(&mut node.admin, &NAMES).await;
+    let rights = [Right::topic, Right::group, Right::transactional_id].map(|right| right("open", Describe));
+    assert_sees(&mut node.user(node.clients, &rights, &[]).await, &["open"]).await;
+
+    let mut of_cluster = node.user(node.clients, &[Right::cluster(Describe)], &[]).await;
+    assert_eq!(groups(&mut of_cluster).await, NAMES, "as in Kafka");
+    assert!(transactions(&mut of_cluster).await.is_empty());
+    node.shutdown().await;
+}

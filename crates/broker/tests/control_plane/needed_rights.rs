@@ -1,0 +1,256 @@
+//! Every request that a listener serves, in every version: the rights that `refusals.rs` names are enough, and nothing else makes up for one.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::ops::RangeBounds;
+
+use bytes::Bytes;
+use dohle_protocol::acl::{Operation, ResourceType};
+use dohle_protocol::messages::api_versions::ApiVersionsRequest;
+use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest;
+use dohle_protocol::messages::metadata::MetadataRequest;
+use dohle_protocol::wire::{Decoder, Encoder};
+use dohle_protocol::{ApiKey, ErrorCode, Message, Request, frame};
+
+use crate::guarded::{GuardedNode, Right, grant, log_in, with};
+use crate::node::Client;
+use crate::refusals;
+
+/// They reveal nothing, or come before the login.
+const OPEN: [ApiKey; 3] = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
+const REFUSALS: [ErrorCode; 4] = [
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::TransactionalIdAuthorizationFailed,
+    ErrorCode::ClusterAuthorizationFailed,
+];
+
+/// Rights of which a client must have one.
+pub(crate) struct Need {
+    any_of: Vec<Right>,
+    /// What it is told otherwise.
+    error: ErrorCode,
+}
+
+impl Need {
+    pub(crate) fn of(right: Right) -> Need {
+        let error = match right.0 {
+            ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
+            ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
+            ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            _ => ErrorCode::ClusterAuthorizationFailed,
+        };
+        Need {
+            any_of: vec![right],
+            error,
+        }
+    }
+
+    pub(crate) fn or(mut self, other: Need) -> Need {
+        self.any_of.extend(other.any_of);
+        self
+    }
+
+    pub(crate) fn told_as(self, error: ErrorCode) -> Need {
+        Need { error, ..self }
+    }
+}
+
+/// One request, and all that it needs.
+pub(crate) struct Row {
+    key: ApiKey,
+    /// The request by version, with its header.
+    frames: Vec<(i16, Bytes)>,
+    /// Finds the error in a response of some version.
+    code: Box<dyn Fn(Bytes, i16) -> i16>,
+    needs: Vec<Need>,
+}
+
+impl Row {
+    pub(crate) fn new<R: Request + 'static>(
+        request: R,
+        versions: impl RangeBounds<i16>,
+        code: impl Fn(R::Response) -> i16 + 'static,
+        needs: Vec<Need>,
+    ) -> Row {
+        let written = |version| match frame::request(version, 1, Some("test"), &request) {
+            Ok(frame) => (version, frame.to_bytes().slice(size_of::<i32>()..)),
+            Err(error) => panic!("{} in version {version}: {error}", R::KEY),
+        };
+        let frames: Vec<(i16, Bytes)> = R::KEY
+            .valid_versions()
+            .filter(|version| versions.contains(version))
+            .map(written)
+            .collect();
+        assert!(!frames.is_empty(), "{} has none of these versions", R::KEY);
+        Row {
+            key: R::KEY,
+            frames,
+            code: Box::new(move |answer, version| code(frame::read_response::<R>(answer, version).unwrap().1)),
+            needs,
+        }
+    }
+}
+
+/// Sends rows to one listener.
+struct Trial {
+    node: GuardedNode,
+    address: SocketAddr,
+    /// By what they are allowed and denied.
+    users: BTreeMap<(Vec<Right>, Vec<Right>), Client>,
+    faults: Vec<String>,
+}
+
+impl Trial {
+    /// `refusal`: `None` if the request must get past the authorizer, whatever becomes of it then.
+    async fn expect(&mut self, row: &Row, allowed: &[Right], denied: &[Right], refusal: Option<ErrorCode>) {
+        let client = match self.users.entry((allowed.to_vec(), denied.to_vec())) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(self.node.user(self.address, allowed, denied).await),
+        };
+        // For when the node hangs up.
+        println!("{}", row.key);
+        for (version, frame) in &row.frames {
+            let error = ErrorCode::from_code((row.code)(client.exchange(frame).await.into(), *version));
+            if REFUSALS.contains(&error).then_some(error) != refusal {
+                let rights = if denied.is_empty() {
+                    format!("{allowed:?}")
+                } else {
+                    format!("all but {denied:?}")
+                };
+                self.faults
+                    .push(format!("{} v{version} with {rights}: {error:?}, expected {refusal:?}", row.key));
+            }
+        }
+    }
+
+    async fn refuse(&mut self, row: &Row) {
+        let everything = [
+            Right::topic("*", Operation::All),
+            Right::group("*", Operation::All),
+            Right::transactional_id("*", Operation::All),
+            Right::cluster(Operation::All),
+        ];
+        self.expect(row, &[], &[], Some(row.needs[0].error)).await;
+        for need in &row.needs {
+            // Only an ACL that denies takes away a right that others imply.
+            self.expect(row, &everything, &need.any_of, Some(need.error)).await;
+        }
+    }
+
+    async fn allow(&mut self, row: &Row) {
+        for choice in 0..row.needs.iter().map(|need| need.any_of.len()).max().unwrap() {
+            let exactly: Vec<Right> = row.needs.iter().map(|need| need.any_of[choice % need.any_of.len()]).collect();
+            self.expect(row, &exactly, &[], None).await;
+        }
+    }
+
+    /// Names of topics, and how many partitions each has.
+    async fn topics(&mut self) -> BTreeMap<Option<String>, usize> {
+        let topics = self.node.admin.ask(&with!(MetadataRequest { topics: None })).await.topics;
+        topics.into_iter().map(|topic| (topic.name, topic.partitions.len())).collect()
+    }
+}
+
+/// `own`: rows for this listener alone. `open`: what everybody may ask it.
+async fn try_everything(mut node: GuardedNode, address: SocketAddr, own: Vec<Row>, open: &[ApiKey]) {
+    let mut ids = Vec::new();
+    for name in ["t", "old", "older"] {
+        let created = node.admin.create(name, 1).await;
+        assert_eq!(created.error_code, 0);
+        ids.push(created.topic_id);
+    }
+    node.commit("g", &["t"]).await;
+    node.init("x").await;
+    let request = with!(ApiVersionsRequest {
+        client_software_name: "test".into(),
+        client_software_version: "1".into()
+    });
+    let served = log_in(address, "admin").await.ask(&request).await.api_keys;
+    let served: BTreeSet<ApiKey> = served.iter().map(|api| ApiKey::from_code(api.api_key).unwrap()).collect();
+    let mut rows = refusals::everywhere(ids[0], ids[2]);
+    rows.retain(|row| served.contains(&row.key));
+    rows.extend(own);
+    let is_tried = |key: &&ApiKey| OPEN.contains(key) || open.contains(key) || rows.iter().any(|row| row.key == **key);
+    let untried: Vec<&ApiKey> = served.iter().filter(|key| !is_tried(key)).collect();
+    assert!(untried.is_empty(), "refusals.rs asks for no {untried:?}");
+
+    let (users, faults) = Default::default();
+    let mut trial = Trial {
+        node,
+        address,
+        users,
+        faults,
+    };
+    let before = trial.topics().await;
+    for row in &rows {
+        trial.refuse(row).await;
+    }
+    assert_eq!(trial.topics().await, before, "what is refused is not done");
+    for row in &rows {
+        trial.allow(row).await;
+    }
+    assert!(trial.faults.is_empty(), "{}", trial.faults.join("\n"));
+    trial.node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_request_to_a_broker_needs_just_its_rights() {
+    let node = GuardedNode::start().await;
+    let address = node.clients;
+    // They tell only what the client may know, as `rights.rs` and `hidden.rs` show.
+    let open = [ApiKey::DescribeCluster, ApiKey::ListGroups, ApiKey::ListTransactions];
+    try_everything(node, address, refusals::at_brokers(), &open).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_request_to_a_controller_needs_just_its_rights() {
+    let node = GuardedNode::start().await;
+    let address = node.controller;
+    try_everything(node, address, refusals::at_controllers(), &[]).await;
+}
+
+#[test]
+fn requests_that_no_listener_announces_are_tried_too() {
+    let rows = refusals::at_brokers().into_iter().chain(refusals::at_controllers());
+    let tried: BTreeSet<ApiKey> = rows.map(|row| row.key).collect();
+    for key in ApiKey::ALL.iter().filter(|key| key.is_private()) {
+        assert!(tried.contains(key), "refusals.rs asks for no {key}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_node_passes_on_is_judged_by_the_rights_of_its_client() {
+    const VERSION: i16 = 7;
+    let mut node = GuardedNode::start().await;
+    grant(&mut node.admin, "alice", &[Right::topic("hers", Operation::Create)], &[]).await;
+    let topic = |name: &str| {
+        with!(CreatableTopic {
+            name: name.into(),
+            num_partitions: 1,
+            replication_factor: 1
+        })
+    };
+    let mut body = Encoder::new();
+    let request = with!(CreateTopicsRequest {
+        topics: vec![topic("hers"), topic("other")]
+    });
+    request.encode(&mut body, VERSION).unwrap();
+    let passed_on = ForwardToControllerRequest {
+        request_api_key: ApiKey::CreateTopics.code(),
+        request_api_version: VERSION,
+        body: body.finish().to_bytes(),
+        principal: "User:alice".to_owned(),
+        client_address: "127.0.0.1:1".to_owned(),
+        ..ForwardToControllerRequest::default()
+    };
+    let answer = log_in(node.controller, "admin").await.ask(&passed_on).await;
+    let topics = CreateTopicsResponse::decode(&mut Decoder::new(answer.body), VERSION)
+        .unwrap()
+        .topics;
+    let told: Vec<_> = topics.iter().map(|it| (&*it.name, ErrorCode::from_code(it.error_code))).collect();
+    assert_eq!(told, [("hers", ErrorCode::None), ("other", ErrorCode::TopicAuthorizationFailed)]);
+    node.shutdown().await;
+}
