@@ -226,7 +226,22 @@ fn quoted(text: &str, mark: char) -> Option<(String, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
     use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(86), ..ProptestConfig::default() })]
+
+        #[test]
+        fn any_password_between_quotation_marks_is_read_as_it_is(password in "[a é;={}/*'\"\\\\]{0,12}", gap in "( |\r\n|/\\*;\\*/|//\"\n){0,3}") {
+            let quoted = password.replace('\\', "\\\\").replace('"', "\\\"");
+            let text = ["S", "{", "A required p", "=", &format!("\"{quoted}\""), ";", "}", ";", ""].join(&gap);
+            let sections = Section::parse_all(&text).unwrap();
+            prop_assert_eq!(sections[0].modules[0].option("p"), Some(&*password));
+        }
+    }
 
     #[test]
     fn the_examples_of_kafkas_manual_are_read() {
