@@ -12,16 +12,14 @@ pub trait Users {
 
     fn credential(&self, user: &str, mechanism: ScramMechanism) -> Option<ScramCredential>;
 
-    /// The same credential of this mechanism on every node: its key decides what unknown users are asked.
-    fn any_credential(&self, mechanism: ScramMechanism) -> Option<ScramCredential>;
-
     /// The shapes of the credentials of this mechanism, each once and in the same order on every node.
     fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape>;
 
     /// For OAUTHBEARER: what a token says, if it is good.
     fn token(&self, token: &str) -> Result<Token, TokenError>;
 
-    /// Something that no client knows, and that stays the same while there is no credential.
+    /// Decides what unknown users are asked: something that strangers do not know, and that is always the same on every node. It must not
+    /// come from a password, for guesses of that could be checked against the question.
     fn secret(&self) -> &[u8];
 }
 

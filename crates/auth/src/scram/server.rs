@@ -103,9 +103,10 @@ impl ScramServer {
     /// What an unknown user is asked with: always the same, on every node, and like what one of the known is asked with. Each shape is as
     /// likely as any other, so that the only user of one does not stand out.
     fn made_up(&self, user: &str, users: &dyn Users) -> ScramCredential {
-        let any = users.any_credential(self.mechanism);
-        let key = any.map_or_else(|| users.secret().to_vec(), |any| any.server_key);
-        let part = |number: u32| self.mechanism.hmac(&key, &[user.as_bytes(), &number.to_be_bytes()].concat());
+        let part = |number: u32| {
+            self.mechanism
+                .hmac(users.secret(), &[user.as_bytes(), &number.to_be_bytes()].concat())
+        };
         let (shapes, drawn) = (users.shapes(self.mechanism), part(0));
         let choice = usize::from(u16::from_be_bytes([drawn[0], drawn[1]])).checked_rem(shapes.len());
         let shape = choice.map(|choice| shapes[choice]);
@@ -117,7 +118,7 @@ impl ScramServer {
         ScramCredential {
             salt,
             stored_key: drawn,
-            server_key: key,
+            server_key: Vec::new(),
             iterations: iterations.unwrap_or(SCRAM_ITERATIONS_MIN),
         }
     }

@@ -24,11 +24,6 @@ impl Users for Known {
         self.credentials.get(&(user.to_owned(), mechanism)).cloned()
     }
 
-    fn any_credential(&self, mechanism: ScramMechanism) -> Option<ScramCredential> {
-        let mut all = self.credentials.iter();
-        all.find_map(|((_, its), credential)| (*its == mechanism).then(|| credential.clone()))
-    }
-
     fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {
         let all = self.credentials.iter().filter(|((_, its), _)| *its == mechanism);
         let shape = |one: &ScramCredential| ScramShape::of(mechanism, one.iterations.try_into().unwrap(), &one.salt);
@@ -140,17 +135,18 @@ fn a_bearer_of_a_token_is_who_the_token_names_and_hears_of_a_refusal_twice() {
 #[test]
 fn an_unknown_user_is_asked_like_a_known_one() {
     let mechanism = Mechanism::Scram(ScramMechanism::Sha512);
-    let ask = |user: &str| {
+    let ask_beside = |user: &str, password| {
         let first = format!("n,,n={user},r=x");
         match Exchange::begin(mechanism, "y")
-            .take(first.as_bytes(), &knows("alice", "a"))
+            .take(first.as_bytes(), &knows("alice", password))
             .unwrap()
         {
             Step::Challenge(question) => String::from_utf8(question).unwrap(),
             Step::Proved { .. } => panic!("nothing was proved"),
         }
     };
-    assert_eq!(ask("bob"), ask("bob"));
+    let ask = |user| ask_beside(user, "a");
+    assert_eq!(ask("bob"), ask_beside("bob", "b"), "the question tells nothing of Alice's password");
     assert_ne!(ask("bob"), ask("carol"));
     assert!(ask("bob").starts_with("r=xy,s=") && ask("bob").ends_with(",i=4096"));
 }

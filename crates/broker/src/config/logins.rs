@@ -10,7 +10,6 @@ use dohle_auth::{Mechanism, TokenRules};
 use dohle_client::http::Provider;
 use dohle_client::{LoginModules, LoginSource};
 use dohle_lean::boxed;
-use uuid::Uuid;
 
 use super::token_keys::TokenKeys;
 use super::{Listeners, StaticValues, list, security};
@@ -31,8 +30,6 @@ pub(crate) struct LoginRules {
     pub(crate) token_bytes_max: i32,
     /// How long a client waits that is refused.
     pub(crate) refusal_delay: Duration,
-    /// Of this process alone; see [`dohle_auth::Users::secret`].
-    pub(crate) secret: [u8; 16],
 }
 
 /// Which tokens are good, and by whose keys.
@@ -71,7 +68,6 @@ impl LoginRules {
             tokens: tokens.transpose()?,
             token_bytes_max: number("sasl.server.max.receive.size")?,
             refusal_delay: Duration::from_millis(u64::try_from(delay_ms).unwrap_or_default()),
-            secret: Uuid::new_v4().into_bytes(),
         })
     }
 }

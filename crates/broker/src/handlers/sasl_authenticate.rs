@@ -81,11 +81,6 @@ impl Users for Known<'_> {
         self.image.scram_credential(user, mechanism).map(credential)
     }
 
-    fn any_credential(&self, mechanism: ScramMechanism) -> Option<ScramCredential> {
-        let mut users = self.image.scram().iter();
-        users.find_map(|(_, of_user)| of_user.get(&mechanism)).map(credential)
-    }
-
     fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {
         self.image.scram().shapes(mechanism)
     }
@@ -96,7 +91,8 @@ impl Users for Known<'_> {
     }
 
     fn secret(&self) -> &[u8] {
-        &self.rules.secret
+        // A cluster that has no id yet has no users either.
+        self.image.cluster_id().unwrap_or_default().as_bytes()
     }
 }
 

@@ -18,10 +18,6 @@ impl Users for Nobody {
         None
     }
 
-    fn any_credential(&self, _mechanism: ScramMechanism) -> Option<ScramCredential> {
-        None
-    }
-
     fn shapes(&self, _mechanism: ScramMechanism) -> Vec<ScramShape> {
         Vec::new()
     }
@@ -43,7 +39,6 @@ fn login(session: Option<Duration>) -> Login {
         tokens: None,
         token_bytes_max: 1000,
         refusal_delay: Duration::ZERO,
-        secret: [0; 16],
     }))
 }
 
