@@ -117,14 +117,15 @@ def test_keys_and_tokens_come_from_a_provider_that_the_system_the_trust_store_or
     assert (f"not acted on for {site.url}/keys: ssl.provider\n" in node.log()) == (signer == "other")
 
 
-@pytest.mark.parametrize("case", ["unknown authority", "not the authority of the module", "another host"])
+@pytest.mark.parametrize("case", ["unknown authority", "not the authority of the module", "another host", "another host of the cluster"])
 def test_keys_of_a_stranger_are_not_taken_and_the_log_says_so_before_a_client_comes(node, case, tmp_path, monkeypatch):
     reason = UNKNOWN_AUTHORITY
     if case == "unknown authority":
         certificate = node.other.sign("site")
-    elif case == "another host":
-        # Everybody gets a certificate from the authorities of the system.
-        certificate, reason = node.public.sign("site", "DNS:stranger.example"), "stranger.example"
+    elif case.startswith("another host"):
+        # Everybody gets a certificate from the authorities of the system. The setting is about other nodes.
+        signer = node.authority if case.endswith("cluster") else node.public
+        certificate, reason = signer.sign("site", "DNS:stranger.example"), "stranger.example"
         node.settings["ssl.endpoint.identification.algorithm"] = ""
     else:
         certificate = node.public.sign("site")
@@ -142,10 +143,10 @@ def test_the_start_does_not_wait_for_keys_and_the_first_token_brings_them(node):
     site.provider = None
     site.is_open.clear()
     node.start()
-    eventually(lambda: site.fetches == 1)
-    assert NO_KEYS not in node.log()
+    eventually(lambda: site.fetches == 1 and "is ready" in node.log())
     site.is_open.set()
-    node.await_line(NO_KEYS, "503")
+    node.await_line(NO_KEYS)
+    assert node.log().index("is ready") < node.log().index(NO_KEYS)
     site.provider = node.provider
     assert node.takes(node.provider.token("alice"))
 

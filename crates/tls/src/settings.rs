@@ -116,13 +116,13 @@ impl TlsSettings {
     }
 
     /// For a server that is no part of the cluster. A store that is missing is taken from the settings for the cluster. Such a trust store
-    /// counts beside the system's authorities, whose certificates must always be for the host.
+    /// counts beside the system's authorities, whose certificates must always be for the host. Whether the cluster checks names does not count.
     #[must_use]
     pub fn outside_of(mut self, cluster: TlsSettings) -> TlsSettings {
         if self.trust_store.is_none() {
             self.trusts_system_too = true;
             self.trust_store = cluster.trust_store;
-            self.checks_names = self.trust_store.is_none() || self.checks_names && cluster.checks_names;
+            self.checks_names = self.trust_store.is_none() || self.checks_names;
         }
         self.key_store = self.key_store.or(cluster.key_store);
         self

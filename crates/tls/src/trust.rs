@@ -132,7 +132,7 @@ impl ServerCertVerifier for ServerVerifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(witness) = &self.witness {
@@ -149,7 +149,7 @@ impl ServerCertVerifier for ServerVerifier {
             && !self.trust.knows(end_entity, now)
         {
             let Some(other) = &self.other else { return Err(error) };
-            return match other.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
+            return match other.verify_server_cert(end_entity, intermediates, server_name, &[], now) {
                 Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Err(error),
                 judged => judged,
             };
