@@ -25,13 +25,17 @@ pub(crate) fn is_of_security(name: &str) -> bool {
 }
 
 /// The sentence says what to do instead, and repeats no value. Without a value the wish is to add to a list or to take from it.
-pub(crate) fn must_be_in_force(values: &StaticValues, name: &str, value: Option<&str>) -> Result<(), String> {
+///
+/// A secret is never compared, or it could be guessed here. Scripts name the passwords of a store with its file (`is_beside_file`); then
+/// they are passed over, and the file must open with those that are in force.
+pub(crate) fn must_be_in_force(values: &StaticValues, name: &str, value: Option<&str>, is_beside_file: bool) -> Result<(), String> {
     let Some(key) = acted_on(without_listener(name)) else {
         return Err(format!("{name} is not acted on, and so cannot be altered."));
     };
     let reason = match value.and_then(|value| not_enforced::consequence(name, value, values.as_map())) {
         Some(consequence) => format!(", and would not be enforced: {consequence}"),
-        None if value.is_some_and(|value| is_in_force(values, name, &key, value.trim())) => return Ok(()),
+        None if key.is_sensitive() && is_beside_file && name.ends_with(".password") => return Ok(()),
+        None if !key.is_sensitive() && value.is_some_and(|value| is_in_force(values, name, &key, value.trim())) => return Ok(()),
         None => String::new(),
     };
     let other_way = match names_file(name) && reason.is_empty() {
@@ -83,7 +87,8 @@ fn acted_on(bare: &str) -> Option<ConfigKey> {
     SECURITY_KEYS.iter().find(|key| key.name == bare).copied()
 }
 
-fn names_file(name: &str) -> bool {
+/// Whether it is the path of a key store or a trust store.
+pub(crate) fn names_file(name: &str) -> bool {
     name.ends_with("store.location")
 }
 
@@ -104,14 +109,6 @@ fn is_in_force(values: &StaticValues, name: &str, key: &ConfigKey, value: &str) 
         "ssl.keystore.type" | "ssl.truststore.type" => ["JKS", "PKCS12", "PEM"].iter().any(|kind| value.eq_ignore_ascii_case(kind)),
         "ssl.client.auth" => value.eq_ignore_ascii_case(in_force),
         _ if key.kind.is_list() => super::list(value).eq(super::list(in_force)),
-        // The time that this takes tells nothing of where two passwords differ.
-        _ => {
-            value.len() == in_force.len()
-                && value
-                    .bytes()
-                    .zip(in_force.bytes())
-                    .fold(0, |bits, (one, other)| bits | (one ^ other))
-                    == 0
-        }
+        _ => value == in_force,
     }
 }

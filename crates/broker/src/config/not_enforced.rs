@@ -26,7 +26,13 @@ enum Unless {
 }
 
 /// The beginnings of the settings that count behind the name of a mechanism.
-const OF_MECHANISM: [&str; 3] = ["connections.max.reauth.ms", "sasl.jaas.config", "sasl.oauthbearer."];
+const OF_MECHANISM: [&str; 5] = [
+    "connections.max.reauth.ms",
+    "sasl.client.",
+    "sasl.jaas.config",
+    "sasl.login.",
+    "sasl.oauthbearer.",
+];
 
 const RESTRICTIONS: &[Restriction] = &[
     Restriction {

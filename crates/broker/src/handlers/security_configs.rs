@@ -19,6 +19,7 @@ pub(super) fn is_of_security(resource_type: i8, key: &str) -> bool {
 pub(super) async fn check(config: &NodeConfig, resource_type: i8, name: &str, changes: &[Change<'_>]) -> Result<Vec<String>, Refusal> {
     let invalid = |message: String| Refusal::new(ErrorCode::InvalidConfig, message);
     let (mut of_security, mut warnings) = (Vec::new(), Vec::new());
+    let is_beside_file = changes.iter().any(|(key, _)| altered::names_file(key));
     for &(key, value) in changes.iter().filter(|_| resource_type == ConfigResource::BROKER) {
         if !altered::is_of_security(key) {
             // No name that a client has made up gets into the log.
@@ -26,7 +27,7 @@ pub(super) async fn check(config: &NodeConfig, resource_type: i8, name: &str, ch
                 warnings.extend(not_enforced::lines(&[(key, value.unwrap_or_default())], config.values.as_map()));
             }
         } else if name.parse() == Ok(config.node_id) {
-            altered::must_be_in_force(&config.values, key, value).map_err(invalid)?;
+            altered::must_be_in_force(&config.values, key, value, is_beside_file).map_err(invalid)?;
             of_security.push(key);
         } else {
             return Err(invalid(format!(

@@ -68,6 +68,7 @@ fn a_setting_of_one_listener_is_judged_by_that_listener() {
         ("ssl.ssl.client.auth=required", ""),
         ("out.ssl.client.auth=required", ""),
         ("out.plain.sasl.jaas.config=x", ""),
+        ("out.oauthbearer.sasl.login.callback.handler.class=x", ""),
         ("controller.ssl.keystore.location=f", ""),
         ("sasl_plaintext.ssl.truststore.location=f sasl.oauthbearer.jwks.endpoint.url=u", ""),
     ] {
@@ -89,18 +90,17 @@ fn a_setting_is_altered_only_to_what_is_in_force() {
     let values = StaticValues::check(file(settings)).unwrap();
     for (setting, expected) in [
         ("ssl.keystore.location=all", ""),
-        ("ssl.keystore.password=secret", ""),
+        ("ssl.keystore.password=secret", "restart the node."),
         ("ssl.keystore.type=pkcs12", ""),
         ("ssl.enabled.protocols=TLSv1.2, TLSv1.3", ""),
         ("listener.name.ssl.ssl.keystore.location=own", ""),
         ("listener.name.SASL_SSL.ssl.keystore.location=all", ""),
         ("listener.name.ssl.ssl.client.auth=REQUIRED", ""),
         ("listener.name.sasl_ssl.ssl.client.auth=none", ""),
-        ("listener.name.sasl_ssl.plain.sasl.jaas.config=own", ""),
+        ("listener.name.sasl_ssl.plain.sasl.jaas.config=own", "restart the node."),
         ("listener.name.ssl.ssl.keystore.location=all", "replace the file"),
         ("ssl.truststore.location=new", "replace the file"),
         ("ssl.keystore.password=secres", "restart the node."),
-        ("ssl.keystore.password=secret2", "restart the node."),
         ("ssl.keystore.type=other", "restart the node."),
         ("ssl.enabled.protocols=TLSv1.3", "restart the node."),
         ("ssl.client.auth=none", "restart the node."),
@@ -114,13 +114,16 @@ fn a_setting_is_altered_only_to_what_is_in_force() {
     ] {
         let (key, value) = setting.split_once('=').unwrap();
         assert!(is_of_security(key), "{key}");
-        let said = must_be_in_force(&values, key, Some(value)).err().unwrap_or_default();
+        let said = must_be_in_force(&values, key, Some(value), false).err().unwrap_or_default();
         assert!(
             said.contains(expected) && said.is_empty() == expected.is_empty(),
             "{setting}: {said}"
         );
         assert!(!said.contains("secre"), "{said}");
     }
+    let beside_file = |key, value| must_be_in_force(&values, key, Some(value), true).is_ok();
+    assert!(beside_file("ssl.keystore.password", "secret") && beside_file("ssl.keystore.password", "guess"));
+    assert!(!beside_file("listener.name.sasl_ssl.plain.sasl.jaas.config", "own"));
     for key in ["num.io.threads", "ssl.principal.mapping.rules", "listener.name.ssl.max.connections"] {
         assert!(!is_of_security(key), "{key}");
     }
