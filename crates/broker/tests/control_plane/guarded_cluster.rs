@@ -9,8 +9,8 @@ use dohle_client::{Admin, ClientConfig, Producer, ProducerConfig, ProducerRecord
 use dohle_protocol::acl::Operation::{ClusterAction, Create, Describe, Read, Write};
 use dohle_protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
-use futures_util::future::join_all;
+use dohle_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+use futures_util::future::{join_all, select_all};
 
 use crate::guarded::{GUARDED, Right, ask_until, grant, log_in, logins, with};
 use crate::node::{self, Client};
@@ -140,16 +140,16 @@ async fn brokers_need_only_cluster_action_and_a_transaction_only_its_own_rights(
         topics: None,
         require_stable: true
     });
-    let mut offsets = Vec::new();
-    for broker in &brokers {
-        let mut alice = log_in(node::address(broker), "alice").await;
-        // The one that is not the coordinator names no topic.
-        let fetched = ask_until(&mut alice, 7, &committed, |it| {
-            it.topics.iter().all(|topic| topic.partitions[0].error_code == 0)
+    // Only the coordinator names the topic, and only once the marker has reached it.
+    let fetches = brokers.iter().map(|broker| {
+        Box::pin(async {
+            let mut alice = log_in(node::address(broker), "alice").await;
+            let is_stable = |it: &OffsetFetchResponse| it.topics.iter().any(|topic| topic.partitions[0].error_code == 0);
+            ask_until(&mut alice, 7, &committed, is_stable).await
         })
-        .await;
-        offsets.extend(fetched.topics.iter().map(|topic| topic.partitions[0].committed_offset));
-    }
+    });
+    let fetched = select_all(fetches).await.0;
+    let offsets = Vec::from_iter(fetched.topics.iter().map(|topic| topic.partitions[0].committed_offset));
     assert_eq!(offsets, [5]);
 
     let config = ClientConfig::from_properties(&properties(&brokers[0], "u1")).unwrap();

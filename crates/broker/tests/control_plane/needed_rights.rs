@@ -70,12 +70,12 @@ pub(crate) struct Row {
 
 impl Row {
     pub(crate) fn new<R: Request + 'static>(
-        request: R,
+        request: &R,
         versions: impl RangeBounds<i16>,
         code: impl Fn(R::Response) -> i16 + 'static,
         needs: Vec<Need>,
     ) -> Row {
-        let written = |version| match frame::request(version, 1, Some("test"), &request) {
+        let written = |version| match frame::request(version, 1, Some("test"), request) {
             Ok(frame) => (version, frame.to_bytes().slice(size_of::<i32>()..)),
             Err(error) => panic!("{} in version {version}: {error}", R::KEY),
         };

@@ -78,7 +78,7 @@ const GROUP: i8 = 32;
 /// Each request with its versions, the error in its response, and all that it needs, in the order in which that is asked about.
 macro_rules! rows {
     ($($request:ident { $($field:ident: $value:expr),* } in $versions:expr => |$response:ident| $code:expr, [$($need:expr),+];)*) => {
-        vec![$(Row::new($request { $($field: $value,)* ..$request::default() }, $versions, move |$response| $code, vec![$($need),+])),*]
+        vec![$(Row::new(&$request { $($field: $value,)* ..$request::default() }, $versions, move |$response| $code, vec![$($need),+])),*]
     };
 }
 

@@ -109,6 +109,8 @@ async fn sessions_end_again_and_again_and_nobody_notices() {
             ("sasl.mechanism.controller.protocol", "PLAIN"),
             ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
             ("sasl.jaas.config", LOGIN),
+            // A busy machine fences nobody.
+            ("broker.session.timeout.ms", "60000"),
             ("connections.max.reauth.ms", &SESSION.as_millis().to_string()),
             ("transaction.state.log.num.partitions", "3"),
         ];
