@@ -143,5 +143,5 @@ fn node_packages() -> Result<()> {
 fn kafka_jars() -> Result<()> {
     let folder = output(command("tests/servers/kafka", &["lib"]))?;
     eprintln!("Apache Kafka's jars: {}", folder.trim());
-    Ok(())
+    output(command("tests/servers/kafka", &["archive"])).map(drop)
 }
