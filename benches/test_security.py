@@ -21,7 +21,7 @@ from harness.certificates import Authority
 from harness.node import dohle
 from harness.ports import free_port
 from peers import ApacheKafka, Dohle
-from rounds import DEAR_ROUNDS, PAIRS, QUICK, column, load, measured, per_gb, rate_mb, warm_page_cache
+from rounds import DEAR_ROUNDS, PAIRS, QUICK, broker_s, column, load, measured, rate_mb, warm_page_cache
 from stage import KIB, names, produce
 from tables import Goal
 
@@ -30,6 +30,8 @@ QUOTA = 2_000_000
 SETTLE_S, SECONDS = 12, 11 if QUICK else 33
 LOGINS = 200 if QUICK else 2000
 VALUE = os.urandom(16 * KIB)
+# Records that are written in one turn: sixteen full requests.
+SLICE = 1000
 
 
 def configs(peer, *arguments):
@@ -139,29 +141,44 @@ def in_turns(peers, work):
     return {name: taken[1:] for name, taken in values.items()}
 
 
-def write(settings, topic):
-    """With the librdkafka of Python's client: that of the load program has no TLS."""
-    failed, count = [], 10_000
-    producer = Producer({**settings, "delivery.report.only.error": True, "on_delivery": lambda error, _: failed.append(error)})
-    for number in range(count):
+def cost_of_slice(peer, producer, topic):
+    """CPU of the broker in s/GB."""
+    before = broker_s(peer)
+    for _ in range(SLICE):
         producer.produce(topic, VALUE)
-        # A longer queue would take the memory that was warmed for the broker.
-        while number % 100 == 0 and len(producer) > 1000:
-            producer.poll(0.001)
-    assert producer.flush(300) == 0 and not any(failed)
-    return {"bytes": count * len(VALUE)}
+    assert producer.flush(300) == 0
+    return (broker_s(peer) - before) / (SLICE * len(VALUE) / 1e9)
 
 
 @pytest.mark.timeout(1800)
 def test_p20_tls(secured, page):
-    def cost(peer, topic, settings):
-        warm_page_cache(peer.folder, 512 << 20)
-        return per_gb(measured(peer, lambda: write(settings, topic)))
+    """With the librdkafka of Python's client: that of the load program has no TLS.
+
+    What a write costs changes within a second by more than TLS adds to it. So two producers take turns with slices of some hundredths of a
+    second, and either is first as often as the other.
+    """
 
     def work(peer, topic):
-        return statistics.median(cost(peer, topic, peer.tls) - cost(peer, topic, {"bootstrap.servers": peer.address}) for _ in range(PAIRS))
+        failed = []
+        settings = {"delivery.report.only.error": True, "on_delivery": lambda error, _: failed.append(error)}
+        plain, tls = Producer({"bootstrap.servers": peer.address, **settings}), Producer({**peer.tls, **settings})
 
-    page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", in_turns(secured, work), [Goal(0.35)])
+        def pairs():
+            first, second, third, fourth = (cost_of_slice(peer, producer, topic) for producer in (plain, tls, tls, plain))
+            return [(first, second), (fourth, third)]
+
+        # They connect.
+        pairs()
+        taken = []
+        for _ in range(PAIRS):
+            warm_page_cache(peer.folder, 512 << 20)
+            taken += measured(peer, lambda: {"pairs": pairs() + pairs() + pairs()})["pairs"]
+        assert not any(failed)
+        return statistics.median(base for base, _ in taken), statistics.median(both - base for base, both in taken)
+
+    reports = in_turns(secured, work)
+    page.beside.add("P20 produce 16 KiB in plain text: CPU", "s/GB", column(reports, operator.itemgetter(0)))
+    page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", column(reports, operator.itemgetter(1)), [Goal(0.35)])
 
 
 @functools.cache
