@@ -33,7 +33,7 @@ pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
         Source::Dist | Source::Profile(_) => {
             check_glibc()?;
             let mut build = cargo(&["rustc", "--locked", "--package", "dohle", "--bin", "dohle", "--profile", "dist"]);
-            build.args(["--config", &format!("build.rustflags={}", Value::from(without_home()?))]);
+            without_home(&mut build)?;
             let flags = [&["--", STATIC], smaller()].concat();
             PathBuf::from(text(&program(&messages(build, &flags)?)?["executable"])?)
         }
@@ -80,14 +80,23 @@ fn smaller() -> &'static [&'static str] {
     }
 }
 
-/// Flags that keep the folders of this machine out of the places that panics and log lines name: they stand there a thousand times.
-fn without_home() -> Result<Vec<String>> {
+/// Keeps the folders of this machine out of the places that panics, log lines and AWS-LC's errors name: they stand there a thousand times.
+fn without_home(build: &mut Command) -> Result<()> {
     let question = cargo(&["metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"]);
     let metadata: Value = serde_json::from_str(&output(question)?)?;
     let fetched = items(&metadata["packages"]).filter(|package| package["source"].is_string());
     let folders = fetched.filter_map(|package| Path::new(package["manifest_path"].as_str()?).ancestors().nth(2));
-    let flag = |folder: &Path| format!("--remap-path-prefix={}/=", folder.display());
-    Ok(BTreeSet::from_iter(folders).into_iter().map(flag).collect())
+    let folders = BTreeSet::from_iter(folders);
+    let flags = |name: &str| Vec::from_iter(folders.iter().map(|folder| format!("{name}={}/=", folder.display())));
+    // Unlike `build.rustflags`, those of a target are joined with what the builder has configured for it.
+    let rust = Value::from(flags("--remap-path-prefix"));
+    build.args(["--config", &format!("target.'cfg(all())'.rustflags={rust}")]);
+    // The variable is split at spaces.
+    let c = flags("-ffile-prefix-map")
+        .into_iter()
+        .filter(|flag| !flag.contains(char::is_whitespace));
+    build.env("CFLAGS", Vec::from_iter(std::env::var("CFLAGS").into_iter().chain(c)).join(" "));
+    Ok(())
 }
 
 /// Runs cargo, and returns what it says about all that it has built or found fresh.
