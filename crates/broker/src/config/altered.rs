@@ -1,6 +1,7 @@
 //! Settings of security that somebody wants to alter while the node runs. Listeners are protected as the file says, so none is stored: an
 //! alteration asks for what is in force, or is refused.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dohle_lean::CollectTree;
@@ -26,15 +27,15 @@ pub(crate) fn is_of_security(name: &str) -> bool {
 
 /// The sentence says what to do instead, and repeats no value. Without a value the wish is to add to a list or to take from it.
 ///
-/// A secret is never compared, or it could be guessed here. Scripts name the passwords of a store with its file (`is_beside_file`); then
-/// they are passed over, and the file must open with those that are in force.
-pub(crate) fn must_be_in_force(values: &StaticValues, name: &str, value: Option<&str>, is_beside_file: bool) -> Result<(), String> {
+/// A secret is never compared, or it could be guessed here. Scripts name the passwords of a store with its file, which is then among the
+/// keys `beside` this one. They are passed over, and the file must open with those that are in force.
+pub(crate) fn must_be_in_force(values: &StaticValues, name: &str, value: Option<&str>, beside: &BTreeSet<&str>) -> Result<(), String> {
     let Some(key) = acted_on(without_listener(name)) else {
         return Err(format!("{name} is not acted on, and so cannot be altered."));
     };
     let reason = match value.and_then(|value| not_enforced::consequence(name, value, values.as_map())) {
         Some(consequence) => format!(", and would not be enforced: {consequence}"),
-        None if key.is_sensitive() && is_beside_file && name.ends_with(".password") => return Ok(()),
+        None if key.is_sensitive() && store_of(name).is_some_and(|store| beside.contains(&*store)) => return Ok(()),
         None if !key.is_sensitive() && value.is_some_and(|value| is_in_force(values, name, &key, value.trim())) => return Ok(()),
         None => String::new(),
     };
@@ -88,8 +89,14 @@ fn acted_on(bare: &str) -> Option<ConfigKey> {
 }
 
 /// Whether it is the path of a key store or a trust store.
-pub(crate) fn names_file(name: &str) -> bool {
+fn names_file(name: &str) -> bool {
     name.ends_with("store.location")
+}
+
+/// The key with the path of the store that this password opens.
+fn store_of(name: &str) -> Option<String> {
+    let store = name.strip_suffix(".password")?;
+    Some(format!("{store}{}.location", if store.ends_with(".key") { "store" } else { "" }))
 }
 
 fn is_in_force(values: &StaticValues, name: &str, key: &ConfigKey, value: &str) -> bool {

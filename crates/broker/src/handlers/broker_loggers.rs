@@ -3,7 +3,7 @@
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::describe_configs::DescribeConfigsResourceResult;
-use dohle_protocol::messages::incremental_alter_configs::AlterableConfig;
+use dohle_protocol::messages::incremental_alter_configs::{AlterableConfig, DELETE, SET};
 
 use crate::logging::{self, LEVELS, LogLevels, ROOT_LOGGER};
 use crate::request_context::RequestContext;
@@ -12,9 +12,6 @@ type Refusal = (ErrorCode, String);
 
 /// The number of "the level of a logger" among the sources of values.
 const SOURCE_BROKER_LOGGER: i8 = 6;
-
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 pub(super) fn describe(node_id: i32, name: &str) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
     let levels = of_this_node(node_id, name)?;

@@ -5,18 +5,15 @@ use std::sync::Arc;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::controller::Refusal;
 use dohle_protocol::messages::incremental_alter_configs::{
-    AlterConfigsResource, AlterConfigsResourceResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+    AlterConfigsResource, AlterConfigsResourceResponse, DELETE, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, SET,
 };
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use super::broker_loggers;
-use super::security_configs::{self, Change};
+use super::security_configs::{Change, Resource, Verdicts, is_of_security};
 use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
-
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 pub(crate) async fn handle(
     broker: &Arc<BrokerState>,
@@ -49,40 +46,37 @@ async fn alter(
     ctx: &RequestContext,
     mut request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let (mut named, mut refusals, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+    let mut verdicts = Verdicts::default();
     for mut resource in std::mem::take(&mut request.resources) {
-        let (kind, name) = (resource.resource_type, resource.resource_name.clone());
+        let kind = resource.resource_type;
         let kept = resource.configs.iter().filter(|it| it.config_operation != DELETE);
         let changes: Vec<Change> = kept
             .map(|it| (&*it.name, it.value.as_deref().filter(|_| it.config_operation == SET)))
             .collect();
-        match security_configs::check(&broker.config, kind, &name, &changes).await {
-            Ok(lines) => {
-                warnings.extend(lines);
-                // They are in force as the file has them, and no other value stays behind.
-                for config in resource
-                    .configs
-                    .iter_mut()
-                    .filter(|it| security_configs::is_of_security(kind, &it.name))
-                {
-                    (config.config_operation, config.value) = (DELETE, None);
-                }
-                request.resources.push(resource);
-                named.push((kind, name));
+        if verdicts.admit(&broker.config, kind, &resource.resource_name, &changes).await {
+            // They are in force as the file has them, and no other value stays behind.
+            for config in resource.configs.iter_mut().filter(|it| is_of_security(kind, &it.name)) {
+                (config.config_operation, config.value) = (DELETE, None);
             }
-            Err(refusal) => refusals.extend(refused(vec![(kind, name)], &refusal).responses),
+            request.resources.push(resource);
         }
     }
     let validate_only = request.validate_only;
     let mut response = IncrementalAlterConfigsResponse::default();
-    if refusals.is_empty() || !named.is_empty() {
-        let outcome = broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await;
-        response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
+    if !verdicts.are_all_refused() {
+        match broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await {
+            Ok(answer) => response = answer,
+            Err(refusal) => verdicts.refuse_rest(&refusal),
+        }
     }
-    if !validate_only && response.responses.iter().any(|result| result.error_code == ErrorCode::None.code()) {
-        warnings.iter().for_each(|sentence| tracing::warn!("{sentence}"));
+    for result in response
+        .responses
+        .iter()
+        .filter(|result| !validate_only && result.error_code == ErrorCode::None.code())
+    {
+        verdicts.note_altered(result.resource_type, &result.resource_name);
     }
-    response.responses.extend(refusals);
+    response.responses.extend(verdicts.into_refused().into_iter().map(refused));
     response
 }
 
@@ -109,18 +103,12 @@ fn alter_loggers(
     }
 }
 
-fn refused(named: Vec<(i8, String)>, refusal: &Refusal) -> IncrementalAlterConfigsResponse {
-    let results = named
-        .into_iter()
-        .map(|(resource_type, resource_name)| AlterConfigsResourceResponse {
-            resource_type,
-            resource_name,
-            error_code: refusal.code.code(),
-            error_message: Some(refusal.message.clone()),
-            ..AlterConfigsResourceResponse::default()
-        });
-    IncrementalAlterConfigsResponse {
-        responses: results.collect(),
-        ..IncrementalAlterConfigsResponse::default()
+fn refused(((resource_type, resource_name), refusal): (Resource, Refusal)) -> AlterConfigsResourceResponse {
+    AlterConfigsResourceResponse {
+        resource_type,
+        resource_name,
+        error_code: refusal.code.code(),
+        error_message: Some(refusal.message),
+        ..AlterConfigsResourceResponse::default()
     }
 }

@@ -120,20 +120,41 @@ fn what_kafka_changes_at_run_time_is_kept_and_shown() {
     assert!(refused.contains("it must be a whole number from 1"), "{refused}");
 }
 
-/// As a broker does that hands every alteration on to the controller.
-fn store_for_broker_1(controller_port: u16, key: &str, value: &str) {
-    let config = AlterableConfig {
+/// The broker without a name stands for all.
+fn setting_broker(name: &str, settings: &[(&str, &str)]) -> AlterConfigsResource {
+    let configs = settings.iter().map(|&(key, value)| AlterableConfig {
         name: key.to_owned(),
         value: Some(value.to_owned()),
         ..Default::default()
-    };
+    });
+    AlterConfigsResource {
+        resource_type: 4,
+        resource_name: name.to_owned(),
+        configs: configs.collect(),
+        ..Default::default()
+    }
+}
+
+#[test]
+fn a_setting_that_is_refused_earns_no_warning_beside_one_that_is_made() {
+    let node = Node::start(&[]);
     let request = IncrementalAlterConfigsRequest {
-        resources: vec![AlterConfigsResource {
-            resource_type: 4,
-            resource_name: "1".to_owned(),
-            configs: vec![config],
-            ..Default::default()
-        }],
+        resources: vec![
+            setting_broker("1", &[("cordoned.log.dirs", "/data"), ("num.io.threads", "0")]),
+            setting_broker("", &[("num.io.threads", "4")]),
+        ],
+        ..Default::default()
+    };
+    let results = Connection::open(node.port()).call(0, &request).unwrap().responses;
+    let are_made = Vec::from_iter(results.iter().map(|result| (&*result.resource_name, result.error_code == 0)));
+    assert!(are_made.contains(&("1", false)) && are_made.contains(&("", true)), "{results:?}");
+    assert!(!node.log().contains("NOT ENFORCED"), "{}", node.log());
+}
+
+/// As a broker does that hands every alteration on to the controller.
+fn store_for_broker_1(controller_port: u16, key: &str, value: &str) {
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![setting_broker("1", &[(key, value)])],
         ..Default::default()
     };
     let mut body = Encoder::new();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dohle_lean::CollectTree;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
+use dohle_protocol::messages::incremental_alter_configs::{APPEND, DELETE, SET, SUBTRACT};
 use dohle_protocol::messages::{alter_configs as whole, incremental_alter_configs as incremental};
 
 use super::Controller;
@@ -22,7 +23,7 @@ use crate::topic_name;
 /// What a request does to one key of a resource.
 struct Change<'a> {
     name: &'a str,
-    /// 0 set, 1 delete, 2 append, 3 subtract.
+    /// [`SET`], [`DELETE`], [`APPEND`] or [`SUBTRACT`].
     operation: i8,
     value: Option<&'a str>,
 }
@@ -33,11 +34,6 @@ const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// Without exceptions, a limit of 0 would keep out even those who could alter it again.
 const CONNECTIONS_PER_IP: &str = "max.connections.per.ip";
 const CONNECTIONS_PER_IP_OVERRIDES: &str = "max.connections.per.ip.overrides";
-
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
 
 /// The kind and the name, as the client wrote them.
 type ResourceName<'a> = (i8, &'a str);

@@ -3,6 +3,15 @@
 use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
+/// The operation that gives a key a value.
+pub const SET: i8 = 0;
+/// The operation that takes a key's value away.
+pub const DELETE: i8 = 1;
+/// The operation that adds items to a list.
+pub const APPEND: i8 = 2;
+/// The operation that takes items from a list.
+pub const SUBTRACT: i8 = 3;
+
 /// Operations per resource.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0-1", flexible = "1+")]
@@ -30,7 +39,7 @@ pub struct AlterConfigsResource {
 #[message(flexible = "1+")]
 pub struct AlterableConfig {
     pub name: String,
-    /// 0 set, 1 delete, 2 append, 3 subtract.
+    /// [`SET`], [`DELETE`], [`APPEND`] or [`SUBTRACT`].
     pub config_operation: i8,
     pub value: Option<String>,
     pub unknown_tagged_fields: TaggedFields,

@@ -1,5 +1,7 @@
 //! Which settings of security are named as not enforced, and to what they can be altered.
 
+use std::collections::BTreeSet;
+
 use super::with;
 use crate::config::altered::{is_of_security, must_be_in_force};
 use crate::config::not_enforced::lines;
@@ -114,14 +116,19 @@ fn a_setting_is_altered_only_to_what_is_in_force() {
     ] {
         let (key, value) = setting.split_once('=').unwrap();
         assert!(is_of_security(key), "{key}");
-        let said = must_be_in_force(&values, key, Some(value), false).err().unwrap_or_default();
+        let said = must_be_in_force(&values, key, Some(value), &BTreeSet::new())
+            .err()
+            .unwrap_or_default();
         assert!(
             said.contains(expected) && said.is_empty() == expected.is_empty(),
             "{setting}: {said}"
         );
         assert!(!said.contains("secre"), "{said}");
     }
-    let beside_file = |key, value| must_be_in_force(&values, key, Some(value), true).is_ok();
+    let file = BTreeSet::from(["ssl.keystore.location"]);
+    let beside_file = |key, value| must_be_in_force(&values, key, Some(value), &file).is_ok();
+    assert!(beside_file("ssl.key.password", "any"));
+    assert!(!beside_file("ssl.truststore.password", "new") && !beside_file("listener.name.ssl.ssl.keystore.password", "new"));
     assert!(beside_file("ssl.keystore.password", "secret") && beside_file("ssl.keystore.password", "guess"));
     assert!(!beside_file("listener.name.sasl_ssl.plain.sasl.jaas.config", "own"));
     for key in ["num.io.threads", "ssl.principal.mapping.rules", "listener.name.ssl.max.connections"] {
