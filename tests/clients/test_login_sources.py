@@ -220,6 +220,8 @@ def with_jaas_file(folder, text, request, monkeypatch):
         "sasl.mechanism.inter.broker.protocol": "PLAIN",
         "sasl.mechanism.controller.protocol": "PLAIN",
         "listener.name.set.plain.sasl.jaas.config": f"{PLAIN} required user_set=secret;",
+        # Kafka does not look at this one.
+        "sasl.jaas.config": f"{PLAIN} required username=stale password=secret user_stale=secret;",
         "connection.failed.authentication.delay.ms": 0,
     }
     return node
@@ -233,10 +235,11 @@ def test_users_stand_in_the_file_that_kafka_opts_name(tmp_path, request, monkeyp
         login = {"sasl.jaas.config": f"{PLAIN} required username={user} password=secret;"}
         return list_topics(tmp_path, node.addresses[listener], plain | login).returncode == 0
 
-    users = ("all", "second", "own", "set", "scram", "gone")
+    users = ("all", "second", "own", "set", "scram", "gone", "stale")
     found = {listener: [user for user in users if gets_in(listener, user)] for listener in ("ALL", "OWN", "SET")}
     assert found == {"ALL": ["all", "second"], "OWN": ["own"], "SET": ["set"]}
     assert list_topics(tmp_path, node.address, plain).returncode == 0, "by the section KafkaClient"
+    assert "the listener ALL passes over sasl.jaas.config" in node.log()
 
 
 @pytest.mark.parametrize(
@@ -249,6 +252,8 @@ def test_users_stand_in_the_file_that_kafka_opts_name(tmp_path, request, monkeyp
 )
 def test_a_fault_in_the_file_is_named_without_a_password(tmp_path, request, monkeypatch, right, wrong, said):
     node = with_jaas_file(tmp_path, JAAS_FILE.replace(right, wrong), request, monkeypatch)
+    # It would count where the file has no section.
+    del node.settings["sasl.jaas.config"]
     with pytest.raises(AssertionError, match="the node ended with 1"):
         node.start()
     assert said in node.log() and "secret" not in node.log()

@@ -136,6 +136,7 @@ pub(super) fn of_node(values: &StaticValues, listener: &str, mechanism_key: &str
         let mechanism = values.optional(mechanism_key)?;
         match key {
             "sasl.mechanism" => Some(mechanism.to_string()),
+            JAAS => jaas_setting(values, listener, Mechanism::named(mechanism)?),
             _ => of_mechanism(values, listener, Mechanism::named(mechanism)?, key),
         }
     };
@@ -143,8 +144,30 @@ pub(super) fn of_node(values: &StaticValues, listener: &str, mechanism_key: &str
 }
 
 fn modules(values: &StaticValues, listener: &str, mechanism: Mechanism) -> Result<LoginModules, String> {
-    let setting = of_mechanism(values, listener, mechanism, JAAS);
+    let setting = jaas_setting(values, listener, mechanism);
     LoginModules::find(setting.as_deref(), &[&own_section(listener), SECTION])
+}
+
+/// Kafka takes the setting only behind the name of a mechanism (`JaasContext.loadServerContext`). Here one without that name counts too, but
+/// never in place of the users that Kafka would find in a JAAS file.
+fn jaas_setting(values: &StaticValues, listener: &str, mechanism: Mechanism) -> Option<String> {
+    let own = security::setting(values, listener, &format!("{}.{JAAS}", mechanism.name().to_lowercase()));
+    let of_all = || security::setting(values, listener, JAAS).filter(|_| !is_in_file(listener));
+    own.or_else(of_all).filter(|text| !text.is_empty())
+}
+
+/// A file that cannot be used may have a section for the listener, too.
+fn is_in_file(listener: &str) -> bool {
+    !LoginModules::find(None, &[&own_section(listener), SECTION]).is_ok_and(|modules| modules.all().is_empty())
+}
+
+/// What to say if a JAAS file counts at this listener in place of a setting.
+pub(super) fn passed_over(values: &StaticValues, listener: &str) -> Option<String> {
+    security::setting(values, listener, JAAS).filter(|text| !text.is_empty() && is_in_file(listener))?;
+    Some(format!(
+        "the listener {listener} passes over {JAAS}, as in Kafka: the JAAS file of KAFKA_OPTS comes first, unless the setting is written \
+         as listener.name.NAME.MECHANISM.{JAAS}"
+    ))
 }
 
 fn own_section(listener: &str) -> String {

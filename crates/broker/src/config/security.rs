@@ -87,6 +87,9 @@ pub(super) fn resolve(values: &StaticValues, listeners: &mut Listeners) -> Resul
     for listener in listeners.clients.iter_mut().chain(&mut listeners.controllers) {
         listener.security = ListenerSecurity::resolve(values, listener)?;
         warnings.extend(listener.security.warning(&listener.name));
+        if listener.protocol.has_login() {
+            warnings.extend(logins::passed_over(values, &listener.name));
+        }
     }
     let (name, protocol) = (&listeners.inter_broker, listeners.inter_broker_protocol);
     let to_brokers = outgoing(values, name, protocol, "sasl.mechanism.inter.broker.protocol")?;
