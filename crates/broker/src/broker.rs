@@ -437,7 +437,7 @@ async fn start_quorum(
         controller: controller(config, &**disk)?,
     };
     let quorum = Quorum::start(quorum, Arc::clone(disk)).await?;
-    keep_metadata_private(config, quorum.image().scram().iter().next().is_some());
+    keep_metadata_private(config, quorum.watch());
     Ok(quorum)
 }
 

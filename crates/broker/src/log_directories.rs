@@ -3,12 +3,15 @@
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use dohle_lean::boxed;
 use dohle_protocol::id::BrokerId;
+use dohle_quorum::MetadataVersion;
 use dohle_storage::meta_properties::MetaPropertiesError;
 use dohle_storage::{Disk, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR};
+use tokio::sync::watch;
 
 use crate::config::NodeConfig;
 
@@ -91,18 +94,29 @@ fn working<T>(
     Ok(working)
 }
 
-/// The metadata hold the keys of SCRAM, so where users log in only the owner may read them. Other nodes leave their directory as it is.
-pub(crate) fn keep_metadata_private(config: &NodeConfig, has_users: bool) {
+/// The metadata hold the keys of SCRAM, so where users log in only the owner may read them. A node without logins of its own, such as a
+/// controller, learns of that with the first user. Other nodes leave their directory as it is.
+pub(crate) fn keep_metadata_private(config: &NodeConfig, mut versions: watch::Receiver<MetadataVersion>) {
+    let dir = config.log_dirs[0].join(METADATA_LOG_DIR);
+    let has_users = |version: &MetadataVersion| version.image.scram().iter().next().is_some();
     let mut listeners = config.listeners.clients.iter().chain(&config.listeners.controllers);
-    if has_users || listeners.any(|listener| listener.security.logins.is_some()) {
-        let dir = config.log_dirs[0].join(METADATA_LOG_DIR);
-        match fs::set_permissions(&dir, Permissions::from_mode(0o700)) {
-            // A node that does not vote may have none.
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!("others may be able to read the keys of users in {}: {error}", dir.display());
-            }
-            _ => {}
+    if has_users(&versions.borrow()) || listeners.any(|listener| listener.security.logins.is_some()) {
+        return make_private(&dir);
+    }
+    tokio::spawn(boxed(async move {
+        if versions.wait_for(has_users).await.is_ok() {
+            make_private(&dir);
         }
+    }));
+}
+
+fn make_private(dir: &Path) {
+    match fs::set_permissions(dir, Permissions::from_mode(0o700)) {
+        // A node that does not vote may have none.
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::warn!("others may be able to read the keys of users in {}: {error}", dir.display());
+        }
+        _ => {}
     }
 }
 

@@ -243,6 +243,28 @@ async fn a_password_in_the_metadata_lets_in_by_scram_until_it_is_deleted() {
     broker.shutdown().await;
 }
 
+/// As at a controller, when users log in at the brokers.
+#[tokio::test]
+async fn a_node_without_logins_hides_its_metadata_with_the_first_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = node::start(dir.path(), &[]).await;
+    let metadata = dir.path().join("__cluster_metadata-0");
+    std::fs::set_permissions(&metadata, PermissionsExt::from_mode(0o755)).unwrap();
+    let new = PasswordChange::Set {
+        mechanism: ScramMechanism::Sha256,
+        password: "new".to_owned(),
+        iterations: NonZeroU32::new(4096).unwrap(),
+    };
+    connect(&broker, &[]).await.unwrap().alter_passwords("carol", &[new]).await.unwrap();
+    let hidden = async {
+        while metadata.metadata().unwrap().permissions().mode() & 0o777 != 0o700 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), hidden).await.unwrap();
+    broker.shutdown().await;
+}
+
 #[tokio::test]
 async fn who_says_nothing_keeps_nobody_out() {
     let dir = tempfile::tempdir().unwrap();
