@@ -33,6 +33,8 @@ struct Read {
     written: Option<SystemTime>,
     /// For so long no key is looked for: strangers can name any.
     pause: Duration,
+    /// Whether the keys came.
+    is_done: bool,
 }
 
 impl TokenKeys {
@@ -53,7 +55,7 @@ impl TokenKeys {
         if let Source::File(path) = &keys.source {
             keys.take(&std::fs::read_to_string(path).map_err(|error| format!("{url}: {error}"))?)?;
             let now = keys.now();
-            *keys.read.get_mut() = Some(now);
+            *keys.read.get_mut() = Some(Read { is_done: true, ..now });
         }
         Ok(keys)
     }
@@ -69,8 +71,7 @@ impl TokenKeys {
             return Ok(());
         }
         let pause = Duration::ZERO;
-        *read = Some(Read { pause, ..self.now() });
-        self.fetch().await
+        self.fetch(read.insert(Read { pause, ..self.now() })).await
     }
 
     /// Reads the keys again if they may be others by now, or if the token was signed with one that is not known. The sentence says why that failed; the
@@ -83,6 +84,8 @@ impl TokenKeys {
         };
         let now = self.now();
         let is_due = match (&self.source, *read) {
+            // A key that was withdrawn must not count for the whole time until the next refresh.
+            (_, Some(read)) if !read.is_done && now.at - read.at >= limits::TOKEN_KEYS_RETRY => true,
             (Source::File(_), read) => read.is_none_or(|read| read.written != now.written),
             (Source::Url { .. }, None) => true,
             (Source::Url { refresh, .. }, Some(read)) => {
@@ -93,18 +96,19 @@ impl TokenKeys {
         if !is_due {
             return Ok(());
         }
-        *read = Some(now);
-        self.fetch().await
+        self.fetch(read.insert(now)).await
     }
 
-    async fn fetch(&self) -> Result<(), String> {
+    async fn fetch(&self, read: &mut Read) -> Result<(), String> {
         match &self.source {
             Source::File(path) => {
-                let read = std::fs::read_to_string(path);
-                self.take(&read.map_err(|error| format!("{}: {error}", path.display()))?)
+                let text = std::fs::read_to_string(path);
+                self.take(&text.map_err(|error| format!("{}: {error}", path.display()))?)?;
             }
-            Source::Url { provider, .. } => self.take(&String::from_utf8_lossy(&provider.get().await?)),
+            Source::Url { provider, .. } => self.take(&String::from_utf8_lossy(&provider.get().await?))?,
         }
+        read.is_done = true;
+        Ok(())
     }
 
     fn take(&self, text: &str) -> Result<(), String> {
@@ -122,6 +126,7 @@ impl TokenKeys {
             at: Instant::now(),
             written,
             pause: limits::TOKEN_KEYS_PAUSE,
+            is_done: false,
         }
     }
 }
@@ -139,14 +144,35 @@ mod tests {
 
     use super::*;
 
-    /// The provider hangs up, so each question to it shows as an error.
-    #[tokio::test]
-    async fn keys_that_nobody_knows_are_looked_for_once_in_each_pause() {
+    /// The provider hangs up, so each question to it shows as an error. No refresh is ever due.
+    async fn of_broken_provider() -> TokenKeys {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/keys", listener.local_addr().unwrap());
         tokio::spawn(async move { while listener.accept().await.is_ok() {} });
         let modules = LoginModules::find(Some("OAuthBearerLoginModule required;"), &[]).unwrap();
-        let keys = TokenKeys::new(&url, || Provider::new(&url, &modules, &mut |_| None), Duration::MAX).unwrap();
+        TokenKeys::new(&url, || Provider::new(&url, &modules, &mut |_| None), Duration::MAX).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_fetch_that_has_failed_is_made_again_before_the_next_refresh() {
+        let keys = of_broken_provider().await;
+        assert!(keys.fetch_first().await.is_err());
+        let age = async |is_done: bool| {
+            let mut read = keys.read.lock().await;
+            let read = read.as_mut().unwrap();
+            // No token is a reason to ask.
+            (read.pause, read.at) = (Duration::MAX, Instant::now() - limits::TOKEN_KEYS_RETRY);
+            read.is_done |= is_done;
+        };
+        age(false).await;
+        assert!(keys.prepare_for("a.b.c").await.is_err());
+        age(true).await;
+        assert_eq!(keys.prepare_for("a.b.c").await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn keys_that_nobody_knows_are_looked_for_once_in_each_pause() {
+        let keys = of_broken_provider().await;
         assert!(keys.fetch_first().await.is_err());
         assert!(keys.prepare_for("a.b.c").await.is_err(), "the start begins no pause");
         keys.read.lock().await.as_mut().unwrap().at = Instant::now();
