@@ -1,5 +1,6 @@
 //! One question by HTTP, as those ask it who log in with tokens: small answers, and clear words when there is none.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ pub struct Provider {
     /// `None` for `http`.
     tls: Option<Arc<ClientTls>>,
     /// Said with the first question: a node has no log yet while it reads its settings.
-    warning: Mutex<Option<String>>,
+    warnings: Mutex<Vec<String>>,
 }
 
 impl Provider {
@@ -46,11 +47,19 @@ impl Provider {
             _ => return Err(format!("{url}: it must begin with https://, http:// or file://")),
         };
         let left: Vec<&str> = options.keys().map(String::as_str).filter(|name| name.starts_with("ssl.")).collect();
-        let warning = (!left.is_empty()).then(|| format!("{}: not acted on for {url}: {}", modules.place(), left.join(", ")));
+        let mut warnings = Vec::new();
+        if !left.is_empty() {
+            warnings.push(format!("{}: not acted on for {url}: {}", modules.place(), left.join(", ")));
+        }
+        if tls.is_none() && !is_on_this_machine(url) {
+            warnings.push(format!(
+                "{url} is asked in plain text: whoever is on the way can read and forge what logins rest on. Use https://"
+            ));
+        }
         Ok(Provider {
             url: url.to_owned(),
             tls,
-            warning: Mutex::new(warning),
+            warnings: Mutex::new(warnings),
         })
     }
 
@@ -73,7 +82,8 @@ impl Provider {
     }
 
     async fn exchange(&self, request: Builder, body: Bytes) -> Result<Bytes, String> {
-        if let Some(warning) = self.warning.lock().take() {
+        let warnings = std::mem::take(&mut *self.warnings.lock());
+        for warning in warnings {
             tracing::warn!("{warning}");
         }
         let url = &self.url;
@@ -82,6 +92,12 @@ impl Provider {
             Err(_) => Err(format!("{url}: no answer within {} s", HTTP_TIMEOUT.as_secs())),
         }
     }
+}
+
+fn is_on_this_machine(url: &str) -> bool {
+    let uri = url.parse::<Uri>().unwrap_or_default();
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: Bytes) -> Result<Bytes, String> {
@@ -108,4 +124,20 @@ async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: By
     }
     let body = Limited::new(response.into_body(), HTTP_ANSWER_BYTES_MAX).collect().await;
     body.map(|body| body.to_bytes()).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nobody is asked.
+    #[test]
+    fn plain_text_to_another_machine_is_worth_a_warning() {
+        let modules = LoginModules::find(Some("OAuthBearerLoginModule required;"), &[]).unwrap();
+        let warns = |url| !Provider::new(url, &modules, &mut |_| None).unwrap().warnings.lock().is_empty();
+        let far = ["http://provider.example/keys", "HTTP://192.0.2.1:8080", "http://localhost.example"];
+        assert_eq!(far.map(warns), [true; 3]);
+        let near = ["http://localhost:8080/keys", "http://127.0.0.1/keys", "http://[::1]:8080/keys"];
+        assert_eq!(near.map(warns), [false; 3]);
+    }
 }
