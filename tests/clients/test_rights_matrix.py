@@ -3,8 +3,9 @@
 import itertools
 from typing import NamedTuple
 
+import pytest
 from confluent_kafka import KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AclBinding, AdminClient, ConfigResource, NewTopic
+from confluent_kafka.admin import AclBinding, AclBindingFilter, AdminClient, ConfigResource, NewTopic
 
 from test_rights import Guarded
 
@@ -18,6 +19,8 @@ TRIED = {"TOPIC": ["READ", "WRITE", "DELETE", "DESCRIBE", "ALTER_CONFIGS", "ALL"
 IMPLIED = {"READ": "DESCRIBE", "WRITE": "DESCRIBE", "DELETE": "DESCRIBE", "ALTER_CONFIGS": "DESCRIBE_CONFIGS"}
 # The type, and whether the ACL has all of the name, or only its beginning.
 PATTERNS = [("LITERAL", True), ("LITERAL", False), ("PREFIXED", False)]
+ANY_NAME = ("LITERAL", "*")
+WHO_AND_HOW = ["*", "127.0.0.1", "127.0.0.2"], ["User:*", "User:alice", "User:ANONYMOUS"], ["ALLOW", "DENY"]
 REFUSALS = {KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED}
 
 
@@ -33,7 +36,8 @@ class Case(NamedTuple):
 
     def acls(self, name):
         pattern, is_whole = self.pattern
-        yield AclBinding(self.kind, name if is_whole else name[:-1], pattern, self.principal, self.host, self.operation, self.permission)
+        named = "*" if self.pattern == ANY_NAME else name if is_whole else name[:-1]
+        yield AclBinding(self.kind, named, pattern, self.principal, self.host, self.operation, self.permission)
         if self.permission == "DENY":
             yield AclBinding(self.kind, name, "LITERAL", "User:*", "*", "ALL", "ALLOW")
 
@@ -46,8 +50,7 @@ class Case(NamedTuple):
 
 
 def all_cases():
-    others = PATTERNS, ["*", "127.0.0.1", "127.0.0.2"], ["User:*", "User:alice", "User:ANONYMOUS"], ["ALLOW", "DENY"]
-    cases = (Case(kind, *rest) for kind, operations in TRIED.items() for rest in itertools.product(operations, *others))
+    cases = (Case(kind, *rest) for kind, operations in TRIED.items() for rest in itertools.product(operations, PATTERNS, *WHO_AND_HOW))
     return {f"r{number:03}x": case for number, case in enumerate(cases)}
 
 
@@ -74,17 +77,44 @@ def check(client, principal, cases):
     assert client.list_topics(timeout=WAIT_S).topics.keys() == {name for name in topics if "DESCRIBE" in cases[name].rights(principal)}
 
 
-def test_each_acl_means_what_it_means_in_kafka(tmp_path, request):
-    guarded, cases = Guarded(tmp_path), all_cases()
+def wait_for(*answers):
+    for futures in answers:
+        for future in futures.values():
+            future.result(WAIT_S)
+
+
+@pytest.fixture
+def clients(tmp_path, request):
+    """That of the administrator, and the others by their principals."""
+    guarded = Guarded(tmp_path)
     request.addfinalizer(guarded.node.kill)
     login = {"bootstrap.servers": guarded.address, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN"}
-    admin = AdminClient(login | {"sasl.username": "admin", "sasl.password": "a"})
-    topics = admin.create_topics([NewTopic(name, 1, 1) for name, case in cases.items() if case.kind == "TOPIC"])
-    acls = admin.create_acls([acl for name, case in cases.items() for acl in case.acls(name)])
-    for future in [*topics.values(), *acls.values()]:
-        future.result(WAIT_S)
     # All coordinators are there before anybody asks.
     guarded.tool("consumer-groups", "--describe", "--group", "any", check=False)
     guarded.tool("consumer-groups", "--list")
-    check(AdminClient(login | {"sasl.username": "alice", "sasl.password": "b"}), "User:alice", cases)
-    check(AdminClient({"bootstrap.servers": guarded.node.address}), "User:ANONYMOUS", cases)
+    others = {
+        "User:alice": AdminClient(login | {"sasl.username": "alice", "sasl.password": "b"}),
+        "User:ANONYMOUS": AdminClient({"bootstrap.servers": guarded.node.address}),
+    }
+    return AdminClient(login | {"sasl.username": "admin", "sasl.password": "a"}), others
+
+
+def test_each_acl_means_what_it_means_in_kafka(clients):
+    (admin, others), cases = clients, all_cases()
+    topics = admin.create_topics([NewTopic(name, 1, 1) for name, case in cases.items() if case.kind == "TOPIC"])
+    wait_for(topics, admin.create_acls([acl for name, case in cases.items() for acl in case.acls(name)]))
+    for principal, client in others.items():
+        check(client, principal, cases)
+
+
+def test_so_does_each_acl_for_all_names(clients):
+    """One for topics and one for groups at a time, since each is about all of them."""
+    admin, others = clients
+    wait_for(admin.create_topics([NewTopic("topic", 1, 1)]))
+    for topic_operation, group_operation in zip(TRIED["TOPIC"], itertools.cycle(TRIED["GROUP"])):
+        for rest in itertools.product([ANY_NAME], *WHO_AND_HOW):
+            cases = {"topic": Case("TOPIC", topic_operation, *rest), "group": Case("GROUP", group_operation, *rest)}
+            wait_for(admin.create_acls([acl for name, case in cases.items() for acl in case.acls(name)]))
+            for principal, client in others.items():
+                check(client, principal, cases)
+            wait_for(admin.delete_acls([AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")]))

@@ -151,7 +151,10 @@ def three_nodes(tmp_path_factory):
         cluster.kill()
 
 
-@pytest.fixture(params=["SSL", "MUTUAL", "SASL_SSL PLAIN", "SASL_PLAINTEXT SCRAM-SHA-256", "SASL_SSL OAUTHBEARER", "three_nodes"])
+LOGINS = [f"{protocol} {mechanism}" for protocol in ("SASL_PLAINTEXT", "SASL_SSL") for mechanism in (*MECHANISMS, "OAUTHBEARER")]
+
+
+@pytest.fixture(params=["SSL", "MUTUAL", *LOGINS, "three_nodes"])
 def door(request, secure):
     if request.param == "three_nodes":
         return request.getfixturevalue("three_nodes")
