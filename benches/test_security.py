@@ -1,15 +1,19 @@
 """P20: what TLS, logins and ACLs cost, and how well quotas hold, beside Apache Kafka."""
 
 import base64
+import collections
 import contextlib
 import functools
 import hashlib
 import hmac
 import operator
 import os
+import random
+import resource
 import socket
 import statistics
 import struct
+import subprocess
 import threading
 import time
 
@@ -20,7 +24,7 @@ from confluent_kafka.admin import AclBinding, AclBindingFilter, AdminClient
 from harness.certificates import Authority
 from harness.node import dohle
 from harness.ports import free_port
-from peers import ApacheKafka, Dohle
+from peers import RELEASE, ApacheKafka, Dohle
 from rounds import DEAR_ROUNDS, PAIRS, QUICK, broker_s, column, load, measured, rate_mb, warm_page_cache
 from stage import KIB, names, produce
 from tables import Goal
@@ -29,6 +33,7 @@ QUOTA = 2_000_000
 # Kafka lets a new client use ten seconds of its quota at once; the rate is taken after that.
 SETTLE_S, SECONDS = 12, 11 if QUICK else 33
 LOGINS = 200 if QUICK else 2000
+GUESSES_PER_S, GUESSES_AT_ONCE = 2200, 500
 VALUE = os.urandom(16 * KIB)
 # Records that are written in one turn: sixteen full requests.
 SLICE = 1000
@@ -150,6 +155,13 @@ def cost_of_slice(peer, producer, topic):
     return (broker_s(peer) - before) / (SLICE * len(VALUE) / 1e9)
 
 
+def cost_of_cipher():
+    """CPU in s/GB of a program that only decrypts. It depends on the processor, and nothing in a broker can lower it."""
+    records, before = 8 * SLICE, resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
+    subprocess.run([RELEASE / "dohle-cipher", str(records)], check=True)
+    return (resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - before) / (records * 16 * KIB / 1e9)
+
+
 @pytest.mark.timeout(1800)
 def test_p20_tls(secured, page):
     """With the librdkafka of Python's client: that of the load program has no TLS.
@@ -169,16 +181,18 @@ def test_p20_tls(secured, page):
 
         # They connect.
         pairs()
-        taken = []
+        taken, floors = [], []
         for _ in range(PAIRS):
             warm_page_cache(peer.folder, 512 << 20)
             taken += measured(peer, lambda: {"pairs": pairs() + pairs() + pairs()})["pairs"]
+            floors.append(cost_of_cipher())
         assert not any(failed)
-        return statistics.median(base for base, _ in taken), statistics.median(both - base for base, both in taken)
+        return [statistics.median(values) for values in ([base for base, _ in taken], [both - base for base, both in taken], floors)]
 
     reports = in_turns(secured, work)
     page.beside.add("P20 produce 16 KiB in plain text: CPU", "s/GB", column(reports, operator.itemgetter(0)))
-    page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", column(reports, operator.itemgetter(1)), [Goal(0.35)])
+    above = {**column(reports, operator.itemgetter(1)), "floor": [floor for *_, floor in reports["dohle"]]}
+    page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", above, [Goal(0.35)])
 
 
 @functools.cache
@@ -186,21 +200,105 @@ def client_key(salt, iterations):
     return hmac.digest(hashlib.pbkdf2_hmac("sha512", b"secret", base64.b64decode(salt), int(iterations)), b"Client Key", "sha512")
 
 
-def log_in(port):
+class Login:
     """One connection that does nothing else: SaslHandshake 0, then the bare messages of RFC 5802."""
-    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection, connection.makefile("rb") as answers:
 
-        def ask(message):
-            connection.sendall(struct.pack(">i", len(message)) + message)
-            return answers.read(struct.unpack(">i", answers.read(4))[0])
+    def __init__(self, port, user=b"alice"):
+        self.connection = socket.create_connection(("127.0.0.1", port), timeout=60)
+        self.answers = self.connection.makefile("rb")
+        self.first = b"n=" + user + b",r=" + os.urandom(12).hex().encode()
+        self.send(struct.pack(">hhihh", 17, 0, 1, 0, 13) + b"SCRAM-SHA-512")
+        self.answer()
 
-        ask(struct.pack(">hhihh", 17, 0, 1, 0, 13) + b"SCRAM-SHA-512")
-        first = b"n=alice,r=" + os.urandom(12).hex().encode()
-        challenge = ask(b"n,," + first)
-        nonce, salt, iterations = (part[2:] for part in challenge.split(b","))
-        key, final = client_key(salt, iterations), b"c=biws,r=" + nonce
-        signature = hmac.digest(hashlib.sha512(key).digest(), b",".join([first, challenge, final]), "sha512")
-        return ask(final + b",p=" + base64.b64encode(bytes(a ^ b for a, b in zip(key, signature)))).startswith(b"v=")
+    def send(self, message):
+        self.connection.sendall(struct.pack(">i", len(message)) + message)
+
+    def answer(self):
+        """Empty if the broker has closed the connection, which is how this version refuses."""
+        return self.answers.read(int.from_bytes(self.answers.read(4), "big"))
+
+    def begin(self):
+        self.send(b"n,," + self.first)
+        self.challenge = self.answer()
+        return self
+
+    def prove(self, is_right):
+        nonce, salt, iterations = (part[2:] for part in self.challenge.split(b","))
+        key, final = client_key(salt, iterations) if is_right else bytes(64), b"c=biws,r=" + nonce
+        signature = hmac.digest(hashlib.sha512(key).digest(), b",".join([self.first, self.challenge, final]), "sha512")
+        self.send(final + b",p=" + base64.b64encode(bytes(a ^ b for a, b in zip(key, signature))))
+        return self
+
+    def is_in(self):
+        """Closes the connection."""
+        with self.connection, self.answers:
+            return self.answer().startswith(b"v=")
+
+
+def log_in(port):
+    return Login(port).begin().prove(is_right=True).is_in()
+
+
+def seconds_of(step):
+    begin = time.perf_counter()
+    step()
+    return time.perf_counter() - begin
+
+
+@pytest.mark.timeout(1800)
+def test_p20_unknown_users(secured, page):
+    """Dohle alone: Kafka refuses an unknown user without a challenge."""
+
+    def times(user):
+        login = Login(secured[0].login_port, user)
+        return seconds_of(login.begin), seconds_of(lambda: login.prove(is_right=False).is_in())
+
+    taken = {b"alice": [], b"alica": []}
+    for _ in range(LOGINS // 10):
+        for user in random.sample(list(taken), 2):
+            taken[user].append(times(user))
+    for step, what in enumerate(("challenge", "refusal")):
+        known, unknown = (statistics.median(steps[step] for steps in of_user) for of_user in taken.values())
+        page.alone.add(f"P20 time until SCRAM's {what}, unknown user / wrong password", "", {"dohle": [unknown / known]}, ["the same"])
+
+
+def guess(port, stop, refusals):
+    """So many guesses wait for their refusal at once that its delay does not set the rate."""
+    waiting, begin, count = collections.deque(), time.monotonic(), 0
+    while not stop.is_set():
+        waiting.append(Login(port, b"alice" if count % 2 else b"nobody").begin().prove(is_right=False))
+        if len(waiting) > GUESSES_AT_ONCE:
+            assert not waiting.popleft().is_in()
+            count += 1
+            time.sleep(max(0, begin + count / GUESSES_PER_S - time.monotonic()))
+    refusals.append(count / (time.monotonic() - begin))
+    assert not any(login.is_in() for login in waiting)
+
+
+@pytest.mark.timeout(1800)
+def test_p20_wrong_passwords(secured, page):
+    """The guesses are made on the broker's machine, and take their share of it."""
+
+    def work(peer, topic):
+        def rate():
+            return load("requests", "--bootstrap-server", peer.address, "--topic", topic, "--depth", 1, "--seconds", 5)["requests"]
+
+        alone, stop, refusals = rate(), threading.Event(), []
+        stranger = threading.Thread(target=guess, args=(peer.login_port, stop, refusals))
+        stranger.start()
+        try:
+            beside = rate()
+            assert log_in(peer.login_port)
+        finally:
+            stop.set()
+            stranger.join()
+        return refusals[0], beside / statistics.mean([alone, rate()])
+
+    reports = in_turns(secured[:1], work)
+    what = "P20 wrong passwords that are refused beside a producer"
+    page.alone.add(what, "/s", column(reports, operator.itemgetter(0)), [Goal(2000)], more_is_better=True)
+    what = "P20 that producer's rate, as a share of its rate alone"
+    page.alone.add(what, "", column(reports, operator.itemgetter(1)), more_is_better=True)
 
 
 @pytest.mark.timeout(1800)
