@@ -1,15 +1,17 @@
 """Real and large input, written by one client and read by another, with a SIGKILL and a restart in the middle."""
 
 import hashlib
+import itertools
+import mmap
 import random
 import subprocess
-import threading
 
 import pytest
 
 from harness.node import BINARY, dohle
 
 LINES = 1_000_000
+CODECS = ["gzip", "snappy", "lz4", "zstd"]
 
 
 def stanzas():
@@ -103,26 +105,30 @@ def digest_of(stream):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
-def test_a_million_lines_from_kcat_to_our_consumer(make_node, million_lines, codec):
-    path, expected = million_lines
+@pytest.mark.parametrize(
+    ("codec", "count"),
+    [
+        ("none", LINES),
+        *((codec, LINES // 10) for codec in CODECS),
+        *(pytest.param(codec, LINES, marks=pytest.mark.long) for codec in CODECS),
+    ],
+)
+def test_lines_from_kcat_to_our_consumer(make_node, million_lines, codec, count):
+    path, _ = million_lines
     node = make_node().start()
     create(node, "lines")
-    kill = threading.Timer(1.5, node.restart_after_kill)
-    with open(path, "rb") as lines:
-        kill.start()
-        subprocess.run(
-            ["kcat", "-P", "-E", "-b", node.address, "-t", "lines", "-p", "0", "-z", codec, "-X", "acks=all", "-X", "enable.idempotence=true",
-             *(["-X", "compression.level=1"] if codec in ("gzip", "zstd") else [])],
-            stdin=lines, check=True, timeout=300,
-        )  # fmt: skip
-    kill.join()
+    command = ["kcat", "-P", "-E", "-b", node.address, "-t", "lines", "-p", "0", "-z", codec]
+    command += ["-X", "acks=all", "-X", "enable.idempotence=true", *(["-X", "compression.level=1"] if codec in ("gzip", "zstd") else [])]
+    with open(path, "rb") as file:
+        size = sum(map(len, itertools.islice(file, count)))
+        data = memoryview(mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ))
+    feed_with_a_kill(node, command, data)
     reader = subprocess.Popen(
         [BINARY, "console-consumer", "--topic", "lines", "--bootstrap-server", node.address, "--partition", "0", "--offset", "earliest",
-         "--max-messages", str(LINES)],
+         "--max-messages", str(count)],
         stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
     )  # fmt: skip
-    assert digest_of(reader.stdout) == expected
+    assert digest_of(reader.stdout) == hashlib.sha256(data).hexdigest()
     assert reader.wait(30) == 0
 
 

@@ -2,7 +2,7 @@
 //! that know what was acknowledged. docs/reliability.md says what is done and what was found.
 
 use crate::process::{self, cargo};
-use crate::test::{TESTS_TIME_MAX, pytest_on, release_binary};
+use crate::test::{TESTS_TIME_MAX, ci_cargo, pytest_on, release_binary};
 use anyhow::Result;
 use std::path::Path;
 use std::time::Duration;
@@ -12,6 +12,8 @@ const CYCLES: &str = "30";
 const CYCLES_LONG: &str = "300";
 const ROUNDS_LONG: &str = "10";
 const KILLS_LONG: &str = "200";
+/// Of each simulated world.
+const SEEDS: &str = "20000";
 /// Of each part of a long run.
 const TIME_MAX: Duration = Duration::from_secs(3 * 60 * 60);
 /// What `cargo xtask test` leaves out of its run on three nodes.
@@ -44,7 +46,16 @@ pub(crate) fn run(long: bool) -> Result<()> {
         "compare",
     ]))?;
     pytest_on(1, TIME_MAX, &binary, &["tests/keeper", "-m", "long"])?;
+    pytest_on(1, TIME_MAX, &binary, &["tests/clients", "-m", "long"])?;
+    simulate()?;
     pytest_on(3, TIME_MAX, &binary, CLIENTS_ON_THREE_NODES)
+}
+
+/// In the profile of the tests, which keeps the assertions of the code.
+fn simulate() -> Result<()> {
+    let mut tests = ci_cargo("test", &["--package", "dohle-sim"]);
+    tests.env("DOHLE_SIM_SEEDS", SEEDS);
+    process::run_within(TIME_MAX, tests)
 }
 
 pub(crate) fn power_cut(binary: &Path, long: bool) -> Result<()> {

@@ -63,7 +63,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "setup" => setup::run()?,
         "test" => test::run(option(rest, "--only"))?,
         "package" => package::run(rest)?,
-        "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?)?,
+        "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?, fuzz::INPUT_SECONDS_MAX)?,
         "bench" => bench::run(&bench::Bench {
             only: option(rest, "--only"),
             quick: rest.iter().any(|word| word == "--quick"),

@@ -1,6 +1,7 @@
 //! `cargo xtask test`: everything that CI runs.
 //!
-//! Tests wait a lot. What only computes (lints, fuzzing, counts of instructions) runs beside them, on the processor time that they leave.
+//! Tests wait a lot, so two lanes of them run at once. What only computes (lints, fuzzing, counts of instructions) runs beside them, on the
+//! processor time that they leave.
 
 use crate::process::{cargo, command, line, root, run as run_command, run_within};
 use crate::{faults, fuzz, instructions, package, setup, verify};
@@ -11,11 +12,13 @@ use std::process::{Child, Command};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// Per target; a minute in all.
+/// Per target.
 const FUZZ_SECONDS: u32 = 12;
+/// By the clock, for a fuzzer that gets a hundredth of a processor while tests need it.
+const FUZZ_INPUT_SECONDS_MAX: u32 = 300;
 
-/// Of each world: a minute or two.
-const SIMULATED_SEEDS: &str = "20000";
+/// Of each world. `cargo xtask faults` runs more.
+const SIMULATED_SEEDS: &str = "5000";
 
 /// The client suites that mean something on several nodes; the others look at the files of one, or start servers of their own. Apache's
 /// tools, which take long to start, and the storm are left to `cargo xtask faults`.
@@ -30,8 +33,8 @@ const ON_THREE_NODES: &[&str] = &[
     "tests/clients/groups/test_kafkajs_groups.py",
     "tests/clients/groups/test_kcat_groups.py",
 ];
-/// Much longer than the tests of one kind take, and short enough that CI still shows what hangs.
-pub(crate) const TESTS_TIME_MAX: Duration = Duration::from_secs(35 * 60);
+/// Much longer than the tests of one kind take beside the other lane, and short enough that CI still shows what hangs.
+pub(crate) const TESTS_TIME_MAX: Duration = Duration::from_secs(50 * 60);
 
 /// Name, and what it runs.
 type Part = (&'static str, fn() -> Result<()>);
@@ -42,20 +45,23 @@ const FIRST: &[Part] = &[
     ("style", verify::style),
     ("build", || ci_binary().map(|_| ())),
 ];
-const TESTS: &[Part] = &[
+/// Takes about as long as the other lane.
+const FIRST_LANE: &[Part] = &[("clients", clients), ("clusters", clusters)];
+/// All that mounts a loop device or makes a namespace for mounts is in this lane: a namespace keeps each disk that was mounted when it was
+/// made, and a test could not cut its power.
+const SECOND_LANE: &[Part] = &[
     ("rust", rust),
-    ("clients", clients),
-    ("clusters", clusters),
     ("keeper", keeper),
     ("agent", agent),
     ("console", console),
-    ("packages", packages),
     ("powercut", power_cut),
     ("faults", cluster_faults),
+    // Last, for it asks cargo, which is locked while the lints run.
+    ("packages", packages),
 ];
 /// Lints come last: they wait for the same lock as the start of `rust`.
 const BESIDE: &[Part] = &[
-    ("fuzz", || fuzz::run(FUZZ_SECONDS)),
+    ("fuzz", || fuzz::run(FUZZ_SECONDS, FUZZ_INPUT_SECONDS_MAX)),
     ("instructions", instructions::run),
     ("lints", verify::lints),
 ];
@@ -63,7 +69,7 @@ const BESIDE: &[Part] = &[
 /// `only` names parts, with commas between them.
 pub(crate) fn run(only: Option<&str>) -> Result<()> {
     let Some(only) = only else { return whole() };
-    let parts = || FIRST.iter().chain(TESTS).chain(BESIDE);
+    let parts = || [FIRST, FIRST_LANE, SECOND_LANE, BESIDE].into_iter().flatten();
     let mut chosen = Vec::new();
     for name in only.split(',') {
         let Some(part) = parts().find(|(part, _)| *part == name) else {
@@ -78,11 +84,11 @@ pub(crate) fn run(only: Option<&str>) -> Result<()> {
 
 fn whole() -> Result<()> {
     let first = each(FIRST)?;
-    let beside = Beside::start()?;
-    let tests = each(TESTS);
+    let (beside, second_lane) = (Lane::start("beside", BESIDE, "19")?, Lane::start("second-lane", SECOND_LANE, "0")?);
+    let first_lane = each(FIRST_LANE);
     // Waited for in any case: one run shows all that is wrong.
-    let others = beside.finish();
-    println!("all passed: {first}, {}, beside them {}", tests?, others?);
+    let (second_lane, beside) = (second_lane.finish(), beside.finish());
+    println!("all passed: {first}; then at once {}; {}; {}", first_lane?, second_lane?, beside?);
     Ok(())
 }
 
@@ -103,45 +109,48 @@ fn each(parts: &[Part]) -> Result<String> {
     Ok(times.join(", "))
 }
 
-/// The parts that run beside the tests: this program again, which lets everybody else go first.
-struct Beside {
+/// Parts that this program runs in a second process.
+struct Lane {
     child: Child,
     output: PathBuf,
 }
 
-impl Beside {
-    fn start() -> Result<Beside> {
-        let output = root().join("target/test-beside.txt");
+impl Lane {
+    /// With a `niceness` of 19 it lets everybody else go first.
+    fn start(name: &str, parts: &[Part], niceness: &str) -> Result<Lane> {
+        let output = root().join(format!("target/test-{name}.txt"));
         let file = File::create(&output)?;
-        let names: Vec<&str> = BESIDE.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = parts.iter().map(|(name, _)| *name).collect();
         let program = std::env::current_exe()?;
-        let arguments = ["-n", "19", &program.to_string_lossy(), "test", "--only", &names.join(",")];
-        let mut beside = command("nice", &arguments);
-        eprintln!("$ {} > {}", line(&beside), output.display());
-        beside.stdout(file.try_clone()?).stderr(file);
-        Ok(Beside {
-            child: beside.spawn()?,
+        let arguments = ["-n", niceness, &program.to_string_lossy(), "test", "--only", &names.join(",")];
+        let mut lane = command("nice", &arguments);
+        eprintln!("$ {} > {}", line(&lane), output.display());
+        lane.stdout(file.try_clone()?).stderr(file);
+        Ok(Lane {
+            child: lane.spawn()?,
             output,
         })
     }
 
     /// Waits for the end and returns the last line. The rest is printed only if something failed: the end of the output is
-    /// for what the tests said.
+    /// for failures.
     fn finish(mut self) -> Result<String> {
         let status = self.child.wait()?;
         let printed = fs::read(&self.output)?;
         let printed = String::from_utf8_lossy(&printed);
         if !status.success() {
             println!("{printed}");
-            bail!("what runs beside the tests ended with {status}");
+            bail!("the parts in {} ended with {status}", self.output.display());
         }
-        let last = printed.lines().last().context("what runs beside the tests printed nothing")?;
+        let last = printed.lines().last().context("a lane has printed nothing")?;
         Ok(last.trim_start_matches("all passed: ").to_owned())
     }
 }
 
 /// Unit, simulation and in-process tests of every crate, and the tests of the binary with Rust's own Kafka clients.
 fn rust() -> Result<()> {
+    // Now, so that no later part of this lane asks cargo.
+    ci_binary()?;
     let cargo = ci_cargo("test", &["--workspace", "--no-fail-fast"]);
     // Some tests close the terminal of a node, which under `nohup` would go on.
     let mut tests = command("env", &["--default-signal=HUP"]);
@@ -152,7 +161,7 @@ fn rust() -> Result<()> {
 
 /// The binary under real clients and beside a real Apache Kafka.
 fn clients() -> Result<()> {
-    pytest(&ci_binary()?, &["tests/clients"])
+    pytest(&ci_binary()?, &["tests/clients", "-m", "not long"])
 }
 
 /// Three nodes under the same clients, what acks mean there, and ten leaders that are killed.
@@ -210,7 +219,7 @@ pub(crate) fn ci_build() -> Command {
 }
 
 /// Optimised a little, and with the system's allocator: jemalloc alone builds for minutes.
-fn ci_cargo(subcommand: &str, arguments: &[&str]) -> Command {
+pub(crate) fn ci_cargo(subcommand: &str, arguments: &[&str]) -> Command {
     let mut ci = cargo(&[subcommand, "--profile", "ci", "--no-default-features", "--locked"]);
     ci.args(arguments);
     ci
