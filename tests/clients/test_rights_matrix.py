@@ -74,7 +74,8 @@ def check(client, principal, cases):
     for topic, future in client.describe_configs([ConfigResource("TOPIC", name) for name in topics]).items():
         case = cases[topic.name]
         assert bool(unless_refused(future)) == ("DESCRIBE_CONFIGS" in case.rights(principal)), (principal, case)
-    assert client.list_topics(timeout=WAIT_S).topics.keys() == {name for name in topics if "DESCRIBE" in cases[name].rights(principal)}
+    listed = client.list_topics(timeout=WAIT_S).topics.keys() - {"__consumer_offsets"}
+    assert listed == {name for name in topics if "DESCRIBE" in cases[name].rights(principal)}
 
 
 def wait_for(*answers):
