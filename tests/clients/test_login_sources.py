@@ -242,6 +242,12 @@ def test_users_stand_in_the_file_that_kafka_opts_name(tmp_path, request, monkeyp
     assert "the listener ALL passes over sasl.jaas.config" in node.log()
 
 
+def test_a_section_of_unknown_modules_gives_way_to_no_other_setting(tmp_path, request, monkeypatch):
+    node = with_jaas_file(tmp_path, "KafkaServer { org.example.DirectoryLoginModule required; };", request, monkeypatch)
+    with pytest.raises(AssertionError, match="section KafkaServer: it must have a PlainLoginModule"):
+        node.start()
+
+
 @pytest.mark.parametrize(
     ("right", "wrong", "said"),
     [

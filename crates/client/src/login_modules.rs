@@ -69,6 +69,11 @@ impl LoginModules {
         Ok(LoginModules { modules, place, kind })
     }
 
+    /// Whether there is neither the setting nor a section. A section may have only modules of unknown classes.
+    pub fn is_missing(&self) -> bool {
+        self.kind == Kind::Missing
+    }
+
     /// In the order in which they are written.
     pub fn all(&self) -> &[LoginModule] {
         &self.modules

@@ -158,7 +158,7 @@ fn jaas_setting(values: &StaticValues, listener: &str, mechanism: Mechanism) -> 
 
 /// A file that cannot be used may have a section for the listener, too.
 fn is_in_file(listener: &str) -> bool {
-    !LoginModules::find(None, &[&own_section(listener), SECTION]).is_ok_and(|modules| modules.all().is_empty())
+    !LoginModules::find(None, &[&own_section(listener), SECTION]).is_ok_and(|modules| modules.is_missing())
 }
 
 /// What to say if a JAAS file counts at this listener in place of a setting.
