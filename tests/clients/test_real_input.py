@@ -119,6 +119,8 @@ def test_lines_from_kcat_to_our_consumer(make_node, million_lines, codec, count)
     create(node, "lines")
     command = ["kcat", "-P", "-E", "-b", node.address, "-t", "lines", "-p", "0", "-z", codec]
     command += ["-X", "acks=all", "-X", "enable.idempotence=true", *(["-X", "compression.level=1"] if codec in ("gzip", "zstd") else [])]
+    # Half of the lines do not fit into its queue: most are acknowledged when the node is killed.
+    command += ["-X", "queue.buffering.max.messages=10000"]
     with open(path, "rb") as file:
         size = sum(map(len, itertools.islice(file, count)))
         data = memoryview(mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ))
