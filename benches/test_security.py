@@ -16,6 +16,7 @@ import struct
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -201,14 +202,13 @@ def client_key(salt, iterations):
 
 
 class Login:
-    """One connection that does nothing else: SaslHandshake 0, then the bare messages of RFC 5802."""
+    """One connection that does nothing else: SaslHandshake 0, then the bare messages of RFC 5802. No step waits for its own answer."""
 
     def __init__(self, port, user=b"alice"):
         self.connection = socket.create_connection(("127.0.0.1", port), timeout=60)
         self.answers = self.connection.makefile("rb")
         self.first = b"n=" + user + b",r=" + os.urandom(12).hex().encode()
         self.send(struct.pack(">hhihh", 17, 0, 1, 0, 13) + b"SCRAM-SHA-512")
-        self.answer()
 
     def send(self, message):
         self.connection.sendall(struct.pack(">i", len(message)) + message)
@@ -218,9 +218,13 @@ class Login:
         return self.answers.read(int.from_bytes(self.answers.read(4), "big"))
 
     def begin(self):
+        self.answer()
         self.send(b"n,," + self.first)
-        self.challenge = self.answer()
         return self
+
+    @functools.cached_property
+    def challenge(self):
+        return self.answer()
 
     def prove(self, is_right):
         nonce, salt, iterations = (part[2:] for part in self.challenge.split(b","))
@@ -251,7 +255,7 @@ def test_p20_unknown_users(secured, page):
 
     def times(user):
         login = Login(secured[0].login_port, user)
-        return seconds_of(login.begin), seconds_of(lambda: login.prove(is_right=False).is_in())
+        return seconds_of(lambda: login.begin().challenge), seconds_of(lambda: login.prove(is_right=False).is_in())
 
     taken = {b"alice": [], b"alica": []}
     for _ in range(LOGINS // 10):
@@ -259,40 +263,45 @@ def test_p20_unknown_users(secured, page):
             taken[user].append(times(user))
     for step, what in enumerate(("challenge", "refusal")):
         known, unknown = (statistics.median(steps[step] for steps in of_user) for of_user in taken.values())
-        page.alone.add(f"P20 time until SCRAM's {what}, unknown user / wrong password", "", {"dohle": [unknown / known]}, ["the same"])
+        measure = f"P20 SCRAM's {what}: median time for an unknown user less that for a known one"
+        page.alone.add(measure, "µs", {"dohle": [(unknown - known) * 1e6]}, ["none"])
 
 
-def guess(port, stop, refusals):
-    """So many guesses wait for their refusal at once that its delay does not set the rate."""
+def guess(port, stop):
+    """Refusals per second. So many guesses are on their way at once that neither round trips nor the delay of a refusal set the rate."""
     waiting, begin, count = collections.deque(), time.monotonic(), 0
     while not stop.is_set():
-        waiting.append(Login(port, b"alice" if count % 2 else b"nobody").begin().prove(is_right=False))
-        if len(waiting) > GUESSES_AT_ONCE:
+        logins = [Login(port, user) for user in (b"alice", b"nobody") * 25]
+        logins = [login.begin() for login in logins]
+        waiting.extend(login.prove(is_right=False) for login in logins)
+        while len(waiting) > GUESSES_AT_ONCE:
             assert not waiting.popleft().is_in()
             count += 1
-            time.sleep(max(0, begin + count / GUESSES_PER_S - time.monotonic()))
-    refusals.append(count / (time.monotonic() - begin))
+        time.sleep(max(0, begin + count / GUESSES_PER_S - time.monotonic()))
+    rate = count / (time.monotonic() - begin)
     assert not any(login.is_in() for login in waiting)
+    return rate
 
 
 @pytest.mark.timeout(1800)
 def test_p20_wrong_passwords(secured, page):
     """The guesses are made on the broker's machine, and take their share of it."""
 
+    one_by_one = "--connections", 1, "--depth", 1, "--seconds", 5
+
     def work(peer, topic):
         def rate():
-            return load("requests", "--bootstrap-server", peer.address, "--topic", topic, "--depth", 1, "--seconds", 5)["requests"]
+            return load("requests", "--bootstrap-server", peer.address, "--topic", topic, *one_by_one)["requests"]
 
-        alone, stop, refusals = rate(), threading.Event(), []
-        stranger = threading.Thread(target=guess, args=(peer.login_port, stop, refusals))
-        stranger.start()
-        try:
-            beside = rate()
-            assert log_in(peer.login_port)
-        finally:
-            stop.set()
-            stranger.join()
-        return refusals[0], beside / statistics.mean([alone, rate()])
+        alone, stop = rate(), threading.Event()
+        with ThreadPoolExecutor() as pool:
+            stranger = pool.submit(guess, peer.login_port, stop)
+            try:
+                beside = rate()
+                assert log_in(peer.login_port)
+            finally:
+                stop.set()
+        return stranger.result(), beside / statistics.mean([alone, rate()])
 
     reports = in_turns(secured[:1], work)
     what = "P20 wrong passwords that are refused beside a producer"
