@@ -264,7 +264,7 @@ def test_p20_unknown_users(secured, page):
     for step, what in enumerate(("challenge", "refusal")):
         known, unknown = (statistics.median(steps[step] for steps in of_user) for of_user in taken.values())
         measure = f"P20 SCRAM's {what}: median time for an unknown user less that for a known one"
-        page.alone.add(measure, "µs", {"dohle": [(unknown - known) * 1e6]}, ["none"])
+        page.alone.add(measure, "µs", {"dohle": [(unknown - known) * 1e6]}, ["no difference"])
 
 
 def guess(port, stop):
