@@ -8,14 +8,14 @@ use std::process::Command;
 const COVERAGE_FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table --cfg fuzzing";
 
-/// On an idle machine.
-pub(crate) const INPUT_SECONDS_MAX: u32 = 10;
-
-/// Each target for so many `seconds`. An input that takes longer than `input_seconds_max` is a finding.
-pub(crate) fn run(seconds: u32, input_seconds_max: u32) -> Result<()> {
+pub(crate) fn build() -> Result<()> {
     let mut build = cargo_in_fuzz(&["build", "--release", "--locked"]);
     build.env("RUSTFLAGS", COVERAGE_FLAGS);
-    run_command(build)?;
+    run_command(build)
+}
+
+pub(crate) fn run(seconds: u32) -> Result<()> {
+    build()?;
     for target in targets()? {
         let corpus = format!("fuzz/corpus/{target}");
         let artifacts = format!("fuzz/artifacts/{target}/");
@@ -28,7 +28,7 @@ pub(crate) fn run(seconds: u32, input_seconds_max: u32) -> Result<()> {
         fuzz.args([
             "-rss_limit_mb=512",
             "-malloc_limit_mb=64",
-            &format!("-timeout={input_seconds_max}"),
+            "-timeout=10",
             "-print_final_stats=1",
             "-print_funcs=0",
         ]);

@@ -25,7 +25,7 @@ usage: cargo xtask NAME
   verify            tidy, rustfmt --check, clippy, commit subjects; writes nothing
   fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/ and the OpenAPI document
   setup             install what the tests need (Debian, PyPI, Maven Central); `test` does it by itself
-  test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, console, packages, powercut, faults, fuzz, instructions, lints
+  test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, console, packages, powercut, faults, fuzzbuild, fuzz, instructions, lints
   package [--profile NAME | --binary FILE] [--out DIR]
                     a static binary, a Debian package, an archive and a container file, in target/packages
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
@@ -63,7 +63,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "setup" => setup::run()?,
         "test" => test::run(option(rest, "--only"))?,
         "package" => package::run(rest)?,
-        "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?, fuzz::INPUT_SECONDS_MAX)?,
+        "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?)?,
         "bench" => bench::run(&bench::Bench {
             only: option(rest, "--only"),
             quick: rest.iter().any(|word| word == "--quick"),

@@ -1,7 +1,7 @@
 //! `cargo xtask test`: everything that CI runs.
 //!
-//! Tests wait a lot, so two lanes of them run at once. What only computes (lints, fuzzing, counts of instructions) runs beside them, on the
-//! processor time that they leave.
+//! Tests wait a lot, so two lanes of them run at once. What only computes (lints, building the fuzzers, counts of instructions) runs beside
+//! them, on the processor time that they leave.
 
 use crate::process::{cargo, command, line, root, run as run_command, run_within};
 use crate::{faults, fuzz, instructions, package, setup, verify};
@@ -14,8 +14,6 @@ use std::time::{Duration, Instant};
 
 /// Per target.
 const FUZZ_SECONDS: u32 = 12;
-/// By the clock, for a fuzzer that gets a hundredth of a processor while tests need it.
-const FUZZ_INPUT_SECONDS_MAX: u32 = 300;
 
 /// Of each world. `cargo xtask faults` runs more.
 const SIMULATED_SEEDS: &str = "5000";
@@ -56,12 +54,14 @@ const SECOND_LANE: &[Part] = &[
     ("console", console),
     ("powercut", power_cut),
     ("faults", cluster_faults),
+    // Not beside the tests: its limits go by the clock.
+    ("fuzz", || fuzz::run(FUZZ_SECONDS)),
     // Last, for it asks cargo, which is locked while the lints run.
     ("packages", packages),
 ];
 /// Lints come last: they wait for the same lock as the start of `rust`.
 const BESIDE: &[Part] = &[
-    ("fuzz", || fuzz::run(FUZZ_SECONDS, FUZZ_INPUT_SECONDS_MAX)),
+    ("fuzzbuild", fuzz::build),
     ("instructions", instructions::run),
     ("lints", verify::lints),
 ];
