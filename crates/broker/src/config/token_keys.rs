@@ -171,6 +171,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_fetch_that_succeeds_ends_the_retries() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), r#"{"keys": []}"#).unwrap();
+        let url = format!("file://{}", file.path().display());
+        let keys = TokenKeys::new(&url, || unreachable!("a file has no provider"), Duration::MAX).unwrap();
+        let mut read = keys.now();
+        keys.fetch(&mut read).await.unwrap();
+        assert!(read.is_done);
+    }
+
+    #[tokio::test]
     async fn keys_that_nobody_knows_are_looked_for_once_in_each_pause() {
         let keys = of_broken_provider().await;
         assert!(keys.fetch_first().await.is_err());
