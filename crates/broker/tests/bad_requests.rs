@@ -167,7 +167,7 @@ async fn trap_5_what_api_versions_says() {
     assert_eq!(
         features,
         [
-            ("dohle.metadata", 2),
+            ("dohle.metadata", 3),
             ("eligible.leader.replicas.version", 1),
             ("kraft.version", 1),
             ("metadata.version", 25),

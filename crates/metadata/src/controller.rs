@@ -7,6 +7,7 @@ pub mod acls;
 mod alter_partition;
 pub mod brokers;
 mod configs;
+pub mod delegation_tokens;
 mod doubts;
 mod draft;
 pub mod duties;
@@ -53,8 +54,9 @@ use crate::config::broker::BrokerView;
 use crate::config::key::ConfigKey;
 use crate::image::ClusterImage;
 use crate::limits::BROKER_SESSION_TIMEOUT_MS;
-use crate::record::{ClusterRecord, FeatureLevelRecord, MetadataRecord, ScramCredentialRecord};
+use crate::record::{ClusterRecord, DelegationTokenRecord, FeatureLevelRecord, MetadataRecord, ScramCredentialRecord};
 use brokers::BrokerState;
+use delegation_tokens::TokenRequest;
 use draft::Draft;
 pub use features::{Feature, features, known_to_brokers};
 use producer_ids::ProducerIdBlock;
@@ -65,10 +67,13 @@ pub use soft::Soft;
 
 /// The feature whose level says which metadata records the cluster may hold.
 pub const METADATA_FEATURE: &str = "dohle.metadata";
-const METADATA_LEVEL: i16 = SECURITY_LEVEL;
+const METADATA_LEVEL: i16 = DELEGATION_TOKEN_LEVEL;
 
 /// The first level with records of users and what they may do, which nodes of the first release do not know.
 pub const SECURITY_LEVEL: i16 = 2;
+
+/// The first level with records of delegation tokens, which nodes of release 0.2 do not know.
+pub const DELEGATION_TOKEN_LEVEL: i16 = 3;
 
 /// Kafka's feature whose level says how clients speak of their transactions: from level 2 on, each has an epoch of its own (KIP-890).
 pub const TRANSACTION_FEATURE: &str = "transaction.version";
@@ -130,6 +135,11 @@ pub enum ControllerRequest {
     CreateAcls(CreateAclsRequest),
     DeleteAcls(DeleteAclsRequest),
     AlterClientQuotas(AlterClientQuotasRequest),
+    DelegationToken(TokenRequest),
+    /// Submitted every `delegation.token.expiry.check.interval.ms`, with the wall-clock time.
+    RemoveExpiredTokens {
+        now_ms: i64,
+    },
 }
 
 /// The reply to the request of the same name.
@@ -164,6 +174,8 @@ pub enum ControllerReply {
     CreateAcls(CreateAclsResponse),
     DeleteAcls(DeleteAclsResponse),
     AlterClientQuotas(AlterClientQuotasResponse),
+    DelegationToken(Result<DelegationTokenRecord, Refusal>),
+    RemoveExpiredTokens(Vec<DelegationTokenRecord>),
 }
 
 /// The records are committed as one, or not at all; the reply is true once they are.
@@ -237,6 +249,8 @@ impl Controller {
             Request::CreateAcls(request) => Reply::CreateAcls(acls::create(draft, request)),
             Request::DeleteAcls(request) => Reply::DeleteAcls(acls::delete(draft, &request)),
             Request::AlterClientQuotas(request) => Reply::AlterClientQuotas(quotas::alter(draft, request)),
+            Request::DelegationToken(request) => Reply::DelegationToken(delegation_tokens::decide(draft, &mut random, &request)),
+            Request::RemoveExpiredTokens { now_ms } => Reply::RemoveExpiredTokens(delegation_tokens::remove_expired(draft, now_ms)),
         }
     }
 

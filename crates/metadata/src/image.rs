@@ -5,6 +5,7 @@
 pub mod acls;
 pub mod brokers;
 pub mod configs;
+pub mod delegation_tokens;
 pub mod features;
 pub mod producer_ids;
 pub mod quotas;
@@ -22,6 +23,7 @@ use crate::record::{ClusterRecord, MetadataRecord};
 use acls::AclsImage;
 use brokers::{BrokerImage, BrokersImage};
 use configs::ConfigsImage;
+use delegation_tokens::DelegationTokensImage;
 use features::FeaturesImage;
 use producer_ids::ProducerIdsImage;
 use quotas::QuotasImage;
@@ -39,6 +41,7 @@ pub struct ClusterImage {
     scram: ScramImage,
     acls: AclsImage,
     quotas: QuotasImage,
+    delegation_tokens: DelegationTokensImage,
 }
 
 impl ClusterImage {
@@ -73,6 +76,8 @@ impl ClusterImage {
             MetadataRecord::RemoveScramCredential(record) => self.scram.remove(record),
             MetadataRecord::Acl(record) => self.acls.set(record),
             MetadataRecord::ClientQuota(record) => self.quotas.set(record),
+            MetadataRecord::DelegationToken(record) => self.delegation_tokens.set(record),
+            MetadataRecord::RemoveDelegationToken(record) => self.delegation_tokens.remove(record),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -95,6 +100,7 @@ impl ClusterImage {
         self.scram.write(&mut records);
         self.acls.write(&mut records);
         self.quotas.write(&mut records);
+        self.delegation_tokens.write(&mut records);
         records
     }
 
@@ -128,6 +134,10 @@ impl ClusterImage {
 
     pub fn scram(&self) -> &ScramImage {
         &self.scram
+    }
+
+    pub fn delegation_tokens(&self) -> &DelegationTokensImage {
+        &self.delegation_tokens
     }
 
     /// What a server needs to check the password of a user; `None`: the user cannot log in by this mechanism.

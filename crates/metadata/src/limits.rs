@@ -48,3 +48,13 @@ pub const SESSIONS_TO_COME_BACK: i64 = 3;
 
 /// Leader epochs that are passed over for a log that ends in a later one. An epoch that is later still is no epoch, but damage.
 pub const LEADER_EPOCHS_PASSED_OVER_MAX: i32 = 10_000;
+
+/// Most delegation tokens in a cluster, and most that one principal may have requested.
+pub const DELEGATION_TOKENS_MAX: usize = 100_000;
+pub const DELEGATION_TOKENS_PER_REQUESTER_MAX: usize = 25_000;
+
+/// Total length of the owner, the requester and the renewers of one delegation token.
+pub const DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX: usize = 8 * 1024;
+
+/// Most expired delegation tokens that one entry of the metadata log removes.
+pub const DELEGATION_TOKENS_PER_SWEEP_MAX: usize = 1000;

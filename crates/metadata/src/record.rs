@@ -7,6 +7,7 @@ mod acl;
 mod broker;
 mod cluster;
 mod config;
+mod delegation_token;
 mod quota;
 mod scram;
 mod topic;
@@ -19,6 +20,7 @@ pub use acl::AclRecord;
 pub use broker::{BrokerChangeRecord, BrokerEndpoint, RegisterBrokerRecord, UnregisterBrokerRecord};
 pub use cluster::{ClusterRecord, FeatureLevelRecord, NoOpRecord, ProducerIdsRecord};
 pub use config::ConfigRecord;
+pub use delegation_token::{DelegationTokenRecord, RemoveDelegationTokenRecord};
 pub use quota::{ClientQuotaRecord, QuotaEntityPart};
 pub use scram::{RemoveScramCredentialRecord, ScramCredentialRecord};
 pub use topic::{NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
@@ -96,6 +98,9 @@ metadata_records! {
     RemoveScramCredential(RemoveScramCredentialRecord) = 14;
     Acl(AclRecord) = 15;
     ClientQuota(ClientQuotaRecord) = 16;
+    /// Since level 3 of the metadata, as all that follow.
+    DelegationToken(DelegationTokenRecord) = 17;
+    RemoveDelegationToken(RemoveDelegationTokenRecord) = 18;
 }
 
 fn encode_body<B: Message>(type_id: u32, body: &B) -> Result<Bytes, EncodeError> {

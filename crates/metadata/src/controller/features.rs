@@ -67,13 +67,18 @@ pub fn known_to_brokers() -> Vec<broker_registration::Feature> {
 
 /// Refuses what the metadata cannot hold while nodes of the first release may have to read them.
 pub(super) fn require_security(image: &ClusterImage, what: &str) -> Result<(), Refusal> {
+    require_level(image, SECURITY_LEVEL, what)
+}
+
+/// Refuses records of a level that the cluster has not agreed on.
+pub(super) fn require_level(image: &ClusterImage, required: i16, what: &str) -> Result<(), Refusal> {
     let level = image.features().level(METADATA_FEATURE);
-    if level >= SECURITY_LEVEL {
+    if level >= required {
         return Ok(());
     }
     let message = format!(
         "There are no {what} at level {level} of the feature {METADATA_FEATURE}. When every node has this release, raise it: \
-         dohle features upgrade --feature {METADATA_FEATURE}={SECURITY_LEVEL}"
+         dohle features upgrade --feature {METADATA_FEATURE}={required}"
     );
     Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
 }

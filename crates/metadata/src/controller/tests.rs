@@ -5,6 +5,7 @@ mod alter_partition;
 mod brokers;
 mod configs;
 mod damage;
+mod delegation_tokens;
 mod doubts;
 mod elections;
 mod eligible;

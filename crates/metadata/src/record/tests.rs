@@ -11,7 +11,7 @@ use crate::image::topics::PartitionImage;
 const AN_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 
 fn one_of_each() -> Vec<MetadataRecord> {
-    [of_topics(), of_brokers(), of_the_cluster(), of_users()].concat()
+    [of_topics(), of_brokers(), of_the_cluster(), of_users(), of_tokens()].concat()
 }
 
 fn of_topics() -> Vec<MetadataRecord> {
@@ -170,6 +170,24 @@ fn of_users() -> Vec<MetadataRecord> {
         }
         .into(),
     ]
+}
+
+fn of_tokens() -> Vec<MetadataRecord> {
+    let token = DelegationTokenRecord {
+        token_id: "id".to_owned(),
+        owner: "User:alice".to_owned(),
+        requester: "User:scheduler".to_owned(),
+        renewers: vec!["User:bob".to_owned()],
+        issue_timestamp_ms: 1,
+        expiry_timestamp_ms: 2,
+        max_timestamp_ms: 3,
+        ..Default::default()
+    };
+    let removal = RemoveDelegationTokenRecord {
+        token_id: "id".to_owned(),
+        ..Default::default()
+    };
+    vec![token.into(), removal.into()]
 }
 
 #[test]

@@ -20,6 +20,7 @@ macro_rules! for_each_api {
             broker_heartbeat::BrokerHeartbeatRequest, BrokerHeartbeatResponse;
             broker_registration::BrokerRegistrationRequest, BrokerRegistrationResponse;
             create_acls::CreateAclsRequest, CreateAclsResponse;
+            create_delegation_token::CreateDelegationTokenRequest, CreateDelegationTokenResponse;
             create_partitions::CreatePartitionsRequest, CreatePartitionsResponse;
             create_topics::CreateTopicsRequest, CreateTopicsResponse;
             delete_acls::DeleteAclsRequest, DeleteAclsResponse;
@@ -30,6 +31,7 @@ macro_rules! for_each_api {
             describe_client_quotas::DescribeClientQuotasRequest, DescribeClientQuotasResponse;
             describe_cluster::DescribeClusterRequest, DescribeClusterResponse;
             describe_configs::DescribeConfigsRequest, DescribeConfigsResponse;
+            describe_delegation_token::DescribeDelegationTokenRequest, DescribeDelegationTokenResponse;
             describe_groups::DescribeGroupsRequest, DescribeGroupsResponse;
             describe_log_dirs::DescribeLogDirsRequest, DescribeLogDirsResponse;
             describe_producers::DescribeProducersRequest, DescribeProducersResponse;
@@ -39,6 +41,7 @@ macro_rules! for_each_api {
             describe_user_scram_credentials::DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse;
             elect_leaders::ElectLeadersRequest, ElectLeadersResponse;
             end_txn::EndTxnRequest, EndTxnResponse;
+            expire_delegation_token::ExpireDelegationTokenRequest, ExpireDelegationTokenResponse;
             fetch::FetchRequest, FetchResponse;
             find_coordinator::FindCoordinatorRequest, FindCoordinatorResponse;
             heartbeat::HeartbeatRequest, HeartbeatResponse;
@@ -58,6 +61,7 @@ macro_rules! for_each_api {
             offset_for_leader_epoch::OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse;
             produce::ProduceRequest, ProduceResponse;
             remove_raft_voter::RemoveRaftVoterRequest, RemoveRaftVoterResponse;
+            renew_delegation_token::RenewDelegationTokenRequest, RenewDelegationTokenResponse;
             sasl_authenticate::SaslAuthenticateRequest, SaslAuthenticateResponse;
             sasl_handshake::SaslHandshakeRequest, SaslHandshakeResponse;
             sync_group::SyncGroupRequest, SyncGroupResponse;

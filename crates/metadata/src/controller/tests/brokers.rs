@@ -18,7 +18,7 @@ fn a_cluster_is_named_once() {
     );
     assert_eq!(
         (cluster.image.cluster_id(), cluster.image.features().level(METADATA_FEATURE)),
-        (Some(CLUSTER), 2)
+        (Some(CLUSTER), 3)
     );
 }
 
@@ -50,12 +50,12 @@ fn c2_a_registration_that_cannot_be_is_refused() {
         ),
         (
             BrokerRegistrationRequest {
-                features: vec![feature(3, 4)],
+                features: vec![feature(1, 2)],
                 ..registration(1, 1)
             },
             ErrorCode::UnsupportedVersion,
-            "Unable to register because the broker does not support finalized version 2 of dohle.metadata. The broker wants a version \
-             between 3 and 4, inclusive."
+            "Unable to register because the broker does not support finalized version 3 of dohle.metadata. The broker wants a version \
+             between 1 and 2, inclusive."
                 .to_owned(),
         ),
         (
@@ -64,7 +64,7 @@ fn c2_a_registration_that_cannot_be_is_refused() {
                 ..registration(1, 1)
             },
             ErrorCode::UnsupportedVersion,
-            "Unable to register because the broker has an older release, which does not know level 2 of dohle.metadata.".to_owned(),
+            "Unable to register because the broker has an older release, which does not know level 3 of dohle.metadata.".to_owned(),
         ),
     ];
     for (request, code, message) in table {
