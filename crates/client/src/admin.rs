@@ -11,7 +11,9 @@ use crate::config::ClientConfig;
 use crate::error::ClientError;
 
 pub mod acls;
+pub mod availability;
 pub mod cluster_info;
+pub mod config_preview;
 pub mod configs;
 pub mod elections;
 pub mod features;

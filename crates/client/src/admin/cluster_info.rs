@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use dohle_protocol::ApiKey;
+use dohle_protocol::acl::Operation;
 use dohle_protocol::messages::describe_cluster::DescribeClusterRequest;
 use dohle_protocol::messages::unregister_broker::UnregisterBrokerRequest;
 
@@ -55,6 +56,22 @@ impl Admin {
             controller_id: response.controller_id,
             brokers: brokers.collect(),
         })
+    }
+
+    /// Whether this user is authorized for an operation on the cluster resource. `None`: the server does not tell.
+    pub async fn is_authorized_on_cluster(&self, operation: Operation) -> Result<Option<bool>, ClientError> {
+        let request = DescribeClusterRequest {
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        };
+        let response = match self.cluster.call_any(&request).await {
+            Err(ClientError::Unsupported { .. }) => return Ok(None),
+            response => response?,
+        };
+        ClientError::check(response.error_code, response.error_message)?;
+        // KIP-430: a bit for each operation.
+        let bits = response.cluster_authorized_operations;
+        Ok((bits != i32::MIN).then(|| bits & (1 << operation.code()) != 0))
     }
 
     async fn describe_cluster_by_metadata(&self) -> Result<ClusterDescription, ClientError> {

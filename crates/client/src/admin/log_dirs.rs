@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dohle_protocol::error_code::ErrorCode;
 use dohle_protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
-use dohle_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use dohle_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse};
 
 use super::{Admin, PerPartition, by_topic};
 use crate::cluster_metadata::TopicPartition;
@@ -62,27 +62,9 @@ impl Admin {
                 },
             )
             .await?;
-        ClientError::check(response.error_code, None)?;
-        let dirs = response.results.into_iter().map(|dir| LogDirDescription {
-            path: dir.log_dir,
-            error: ErrorCode::from_code(dir.error_code),
-            total_bytes: Some(dir.total_bytes).filter(|bytes| *bytes >= 0),
-            usable_bytes: Some(dir.usable_bytes).filter(|bytes| *bytes >= 0),
-            replicas: dir
-                .topics
-                .iter()
-                .flat_map(|topic| {
-                    topic.partitions.iter().map(|p| LogDirReplica {
-                        partition: TopicPartition::new(topic.name.as_str(), p.partition_index),
-                        size_bytes: p.partition_size,
-                        offset_lag: p.offset_lag,
-                        is_future: p.is_future_key,
-                    })
-                })
-                .collect(),
-        });
-        Ok(dirs.collect())
+        read_log_dirs(response)
     }
+
     /// Begins to move replicas of one broker to other log directories of it, given by absolute paths (KIP-113). One that is on its way elsewhere turns
     /// round; one for where it is cancels a move. A replica that the broker does not have yet (`REPLICA_NOT_AVAILABLE`) will be created there.
     pub async fn alter_replica_log_dirs(&self, broker: i32, dirs: &BTreeMap<TopicPartition, String>) -> Result<PerPartition, ClientError> {
@@ -116,4 +98,27 @@ impl Admin {
         }
         Ok(outcomes)
     }
+}
+
+pub(super) fn read_log_dirs(response: DescribeLogDirsResponse) -> Result<Vec<LogDirDescription>, ClientError> {
+    ClientError::check(response.error_code, None)?;
+    let dirs = response.results.into_iter().map(|dir| LogDirDescription {
+        path: dir.log_dir,
+        error: ErrorCode::from_code(dir.error_code),
+        total_bytes: Some(dir.total_bytes).filter(|bytes| *bytes >= 0),
+        usable_bytes: Some(dir.usable_bytes).filter(|bytes| *bytes >= 0),
+        replicas: dir
+            .topics
+            .iter()
+            .flat_map(|topic| {
+                topic.partitions.iter().map(|p| LogDirReplica {
+                    partition: TopicPartition::new(topic.name.as_str(), p.partition_index),
+                    size_bytes: p.partition_size,
+                    offset_lag: p.offset_lag,
+                    is_future: p.is_future_key,
+                })
+            })
+            .collect(),
+    });
+    Ok(dirs.collect())
 }

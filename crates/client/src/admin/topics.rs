@@ -227,6 +227,23 @@ impl Admin {
 
     /// The same for many topics.
     pub async fn create_partitions_of(&self, topics: Vec<(String, Option<Vec<Vec<i32>>>)>, count: i32) -> Result<PerTopic, ClientError> {
+        self.create_or_validate_partitions(topics, count, false).await
+    }
+
+    /// Whether the number of partitions could be raised to `count`. Nothing is changed.
+    pub async fn validate_partitions(&self, topic: &str, count: i32) -> Result<(), ClientError> {
+        let results = self
+            .create_or_validate_partitions(vec![(topic.to_owned(), None)], count, true)
+            .await?;
+        only(results, topic)
+    }
+
+    async fn create_or_validate_partitions(
+        &self,
+        topics: Vec<(String, Option<Vec<Vec<i32>>>)>,
+        count: i32,
+        validate_only: bool,
+    ) -> Result<PerTopic, ClientError> {
         let brokers = |broker_ids| CreatePartitionsAssignment {
             broker_ids,
             ..Default::default()
@@ -242,6 +259,7 @@ impl Admin {
             let mut request = CreatePartitionsRequest {
                 topics: wanted.collect(),
                 timeout_ms: self.timeout_ms(),
+                validate_only,
                 ..Default::default()
             };
             let begun = Instant::now();
