@@ -14,6 +14,8 @@ pub struct ClientLogin {
     pub user: String,
     /// Or the token, for OAUTHBEARER.
     password: Mutex<String>,
+    /// For SCRAM: user and password are the id and the HMAC of a delegation token.
+    is_delegation_token: bool,
 }
 
 /// Why a client cannot log in.
@@ -27,6 +29,7 @@ impl ClientLogin {
             mechanism,
             user: user.to_owned(),
             password: Mutex::new(password.to_owned()),
+            is_delegation_token: false,
         }
     }
 
@@ -45,7 +48,10 @@ impl ClientLogin {
             let value = module.option(name).filter(|value| !value.is_empty());
             value.ok_or_else(|| LoginFailure(format!("the login module has no {name}")))
         };
-        Ok(ClientLogin::new(mechanism, option("username")?, option("password")?))
+        Ok(ClientLogin {
+            is_delegation_token: module.option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")),
+            ..ClientLogin::new(mechanism, option("username")?, option("password")?)
+        })
     }
 }
 
@@ -74,7 +80,7 @@ impl ClientExchange {
             Mechanism::Plain => (ClientExchange::Single, plain::message(&login.user, &login.password())),
             Mechanism::OAuthBearer => (ClientExchange::Single, bearer::message(&login.password())),
             Mechanism::Scram(mechanism) => {
-                let (client, first) = ScramClient::begin(mechanism, &login.user, &login.password(), nonce);
+                let (client, first) = ScramClient::begin(mechanism, &login.user, &login.password(), login.is_delegation_token, nonce);
                 (ClientExchange::Scram(Box::new(client)), first)
             }
         }

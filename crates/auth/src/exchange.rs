@@ -1,5 +1,6 @@
 //! The server's side of a login, whatever the mechanism: tokens in, tokens out, and in the end a user or a refusal.
 
+use crate::delegation::Delegation;
 use crate::mechanism::Mechanism;
 use crate::scram::{ScramCredential, ScramMechanism, ScramServer, ScramShape};
 use crate::token::{Token, TokenError};
@@ -14,6 +15,11 @@ pub trait Users {
 
     /// The shapes of the credentials of this mechanism, each once and in the same order on every node.
     fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape>;
+
+    /// For SCRAM with `tokenauth=true`: the delegation token with this id, or why it cannot be used.
+    fn delegation(&self, _token_id: &str, _mechanism: ScramMechanism) -> Result<Delegation, &'static str> {
+        Err("delegation tokens are disabled")
+    }
 
     /// For OAUTHBEARER: what a token says, if it is good.
     fn token(&self, token: &str) -> Result<Token, TokenError>;
@@ -49,6 +55,8 @@ pub enum Step {
         answer: Vec<u8>,
         /// When what it has shown ends, in seconds since 1970.
         ends_s: Option<i64>,
+        /// If it has used a delegation token of this user: when that expires, in milliseconds since 1970.
+        delegation_expiry_ms: Option<i64>,
     },
 }
 
@@ -91,6 +99,7 @@ impl Exchange {
                     user,
                     answer: Vec::new(),
                     ends_s: None,
+                    delegation_expiry_ms: None,
                 })
             }
             State::Bearer => match bearer::verify(token, users) {
@@ -98,6 +107,7 @@ impl Exchange {
                     user,
                     answer: Vec::new(),
                     ends_s: Some(ends_s),
+                    delegation_expiry_ms: None,
                 }),
                 Err(refused) => {
                     self.0 = State::BearerRefused(refused);

@@ -5,6 +5,7 @@
 pub mod acl;
 mod bearer;
 mod client;
+mod delegation;
 mod exchange;
 mod http_login;
 pub mod jaas;
@@ -17,6 +18,7 @@ mod token;
 
 pub use bearer::token_of;
 pub use client::{ClientExchange, ClientLogin, LoginFailure};
+pub use delegation::{Delegation, DelegationKey};
 pub use exchange::{Exchange, Refused, Step, Users};
 pub use http_login::HttpLogin;
 pub use mechanism::Mechanism;

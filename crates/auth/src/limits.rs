@@ -8,3 +8,6 @@ pub const SCRAM_ITERATIONS_MIN: u32 = 4096;
 
 /// Longest name or password of a login.
 pub const TEXT_BYTES_MAX: usize = 64 * 1024;
+
+/// SCRAM credentials of delegation tokens that a server keeps. Beyond that they are derived again.
+pub const TOKEN_CREDENTIALS_CACHED_MAX: usize = 10_000;

@@ -8,6 +8,7 @@ pub(crate) mod broker_epoch;
 pub(crate) mod carried_out;
 pub(crate) mod controller_api;
 pub(crate) mod controller_client;
+mod delegation_tokens;
 mod dialling;
 pub(crate) mod elsewhere;
 pub(crate) mod endpoints;

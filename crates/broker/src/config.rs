@@ -32,6 +32,7 @@ pub(crate) use secure::{Secured, must_stay_protected};
 pub(crate) use security::OutgoingSecurity;
 
 use crate::limits::LEADER_BALANCE_INTERVAL_MAX;
+use dohle_auth::DelegationKey;
 use dohle_client::config_providers::ConfigProviderError;
 use dohle_keeper_client::Ensemble;
 use dohle_lean::CollectTree;
@@ -68,6 +69,8 @@ pub struct NodeConfig {
     pub(crate) outgoing: OutgoingSecurity,
     /// For nodes that join, if this one was started with `--secure`.
     pub(crate) welcome: Option<Arc<secure::Welcome>>,
+    /// `None`: delegation tokens are disabled.
+    pub(crate) delegation_key: Option<Arc<DelegationKey>>,
     /// What was asked for, would keep somebody from something, and does not: a sentence for each consequence.
     pub(crate) not_enforced: Vec<String>,
 }
@@ -216,6 +219,7 @@ impl NodeConfig {
             log_dirs: directories::resolve(&values)?,
             metrics_listener: metrics_listener.transpose()?,
             zookeeper: values.optional("zookeeper.connect").and_then(|servers| servers.parse().ok()),
+            delegation_key: values.optional("delegation.token.secret.key").map(DelegationKey::new).map(Arc::new),
             quorum,
             values,
             outgoing: OutgoingSecurity::default(),

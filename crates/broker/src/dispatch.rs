@@ -138,6 +138,10 @@ pub(crate) static APIS: Served = apis! {
     delete_acls(DeleteAclsRequest),
     describe_client_quotas(DescribeClientQuotasRequest),
     alter_client_quotas(AlterClientQuotasRequest),
+    create_delegation_token(CreateDelegationTokenRequest),
+    renew_delegation_token(RenewDelegationTokenRequest),
+    expire_delegation_token(ExpireDelegationTokenRequest),
+    describe_delegation_token(DescribeDelegationTokenRequest),
 };
 
 /// Everything that is served on a listener of the controller: to other nodes, and to tools that ask controllers.
@@ -172,6 +176,9 @@ pub(crate) static CONTROLLER_APIS: Served = apis! {
     delete_acls(DeleteAclsRequest) as in APIS,
     describe_client_quotas(DescribeClientQuotasRequest) as in APIS,
     alter_client_quotas(AlterClientQuotasRequest) as in APIS,
+    create_delegation_token(CreateDelegationTokenRequest) as in APIS,
+    renew_delegation_token(RenewDelegationTokenRequest) as in APIS,
+    expire_delegation_token(ExpireDelegationTokenRequest) as in APIS,
 };
 
 /// Takes out of the request what the client may not do. `Err`: nothing is left of it.

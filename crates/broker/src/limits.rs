@@ -250,6 +250,12 @@ pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(900);
 /// A line of the log about what somebody has administered names so many partitions of a topic, and counts the rest.
 pub(crate) const AUDITED_PARTITIONS_MAX: usize = 50;
 
+/// Audit lines of one kind, per address and minute, about acts that applications perform too: offset resets and fencing. The rest is counted.
+pub(crate) const AUDIT_LINES_MAX: u64 = 100;
+
+/// Partitions for which a connection remembers its last commit from outside a group.
+pub(crate) const DIRECT_COMMITS_TRACKED_MAX: usize = 20_000;
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

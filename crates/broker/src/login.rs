@@ -31,6 +31,8 @@ struct State {
     sends_bare_tokens: bool,
     /// The one that the first login has proved.
     user: Option<String>,
+    /// The latest successful authentication used a delegation token.
+    is_delegated: bool,
     /// Why this client is not let in, or not any more.
     refused: Option<LoginError>,
 }
@@ -118,13 +120,18 @@ impl Login {
             mechanism,
             reason,
         };
-        let (user, answer, ends_s) = match exchange.take(token, users) {
+        let (user, answer, ends_s, delegation_expiry_ms) = match exchange.take(token, users) {
             Ok(Step::Challenge(token)) => {
                 state.exchange = Some(exchange);
                 let session = Duration::ZERO;
                 return Ok(Told { token, session });
             }
-            Ok(Step::Proved { user, answer, ends_s }) => (user, answer, ends_s),
+            Ok(Step::Proved {
+                user,
+                answer,
+                ends_s,
+                delegation_expiry_ms,
+            }) => (user, answer, ends_s, delegation_expiry_ms),
             Err(why) => {
                 return Err(self.refuse(&mut state, refused(why.user.as_deref(), why.reason)));
             }
@@ -133,8 +140,10 @@ impl Login {
             return Err(self.refuse(&mut state, refused(Some(&user), "the connection belongs to another user")));
         }
         state.user = Some(user);
-        let of_token = ends_s.map(|ends_s| {
-            let left_ms = ends_s.saturating_mul(1000).saturating_sub(now_ms());
+        state.is_delegated = delegation_expiry_ms.is_some();
+        let expiry_ms = delegation_expiry_ms.or(ends_s.map(|ends_s| ends_s.saturating_mul(1000)));
+        let of_token = expiry_ms.map(|expiry_ms| {
+            let left_ms = expiry_ms.saturating_sub(now_ms());
             Duration::from_millis(u64::try_from(left_ms).unwrap_or_default())
         });
         let of_rules = self.rules.mechanisms.get(&mechanism).copied().flatten();
@@ -159,6 +168,10 @@ impl Login {
             (None, Some(user)) => Standing::Proved(user.clone()),
             (None, None) => Standing::Open,
         }
+    }
+
+    pub(crate) fn is_delegated(&self) -> bool {
+        self.state.lock().is_delegated
     }
 
     /// What comes next is a token without a request around it.

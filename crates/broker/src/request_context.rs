@@ -3,6 +3,7 @@
 mod append_order;
 mod client_software;
 mod connected_client;
+mod direct_commits;
 mod known_rights;
 
 use std::borrow::Cow;
@@ -22,6 +23,7 @@ use crate::quotas::{Meter, Mute};
 pub(crate) use append_order::AppendOrder;
 pub(crate) use client_software::{ClientSoftware, Returns};
 pub(crate) use connected_client::{ConnectedClient, ConnectedClients, KnownProducer};
+use direct_commits::DirectCommits;
 pub(crate) use known_rights::KnownRights;
 
 /// What a handler may know about the connection that a request came by.
@@ -42,6 +44,7 @@ pub(crate) struct ConnectionInfo {
     pub(crate) heard_of: Mutex<Option<(BrokerId, i64)>>,
     pub(crate) client: Arc<ConnectedClient>,
     pub(crate) mute: Arc<Mute>,
+    pub(crate) direct_commits: DirectCommits,
 }
 
 impl ConnectionInfo {
@@ -59,6 +62,15 @@ impl ConnectionInfo {
             heard_of: Mutex::default(),
             client: Arc::default(),
             mute: Arc::default(),
+            direct_commits: DirectCommits::default(),
+        }
+    }
+
+    /// As in Kafka, only an authenticated client manages delegation tokens, and not one that has authenticated with a token.
+    pub(crate) fn may_manage_tokens(&self) -> bool {
+        match &self.login {
+            Some(login) => !login.is_delegated(),
+            None => self.principal != Principal::ANONYMOUS,
         }
     }
 
@@ -102,6 +114,13 @@ impl RequestContext {
             ),
         }
     }
+}
+
+/// Whether nodes call themselves so: `node-1`, and `broker-1-fetcher` where they follow.
+pub(crate) fn is_client_id_of_node(client_id: &str) -> bool {
+    let of_fetcher = || client_id.strip_prefix("broker-")?.strip_suffix("-fetcher");
+    let id = client_id.strip_prefix("node-").or_else(of_fetcher);
+    id.is_some_and(|id| id.parse::<u32>().is_ok())
 }
 
 /// The user that a client has proved to be, as Kafka writes it: `User:name`.

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod configs;
+pub(crate) mod delegation_tokens;
 mod groups;
 mod guard;
 mod judge;
@@ -63,4 +64,8 @@ open_to_all! {
     dohle_protocol::messages::api_versions::ApiVersionsRequest,
     dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest,
     dohle_protocol::messages::sasl_handshake::SaslHandshakeRequest,
+    // Their handlers check who owns a token, and the ACLs of each token that is described.
+    dohle_protocol::messages::renew_delegation_token::RenewDelegationTokenRequest,
+    dohle_protocol::messages::expire_delegation_token::ExpireDelegationTokenRequest,
+    dohle_protocol::messages::describe_delegation_token::DescribeDelegationTokenRequest,
 }

@@ -106,8 +106,8 @@ async fn w5_unknown_keys_and_versions() {
     // Known to the protocol, but not served.
     assert_closes(
         &broker,
-        &request(ApiKey::DescribeDelegationToken.code(), 1, &[]),
-        "version 1 of DescribeDelegationToken is not served",
+        &flexible_request(ApiKey::Envelope.code(), 0, &[]),
+        "version 0 of Envelope is not served",
     )
     .await;
     assert_closes(&broker, &framed(&[0, 0]), "malformed request header").await;

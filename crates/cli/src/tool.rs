@@ -76,6 +76,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::acls::run,
     },
     Tool {
+        name: "delegation-tokens",
+        about: "create, renew, expire and describe delegation tokens",
+        run: commands::delegation_tokens::run,
+    },
+    Tool {
         name: "security",
         about: "report: open listeners, ACLs that never match, certificates that end",
         run: commands::security::run,

@@ -15,6 +15,7 @@ pub mod availability;
 pub mod cluster_info;
 pub mod config_preview;
 pub mod configs;
+pub mod delegation_tokens;
 pub mod elections;
 pub mod features;
 pub mod group_offsets;

@@ -5,11 +5,13 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 /// Ends of the names of settings whose values are secrets, in lower case.
-const SECRETS: [&str; 7] = [
+const SECRETS: [&str; 9] = [
+    "--hmac=",
     "apikey=",
     "jaas.config=",
     "keystore.key=",
     "password=",
+    "secret.key=",
     "secret=",
     "secretkey=",
     "sessiontoken=",
@@ -30,13 +32,16 @@ pub(crate) fn hide_secrets() {
     }
 }
 
-/// Each argument has stars from its first secret on. Zeros stand between them. The one behind `addauth SCHEME` of keeper's shell is all secret.
+/// Each argument has stars from its first secret on. Zeros stand between them. The one behind `addauth SCHEME` of keeper's shell is all
+/// secret, as is the one behind `--hmac`.
 fn masked(listed: &[u8]) -> Vec<u8> {
     let mut masked = listed.to_vec();
     let mut login = None;
     for (place, argument) in masked.split_mut(|byte| *byte == 0).enumerate() {
         if argument == b"addauth" {
             login = Some(place + 2);
+        } else if argument == b"--hmac" {
+            login = Some(place + 1);
         } else if login == Some(place) {
             argument.fill(b'*');
         }
@@ -74,5 +79,9 @@ mod tests {
             "dohle\0--set\0node.id=2\0--set=ssl.key.Password=**\0SCRAM-SHA-256=[name=a,password=**\0sasl.jaas.config=***\0password=\0";
         assert_eq!(masked(listed.as_bytes()), hidden.as_bytes());
         assert_eq!(masked(b"shell\0addauth\0digest\0a:b\0x\0"), b"shell\0addauth\0digest\0***\0x\0");
+        assert_eq!(
+            masked(b"--hmac\0ab\0--hmac=ab\0secret.key=ab\0"),
+            b"--hmac\0**\0--hmac=**\0secret.key=**\0"
+        );
     }
 }

@@ -23,8 +23,9 @@ pub struct ScramClient {
 }
 
 impl ScramClient {
-    pub(crate) fn begin(mechanism: ScramMechanism, user: &str, password: &str, nonce: &str) -> (ScramClient, Vec<u8>) {
-        let bare = format!("n={},r={nonce}", messages::write_name(user));
+    pub(crate) fn begin(mechanism: ScramMechanism, user: &str, password: &str, is_token: bool, nonce: &str) -> (ScramClient, Vec<u8>) {
+        let extension = if is_token { ",tokenauth=true" } else { "" };
+        let bare = format!("n={},r={nonce}{extension}", messages::write_name(user));
         let first = format!("{HEADER}{bare}").into_bytes();
         let client = ScramClient {
             mechanism,

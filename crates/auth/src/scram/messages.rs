@@ -60,7 +60,11 @@ impl ClientFirst {
             acts_as,
             user,
             nonce: nonce.to_owned(),
-            is_token: attributes.any(|extension| extension == "tokenauth=true"),
+            is_token: attributes.any(|extension| {
+                extension
+                    .strip_prefix("tokenauth=")
+                    .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+            }),
             bare: bare.to_owned(),
         })
     }

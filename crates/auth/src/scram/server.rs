@@ -4,6 +4,7 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 
 use super::messages::{self, ClientFinal, ClientFirst, ServerFirst};
 use super::{Functions, ScramCredential, ScramMechanism, xor};
+use crate::delegation::Delegation;
 use crate::exchange::{Refused, Step, Users};
 use crate::limits::SCRAM_ITERATIONS_MIN;
 
@@ -22,6 +23,7 @@ struct Asked {
     question: String,
     credential: ScramCredential,
     is_known: bool,
+    delegation: Option<Delegation>,
 }
 
 impl ScramServer {
@@ -42,13 +44,16 @@ impl ScramServer {
 
     fn ask(&mut self, token: &[u8], users: &dyn Users) -> Result<Step, Refused> {
         let client = ClientFirst::parse(token).ok_or(Refused::new("its first message is not one of SCRAM"))?;
-        if client.is_token {
-            return Err(Refused::of(&client.user, "there are no delegation tokens"));
-        }
         if client.acts_as.as_ref().is_some_and(|other| *other != client.user) {
             return Err(Refused::of(&client.user, "it asks to act as somebody else"));
         }
-        let known = users.credential(&client.user, self.mechanism);
+        // Token ids are random, so refusing an unknown one at once reveals nothing that could be guessed.
+        let delegation = client.is_token.then(|| users.delegation(&client.user, self.mechanism));
+        let delegation = delegation.transpose().map_err(|reason| Refused::of(&client.user, reason))?;
+        let known = match &delegation {
+            Some(delegation) => Some(delegation.credential.clone()),
+            None => users.credential(&client.user, self.mechanism),
+        };
         let is_known = known.is_some();
         // Made for a known user too, so that both take the same time.
         let made_up = std::hint::black_box(self.made_up(&client.user, users));
@@ -66,6 +71,7 @@ impl ScramServer {
             question,
             credential,
             is_known,
+            delegation,
         });
         Ok(step)
     }
@@ -93,10 +99,12 @@ impl ScramServer {
             return Err(Refused::of(user, why));
         }
         let signature = self.mechanism.hmac(&credential.server_key, said.as_bytes());
+        let delegation = asked.delegation.as_ref();
         Ok(Step::Proved {
-            user: user.clone(),
+            user: delegation.map_or(user, |delegation| &delegation.owner).clone(),
             answer: format!("v={}", messages::encode(&signature)).into_bytes(),
             ends_s: None,
+            delegation_expiry_ms: delegation.map(|delegation| delegation.expiry_ms),
         })
     }
 

@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::steady_ms;
 use crate::cluster::controller_client::ControllerClient;
 use crate::cluster::suspicion::Suspicion;
-use crate::cluster::{dialling, endpoints, leaderless};
+use crate::cluster::{delegation_tokens, dialling, endpoints, leaderless};
 
-/// Runs until `stop`. Does nothing while another node leads, or while this node is the only broker.
+/// Runs until `stop`. Does nothing while another node leads, and only removes expired delegation tokens while this node is the only broker.
 pub(crate) async fn run(controller: Arc<ControllerClient>, stop: CancellationToken) {
     stop.run_until_cancelled(lead_and_wait(&controller)).await;
 }
@@ -35,6 +35,7 @@ async fn lead_and_wait(controller: &ControllerClient) {
         let deposed = async { until.wait_for(|leader| !leads(leader)).await.is_ok() };
         tokio::select! {
             () = lead(controller, former) => return,
+            () = delegation_tokens::remove_expired(controller) => return,
             is_deposed = deposed => if !is_deposed { return },
         }
     }

@@ -1,6 +1,6 @@
 //! Whether all nodes know the metadata records of a level: those of an older release stop at the first record that they do not know.
 
-use dohle_metadata::controller::{METADATA_FEATURE, Refusal, SECURITY_LEVEL};
+use dohle_metadata::controller::{DELEGATION_TOKEN_LEVEL, METADATA_FEATURE, Refusal, SECURITY_LEVEL};
 use dohle_protocol::messages::update_features::UpdateFeaturesRequest;
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_quorum::NodeId;
@@ -9,25 +9,30 @@ use crate::cluster::controller_client::ControllerClient;
 use crate::cluster::endpoints;
 use crate::cluster::peers::NodeLinks;
 
-/// Asks every other node before the metadata get a level that the first release does not know. Who cannot be asked may be of that release.
+/// Each level above the first, newest first, with an API that came in the same release.
+const LEVELS: [(i16, ApiKey); 2] = [
+    (DELEGATION_TOKEN_LEVEL, ApiKey::CreateDelegationToken),
+    (SECURITY_LEVEL, ApiKey::AlterUserScramCredentials),
+];
+
+/// Asks every other node before the metadata get a level that an earlier release does not know. Who cannot be asked may be of that release.
 pub(crate) async fn check(controller: &ControllerClient, request: &UpdateFeaturesRequest) -> Result<(), Refusal> {
     let level = controller.quorum.image().features().level(METADATA_FEATURE);
-    let mut updates = request.feature_updates.iter();
-    let raises = updates.any(|update| update.feature == METADATA_FEATURE && update.max_version_level >= SECURITY_LEVEL);
-    if level >= SECURITY_LEVEL || !raises {
+    let updates = request.feature_updates.iter().filter(|update| update.feature == METADATA_FEATURE);
+    let wanted = updates.map(|update| update.max_version_level).max().unwrap_or(level);
+    let Some((_, api)) = LEVELS.into_iter().find(|(new, _)| level < *new && *new <= wanted) else {
         return Ok(());
-    }
+    };
     let config = &controller.config;
     let to_brokers = NodeLinks::new(config.node_id, config.outgoing.to_brokers.clone());
     for (id, address, is_voter) in others(controller) {
         let links = if is_voter { &controller.peers } else { &to_brokers };
         let why = match links.open(&address).await {
-            // An API that came with this level.
-            Ok(connection) if connection.versions().newest_common(ApiKey::AlterUserScramCredentials).is_some() => continue,
+            Ok(connection) if connection.versions().newest_common(api).is_some() => continue,
             Ok(_) => "has an older release, which does not know this level".to_owned(),
             Err(error) => format!("may have an older release, and cannot be asked: {error}"),
         };
-        let message = format!("Invalid update version {SECURITY_LEVEL} for feature {METADATA_FEATURE}. Node {id} at {address} {why}");
+        let message = format!("Invalid update version {wanted} for feature {METADATA_FEATURE}. Node {id} at {address} {why}");
         return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
     }
     Ok(())

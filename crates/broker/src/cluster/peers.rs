@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits;
+pub(crate) use crate::request_context::is_client_id_of_node;
 
 /// Shared by all that use the same connections.
 #[derive(Clone)]
@@ -34,13 +35,6 @@ struct Link {
     connection: tokio::sync::Mutex<Option<Arc<Connection>>>,
     /// Why the last call had no answer.
     failure: Mutex<Option<String>>,
-}
-
-/// Whether nodes call themselves so: `node-1`, and `broker-1-fetcher` where they follow.
-pub(crate) fn is_client_id_of_node(client_id: &str) -> bool {
-    let of_fetcher = || client_id.strip_prefix("broker-")?.strip_suffix("-fetcher");
-    let id = client_id.strip_prefix("node-").or_else(of_fetcher);
-    id.is_some_and(|id| id.parse::<u32>().is_ok())
 }
 
 impl NodeLinks {

@@ -51,9 +51,9 @@ const RESTRICTIONS: &[Restriction] = &[
         consequence: "connections are encrypted as the other ssl.* settings say",
     },
     Restriction {
-        keys: &["delegation.token."],
+        keys: &["delegation.token.master.key"],
         unless: Unless::Never,
-        consequence: "there are no delegation tokens",
+        consequence: "only delegation.token.secret.key enables delegation tokens",
     },
     Restriction {
         keys: &["sasl.server.callback.handler.class"],

@@ -148,6 +148,30 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Some("1"),
         "Replication factor of topics that are created automatically or with -1.",
     ),
+    key(
+        "delegation.token.expiry.check.interval.ms",
+        ConfigKind::long_from(1),
+        Some("3600000"),
+        "How often the active controller removes expired delegation tokens.",
+    ),
+    key(
+        "delegation.token.expiry.time.ms",
+        ConfigKind::long_from(1),
+        Some("86400000"),
+        "How long a delegation token is valid after it was created or renewed.",
+    ),
+    key(
+        "delegation.token.max.lifetime.ms",
+        ConfigKind::long_from(1),
+        Some("604800000"),
+        "How long after its creation a delegation token can be kept valid by renewals.",
+    ),
+    key(
+        "delegation.token.secret.key",
+        ConfigKind::Password,
+        None,
+        "Enables delegation tokens (docs/delegation-tokens.md), whose secrets are derived from it. It must be the same on all nodes.",
+    ),
     key("delete.topic.enable", Boolean, Some("true"), "Whether topics can be deleted."),
     key(
         "fetch.max.bytes",

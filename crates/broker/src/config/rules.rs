@@ -86,7 +86,13 @@ pub(super) fn drop_wrong_address_limits(values: &mut Values) -> Option<String> {
 
 /// Leaves the default where the value is none: the first release did not look at these. Returns what to say about it.
 pub(super) fn drop_wrong_newer_values(values: &mut Values) -> Vec<String> {
-    let names = ["controller.quorum.auto.join.enable", "zookeeper.session.timeout.ms"];
+    let names = [
+        "controller.quorum.auto.join.enable",
+        "delegation.token.expiry.check.interval.ms",
+        "delegation.token.expiry.time.ms",
+        "delegation.token.max.lifetime.ms",
+        "zookeeper.session.timeout.ms",
+    ];
     let is_newer = |name: &&String| names.contains(&name.as_str()) || without_listener(name) == CONNECTION_RATE;
     let given: Vec<String> = values.keys().filter(is_newer).cloned().collect();
     let dropped = given.iter().filter_map(|name| {

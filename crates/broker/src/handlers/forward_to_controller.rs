@@ -9,9 +9,12 @@ use bytes::Bytes;
 use dohle_metadata::controller::Refusal;
 use dohle_protocol::messages::add_raft_voter::AddRaftVoterRequest;
 use dohle_protocol::messages::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
+use dohle_protocol::messages::create_delegation_token::CreateDelegationTokenRequest;
 use dohle_protocol::messages::describe_quorum::DescribeQuorumRequest;
+use dohle_protocol::messages::expire_delegation_token::ExpireDelegationTokenRequest;
 use dohle_protocol::messages::forward_to_controller::{ForwardToControllerRequest, ForwardToControllerResponse};
 use dohle_protocol::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use dohle_protocol::messages::renew_delegation_token::RenewDelegationTokenRequest;
 use dohle_protocol::messages::update_features::UpdateFeaturesRequest;
 use dohle_protocol::{ApiKey, ErrorCode};
 
@@ -65,6 +68,9 @@ async fn decide(controller: &ControllerClient, request: ForwardToControllerReque
         ApiKey::DescribeQuorum => answer::<DescribeQuorumRequest>(controller, passed_on).await,
         ApiKey::AlterUserScramCredentials => answer::<AlterUserScramCredentialsRequest>(controller, passed_on).await,
         ApiKey::UpdateFeatures => answer::<UpdateFeaturesRequest>(controller, passed_on).await,
+        ApiKey::CreateDelegationToken => answer::<CreateDelegationTokenRequest>(controller, passed_on).await,
+        ApiKey::RenewDelegationToken => answer::<RenewDelegationTokenRequest>(controller, passed_on).await,
+        ApiKey::ExpireDelegationToken => answer::<ExpireDelegationTokenRequest>(controller, passed_on).await,
         _ => decide_for_node(controller, passed_on).await,
     }
 }

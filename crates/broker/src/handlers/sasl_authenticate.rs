@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use dohle_auth::scram::{ScramCredential, ScramMechanism, ScramShape};
-use dohle_auth::{Token, TokenError, Users};
+use dohle_auth::{Delegation, DelegationKey, Token, TokenError, Users};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::scram::ScramCredential as StoredCredential;
 use dohle_protocol::ErrorCode;
@@ -35,6 +35,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let known = Known {
         rules: &login.rules,
         image: &image,
+        delegation_key: broker.config.delegation_key.as_deref(),
     };
     let welcome = broker.config.welcome.as_ref().filter(|_| ctx.connection.listener.is_controller);
     let told = match welcome.and_then(|welcome| welcome.answer(&request.auth_bytes, SystemTime::now())) {
@@ -70,6 +71,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
 struct Known<'a> {
     rules: &'a LoginRules,
     image: &'a ClusterImage,
+    delegation_key: Option<&'a DelegationKey>,
 }
 
 impl Users for Known<'_> {
@@ -83,6 +85,27 @@ impl Users for Known<'_> {
 
     fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {
         self.image.scram().shapes(mechanism)
+    }
+
+    fn delegation(&self, token_id: &str, mechanism: ScramMechanism) -> Result<Delegation, &'static str> {
+        let key = self.delegation_key.ok_or("delegation.token.secret.key is not set on this node")?;
+        let token = self
+            .image
+            .delegation_tokens()
+            .get(token_id)
+            .ok_or("there is no such delegation token")?;
+        if token.is_expired(now_ms()) {
+            return Err("the delegation token has expired");
+        }
+        Ok(Delegation {
+            owner: token
+                .owner
+                .strip_prefix("User:")
+                .ok_or("the owner of the token is not a user")?
+                .to_owned(),
+            expiry_ms: token.expiry_timestamp_ms,
+            credential: key.credential(token_id, mechanism),
+        })
     }
 
     fn token(&self, token: &str) -> Result<Token, TokenError> {

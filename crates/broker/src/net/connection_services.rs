@@ -22,7 +22,7 @@ pub(crate) struct ConnectionServices {
     pub(super) newcomers: Arc<Newcomers>,
     /// Bytes of long tokens of those who log in.
     pub(super) token_memory: Arc<Semaphore>,
-    pub(super) complaints: Arc<Complaints>,
+    pub(crate) complaints: Arc<Complaints>,
     /// Bytes of clients' requests that may be in memory.
     pub(super) request_memory: RequestMemory,
     pub(super) quotas: Arc<Quotas>,

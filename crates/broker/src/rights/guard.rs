@@ -97,8 +97,7 @@ impl Rights {
 
     /// Whether a client that calls itself a node is to be believed.
     pub(crate) fn may_be_node(&self, ctx: &RequestContext) -> bool {
-        let has_right = |judge: Judge<'_>| judge.sees_cluster(Operation::ClusterAction);
-        self.judge(ctx.api, ctx).is_none_or(has_right)
+        self.judge(ctx.api, ctx).is_none_or(|judge| judge.is_node())
     }
 
     fn judge_connection<'a>(
@@ -117,7 +116,7 @@ impl Rights {
             },
             client_id: client_id.unwrap_or_default(),
             is_at_controller: connection.listener.is_controller,
-            known: Some(&connection.rights),
+            connection: Some(connection),
             api,
             api_version,
         })
@@ -143,7 +142,7 @@ impl Rights {
             },
             client_id: &client.client_id,
             is_at_controller: false,
-            known: None,
+            connection: None,
             api,
             api_version,
         })

@@ -9,18 +9,18 @@ use dohle_protocol::{ApiKey, ErrorCode};
 use uuid::Uuid;
 
 use super::guard::Guard;
-use crate::request_context::KnownRights;
+use crate::request_context::{ConnectionInfo, is_client_id_of_node};
 
 /// Speaks for one client and one request.
 pub(crate) struct Judge<'a> {
     pub(super) guard: &'a Guard,
     pub(super) asker: Asker<'a>,
-    /// For the log only: clients choose it.
+    /// Clients choose it: it grants nothing by itself.
     pub(super) client_id: &'a str,
     /// The client has come by a listener of the controller.
     pub(super) is_at_controller: bool,
-    /// What was found out before by the same connection.
-    pub(super) known: Option<&'a KnownRights>,
+    /// `None`: another node has forwarded the request.
+    pub(super) connection: Option<&'a ConnectionInfo>,
     pub(super) api: ApiKey,
     pub(super) api_version: i16,
 }
@@ -29,8 +29,8 @@ impl Judge<'_> {
     pub(crate) fn operations(&self, resource_type: ResourceType, name: &str) -> Operations {
         let find = || self.guard.operations(self.asker, resource_type, name);
         let generation = self.guard.generation();
-        match self.known {
-            Some(known) => known.operations(generation, (resource_type, name), find),
+        match self.connection {
+            Some(connection) => connection.rights.operations(generation, (resource_type, name), find),
             None => find(),
         }
     }
@@ -61,6 +61,14 @@ impl Judge<'_> {
 
     pub(crate) fn sees_cluster(&self, operation: Operation) -> bool {
         self.sees(operation, ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    /// Whether this is a node: it has `ClusterAction` and the client id of a node. Nodes send a few requests that Kafka's brokers do not, and
+    /// need no ACL for them. To every other client `ClusterAction` grants what it grants in Kafka.
+    ///
+    /// Nodes of all releases have such ids. They must be recognized: one that got a filtered list of transactions would abort live ones.
+    pub(super) fn is_node(&self) -> bool {
+        is_client_id_of_node(self.client_id) && self.sees_cluster(Operation::ClusterAction)
     }
 
     /// What the client may do with the cluster, as a response says it; nothing if it may not know of it.
@@ -99,7 +107,7 @@ pub(super) fn refusal(resource_type: ResourceType) -> ErrorCode {
         ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
         ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
         ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
-        ResourceType::DelegationToken => ErrorCode::DelegationTokenAuthorizationFailed,
-        ResourceType::Cluster | ResourceType::User | ResourceType::Any => ErrorCode::ClusterAuthorizationFailed,
+        ResourceType::DelegationToken | ResourceType::User => ErrorCode::DelegationTokenAuthorizationFailed,
+        ResourceType::Cluster | ResourceType::Any => ErrorCode::ClusterAuthorizationFailed,
     }
 }

@@ -60,6 +60,10 @@ impl Right {
         Right(ResourceType::TransactionalId, name, operation)
     }
 
+    pub(crate) fn user(principal: &'static str, operation: Operation) -> Right {
+        Right(ResourceType::User, principal, operation)
+    }
+
     pub(crate) fn cluster(operation: Operation) -> Right {
         Right(ResourceType::Cluster, CLUSTER_NAME, operation)
     }

@@ -20,7 +20,14 @@ use crate::refusals;
 
 /// They reveal nothing, or come before the login.
 const OPEN: [ApiKey; 3] = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
-const REFUSALS: [ErrorCode; 4] = [
+/// They depend on who owns a token, as tests/clients/test_delegation_tokens.py shows.
+const OF_TOKEN_OWNERS: [ApiKey; 3] = [
+    ApiKey::RenewDelegationToken,
+    ApiKey::ExpireDelegationToken,
+    ApiKey::DescribeDelegationToken,
+];
+const REFUSALS: [ErrorCode; 5] = [
+    ErrorCode::DelegationTokenAuthorizationFailed,
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::GroupAuthorizationFailed,
     ErrorCode::TransactionalIdAuthorizationFailed,
@@ -40,6 +47,7 @@ impl Need {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
             ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
             ResourceType::TransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ResourceType::User => ErrorCode::DelegationTokenAuthorizationFailed,
             _ => ErrorCode::ClusterAuthorizationFailed,
         };
         Need {
@@ -132,6 +140,7 @@ impl Trial {
             Right::group("*", Operation::All),
             Right::transactional_id("*", Operation::All),
             Right::cluster(Operation::All),
+            Right::user("*", Operation::All),
         ];
         self.expect(row, &[], &[], Some(row.needs[0].error)).await;
         for need in &row.needs {
@@ -173,7 +182,8 @@ async fn try_everything(mut node: GuardedNode, address: SocketAddr, own: Vec<Row
     let mut rows = refusals::everywhere(ids[0], ids[2]);
     rows.retain(|row| served.contains(&row.key));
     rows.extend(own);
-    let is_tried = |key: &&ApiKey| OPEN.contains(key) || open.contains(key) || rows.iter().any(|row| row.key == **key);
+    let is_tried =
+        |key: &&ApiKey| [&OPEN, &OF_TOKEN_OWNERS, open].iter().any(|keys| keys.contains(key)) || rows.iter().any(|row| row.key == **key);
     let untried: Vec<&ApiKey> = served.iter().filter(|key| !is_tried(key)).collect();
     assert!(untried.is_empty(), "refusals.rs asks for no {untried:?}");
 

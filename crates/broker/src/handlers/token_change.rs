@@ -1,0 +1,51 @@
+//! What the handlers that create, renew and expire delegation tokens share: forwarding to the controller, and errors without a message.
+
+use dohle_metadata::controller::{DELEGATION_TOKEN_LEVEL, METADATA_FEATURE, Refusal};
+use dohle_protocol::ErrorCode;
+
+use crate::cluster::controller_api::ControllerApi;
+use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
+use crate::request_context::RequestContext;
+use crate::rights::delegation_tokens::NO_TIMESTAMP;
+use crate::state::BrokerState;
+
+/// The responses have no field for a message, so the log gets the reasons that an operator has to act on.
+pub(super) async fn forward<R: ControllerApi>(broker: &BrokerState, ctx: &RequestContext, request: R) -> Result<R::Response, ErrorCode> {
+    let outcome = match check(broker, ctx) {
+        Ok(()) => broker.controller.change_for(ctx, request, CONTROLLER_TIMEOUT_UNSAID).await,
+        Err(refusal) => Err(refusal),
+    };
+    outcome.map_err(|Refusal { code, message }| {
+        broker.metrics.error(R::KEY, code);
+        let complaints = &broker.connection_services.complaints;
+        if matches!(code, ErrorCode::UnsupportedVersion | ErrorCode::PolicyViolation)
+            && complaints.deserves_a_line("delegation token request refused", ctx.connection.peer_addr.ip())
+        {
+            tracing::warn!("{} from {} refused: {message}", R::KEY, ctx.client());
+        }
+        code
+    })
+}
+
+/// Below the level of tokens, the active controller may be of a release that does not know these requests.
+fn check(broker: &BrokerState, ctx: &RequestContext) -> Result<(), Refusal> {
+    if !ctx.connection.may_manage_tokens() {
+        return Err(ErrorCode::DelegationTokenRequestNotAllowed.into());
+    }
+    if broker.quorum.image().features().level(METADATA_FEATURE) >= DELEGATION_TOKEN_LEVEL {
+        return Ok(());
+    }
+    if broker.config.delegation_key.is_none() {
+        return Err(ErrorCode::DelegationTokenAuthDisabled.into());
+    }
+    let message = format!("upgrade all nodes, then run `dohle features upgrade --feature {METADATA_FEATURE}={DELEGATION_TOKEN_LEVEL}`");
+    Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+}
+
+/// The expiry time that Kafka sends with an error of a renewal or an expiration.
+pub(super) fn expiry_with(error: ErrorCode) -> i64 {
+    match error {
+        ErrorCode::DelegationTokenRequestNotAllowed => NO_TIMESTAMP,
+        _ => 0,
+    }
+}
