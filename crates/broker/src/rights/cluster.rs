@@ -58,7 +58,7 @@ macro_rules! whole {
 impl Guarded for DescribeQuorumRequest {
     fn judge(&mut self, judge: &Judge<'_>) -> Verdict<DescribeQuorumResponse> {
         let collects = matches!(attached::<NodeQuestion>(&self.unknown_tagged_fields), Ok(Some(_)));
-        if (collects && judge.sees_cluster(ClusterAction)) || judge.may_cluster(Describe) {
+        if (collects && judge.is_node()) || judge.may_cluster(Describe) {
             return Verdict::Allowed;
         }
         Verdict::Refused(DescribeQuorumResponse {

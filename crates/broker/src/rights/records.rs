@@ -91,7 +91,7 @@ fn not_read(topic: FetchTopic) -> FetchableTopicResponse {
 impl Guarded for ListOffsetsRequest {
     fn judge(&mut self, judge: &Judge<'_>) -> Verdict<ListOffsetsResponse> {
         // A new replica asks where the log of its leader begins.
-        if self.replica_id >= 0 && judge.sees_cluster(Operation::ClusterAction) {
+        if self.replica_id >= 0 && judge.is_node() {
             return Verdict::Allowed;
         }
         let may_not = |topic: &mut ListOffsetsTopic| !judge.may(Operation::Describe, ResourceType::Topic, &topic.name);

@@ -1,9 +1,11 @@
 //! Lists of groups, transactions and offsets leave out what a client may not describe.
 
-use dohle_protocol::acl::Operation::Describe;
+use dohle_protocol::ErrorCode;
+use dohle_protocol::acl::Operation::{ClusterAction, Describe};
 use dohle_protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use dohle_protocol::messages::describe_transactions::DescribeTransactionsRequest;
 use dohle_protocol::messages::list_groups::ListGroupsRequest;
+use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use dohle_protocol::messages::list_transactions::ListTransactionsRequest;
 use dohle_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 
@@ -93,5 +95,34 @@ async fn lists_leave_out_what_a_client_may_not_describe() {
     let mut of_cluster = node.user(node.clients, &[Right::cluster(Describe)], &[]).await;
     assert_eq!(groups(&mut of_cluster).await, NAMES, "as in Kafka");
     assert!(transactions(&mut of_cluster).await.is_empty());
+    assert_only_nodes_see_more(&mut node).await;
     node.shutdown().await;
+}
+
+/// `ClusterAction` shows a client what it shows in Kafka. A node of any release, known by its client id, needs nothing else.
+async fn assert_only_nodes_see_more(node: &mut GuardedNode) {
+    let mut privileged = node.user(node.clients, &[Right::cluster(ClusterAction)], &[]).await;
+    let mut unprivileged = node.user(node.clients, &[], &[]).await;
+    for id in ["test", "node-2", "broker-2-fetcher"] {
+        (privileged.id, unprivileged.id) = (id, id);
+        assert_eq!(sees_as_node(&mut privileged).await, [id != "test"; 3], "{id}");
+        assert_eq!(sees_as_node(&mut unprivileged).await, [false; 3], "{id}");
+    }
+}
+
+/// Whether the client can list transactions, describe one, and list offsets as a follower.
+async fn sees_as_node(client: &mut Client) -> [bool; 3] {
+    let describe = with!(DescribeTransactionsRequest {
+        transactional_ids: vec!["secret".into()]
+    });
+    let topics = vec![with!(ListOffsetsTopic {
+        name: "secret".into(),
+        partitions: vec![ListOffsetsPartition::default()]
+    })];
+    let offsets = client.ask(&with!(ListOffsetsRequest { replica_id: 2, topics })).await;
+    [
+        !transactions(client).await.is_empty(),
+        !client.ask(&describe).await.transaction_states[0].topics.is_empty(),
+        offsets.topics[0].partitions[0].error_code != ErrorCode::TopicAuthorizationFailed.code(),
+    ]
 }

@@ -35,6 +35,7 @@ pub(crate) fn address(broker: &Broker) -> SocketAddr {
 pub(crate) struct Client {
     stream: TcpStream,
     correlation_id: i32,
+    pub(crate) id: &'static str,
 }
 
 impl Client {
@@ -46,12 +47,13 @@ impl Client {
         Client {
             stream: TcpStream::connect(address).await.unwrap(),
             correlation_id: 0,
+            id: "test",
         }
     }
 
     pub(crate) async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.correlation_id += 1;
-        let bytes = frame::request(version, self.correlation_id, Some("test"), request)
+        let bytes = frame::request(version, self.correlation_id, Some(self.id), request)
             .unwrap()
             .to_bytes();
         self.stream.write_all(&bytes).await.unwrap();

@@ -17,6 +17,7 @@ use dohle_protocol::messages::alter_user_scram_credentials::{AlterUserScramCrede
 use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
+use dohle_protocol::messages::create_delegation_token::CreateDelegationTokenRequest;
 use dohle_protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use dohle_protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
@@ -164,9 +165,7 @@ fn between_nodes() -> Vec<Row> {
         BrokerHeartbeatRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
         BrokerRegistrationRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
         AddPartitionsToTxnRequest {} in 4.. => |it| it.error_code, [cluster(ClusterAction)];
-        // Not Kafka's: a broker collects the reports of controllers.
-        DescribeQuorumRequest { unknown_tagged_fields: question } in .. => |it| it.error_code,
-            [cluster(Describe).or(cluster(ClusterAction))];
+        DescribeQuorumRequest { unknown_tagged_fields: question } in .. => |it| it.error_code, [cluster(Describe)];
     }
 }
 
@@ -221,9 +220,7 @@ fn about_logs() -> Vec<Row> {
     });
     rows! {
         ListOffsetsRequest { replica_id: -1, topics: listed() } in .. => |it| it.topics[0].partitions[0].error_code, [t(Describe)];
-        // Kafka's followers need Describe for it.
-        ListOffsetsRequest { replica_id: 2, topics: listed() } in .. => |it| it.topics[0].partitions[0].error_code,
-            [t(Describe).or(cluster(ClusterAction))];
+        ListOffsetsRequest { replica_id: 2, topics: listed() } in .. => |it| it.topics[0].partitions[0].error_code, [t(Describe)];
         OffsetForLeaderEpochRequest { topics: vec![epoch] } in .. => |it| it.topics[0].partitions[0].error_code,
             [t(Describe).or(cluster(ClusterAction))];
         DeleteRecordsRequest { topics: vec![deleted] } in .. => |it| it.topics[0].partitions[0].error_code, [t(Delete)];
@@ -372,9 +369,8 @@ fn about_transactions(t_id: Uuid) -> Vec<Row> {
         TxnOffsetCommitRequest { transactional_id: "x".into(), group_id: "g".into(), topics: vec![committed] } in ..
             => |it| it.topics[0].partitions[0].error_code, [x(Write), g(Read), t(Read)];
         EndTxnRequest { transactional_id: "x".into() } in .. => |it| it.error_code, [x(Write)];
-        // Kafka's brokers do not ask each other about transactions that hang.
         DescribeTransactionsRequest { transactional_ids: vec!["x".into()] } in .. => |it| it.transaction_states[0].error_code,
-            [x(Describe).or(cluster(ClusterAction))];
+            [x(Describe)];
         WriteTxnMarkersRequest { markers: vec![marker] } in .. => |it| it.markers[0].topics[0].partitions[0].error_code,
             [cluster(ClusterAction).or(cluster(Alter))];
     }
@@ -411,6 +407,8 @@ fn about_the_cluster() -> Vec<Row> {
         DescribeClientQuotasRequest {} in .. => |it| it.error_code, [cluster(DescribeConfigs)];
         AlterClientQuotasRequest { entries: vec![QuotaAlteration::default()] } in ..
             => |it| it.entries[0].error_code, [cluster(AlterConfigs)];
+        CreateDelegationTokenRequest { owner_principal_type: Some("User".into()), owner_principal_name: Some("alice".into()) } in 3..
+            => |it| it.error_code, [Need::of(Right::user("User:alice", Operation::CreateTokens))];
         DescribeAclsRequest {} in .. => |it| it.error_code, [cluster(Describe)];
         CreateAclsRequest { creations: vec![AclCreation::default()] } in .. => |it| it.results[0].error_code, [cluster(Alter)];
         DeleteAclsRequest { filters: vec![DeleteAclsFilter::default()] } in .. => |it| it.filter_results[0].error_code, [cluster(Alter)];
