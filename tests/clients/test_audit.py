@@ -1,13 +1,15 @@
 """The log says who has administered what, and who was refused."""
 
 import json
+import pathlib
 import re
+from collections.abc import Callable
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from kafka.admin import KafkaAdminClient, MemberToRemove
 
 from harness.load import Load, create_topic, eventually
-from harness.node import dohle
+from harness.node import Node, dohle
 
 BY_OPERATOR = r", by client operator at 127\.0\.0\.1:\d+$"
 
@@ -44,6 +46,7 @@ def test_what_was_carried_out_has_a_line_and_nothing_else(make_node, tmp_path):
     acts = [line.partition(", by client ")[0] for line in node.log().splitlines() if ", by client " in line]
     expected = [
         "topic t created with 2 partitions and replication factor 1",
+        "offsets of group g\\nforged set by a non-member: topic t, partitions [0, 1] to [1, 1]",
         "records deleted: topic t, partitions [0]",
         "reassignment altered: topic t, partitions [1]",
         "offsets of group g\\nforged deleted: topic t, partitions [1]",
@@ -89,6 +92,41 @@ def test_a_member_that_an_operator_removes_has_a_line(make_node):
     admin.close()
     assert has_line(node, "member one removed from group g" + BY_OPERATOR), node.log()
     assert "member unknown" not in node.log()
+
+
+def test_a_dynamic_member_has_a_line_when_it_is_removed_and_none_when_it_leaves(make_node: Callable[..., Node]) -> None:
+    node = make_node(group_initial_rebalance_delay_ms=0, offsets_topic_num_partitions=1).start()
+    create_topic(node.address, "t", 1)
+    members = [Consumer({"bootstrap.servers": node.address, "group.id": group}) for group in ("left", "removed")]
+    for member in members:
+        member.subscribe(["t"])
+    eventually(lambda: all(member.poll(0.05) is None and member.assignment() for member in members))
+    member_id = members[1].memberid()
+    admin = KafkaAdminClient(bootstrap_servers=node.address, client_id="operator")
+    admin.remove_group_members("removed", [MemberToRemove(member_id=member_id)])
+    admin.close()
+    for member in members:
+        member.close()
+    assert has_line(node, f"member {member_id} removed from group removed" + BY_OPERATOR), node.log()
+    assert node.log().count("removed from group") == 1
+
+
+def test_offset_resets_have_lines_and_consumers_do_not_flood_the_log(make_node: Callable[..., Node], tmp_path: pathlib.Path) -> None:
+    node = make_node(group_initial_rebalance_delay_ms=0, offsets_topic_num_partitions=1).start()
+    create_topic(node.address, "t", 1)
+    Load(node.address).write_all(["t"], 1, 3)
+    member, simple = (Consumer({"bootstrap.servers": node.address, "group.id": group}) for group in ("members", "g"))
+    member.subscribe(["t"])
+    eventually(lambda: member.poll(0.05) is None and member.assignment())
+    for consumer in (member, simple):
+        for offset in (*range(20), 7):
+            consumer.commit(offsets=[TopicPartition("t", 0, offset)], asynchronous=False)
+        consumer.close()
+    reset = ("consumer-groups", *as_operator(node, tmp_path), "--reset-offsets", "--group", "g", "--topic", "t")
+    dohle(*reset, "--to-offset", "1", "--dry-run")
+    dohle(*reset, "--to-offset", "2", "--execute")
+    lines = re.findall(r"offsets of group (\w+) set by a non-member: topic t, partitions \[0\] to \[(\d+)\], by client (\w+)", node.log())
+    assert lines == [("g", "0", "rdkafka"), ("g", "7", "rdkafka"), ("g", "2", "operator")]
 
 
 def test_who_silences_the_log_or_ends_its_silence_is_in_it(make_node, tmp_path):

@@ -14,6 +14,7 @@ use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+    ctx.connection.direct_commits.forget();
     let mut groups: Vec<DescribedGroup> = Vec::new();
     let mut bytes = 0;
     for id in asked_once::each(request.groups, String::clone) {

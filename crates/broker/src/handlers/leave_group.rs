@@ -2,17 +2,23 @@
 
 use std::sync::Arc;
 
+use dohle_coordinator::limits::MEMBER_ID_PREFIX_BYTES_MAX;
 use dohle_coordinator::{GroupRequest, GroupResponse};
 use dohle_protocol::ApiKey;
-use dohle_protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse};
+use dohle_protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
+use uuid::Uuid;
 
 use crate::coordinator::client;
 use crate::handlers::audit;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
+/// The reason that Kafka's admin client gives by default.
+const ADMIN_REASON: &str = "member was removed by an admin";
+
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let group = request.group_id.clone();
+    let is_by_admin = request.members.iter().any(|member| member.reason.as_deref() == Some(ADMIN_REASON));
     let caller = client::anonymous(ctx);
     let asked = broker.groups.ask_named(&caller, &group, GroupRequest::Leave(request));
     let response = match asked.await {
@@ -23,12 +29,23 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             ..LeaveGroupResponse::default()
         },
     };
-    // Members that go by themselves know their ids. Operators name static members by their instances alone.
-    for member in response.members.iter().filter(|member| member.member_id.is_empty()) {
-        let name = member.group_instance_id.as_deref().unwrap_or_default();
+    let client_id = ctx.client_id.as_deref().unwrap_or_default();
+    for member in response.members.iter().filter(|member| is_by_admin || !is_own(member, client_id)) {
+        let name = member.group_instance_id.as_deref().unwrap_or(&member.member_id);
         audit::done(ctx, member.error_code, format_args!("member {name} removed from group {group}"));
     }
     let of_members = response.members.iter().map(|member| member.error_code);
     broker.metrics.errors(ApiKey::LeaveGroup, of_members.chain([response.error_code]));
     response
+}
+
+/// Whether the sender is the member itself. Operators name a static member by its instance id alone. The id of a dynamic member is its
+/// client id, cut if that is very long, then a hyphen and a UUID.
+fn is_own(member: &MemberResponse, client_id: &str) -> bool {
+    if member.group_instance_id.is_some() {
+        return !member.member_id.is_empty();
+    }
+    let prefix = &client_id[..client_id.floor_char_boundary(MEMBER_ID_PREFIX_BYTES_MAX)];
+    let rest = member.member_id.strip_prefix(prefix).and_then(|rest| rest.strip_prefix('-'));
+    rest.is_some_and(|rest| Uuid::try_parse(rest).is_ok())
 }

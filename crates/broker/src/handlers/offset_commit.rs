@@ -16,6 +16,8 @@ use uuid::Uuid;
 
 use crate::coordinator::client;
 use crate::coordinator::group_coordinator::Answer;
+use crate::handlers::audit;
+use crate::limits::AUDITED_PARTITIONS_MAX;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -29,8 +31,15 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         None
     } else {
         let group = request.group_id.clone();
+        let is_member = request.generation_id_or_member_epoch >= 0;
         let request = GroupRequest::CommitOffsets(request);
-        Some(broker.groups.ask(&client::anonymous(ctx), &group, request).await)
+        let answer = broker.groups.ask(&client::anonymous(ctx), &group, request).await;
+        if !is_member && let Ok(GroupResponse::CommitOffsets(response)) = &answer {
+            for (topic, outcome) in asked.iter().zip(&response.topics) {
+                audit_reset(broker, ctx, &group, topic, outcome);
+            }
+        }
+        Some(answer)
     };
     let response = OffsetCommitResponse {
         topics: whole_answer(refused, &asked, answer),
@@ -41,6 +50,32 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         .metrics
         .errors(ApiKey::OffsetCommit, partitions.map(|partition| partition.error_code));
     response
+}
+
+/// Logs those offsets of a non-member that were stored and may be a reset. `outcome` is in the order of the request.
+fn audit_reset(
+    broker: &BrokerState,
+    ctx: &RequestContext,
+    group: &str,
+    topic: &OffsetCommitRequestTopic,
+    outcome: &OffsetCommitResponseTopic,
+) {
+    let (name, commits) = (&topic.name, &ctx.connection.direct_commits);
+    let stored = topic
+        .partitions
+        .iter()
+        .zip(&outcome.partitions)
+        .filter(|(_, it)| it.error_code == 0);
+    let stored = stored.map(|(it, _)| (it.partition_index, it.committed_offset));
+    let mut reset = stored.filter(|(partition, offset)| commits.may_be_reset(group, name, *partition, *offset));
+    let (partitions, offsets): (Vec<i32>, Vec<i64>) = reset.by_ref().take(AUDITED_PARTITIONS_MAX).unzip();
+    let more = match reset.count() {
+        _ if partitions.is_empty() => return,
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let act = format_args!("offsets of group {group} set by a non-member: topic {name}, partitions {partitions:?} to {offsets:?}{more}");
+    audit::done_limited(broker, ctx, "offsets set by a non-member", act);
 }
 
 /// The request with what exists, by name, and the answer to the rest.

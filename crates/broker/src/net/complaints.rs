@@ -33,6 +33,11 @@ impl Complaints {
         self.has_place(what, address, limits::COMPLAINT_LINES_MAX)
     }
 
+    /// The same for audit lines, of which more are allowed.
+    pub(crate) fn deserves_an_audit_line(self: &Arc<Complaints>, what: &'static str, address: IpAddr) -> bool {
+        self.has_place(what, address, limits::AUDIT_LINES_MAX)
+    }
+
     /// The same for what concerns this node, wherever connections come from: one line is enough.
     pub(super) fn is_news(self: &Arc<Complaints>, what: &'static str) -> bool {
         self.has_place(what, OTHERS, 1)
