@@ -144,6 +144,7 @@ api_keys! {
     PeerRpc = 20000, 0..=0, flexible from 0;
     ForwardToController = 20001, 0..=0, flexible from 0;
     LookForClients = 20002, 0..=0, flexible from 0;
+    LookUpTransactions = 20003, 0..=0, flexible from 0;
 }
 
 impl ApiKey {

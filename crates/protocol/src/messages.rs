@@ -52,6 +52,7 @@ pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
 pub mod look_for_clients;
+pub mod look_up_transactions;
 pub mod metadata;
 pub mod offset_commit;
 pub mod offset_delete;
