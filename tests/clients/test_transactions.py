@@ -1,6 +1,7 @@
 """Transactions with real clients: Apache's own speaks both protocols of transactions, the others the first."""
 
 import functools
+import pathlib
 import threading
 
 import pytest
@@ -126,6 +127,24 @@ def test_a_producer_that_takes_over_fences_the_one_before(made, topic):
     assert read(node, topic, 1) == ["successor"]
 
 
+def test_a_replaced_producer_does_not_fence_its_successor(node: Node, topic: str) -> None:
+    """A record that times out makes librdkafka ask for its next epoch. No partition was added, so no EndTxn tells it before that it is fenced."""
+    create(node, topic)
+    replaced = Librdkafka(node.address, topic, **{"message.timeout.ms": 500, "linger.ms": 1, "allow.auto.create.topics": False})
+    replaced.init()
+    successor = Librdkafka(node.address, topic)
+    successor.init()
+    successor.begin()
+    successor.send(topic, "successor")
+    replaced.begin()
+    with pytest.raises(Refused, match="timed out"):
+        replaced.send(f"{topic}-missing", "never sent")
+    with pytest.raises(Refused, match="(?i)fenced"):
+        replaced.abort()
+    successor.commit()
+    assert read(node, topic, 1) == ["successor"]
+
+
 def test_offsets_count_with_their_transaction(made, topic):
     node, make = made
     create(node, topic)
@@ -138,6 +157,18 @@ def test_offsets_count_with_their_transaction(made, topic):
         # librdkafka asks for stable offsets, and waits for the marker.
         assert committed(node, f"group-{topic}", topic) == expected
     assert read(node, topic, 2) == ["7", "11"]
+
+
+def test_the_oldest_ids_are_evicted_at_the_limit(tmp_path: pathlib.Path, request: pytest.FixtureRequest) -> None:
+    address = f"127.0.0.1:{free_port()}"
+    node = Node(tmp_path, metrics_listener=address, transaction_state_log_num_partitions=1, transactional_id_max_per_partition=2).start()
+    request.addfinalizer(node.kill)
+    for name in ("c", "b", "a"):
+        Librdkafka(node.address, name).init()
+    listed = dohle("transactions", "--bootstrap-server", node.address, "list").stdout.splitlines()[1:]
+    assert sorted(line.split()[0] for line in listed) == ["a", "b"]
+    assert "dohle_transaction_evicted_ids_total 1\n" in requests.get(f"http://{address}/metrics", timeout=TIMEOUT_S).text
+    assert "has reached transactional.id.max.per.partition=2: evicted" in node.log()
 
 
 def test_metrics_show_what_is_open_and_for_how_long(tmp_path, request):

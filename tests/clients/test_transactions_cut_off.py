@@ -19,6 +19,8 @@ BACKOFF_MS = 2000
 UNWANTED = "127.0.0.2"
 # A client without a connection is gone before.
 GONE_S = 17
+# The API key, as it stands behind the length of a request.
+END_TXN = (26).to_bytes(2, "big")
 
 
 class Door:
@@ -31,7 +33,7 @@ class Door:
 
 
 @pytest.fixture
-def doors(tmp_path):
+def doors(tmp_path, request):
     """A node, and two ways to it beside its own address."""
     doors, node = [Door("ONE"), Door("OTHER")], Node(tmp_path / "node")
     own = f"PLAINTEXT://{node.address}"
@@ -40,6 +42,7 @@ def doors(tmp_path):
         "advertised.listeners": ",".join([own, *(f"{door.name}://{door.address}" for door in doors)]),
         "max.connections.per.ip.overrides": f"{UNWANTED}:0",
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT,OTHER:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        **getattr(request, "param", {}),
     }
     try:
         node.start()
@@ -88,6 +91,7 @@ class Ours:
         self._process.wait()
 
 
+@pytest.mark.parametrize("doors", [{"kafka.differences.enable": "early-abort-java"}], indirect=True, ids=["java too"])
 def test_who_is_gone_loses_its_transaction_and_who_comes_back_does_not(doors):
     """aiokafka may live without a connection, and is waited for."""
     node, mended, closed = doors
@@ -128,6 +132,26 @@ def test_who_is_gone_loses_its_transaction_and_who_comes_back_does_not(doors):
         for producer in living:
             producer.commit()
         eventually(lambda: list(read_back(node.address, "t", 1).values()) == ["living"] * len(living))
+
+
+def test_a_delayed_commit_does_not_end_the_next_transaction(doors: tuple[Node, Door, Door]) -> None:
+    node, door, _ = doors
+    producer = Librdkafka(door.address, "x")
+    producer.init()
+    producer.begin()
+    producer.send("t", "committed")
+    door.relay.delay(lambda request: request[4:6] == END_TXN)
+    producer.commit()
+    assert door.relay.delayed.is_set()
+    producer.begin()
+    producer.send("t", "aborted")
+    door.relay.deliver()
+    eventually(lambda: "may be a delayed one" in node.log() or states(node) != {"x": "Ongoing"})
+    producer.abort()
+    producer.begin()
+    producer.send("t", "last")
+    producer.commit()
+    eventually(lambda: list(read_back(node.address, "t", 1).values()) == ["committed", "last"])
 
 
 def test_who_is_kept_out_by_a_limit_is_not_gone(doors):

@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import threading
+from collections.abc import Callable
 
 from harness.ports import free_port
 
@@ -18,6 +19,8 @@ class Relay:
         # The address on loopback from which `target` sees them come.
         self.source = "127.0.0.1"
         self._open, self._deaf, self._fateful = set(), set(), None
+        self._delays: Callable[[bytes], bool] | None = None
+        self.delayed, self._delivers = threading.Event(), threading.Event()
         self.go_on()
         threading.Thread(target=self._accept, daemon=True).start()
 
@@ -30,6 +33,14 @@ class Relay:
     def lose_answer_to(self, words):
         """The next request with these bytes arrives. Its connection ends in place of the answer."""
         self._fateful = words
+
+    def delay(self, is_it: Callable[[bytes], bool]) -> None:
+        """The next such request is held back, and its client loses the connection. `delayed` is set then."""
+        self._delays = is_it
+
+    def deliver(self) -> None:
+        """The request that was held back arrives."""
+        self._delivers.set()
 
     def hang_up(self):
         """Ends the present connections."""
@@ -67,6 +78,14 @@ class Relay:
                 if self._fateful and self._fateful in content:
                     self._fateful = None
                     self._deaf.add(source)
+                if self._delays and source in self._open and self._delays(content):
+                    self._delays = None
+                    source.shutdown(socket.SHUT_RDWR)
+                    self.delayed.set()
+                    self._delivers.wait()
+                    sink.sendall(content)
+                    # The node closes the connection, or responds.
+                    return
                 sink.sendall(content)
         self._passes.wait()
         with contextlib.suppress(OSError):

@@ -171,8 +171,8 @@ impl Broker {
         node.background.spawn(|stop| cleaner::run(Arc::clone(&state.replica_node), stop));
         node.background.spawn(|stop| mover::run(Arc::clone(&state.replica_node), stop));
         node.background.spawn(|stop| {
-            let (replicas, groups) = (Arc::clone(&state.replica_node), Arc::clone(&state.groups));
-            hanging_transactions::run(replicas, groups, state.peers.clone(), stop)
+            let (transactions, groups) = (Arc::clone(&state.transactions), Arc::clone(&state.groups));
+            hanging_transactions::run(transactions, groups, state.peers.clone(), stop)
         });
         if let Some(listener) = http_listener {
             let shown = http::Shown {

@@ -30,4 +30,5 @@ pub(crate) mod shard_table;
 mod shard_timer;
 pub(crate) mod transaction_coordinator;
 pub(crate) mod transaction_markers;
+mod transaction_outcomes;
 pub(crate) mod transaction_questions;

@@ -133,6 +133,7 @@ pub(crate) static APIS: Served = apis! {
     describe_user_scram_credentials(DescribeUserScramCredentialsRequest),
     alter_user_scram_credentials(AlterUserScramCredentialsRequest),
     look_for_clients(LookForClientsRequest),
+    look_up_transactions(LookUpTransactionsRequest),
     describe_acls(DescribeAclsRequest),
     create_acls(CreateAclsRequest),
     delete_acls(DeleteAclsRequest),

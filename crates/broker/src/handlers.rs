@@ -59,6 +59,7 @@ pub(crate) mod list_offsets;
 pub(crate) mod list_partition_reassignments;
 pub(crate) mod list_transactions;
 pub(crate) mod look_for_clients;
+pub(crate) mod look_up_transactions;
 pub(crate) mod metadata;
 mod node_report;
 pub(crate) mod offset_commit;

@@ -168,8 +168,14 @@ pub(crate) const GROUPS_PER_SHARD_MAX: usize = 10_000;
 /// Committed offsets in one partition of `__consumer_offsets`, of all its groups together.
 pub(crate) const OFFSETS_PER_SHARD_MAX: usize = 200_000;
 
-/// Transactional ids in one partition of `__transaction_state`.
-pub(crate) const TRANSACTIONAL_IDS_PER_SHARD_MAX: usize = 100_000;
+/// Between two warnings that `transactional.id.max.per.partition` is reached.
+pub(crate) const TRANSACTIONAL_ID_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Open transactions in one request to a coordinator, which reads all its transactional ids for each request.
+pub(crate) const TRANSACTIONS_PER_LOOKUP_MAX: usize = 10_000;
+
+/// The coordinator may have to read its logs for the response.
+pub(crate) const TRANSACTION_LOOKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Between two looks for clients that have lost their connections.
 pub(crate) const LOST_CLIENT_PAUSE: Duration = Duration::from_secs(5);

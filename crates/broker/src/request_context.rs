@@ -1,7 +1,6 @@
 //! What a handler may know about a request besides its body, and about the connection that it came by.
 
 mod append_order;
-mod client_software;
 mod connected_client;
 mod direct_commits;
 mod known_rights;
@@ -21,7 +20,6 @@ use crate::login::Login;
 use crate::quotas::{Meter, Mute};
 
 pub(crate) use append_order::AppendOrder;
-pub(crate) use client_software::{ClientSoftware, Returns};
 pub(crate) use connected_client::{ConnectedClient, ConnectedClients, KnownProducer};
 use direct_commits::DirectCommits;
 pub(crate) use known_rights::KnownRights;

@@ -138,7 +138,7 @@ async fn w25_producers_that_ask_for_what_they_may_not() {
         end(&mut client, 4, "id", other, true).await,
         Err(ErrorCode::InvalidProducerIdMapping)
     );
-    assert_eq!(end(&mut client, 4, "id", first, true).await, Err(ErrorCode::UnknownProducerId));
+    assert_eq!(end(&mut client, 4, "id", first, true).await, Err(ErrorCode::InvalidTxnState));
     let topics = [topic("none", &[0]), topic("t", &[0, 7])];
     assert_eq!(
         add(&mut client, 3, "id", first, &topics).await,
@@ -195,8 +195,13 @@ async fn trap_49_a_transactional_id_keeps_its_producer_id_and_trap_50_each_end_h
         }
     };
     assert_eq!(next, (first.0, first.1 + 1));
-    for committed in [true, false] {
-        let ended = end(&mut client, 5, "id", next, committed).await.unwrap();
+    assert_eq!(
+        end(&mut client, 5, "id", next, true).await,
+        Err(ErrorCode::InvalidTxnState),
+        "empty"
+    );
+    for _ in 0..2 {
+        let ended = end(&mut client, 5, "id", next, false).await.unwrap();
         assert_eq!(ended, (next.0, next.1 + 1));
         next = ended;
     }
@@ -335,11 +340,15 @@ async fn w25_thousands_of_open_transactions() {
 
 /// The connection of a client that would not stay without one.
 async fn connect_as(broker: &TestBroker, client_id: &'static str) -> Client {
+    connect_with(broker, client_id, "confluent-kafka-python", "2.16.1-rdkafka-2.16.0").await
+}
+
+async fn connect_with(broker: &TestBroker, client_id: &'static str, software: &str, version: &str) -> Client {
     let mut client = broker.connect().await;
     client.client_id = client_id;
     let request = ApiVersionsRequest {
-        client_software_name: "confluent-kafka-python".to_owned(),
-        client_software_version: "2.16.1-rdkafka-2.16.0".to_owned(),
+        client_software_name: software.to_owned(),
+        client_software_version: version.to_owned(),
         ..ApiVersionsRequest::default()
     };
     assert_eq!(client.call(3, &request).await.error_code, 0);
@@ -351,16 +360,20 @@ async fn write(client: &mut Client, timeout_ms: i32, partition: i32) -> Producer
     let id = client.client_id;
     let producer = init_with(client, 5, id, timeout_ms, (-1, -1)).await.unwrap();
     assert_eq!(add(client, 3, id, producer, &[topic("t", &[partition])]).await, [ErrorCode::None]);
+    assert_eq!(send(client, id, producer, partition, 0).await, ErrorCode::None);
+    producer
+}
+
+async fn send(client: &mut Client, id: &str, producer: Producer, partition: i32, sequence: i32) -> ErrorCode {
     let mut batch = RecordBatchBuilder::new()
-        .producer(ProducerId(producer.0), ProducerEpoch(producer.1), 0)
+        .producer(ProducerId(producer.0), ProducerEpoch(producer.1), sequence)
         .transactional();
     batch.append(1, None, Some(b"x"), &[]);
     let request = ProduceRequest {
         transactional_id: Some(id.to_owned()),
         ..produce_request(-1, "t", partition, Some(batch.build()))
     };
-    assert_eq!(client.produce_with(9, &request).await.error_code, 0);
-    producer
+    error_of(client.produce_with(9, &request).await.error_code)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -377,8 +390,11 @@ async fn readers_do_not_wait_for_the_timeout_of_a_client_that_is_gone() {
     let mut returning = connect_as(&broker, "returning").await;
     let returned = write(&mut returning, 60_000, 1).await;
     let mut gone = connect_as(&broker, "gone").await;
-    write(&mut gone, 60_000, 0).await;
-    drop((unknown, patient, returning, gone));
+    let aborted = write(&mut gone, 60_000, 0).await;
+    // Flink's producer.
+    let mut java = connect_with(&broker, "java", "apache-kafka-java", "4.1.0").await;
+    let checkpointed = write(&mut java, 60_000, 1).await;
+    drop((unknown, patient, returning, java, gone));
     // It has nothing to say yet.
     let mut returning = connect_as(&broker, "returning").await;
     let offset = reader.produce("t", 0, batch_of(&["y"])).await.base_offset;
@@ -396,29 +412,47 @@ async fn readers_do_not_wait_for_the_timeout_of_a_client_that_is_gone() {
         assert_eq!(describe(&mut reader, id).await.transaction_state, "Ongoing", "{id}");
     }
     assert_eq!(end(&mut returning, 4, "returning", returned, true).await, Ok((-1, -1)));
+    // By another process, whose connection is older than the writer's.
+    assert_eq!(end(&mut reader, 4, "java", checkpointed, true).await, Ok((-1, -1)));
+    // It was only cut off, and is not fenced.
+    let mut back = connect_as(&broker, "gone").await;
+    assert_eq!(send(&mut back, "gone", aborted, 0, 1).await, ErrorCode::UnknownProducerId);
+    assert_eq!(
+        init_with(&mut back, 4, "gone", 60_000, aborted).await,
+        Ok((aborted.0, aborted.1 + 1))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn kafka_streams_is_told_of_a_lost_transaction_in_words_after_which_it_goes_on() {
-    let (_broker, mut client) = start(&[]).await;
-    for (client_id, version, error) in [
-        ("app", 5, ErrorCode::TransactionAbortable),
-        ("app", 4, ErrorCode::UnknownProducerId),
-        ("app-1-StreamThread-2-producer", 5, ErrorCode::ProducerFenced),
-        ("app-1-StreamThread-2-producer", 4, ErrorCode::ProducerFenced),
-        ("app-1-StreamThread-2-producer", 1, ErrorCode::InvalidProducerEpoch),
-    ] {
-        client.client_id = client_id;
-        let lost = init(&mut client, "id").await;
-        // It says who it was, so nobody takes over: the epoch rises as after a timeout.
-        init_with(&mut client, 5, "id", 60_000, lost).await.unwrap();
+async fn a_replaced_producer_is_fenced_whatever_its_name() {
+    let (broker, mut successor) = start(&[]).await;
+    let mut replaced = connect_as(&broker, "app-1-StreamThread-2-producer").await;
+    let (id, producer) = (replaced.client_id, write(&mut replaced, 60_000, 0).await);
+    while init_with(&mut successor, 5, id, 60_000, (-1, -1)).await.is_err() {}
+    assert_eq!(send(&mut replaced, id, producer, 0, 1).await, ErrorCode::InvalidProducerEpoch);
+    assert_eq!(send(&mut replaced, id, producer, 1, 0).await, ErrorCode::InvalidProducerEpoch);
+    for (version, committed) in [(4, true), (4, false), (5, true), (5, false)] {
         assert_eq!(
-            end(&mut client, version, "id", lost, true).await,
-            Err(error),
-            "{client_id} {version}"
+            end(&mut replaced, version, id, producer, committed).await,
+            Err(ErrorCode::ProducerFenced)
         );
-        assert!(end(&mut client, version, "id", lost, false).await.is_ok(), "{client_id} {version}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delayed_batch_of_an_aborted_transaction_does_not_displace_the_first_of_the_next() {
+    let (broker, mut old) = start(&[]).await;
+    let mut new = broker.connect().await;
+    let (id, producer) = (old.client_id, write(&mut old, 60_000, 0).await);
+    assert_eq!(end(&mut new, 4, id, producer, false).await, Ok((-1, -1)));
+    while add(&mut new, 3, id, producer, &[topic("t", &[0])]).await != [ErrorCode::None] {}
+    assert_eq!(send(&mut old, id, producer, 0, 1).await, ErrorCode::NotEnoughReplicas);
+    // Only a client that still waits sends its batch again.
+    assert_eq!(send(&mut new, id, producer, 0, 1).await, ErrorCode::NotEnoughReplicas);
+    assert_eq!(send(&mut new, id, producer, 0, 1).await, ErrorCode::None);
+    assert_eq!(send(&mut old, id, producer, 0, 2).await, ErrorCode::InvalidTxnState);
+    // A record, the marker, and a record.
+    assert_eq!(only_partition(new.call(12, &fetch_request("t", 0, 0)).await).high_watermark, 3);
 }
 
 /// A producer of the first protocol that commits offsets of a group, and nothing else.
@@ -496,7 +530,7 @@ async fn offsets_that_were_given_up_do_not_set_a_group_back() {
         assert_eq!(committer.end(true).await, 10);
         committer.begin().await;
         assert_eq!(committer.commit_on(&mut later, 20).await, ErrorCode::None);
-        let refused = if fences { ErrorCode::IllegalGeneration } else { ErrorCode::None };
+        let refused = if fences { ErrorCode::InvalidTxnState } else { ErrorCode::None };
         assert_eq!(committer.commit_on(&mut late, 5).await, refused);
         assert_eq!(committer.end(true).await, if fences { 20 } else { 5 });
         // What was given up with an aborted transaction comes before anything else of the next one. Nobody asks for it again.

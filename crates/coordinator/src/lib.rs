@@ -10,6 +10,7 @@
 mod admin;
 mod config;
 mod decision;
+pub mod differences;
 mod group;
 mod hard;
 pub mod limits;

@@ -41,3 +41,9 @@ pub const ENDED_UNWRITTEN_MS_MAX: i64 = 1_000;
 
 /// The sweep forgets at most so many transactional ids at once, and goes on a moment later.
 pub const EXPIRED_IDS_MAX: usize = 10_000;
+
+/// A full shard evicts one in so many of its transactional ids at once.
+pub const EVICTED_IDS_ONE_IN: usize = 100;
+
+/// The connections of an idle transactional id are remembered for so long. TCP gives up a delayed request much sooner.
+pub const CONNECTIONS_REMEMBERED_MS: i64 = 3_600_000;

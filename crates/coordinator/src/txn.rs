@@ -2,15 +2,18 @@
 //!
 //! What every pair of state and message leads to, and why: `docs/transactions.md`. Start with [`TxnShard`]; `identity.rs` says who a producer is,
 //! `transaction.rs` what the log knows of a transactional id, `turn.rs` what one decision may read and change. Each message has its file: `init.rs`,
-//! `partitions.rs`, `end.rs`, `markers.rs`, `timers.rs`, `admin.rs`.
+//! `partitions.rs`, `end.rs`, `markers.rs`, `timers.rs`, `expiry.rs`, `outcome.rs`, `admin.rs`.
 
 mod admin;
 mod config;
+mod connections;
 mod end;
+mod expiry;
 mod identity;
 mod init;
 mod markers;
 pub mod mutant;
+mod outcome;
 mod partitions;
 mod request;
 mod shard;
@@ -19,6 +22,7 @@ mod transaction;
 mod turn;
 
 pub use config::TxnConfig;
-pub use request::{Markers, Protocol, TopicPartition, TxnAction, TxnRequest, TxnResponse};
+pub use outcome::{Knowledge, OpenTransaction, OutcomeSearch};
+pub use request::{ABORTED_EARLY, Markers, Protocol, TopicPartition, TxnAction, TxnRequest, TxnResponse};
 pub use shard::{TxnDecision, TxnEffect, TxnShard};
 pub use transaction::Partitions;

@@ -3,15 +3,15 @@
 //! Records may only become part of a transaction whose coordinator knows that it has this partition: else no marker would ever come for them. So
 //! the leader asks before the first batch of each transaction. Meanwhile the transaction may end, and a marker come: then the answer no longer counts.
 
-mod late_offsets;
+mod delayed_writes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
 
 use crate::limits;
-use late_offsets::LateOffsets;
+use delayed_writes::DelayedWrites;
 
 /// What the log says of a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +41,8 @@ pub enum BatchFate {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VerifiedFate {
     Append,
-    /// A transaction is open here that its coordinator does not know: it is aborted first, with this epoch.
-    AbortThenAppend(ProducerEpoch),
+    /// An earlier transaction of the producer lacks its marker. It may have been committed, so the batch is to come again when that is settled.
+    Hanging,
     Refuse(ErrorCode),
 }
 
@@ -54,6 +54,8 @@ pub enum MarkerFate {
     Done,
     /// Its sender may have given it up, and sent it again since: the connection is to be closed. Whoever still waits sends it on a new one.
     Reconnect,
+    /// It would also end an earlier transaction, which lacks its own marker. It is to come again when that is settled.
+    Hanging,
     /// Its sender is no longer the coordinator.
     Refuse(ErrorCode),
 }
@@ -79,7 +81,11 @@ pub struct TransactionGate {
     newest_connection: u64,
     /// Coordinator epoch and connection of each producer's last marker.
     marked: BTreeMap<ProducerId, (i32, u64)>,
-    late_offsets: LateOffsets,
+    delayed_offsets: DelayedWrites,
+    /// Batches have sequence numbers, so only those that follow an abort are in doubt.
+    delayed_batches: DelayedWrites,
+    /// Producers that have gone on while a transaction of theirs is open here.
+    hanging: BTreeSet<ProducerId>,
 }
 
 impl TransactionGate {
@@ -90,24 +96,46 @@ impl TransactionGate {
             questions: 0,
             newest_connection,
             marked: BTreeMap::new(),
-            late_offsets: LateOffsets::new(newest_connection),
+            delayed_offsets: DelayedWrites::new(newest_connection),
+            delayed_batches: DelayedWrites::new(0),
+            hanging: BTreeSet::new(),
         }
     }
 
     /// Whether offsets that a producer commits by this connection may be a part of its transaction, if the first protocol leaves that open: see
-    /// [`LateOffsets`]. COORDINATOR_LOAD_IN_PROGRESS: it is to ask once more.
+    /// [`DelayedWrites`]. COORDINATOR_LOAD_IN_PROGRESS: it is to ask once more.
     pub fn check_offsets(&mut self, producer: (ProducerId, ProducerEpoch), connection: u64) -> Result<(), ErrorCode> {
-        self.late_offsets.check(producer, connection)
+        self.delayed_offsets.check(producer, connection)
     }
 
     /// They are a part of it.
     pub fn on_offsets(&mut self, producer: (ProducerId, ProducerEpoch), connection: u64) {
-        self.late_offsets.on_taken(producer, connection);
+        self.delayed_offsets.on_taken(producer, connection);
     }
 
-    /// A transaction of the first protocol has been aborted where groups keep their offsets. `newest_connection`: the last one that the broker has accepted.
-    pub fn on_offsets_aborted(&mut self, producer: (ProducerId, ProducerEpoch), newest_connection: u64) {
-        self.late_offsets.on_abort(producer, newest_connection);
+    /// Accepts a batch of v1 that nothing else speaks against, unless it may be a delayed one of an aborted transaction. NOT_ENOUGH_REPLICAS, which
+    /// every client retries: it is to be sent once more.
+    pub fn accept_batch(&mut self, producer: (ProducerId, ProducerEpoch), connection: u64) -> Result<(), ErrorCode> {
+        if !self.delayed_batches.remembers(producer) {
+            return Ok(());
+        }
+        self.delayed_batches.check(producer, connection).map_err(|error| match error {
+            ErrorCode::CoordinatorLoadInProgress => ErrorCode::NotEnoughReplicas,
+            error => error,
+        })?;
+        self.delayed_batches.on_taken(producer, connection);
+        Ok(())
+    }
+
+    /// A transaction was aborted and its epoch stays (v1). `newest_connection`: the last one that the broker has accepted.
+    pub fn on_aborted(&mut self, producer: (ProducerId, ProducerEpoch), newest_connection: u64) {
+        self.delayed_offsets.on_abort(producer, newest_connection);
+        self.delayed_batches.on_abort(producer, newest_connection);
+    }
+
+    /// Whether the producer's open transaction is known to lack its marker.
+    pub fn is_hanging(&self, producer_id: ProducerId) -> bool {
+        self.hanging.contains(&producer_id)
     }
 
     pub fn on_batch(&mut self, producer_id: ProducerId, epoch: ProducerEpoch, in_log: Option<ProducerInLog>) -> BatchFate {
@@ -124,14 +152,17 @@ impl TransactionGate {
     }
 
     /// The coordinator has said what it thinks of the producer's transaction and this partition.
-    pub fn on_answer(&mut self, ticket: Ticket, answer: ErrorCode, in_log: Option<ProducerInLog>) -> VerifiedFate {
-        let Some((_, epoch)) = self.asked.remove(&ticket) else {
-            return VerifiedFate::Refuse(ErrorCode::TransactionAbortable);
-        };
+    pub fn on_answer(&mut self, ticket: Ticket, epoch: ProducerEpoch, answer: ErrorCode, in_log: Option<ProducerInLog>) -> VerifiedFate {
+        let asked = self.asked.remove(&ticket);
         match in_log {
-            _ if !answer.is_none() => VerifiedFate::Refuse(answer),
+            // Also if the marker has come while the coordinator was asked: Kafka Streams survives only this error.
             Some(known) if epoch < known.epoch => VerifiedFate::Refuse(ErrorCode::InvalidProducerEpoch),
-            Some(known) if epoch > known.epoch && known.is_open => VerifiedFate::AbortThenAppend(known.epoch),
+            _ if asked.is_none() => VerifiedFate::Refuse(ErrorCode::TransactionAbortable),
+            _ if !answer.is_none() => VerifiedFate::Refuse(answer),
+            Some(known) if epoch > known.epoch && known.is_open => {
+                self.hanging.extend(asked.map(|(producer_id, _)| producer_id));
+                VerifiedFate::Hanging
+            }
             _ => VerifiedFate::Append,
         }
     }
@@ -153,6 +184,12 @@ impl TransactionGate {
             self.forget(marker);
             return MarkerFate::Write;
         };
+        // A transaction's marker has the epoch of its records, or the next one. Once its producer has gone on, the next one is another transaction's.
+        let epochs_ahead = i32::from(marker.epoch.0) - i32::from(known.epoch.0);
+        if known.is_open && (epochs_ahead > 1 || epochs_ahead == 1 && !marker.has_own_epoch && self.is_hanging(marker.producer_id)) {
+            self.hanging.insert(marker.producer_id);
+            return MarkerFate::Hanging;
+        }
         // With an epoch of its own, a marker that finds the same one here has come before. Without, it has if nothing is open; then it is
         // written again only to say who the coordinator is.
         let is_here = if marker.has_own_epoch {
@@ -169,6 +206,7 @@ impl TransactionGate {
             return MarkerFate::Done;
         }
         self.forget(marker);
+        self.hanging.remove(&marker.producer_id);
         MarkerFate::Write
     }
 

@@ -18,9 +18,9 @@ fn no_seed_breaks_a_promise() {
     // A run that never comes to these answers would prove little.
     for (api, codes) in [
         ("InitProducerId", &[0, 16, 51, 90][..]),
-        ("AddPartitions", &[0, 16, 59, 90]),
-        ("EndTxn", &[0, 16, 59, 90, 120]),
-        ("Produce", &[0, 6, 47, 90, 120]),
+        ("AddPartitions", &[0, 13, 16, 90]),
+        ("EndTxn", &[0, 13, 16, 48, 90]),
+        ("Produce", &[0, 6, 19, 47, 90, 120]),
     ] {
         for code in codes {
             assert!(summary.seen.contains_key(&(api, *code)), "{api} was never answered with {code}");

@@ -1,5 +1,6 @@
 //! Every configuration key that this broker acts on, besides the defaults of topics (their registry is `dohle_metadata::config::topic`).
 
+use dohle_coordinator::differences;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigKind::{Boolean, Int, List, String as Text};
 use dohle_metadata::config::key::{ConfigKey, ConfigKind, Dynamic};
@@ -216,6 +217,18 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Text,
         None,
         "Name of the listener that brokers use among themselves; if it is not set, the first one with security.inter.broker.protocol, or in plain text.",
+    ),
+    key(
+        "kafka.differences.disable",
+        ConfigKind::EnumList(differences::DISABLE_NAMES),
+        Some(""),
+        "Differences from Apache Kafka to switch off; docs/differences.md describes them (not a key of Kafka).",
+    ),
+    key(
+        "kafka.differences.enable",
+        ConfigKind::EnumList(differences::ENABLE_NAMES),
+        Some(""),
+        "Differences from Apache Kafka to switch on, besides the default ones (not a key of Kafka).",
     ),
     key(
         "leader.imbalance.check.interval.seconds",
@@ -601,15 +614,14 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         ConfigKind::int_from(1),
         Some("10000"),
-        "How often the leader of a partition with an open transaction asks whether a coordinator knows it. If none does, it is aborted.",
+        "How often the leader of a partition with an open transaction asks whether a coordinator will end it. If none will, the leader does.",
     ),
     key(
         "transaction.connection.fencing.enable",
         Boolean,
         Some("true"),
-        "Whether a request about a transactional id is refused if it comes on an older connection than the last one of that id, and its \
-         transaction aborted some seconds after its client has lost all connections (not a key of Kafka). Set it to false if clients connect \
-         through a proxy whose connections they share.",
+        "Set it to false if clients connect through a proxy whose connections they share. That switches off the differences \
+         connection-fencing, early-abort and early-abort-java (not a key of Kafka).",
     ),
     key(
         "transaction.max.timeout.ms",
@@ -662,6 +674,12 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         ConfigKind::int_from(1),
         Some("604800000"),
         "How long an idle transactional id is remembered.",
+    ),
+    key(
+        "transactional.id.max.per.partition",
+        ConfigKind::int_from(1),
+        Some("500000"),
+        "Most transactional ids in one partition of __transaction_state. Beyond it the oldest finished ones are evicted (not a key of Kafka).",
     ),
     key(
         "zookeeper.connect",

@@ -3,6 +3,7 @@
 use super::ConfigError;
 use super::registry::{BROKER_KEYS, broker_key};
 use super::security::{listener_of, without_listener};
+use dohle_coordinator::differences::Differences;
 use dohle_lean::CollectTree;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigValue;
@@ -97,6 +98,7 @@ pub(crate) struct Settings {
     pub(crate) moved_bytes_per_second_max: Option<u64>,
     pub(crate) groups: GroupSettings,
     pub(crate) transactions: TransactionSettings,
+    pub(crate) differences: Differences,
     pub(crate) cleaner: CleanerSettings,
 }
 
@@ -131,7 +133,7 @@ pub(crate) struct TransactionSettings {
     pub(crate) id_expiration: Duration,
     pub(crate) id_expiration_check_interval: Duration,
     pub(crate) hanging_check_interval: Duration,
-    pub(crate) fences_connections: bool,
+    pub(crate) ids_per_partition_max: usize,
     pub(crate) topic: CoordinatorTopicSettings,
 }
 
@@ -211,19 +213,29 @@ impl Settings {
                     min_insync_replicas: None,
                 },
             },
-            transactions: transaction_settings(&number, boolean("transaction.connection.fencing.enable")),
+            transactions: transaction_settings(&number),
+            differences: differences(&value),
         }
     }
 }
 
-fn transaction_settings(number: &dyn Fn(&str) -> i64, fences_connections: bool) -> TransactionSettings {
+fn differences(value: &dyn Fn(&str) -> ConfigValue) -> Differences {
+    let (enable, disable) = (value("kafka.differences.enable"), value("kafka.differences.disable"));
+    let configured = Differences::configured(enable.as_list().unwrap_or_default(), disable.as_list().unwrap_or_default());
+    match value("transaction.connection.fencing.enable").as_bool() {
+        Some(false) => configured.with_shared_connections(),
+        _ => configured,
+    }
+}
+
+fn transaction_settings(number: &dyn Fn(&str) -> i64) -> TransactionSettings {
     let milliseconds = |name: &str| Duration::from_millis(u64::try_from(number(name)).unwrap_or_default());
     TransactionSettings {
         timeout_ms_max: number("transaction.max.timeout.ms") as i32,
         id_expiration: milliseconds("transactional.id.expiration.ms"),
         id_expiration_check_interval: milliseconds("transaction.remove.expired.transaction.cleanup.interval.ms"),
         hanging_check_interval: milliseconds("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-        fences_connections,
+        ids_per_partition_max: number("transactional.id.max.per.partition") as usize,
         topic: CoordinatorTopicSettings {
             load_buffer_bytes: number("transaction.state.log.load.buffer.size") as usize,
             partitions: number("transaction.state.log.num.partitions") as i32,

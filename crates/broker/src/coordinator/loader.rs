@@ -34,19 +34,36 @@ impl From<ErrorCode> for LoadError {
     }
 }
 
-pub(super) struct Loader<'a, M: Machine> {
+/// What a shard's log is replayed into.
+pub(super) trait Replay<M: Machine> {
+    fn record(&mut self, origin: Origin, record: &M::Record);
+
+    fn marker(&mut self, producer: Producer, committed: bool);
+}
+
+impl<M: Machine> Replay<M> for M {
+    fn record(&mut self, origin: Origin, record: &M::Record) {
+        self.replay(origin, record);
+    }
+
+    fn marker(&mut self, producer: Producer, committed: bool) {
+        self.replay_marker(producer, committed);
+    }
+}
+
+pub(super) struct Loader<'a, M: Machine, R = M> {
     pub(super) cell: &'a Cell,
     pub(super) leader_epoch: LeaderEpoch,
     /// Bytes read at a time.
     pub(super) chunk_bytes: usize,
     pub(super) surroundings: &'a dyn Surroundings<M>,
     pub(super) stop: &'a CancellationToken,
-    pub(super) machine: M,
+    pub(super) machine: R,
 }
 
-impl<M: Machine> Loader<'_, M> {
+impl<M: Machine, R: Replay<M>> Loader<'_, M, R> {
     /// Returns the machine as the log makes it, and where the log ends. Blocks.
-    pub(super) fn load(mut self) -> Result<(M, Offset), LoadError> {
+    pub(super) fn load(mut self) -> Result<(R, Offset), LoadError> {
         let view = self.cell.view(self.leader_epoch)?;
         let end = view.log_end_offset;
         let mut offset = view.log_start_offset;
@@ -122,7 +139,7 @@ impl<M: Machine> Loader<'_, M> {
         // What is kept of a record must not keep the whole chunk in memory.
         let value = record.value.map(|value| Bytes::copy_from_slice(&value));
         match M::Record::decode(key, value) {
-            Ok(Some(record)) => self.machine.replay(Origin { offset, transaction }, &record),
+            Ok(Some(record)) => self.machine.record(Origin { offset, transaction }, &record),
             Ok(None) => tracing::debug!(partition = self.cell.partition.0, %offset, "passed over a record of another kind of coordinator"),
             Err(error) => self.skip(offset, &error),
         }
@@ -130,7 +147,7 @@ impl<M: Machine> Loader<'_, M> {
 
     fn end_transaction(&mut self, batch: &RecordBatch) {
         match EndTxnMarker::from_batch(batch) {
-            Ok(Some(marker)) => self.machine.replay_marker(writer(batch), marker.committed),
+            Ok(Some(marker)) => self.machine.marker(writer(batch), marker.committed),
             Ok(None) => {}
             Err(error) => self.skip(batch.header.base_offset, &error),
         }

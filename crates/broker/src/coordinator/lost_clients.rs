@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use dohle_client::ClientError;
+use dohle_coordinator::differences::{ClientSoftware, Reconnects};
 use dohle_coordinator::txn::TxnRequest;
 use dohle_lean::CollectTree;
 use dohle_metadata::controller::TRANSACTION_FEATURE;
@@ -21,7 +22,7 @@ use crate::cluster::endpoints;
 use crate::cluster::peers::NodeLinks;
 use crate::limits;
 use crate::replica::replica_node::ReplicaNode;
-use crate::request_context::{ClientSoftware, ConnectedClients, ConnectionInfo, KnownProducer, RequestContext, Returns};
+use crate::request_context::{ConnectedClients, ConnectionInfo, KnownProducer, RequestContext};
 
 pub(crate) struct LostClients {
     /// To this broker.
@@ -45,7 +46,7 @@ struct Lost {
 impl Lost {
     /// Its `client.id`, if other brokers have to be asked for it.
     fn name_elsewhere(&self) -> Option<&String> {
-        (self.producer.returns == Returns::Somewhere).then_some(&self.producer.client_id)
+        (self.producer.software.reconnects() == Reconnects::ToAnyBroker).then_some(&self.producer.client_id)
     }
 }
 
@@ -71,7 +72,8 @@ impl LostClients {
 
     /// A connection has ended, whoever closed it.
     pub(crate) fn lose(self: &Arc<LostClients>, connection: &ConnectionInfo) {
-        let Some(producer) = connection.client.producer() else {
+        let is_aborted_early = |producer: &KnownProducer| producer.software.is_aborted_early(self.node.settings.load().differences);
+        let Some(producer) = connection.client.producer().filter(is_aborted_early) else {
             return;
         };
         let is_first = {
@@ -170,12 +172,14 @@ impl LostClients {
 
     fn give_up(&self, Lost { producer, connection }: Lost) {
         let (client_id, id) = (producer.client_id, producer.transactional_id);
-        tracing::debug!(id, client_id, "the client of a transaction is gone: the transaction is aborted");
+        tracing::info!(transactional_id = ?id, ?client_id, "aborting a transaction early: its producer has no connection left");
         // Another coordinator waits for the timeout.
-        let _ = self
-            .transactions
-            .shards
-            .of(&id)
-            .and_then(|shard| shard.tell(TxnRequest::ClientGone { id, connection }));
+        let Ok(shard) = self.transactions.shards.of(&id) else { return };
+        let may_recover = producer.software.recovers_from_early_abort();
+        let _ = shard.tell(TxnRequest::ClientGone {
+            id,
+            connection,
+            may_recover,
+        });
     }
 }

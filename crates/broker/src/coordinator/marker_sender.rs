@@ -85,6 +85,8 @@ impl MarkerSender {
                     sender.tell(by, TxnRequest::ProducerId(fresh.map(|id| id.0)));
                 });
             }
+            // The coordinator logs it itself.
+            TxnAction::ReportEviction(_) => {}
             TxnAction::WriteMarkers {
                 id,
                 producer,

@@ -144,7 +144,7 @@ impl<M: Machine> Shard<M> {
 
     /// Decides a request. What that changes is in the log when this returns; the reply comes once it is acknowledged.
     pub(super) fn ask(self: &Arc<Shard<M>>, caller: &Caller, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
-        self.ask_if(caller, request, |_| Ok(()))
+        self.ask_if(caller, request, || Ok(()))
     }
 
     /// The same for a request that writes within a producer's transaction. [`ProduceError::Unverified`]: the coordinator of the transaction has to be asked
@@ -156,21 +156,9 @@ impl<M: Machine> Shard<M> {
         committer: Committer,
     ) -> Result<PendingReply<M>, ProduceError> {
         let mut refused = None;
-        let asked = self.ask_if(caller, request, |active| {
-            match self.cell.enter_transaction(self.leader_epoch, committer) {
-                Ok(None) => Ok(()),
-                Ok(Some(log_end)) => {
-                    let (id, epoch) = committer.producer;
-                    active.appended = log_end;
-                    active.machine.replay_marker(Producer { id, epoch }, false);
-                    Ok(())
-                }
-                Err(error) => {
-                    let code = error.error_code();
-                    refused = Some(error);
-                    Err(code)
-                }
-            }
+        let asked = self.ask_if(caller, request, || {
+            let entered = self.cell.enter_transaction(self.leader_epoch, committer);
+            entered.map_err(|error| refused.insert(error).error_code())
         });
         asked.map_err(|code| refused.unwrap_or(ProduceError::Refused(code)))
     }
@@ -179,7 +167,7 @@ impl<M: Machine> Shard<M> {
         self: &Arc<Shard<M>>,
         caller: &Caller,
         request: M::Request,
-        may: impl FnOnce(&mut Active<M>) -> Result<(), ErrorCode>,
+        may: impl FnOnce() -> Result<(), ErrorCode>,
     ) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.new_token();
         let fresh_id = if M::needs_fresh_id(&request) { Uuid::new_v4() } else { Uuid::nil() };
@@ -188,7 +176,7 @@ impl<M: Machine> Shard<M> {
             if active.waiting.len() >= limits::SHARD_REPLIES_MAX {
                 return Err(ErrorCode::CoordinatorNotAvailable);
             }
-            may(active)?;
+            may()?;
             active.waiting.insert(token, sender);
             active.machine.set_client_bytes_max(active.client_bytes.room());
             Ok(active.machine.decide(now_ms, caller, token, fresh_id, request))
@@ -216,9 +204,6 @@ impl<M: Machine> Shard<M> {
         let active = state.active()?;
         match parked_marker::write(&self.cell, self.leader_epoch, end) {
             Ok((written, when_committed)) => {
-                if !end.committed && !end.marker.has_own_epoch {
-                    self.cell.note_aborted_offsets((end.marker.producer_id, end.marker.epoch));
-                }
                 if let Some(log_end) = written {
                     active.appended = log_end;
                     let producer = Producer {

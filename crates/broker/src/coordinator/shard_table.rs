@@ -147,16 +147,12 @@ impl<M: Machine> ShardTable<M> {
         asked.filter(|asked| !matches!(asked, Err(ErrorCode::NotCoordinator))).collect()
     }
 
-    /// The same where a part would be taken for the whole: every partition that this broker leads, as the metadata have it, has to answer.
-    pub(super) fn ask_each(&self, caller: &Caller, request: &M::Request) -> Result<Vec<PendingReply<M>>, ErrorCode>
-    where
-        M::Request: Clone,
-    {
+    /// Where a part would be taken for the whole: a shard for every partition that this broker leads, as the metadata have it.
+    pub(super) fn each(&self) -> Result<Vec<Arc<Shard<M>>>, ErrorCode> {
         let image = self.node.quorum.image();
         let partitions = image.topic(self.topic.name).into_iter().flat_map(|topic| topic.partitions.iter());
         let led = partitions.filter(|(_, partition)| partition.leader == self.node.services.me);
-        led.map(|(index, _)| self.of_partition(index.0)?.ask(caller, request.clone()))
-            .collect()
+        led.map(|(index, _)| self.of_partition(index.0)).collect()
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Shard<M>>> {

@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dohle_coordinator::txn::{Partitions, TxnAction, TxnConfig, TxnRequest, TxnResponse, TxnShard};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
+use parking_lot::Mutex;
 
 use super::coordinator_topic::CoordinatorTopic;
 use super::orders::{Order, Orders};
@@ -16,7 +17,7 @@ use super::shard_runtime::NOBODY;
 use super::shard_services::{Place, Surroundings};
 use super::shard_table::ShardTable;
 use crate::cluster::controller_client::ControllerClient;
-use crate::config::settings::TransactionSettings;
+use crate::config::settings::Settings;
 use crate::limits;
 use crate::replica::replica_node::ReplicaNode;
 
@@ -28,6 +29,8 @@ pub(crate) struct TransactionCoordinator {
 struct TransactionSurroundings {
     node: Arc<ReplicaNode>,
     orders: Arc<Orders>,
+    /// When the limit of transactional ids was last logged.
+    limit_logged: Mutex<Option<Instant>>,
 }
 
 impl fmt::Debug for TransactionSurroundings {
@@ -36,11 +39,31 @@ impl fmt::Debug for TransactionSurroundings {
     }
 }
 
+impl TransactionSurroundings {
+    fn report_eviction(&self, partition: i32, evicted: usize) {
+        self.node.metrics.transactions.evicted(evicted);
+        let limit = self.node.settings.load().transactions.ids_per_partition_max;
+        let what = match evicted {
+            0 => "refused a new transactional id, because all others have a transaction open",
+            _ => "evicted the oldest finished transactional ids before their expiration",
+        };
+        let mut logged = self.limit_logged.lock();
+        if logged.is_none_or(|at| at.elapsed() >= limits::TRANSACTIONAL_ID_WARNING_INTERVAL) {
+            *logged = Some(Instant::now());
+            tracing::warn!(
+                "{}-{partition} has reached transactional.id.max.per.partition={limit}: {what}. Raise the limit, or lower \
+                 transactional.id.expiration.ms",
+                topic_name::TRANSACTION_STATE
+            );
+        }
+    }
+}
+
 impl Surroundings<TxnShard> for TransactionSurroundings {
     fn config(&self) -> TxnConfig {
         TxnConfig {
             newest_connection: self.node.services.connections.newest(),
-            ..transaction_config(&self.node.settings.load().transactions)
+            ..transaction_config(&self.node.settings.load())
         }
     }
 
@@ -49,7 +72,10 @@ impl Surroundings<TxnShard> for TransactionSurroundings {
     }
 
     fn act(&self, by: Place, action: TxnAction, outcome: Result<(), ErrorCode>) {
-        self.orders.give(Order { by, action, outcome });
+        match action {
+            TxnAction::ReportEviction(evicted) => self.report_eviction(by.partition, evicted),
+            action => self.orders.give(Order { by, action, outcome }),
+        }
     }
 
     fn count(&self, _: &mut TxnShard) {}
@@ -69,6 +95,7 @@ impl TransactionCoordinator {
         let surroundings = Arc::new(TransactionSurroundings {
             node: Arc::clone(&node),
             orders: Arc::clone(&orders),
+            limit_logged: Mutex::default(),
         });
         let topic = CoordinatorTopic::new(
             topic_name::TRANSACTION_STATE,
@@ -107,7 +134,8 @@ impl TransactionCoordinator {
             error => error,
         };
         let mut responses = Vec::new();
-        for pending in self.shards.ask_each(&NOBODY, request).map_err(not_yet)? {
+        for shard in self.shards.each().map_err(not_yet)? {
+            let pending = shard.ask(&NOBODY, request.clone()).map_err(not_yet)?;
             responses.push(pending.answer().await.map_err(not_yet)?);
         }
         Ok(responses)
@@ -121,14 +149,15 @@ impl TransactionCoordinator {
     }
 }
 
-fn transaction_config(settings: &TransactionSettings) -> TxnConfig {
+fn transaction_config(settings: &Settings) -> TxnConfig {
+    let (differences, settings) = (settings.differences, &settings.transactions);
     let ms = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
     TxnConfig {
         timeout_ms_max: settings.timeout_ms_max,
         id_expiration_ms: ms(settings.id_expiration),
         id_expiration_check_interval_ms: ms(settings.id_expiration_check_interval),
-        fences_connections: settings.fences_connections,
-        ids_max: limits::TRANSACTIONAL_IDS_PER_SHARD_MAX,
+        differences,
+        ids_max: settings.ids_per_partition_max,
         // What the log takes is known when a shard is loaded.
         ..TxnConfig::default()
     }

@@ -21,7 +21,7 @@ const OWN_EPOCH_FROM: i16 = 5;
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: EndTxnRequest) -> Answer<EndTxnResponse> {
     let is_commit = request.committed;
     match end(broker, ctx, request).await {
-        Ok(_) if !is_commit && needs_epoch_after_abort(ctx) => EndTxnResponse {
+        Ok(_) if !is_commit && needs_epoch_after_abort(broker, ctx) => EndTxnResponse {
             error_code: ErrorCode::UnknownProducerId.code(),
             ..EndTxnResponse::default()
         }
@@ -33,10 +33,6 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         }
         .into(),
         Err(error) => {
-            let error = match is_commit {
-                true => transaction_errors::of_commit(ctx.client_id.as_deref(), error),
-                false => error,
-            };
             let error = transaction_errors::known_to(ctx.api_version >= FENCED_FROM, error);
             broker.metrics.error(ApiKey::EndTxn, error);
             let response = EndTxnResponse {
@@ -48,10 +44,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     }
 }
 
-/// When librdkafka aborts, it drops the batches that wait to be sent again, and gives their sequence numbers to the next ones, although they may have been
-/// written (`rd_kafka_toppar_purge_queues`). With a new epoch all numbers begin anew, and with the first protocol only an error makes it ask for one.
-fn needs_epoch_after_abort(ctx: &RequestContext) -> bool {
-    ctx.api_version < OWN_EPOCH_FROM && ctx.connection.client.software().is_some_and(|software| software.renews_after_abort)
+fn needs_epoch_after_abort(broker: &BrokerState, ctx: &RequestContext) -> bool {
+    let software = ctx.connection.client.software().filter(|_| ctx.api_version < OWN_EPOCH_FROM);
+    software.is_some_and(|software| software.needs_epoch_after_abort(broker.settings.load().differences))
 }
 
 async fn end(broker: &BrokerState, ctx: &RequestContext, request: EndTxnRequest) -> Result<Producer, ErrorCode> {

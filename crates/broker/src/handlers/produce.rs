@@ -52,6 +52,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         produce.append_verified(id, &mut responses).await;
     }
     drop(turn);
+    if let Some(id) = &request.transactional_id {
+        produce.explain_early_abort(ctx, id, &mut responses).await;
+    }
     if let Some(wait) = &produce.wait {
         if produce.context.is_ok_and(|context| context.acks == Acks::All) {
             let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
@@ -122,6 +125,7 @@ impl Produce<'_> {
                 turned_away: None,
                 patience_ms: patience_ms(request.timeout_ms),
                 verified: None,
+                connection: verification::fenced_connection(broker, ctx, request),
                 ends_transaction: false,
                 now_ms: clock::now_ms(),
                 now: ctx.begun,

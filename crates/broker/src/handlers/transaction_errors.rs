@@ -12,24 +12,10 @@ pub(super) fn known_to(knows_fenced: bool, error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// What the clients of Kafka Streams' threads have in their names.
-const OF_STREAMS: &str = "-StreamThread-";
-
-/// The error of a commit whose transaction has been aborted. Other clients abort and go on, but Kafka Streams ends its thread after that. After
-/// PRODUCER_FENCED, it makes a new producer, and does the work again.
-pub(super) fn of_commit(client_id: Option<&str>, error: ErrorCode) -> ErrorCode {
-    match error {
-        ErrorCode::TransactionAbortable | ErrorCode::UnknownProducerId if client_id.is_some_and(|id| id.contains(OF_STREAMS)) => {
-            ErrorCode::ProducerFenced
-        }
-        _ => error,
-    }
-}
-
 /// The response, unless its error says that the client has to connect again: then the connection ends without one.
 pub(super) fn answer<T>(error: ErrorCode, response: T) -> Answer<T> {
     if error == ErrorCode::NetworkException {
-        Answer::Close("the connection is older than the coordinator of the transactional id".to_owned())
+        Answer::Close("the request may be a delayed one of an earlier transaction, and is to be sent again".to_owned())
     } else {
         response.into()
     }

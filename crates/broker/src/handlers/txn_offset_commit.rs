@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use dohle_coordinator::Producer;
-use dohle_coordinator::txn::{Partitions, TopicPartition};
+use dohle_coordinator::differences::Difference;
+use dohle_coordinator::txn::{ABORTED_EARLY, Partitions, TopicPartition};
 use dohle_metadata::topic_name;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
 use dohle_protocol::messages::offset_commit::{
@@ -25,6 +26,8 @@ use crate::state::BrokerState;
 
 /// From this version on clients bear to hear that a coordinator is being loaded (KAFKA-7296).
 const LOADING_FROM: i16 = 2;
+/// From this version on clients know TRANSACTION_ABORTABLE.
+const ABORTABLE_FROM: i16 = 4;
 /// From this version on the request brings the group into the transaction.
 const ADDS_FROM: i16 = 5;
 /// From this version on topics are named by id.
@@ -69,7 +72,7 @@ async fn ask(broker: &Arc<BrokerState>, ctx: &RequestContext, id: &str, producer
     }
     let caller = client::anonymous(ctx);
     let is_of_epoch = ctx.api_version >= ADDS_FROM;
-    let tells = !is_of_epoch && broker.settings.load().transactions.fences_connections;
+    let tells = !is_of_epoch && broker.settings.load().differences.has(Difference::ConnectionFencing);
     let committer = Committer {
         producer: (producer.id, producer.epoch),
         connection: tells.then_some(ctx.connection.number),
@@ -77,9 +80,7 @@ async fn ask(broker: &Arc<BrokerState>, ctx: &RequestContext, id: &str, producer
     };
     let question = match broker.groups.begin_within(&caller, committer, commit.clone()) {
         Ok(pending) => return pending.answer().await,
-        Err(ProduceError::Unverified(question)) => Some(question),
-        // Only another producer may be the reason that this one is told to end. Its coordinator knows.
-        Err(refused) if refused.error_code() == ErrorCode::InvalidProducerEpoch => None,
+        Err(ProduceError::Unverified(question)) => question,
         Err(refused) => return Err(refused.error_code()),
     };
     let partition = broker.groups.shards.partition_of(&broker.quorum.image(), &commit.group_id)?;
@@ -98,23 +99,18 @@ async fn ask(broker: &Arc<BrokerState>, ctx: &RequestContext, id: &str, producer
         ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable => ErrorCode::CoordinatorLoadInProgress,
         answer => answer,
     };
-    match question {
-        Some(question) => {
-            let verified = Some(question.answered(answer));
-            let pending = broker.groups.begin_within(&caller, Committer { verified, ..committer }, commit);
-            pending.map_err(|refused| refused.error_code())?.answer().await
-        }
-        None if answer.is_none() => Err(ErrorCode::TransactionAbortable),
-        None => Err(answer),
-    }
+    let verified = Some(question.answered(answer));
+    let pending = broker.groups.begin_within(&caller, Committer { verified, ..committer }, commit);
+    pending.map_err(|refused| refused.error_code())?.answer().await
 }
 
 /// An error of the group, or of the coordinator of the transaction, in a code on which clients of this version do the right thing.
 fn told(api_version: i16, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-        // All clients abort their transaction after this one. Older ones end after most others, and Kafka Streams after TRANSACTION_ABORTABLE.
-        ErrorCode::TransactionAbortable => ErrorCode::IllegalGeneration,
+        ErrorCode::TransactionAbortable if api_version < ABORTABLE_FROM => ErrorCode::InvalidTxnState,
+        // The only error of this request after which every client aborts and goes on.
+        ABORTED_EARLY => ErrorCode::IllegalGeneration,
         ErrorCode::CoordinatorLoadInProgress if api_version < LOADING_FROM => ErrorCode::CoordinatorNotAvailable,
         // The log of the group has said so. Clients know nothing of it, and would abort or end instead of asking again.
         ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch | ErrorCode::KafkaStorageError => {
@@ -167,9 +163,9 @@ mod tests {
     }
 
     #[test]
-    fn who_has_only_lost_a_transaction_may_go_on() {
-        for api_version in [3, 5] {
-            assert_eq!(told(api_version, ErrorCode::TransactionAbortable), ErrorCode::IllegalGeneration);
+    fn errors_of_the_transaction_are_those_that_the_version_knows() {
+        for (api_version, not_added) in [(3, ErrorCode::InvalidTxnState), (4, ErrorCode::TransactionAbortable)] {
+            assert_eq!(told(api_version, ErrorCode::TransactionAbortable), not_added);
             assert_eq!(told(api_version, ErrorCode::ProducerFenced), ErrorCode::InvalidProducerEpoch);
         }
         assert_eq!(told(1, ErrorCode::CoordinatorLoadInProgress), ErrorCode::CoordinatorNotAvailable);

@@ -23,6 +23,8 @@ pub(crate) struct TransactionMetrics {
     by_state: Family<StateLabels, Gauge>,
     oldest_seconds: Gauge,
     skipped_records: Family<ShardLabels, Counter>,
+    evicted_ids: Counter,
+    refused_ids: Counter,
     load_seconds: LoadSeconds,
 }
 
@@ -43,6 +45,16 @@ impl TransactionMetrics {
             "Places in __transaction_state where something could not be read or understood, by partition",
             self.skipped_records.clone(),
         );
+        registry.register(
+            "transaction_evicted_ids",
+            "Finished transactional ids that were removed early because of transactional.id.max.per.partition",
+            self.evicted_ids.clone(),
+        );
+        registry.register(
+            "transaction_refused_ids",
+            "New transactional ids that were refused because none could be evicted",
+            self.refused_ids.clone(),
+        );
         registry.register_with_unit(
             "transaction_load",
             "Time to load the transactions of one partition of __transaction_state",
@@ -54,6 +66,12 @@ impl TransactionMetrics {
     /// The log of the process names the offset.
     pub(crate) fn skipped(&self, shard: i32, _: Offset) {
         self.skipped_records.get_or_create(&ShardLabels { shard }).inc();
+    }
+
+    /// If no id could be evicted, a new one was refused.
+    pub(crate) fn evicted(&self, ids: usize) {
+        self.evicted_ids.inc_by(ids as u64);
+        self.refused_ids.inc_by(u64::from(ids == 0));
     }
 
     pub(crate) fn loaded(&self, elapsed: Duration) {

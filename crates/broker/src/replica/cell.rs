@@ -143,6 +143,8 @@ pub(crate) struct ProduceContext {
     pub(crate) patience_ms: i64,
     /// What the coordinator says to a batch that came back with [`ProduceError::Unverified`].
     pub(crate) verified: Option<Verified>,
+    /// Of a transactional request of v1, if delayed ones are recognized by their connection.
+    pub(crate) connection: Option<u64>,
     /// Readers of committed records see what was written before, too.
     pub(crate) ends_transaction: bool,
     pub(crate) now_ms: i64,
@@ -161,6 +163,7 @@ impl ProduceContext {
             turned_away: None,
             patience_ms: 0,
             verified: None,
+            connection: None,
             ends_transaction: false,
             now_ms,
             now: Instant::now(),
@@ -339,7 +342,7 @@ impl Cell {
             && header.is_transactional()
             && context.origin == AppendOrigin::Client
         {
-            self.admit(replica, header, &mut batch.records, context, effects)?;
+            self.admit(replica, header, &mut batch.records, context)?;
         }
         let patience_ms = if is_taking_over { context.patience_ms } else { 0 };
         let info = self.write(replica, batch, context, patience_ms, effects)?;

@@ -4,9 +4,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use dohle_coordinator::differences::{ClientSoftware, Reconnects};
 use parking_lot::Mutex;
-
-use super::{ClientSoftware, Returns};
 
 /// The connections of each client, by its `client.id`. Its address would not tell: each broker may see another one, where addresses are translated.
 #[derive(Debug, Default)]
@@ -26,7 +25,7 @@ impl ConnectedClients {
         let connections = self.connections.lock();
         let newest = connections.get(&producer.client_id).and_then(BTreeSet::last);
         // Those that were there when it spoke last do not replace the one by which it did, and may belong to others with the same name.
-        newest.is_some_and(|newest| producer.returns == Returns::Somewhere || *newest > producer.spoke_after)
+        newest.is_some_and(|newest| producer.software.reconnects() == Reconnects::ToAnyBroker || *newest > producer.spoke_after)
     }
 }
 
@@ -35,7 +34,7 @@ impl ConnectedClients {
 pub(crate) struct KnownProducer {
     pub(crate) client_id: String,
     pub(crate) transactional_id: String,
-    pub(crate) returns: Returns,
+    pub(crate) software: ClientSoftware,
     spoke_after: u64,
 }
 
@@ -82,7 +81,7 @@ impl ConnectedClient {
         Some(KnownProducer {
             client_id: place.client_id.clone(),
             transactional_id: transactional_id.clone(),
-            returns: place.software.returns,
+            software: place.software,
             spoke_after: self.spoke_after.load(Ordering::Relaxed),
         })
     }
@@ -118,6 +117,12 @@ mod tests {
         client.is_called("a", software, clients);
         client.is_called("a", software, clients);
         client
+    }
+
+    #[test]
+    fn the_coordinator_knows_the_name_of_our_own_client() {
+        let name = dohle_client::producer::SOFTWARE_THAT_RETURNS;
+        assert_eq!(ClientSoftware::named(name, "0.1.0"), Some(ClientSoftware::Dohle));
     }
 
     #[test]

@@ -26,6 +26,7 @@ use dohle_protocol::messages::forward_to_controller::{ForwardToControllerRequest
 use dohle_protocol::messages::list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use dohle_protocol::messages::list_partition_reassignments::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use dohle_protocol::messages::look_for_clients::{LookForClientsRequest, LookForClientsResponse};
+use dohle_protocol::messages::look_up_transactions::{LookUpTransactionsRequest, LookUpTransactionsResponse};
 use dohle_protocol::messages::peer_rpc::{PeerRpcRequest, PeerRpcResponse};
 use dohle_protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use dohle_protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
@@ -118,6 +119,18 @@ impl Guarded for LookForClientsRequest {
         Verdict::Refused(LookForClientsResponse {
             are_connected: vec![true; self.clients.len()],
             ..LookForClientsResponse::default()
+        })
+    }
+}
+
+impl Guarded for LookUpTransactionsRequest {
+    fn judge(&mut self, judge: &Judge<'_>) -> Verdict<LookUpTransactionsResponse> {
+        if judge.may_cluster(ClusterAction) {
+            return Verdict::Allowed;
+        }
+        Verdict::Refused(LookUpTransactionsResponse {
+            error_code: ErrorCode::ClusterAuthorizationFailed.code(),
+            ..LookUpTransactionsResponse::default()
         })
     }
 }

@@ -144,7 +144,7 @@ impl Guarded for WriteTxnMarkersRequest {
     }
 }
 
-/// Brokers ask each other about transactions that hang.
+/// Brokers of release 0.2.0 ask each other this way about transactions that hang.
 impl Guarded for DescribeTransactionsRequest {
     fn judge(&mut self, judge: &Judge<'_>) -> Verdict<DescribeTransactionsResponse> {
         if judge.is_node() {

@@ -49,6 +49,7 @@ use dohle_protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use dohle_protocol::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
 use dohle_protocol::messages::look_for_clients::LookForClientsRequest;
+use dohle_protocol::messages::look_up_transactions::LookUpTransactionsRequest;
 use dohle_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
@@ -144,6 +145,7 @@ pub(crate) fn at_brokers() -> Vec<Row> {
     rows! {
         IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(AlterConfigs)];
         LookForClientsRequest { clients: vec!["gone".into()] } in .. => |it| as_code(it.are_connected[0]), [cluster(ClusterAction)];
+        LookUpTransactionsRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
     }
 }
 

@@ -1,8 +1,10 @@
 //! Messages that come too late, too early, or from somebody who has been replaced.
 
 use super::Trial;
+use super::dialect::Generation;
 use super::failure::{Failure, answer};
 use super::links::To;
+use super::producer::Producer;
 use super::stage::{LONG, Stage};
 
 /// T1: the answer to EndTxn does not come in time. The client asks again on another connection; then the first message arrives after all.
@@ -73,12 +75,20 @@ pub(super) async fn replaced_producer(stage: Stage) -> Trial {
 pub(super) async fn early_abort(stage: Stage) -> Trial {
     stage.set_up(Vec::new()).await?;
     let mut producer = stage.producer("a", LONG).await?;
-    producer.abort().await?;
+    abort_nothing(&mut producer).await?;
     producer.write(0, "first").await?;
     producer.commit().await?;
-    producer.abort().await?;
+    abort_nothing(&mut producer).await?;
     producer.abort_at_once(0, "aborted").await?;
     producer.write(0, "last").await?;
     producer.commit().await?;
     stage.expect([&["first", "last"], &[]]).await
+}
+
+/// With v1 the coordinator cannot tell this from an abort of the last transaction, and may refuse it.
+async fn abort_nothing(producer: &mut Producer) -> Result<(), Failure> {
+    match answer(producer.abort().await)? {
+        Err(refusal) if producer.dialect.generation == Generation::V1 => producer.go_on_after(refusal).await,
+        aborted => aborted.map_err(Failure::Refused),
+    }
 }

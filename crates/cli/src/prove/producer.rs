@@ -293,6 +293,15 @@ impl Producer {
         }
     }
 
+    /// What applications do after an error: after a fatal one they make a new producer.
+    pub(super) async fn go_on_after(&mut self, refusal: Refusal) -> Result<(), Failure> {
+        if refusal.is_fatal() {
+            self.restart().await
+        } else {
+            self.recover().await
+        }
+    }
+
     /// Sends the first request of a transaction and its abort, one behind the other, and only then waits.
     pub(super) async fn abort_at_once(&mut self, partition: i32, value: &str) -> Result<(), Failure> {
         let abort = self.end_request(false);

@@ -60,14 +60,14 @@ pub(crate) const SCHEDULES: &[Schedule] = &[
     Schedule {
         name: "T7",
         tried: "commits arrive while the coordinator aborts by timeout",
-        expected: "no client must have to give up",
+        expected: "readers must see exactly the commits that succeed",
         is_alone: false,
         run: |stage| timeouts::commits_meet_timeouts(stage).boxed_local(),
     },
     Schedule {
         name: "T8",
         tried: "a client aborts before the coordinator knows of its transaction",
-        expected: "the abort must succeed",
+        expected: "nothing of it must be seen, and with v2 the abort must succeed",
         is_alone: false,
         run: |stage| late::early_abort(stage).boxed_local(),
     },
@@ -116,7 +116,7 @@ pub(crate) const SCHEDULES: &[Schedule] = &[
     Schedule {
         name: "T15",
         tried: "a commit arrives after the coordinator has aborted by timeout",
-        expected: "the client must not have to give up",
+        expected: "it must be refused, and nothing of its transaction be seen",
         is_alone: false,
         run: |stage| timeouts::commit_after_timeout(stage).boxed_local(),
     },

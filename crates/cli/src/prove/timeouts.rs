@@ -1,4 +1,4 @@
-//! Transactions that the coordinator has ended by itself, or is about to. Nobody has taken the place of their producers, so these must go on.
+//! Transactions that the coordinator has ended by itself, or is about to. A commit must say which of the two has won.
 
 use std::time::Duration;
 
@@ -57,16 +57,13 @@ pub(super) async fn commit_after_timeout(stage: Stage) -> Trial {
     };
     go_on(&mut producer, refusal, "next").await?;
     let seen = stage.expect([&["next"], &[]]).await?;
-    Ok(format!("{refusal}, after which clients go on; {seen}"))
+    Ok(format!("{refusal}; {seen}"))
 }
 
 /// The producer has lost its transaction: it makes another one of the same record.
 async fn go_on(producer: &mut Producer, refusal: Refusal, value: &str) -> Result<(), Failure> {
-    if refusal.is_fatal() {
-        return Failure::broken(format!("{refusal}: clients give up, though nobody has taken their place"));
-    }
     producer.timeout = LONG;
-    producer.recover().await?;
+    producer.go_on_after(refusal).await?;
     producer.write(0, value).await?;
     producer.commit().await
 }

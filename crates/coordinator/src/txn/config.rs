@@ -1,5 +1,7 @@
 //! What an operator may set.
 
+use crate::differences::Differences;
+
 /// Each field is named after its key in Kafka's configuration, where there is one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TxnConfig {
@@ -9,12 +11,10 @@ pub struct TxnConfig {
     pub id_expiration_ms: i64,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`
     pub id_expiration_check_interval_ms: i64,
-    /// A connection tells of its client: requests that come on an older one than the last of their transactional id are refused, and who has none
-    /// left is gone. Not for proxies that share connections.
-    pub fences_connections: bool,
+    pub differences: Differences,
     /// The last connection that had been accepted when the shard was loaded. What was said on it before, and on older ones, nobody remembers.
     pub newest_connection: u64,
-    /// Transactional ids of this shard.
+    /// `transactional.id.max.per.partition`: at this count the oldest finished ids are evicted.
     pub ids_max: usize,
     /// A larger record cannot be written: it bounds the partitions of a transaction.
     pub record_bytes_max: usize,
@@ -26,9 +26,9 @@ impl Default for TxnConfig {
             timeout_ms_max: 900_000,
             id_expiration_ms: 7 * 24 * 3_600_000,
             id_expiration_check_interval_ms: 3_600_000,
-            fences_connections: true,
+            differences: Differences::default(),
             newest_connection: 0,
-            ids_max: 100_000,
+            ids_max: 500_000,
             record_bytes_max: 1_048_588,
         }
     }

@@ -5,8 +5,8 @@ use dohle_protocol::transaction_records::TransactionStatus;
 
 use crate::machine::Producer;
 use crate::txn::identity::Standing;
-use crate::txn::request::Protocol;
-use crate::txn::turn::{Entry, Turn, lost};
+use crate::txn::request::{ABORTED_EARLY, Protocol};
+use crate::txn::turn::{Entry, Turn};
 
 impl<'a> Turn<'a> {
     /// The producer as it is from now on; `None`: the request has to wait.
@@ -17,60 +17,61 @@ impl<'a> Turn<'a> {
         committed: bool,
         protocol: Protocol,
     ) -> Result<Option<Producer>, ErrorCode> {
+        if entry.id.is_empty() {
+            return Err(ErrorCode::InvalidRequest);
+        }
         let Some(transaction) = entry.transaction.as_deref() else {
             return Err(ErrorCode::InvalidProducerIdMapping);
         };
-        let standing = transaction.standing(producer);
-        match standing {
-            Standing::Fenced => return Err(ErrorCode::ProducerFenced),
-            Standing::Stranger => return Err(ErrorCode::InvalidProducerIdMapping),
-            Standing::Current | Standing::Last | Standing::Astray => {}
+        if protocol == Protocol::V1 && entry.live.aborted_early == Some(producer) {
+            return if committed {
+                Err(ABORTED_EARLY)
+            } else {
+                self.present(entry, protocol)
+            };
         }
-        if standing == Standing::Current && transaction.is_open() {
+        let outcome = transaction.last_committed();
+        let is_retry = protocol == Protocol::V2 && outcome.is_some() && transaction.standing(producer) == Standing::Previous;
+        if !is_retry {
+            transaction.check_current(producer)?;
+        }
+        if transaction.is_open() {
             if protocol == Protocol::V2 {
                 self.raise(entry);
             }
             self.prepare(entry, committed, protocol);
             return self.present(entry, protocol);
         }
-        // Nothing is open, or another transaction than the one that is meant: this is about the last one, or about an empty one.
-        let last = transaction.last_committed();
-        match (protocol, standing) {
-            (Protocol::V1, Standing::Current) if committed && last != Some(true) => Err(lost(protocol)),
-            // A commit that is asked for again, or an abort of nothing: no client aborts what it has asked to commit.
-            (Protocol::V1, Standing::Current) => self.present(entry, protocol),
-            (Protocol::V2, Standing::Current) => self.end_nothing(entry, committed),
-            (Protocol::V2, Standing::Last) if last == Some(true) && !committed => Err(ErrorCode::InvalidTxnState),
-            (Protocol::V2, Standing::Last) if last == Some(true) => self.present(entry, protocol),
-            _ if committed => Err(lost(protocol)),
-            _ => self.present(entry, protocol),
+        match protocol {
+            // With v1 the request does not say which transaction it means, so it is about the last one.
+            _ if (is_retry || protocol == Protocol::V1) && outcome == Some(committed) => self.present(entry, protocol),
+            Protocol::V2 if !is_retry && !committed => self.abort_empty(entry),
+            _ => Err(ErrorCode::InvalidTxnState),
         }
     }
 
     /// A transaction without partitions has its epoch, too: records of it may be on their way, and must not become part of the next.
-    fn end_nothing(&mut self, entry: &mut Entry<'a>, committed: bool) -> Result<Option<Producer>, ErrorCode> {
+    fn abort_empty(&mut self, entry: &mut Entry<'a>) -> Result<Option<Producer>, ErrorCode> {
         if entry.is_ending() {
             return Ok(None);
         }
         self.raise(entry);
         if let Some(transaction) = &mut entry.transaction {
             let transaction = transaction.to_mut();
-            transaction.status = if committed {
-                TransactionStatus::CompleteCommit
-            } else {
-                TransactionStatus::CompleteAbort
-            };
+            transaction.status = TransactionStatus::CompleteAbort;
+            transaction.started_ms = self.now_ms;
             transaction.updated_ms = self.now_ms;
             transaction.protocol = Protocol::V2;
         }
         self.present(entry, Protocol::V2)
     }
 
-    pub(super) fn raise(&mut self, entry: &mut Entry<'a>) {
+    fn raise(&mut self, entry: &mut Entry<'a>) {
         if let Some(transaction) = &mut entry.transaction {
             let transaction = transaction.to_mut();
-            transaction.identity = transaction.identity.raised(None);
+            transaction.identity = transaction.identity.raised();
         }
+        entry.live.aborted_early = None;
     }
 
     /// The producer with the id and epoch that it has now. If epochs have run out, it waits for the end of the transaction and a new id.
@@ -92,10 +93,9 @@ impl<'a> Turn<'a> {
     }
 
     /// The coordinator ends the transaction itself: because of its timeout, or because another producer takes over.
+    /// Whatever the client's protocol, the markers have an epoch of their own, as in v2.
     pub(super) fn abort(&mut self, entry: &mut Entry<'a>) {
-        let Some(transaction) = &entry.transaction else { return };
-        let protocol = transaction.protocol;
         self.raise(entry);
-        self.prepare(entry, false, protocol);
+        self.prepare(entry, false, Protocol::V2);
     }
 }

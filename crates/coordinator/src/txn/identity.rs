@@ -7,28 +7,24 @@ use crate::machine::Producer;
 /// The last epoch that a client is given, so that there is always one left to end its transaction with.
 pub(crate) const LAST_EPOCH_GIVEN: i16 = i16::MAX - 1;
 
-/// The ids and epochs of one transactional id. Who owns it has had all of them since `owner`.
+/// The producer ids and epochs of one transactional id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) current: Producer,
     /// Its last id, if epochs ran out.
     pub(crate) previous_id: ProducerId,
-    /// What the present producer was given when it took over.
+    /// What the present producer was given when it took over. Unless that is `current`, the epoch before was its own, too: Kafka's `lastProducerEpoch`.
     pub(crate) owner: Producer,
 }
 
-/// What is said of a producer that names an id and an epoch.
+/// How the id and epoch of a request relate to the current ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standing {
     Current,
-    /// The same producer, with what it had before its last transaction ended.
-    Last,
-    /// The same producer, with something else than what it should have.
-    Astray,
-    /// Another producer has taken over.
-    Fenced,
-    /// The id never belonged to this transactional id, or so long ago that nobody knows.
-    Stranger,
+    /// The epoch before the current one, or the last epoch of the previous id: the request may be a retry.
+    Previous,
+    OtherEpoch,
+    OtherId,
 }
 
 impl Identity {
@@ -41,28 +37,24 @@ impl Identity {
     }
 
     pub(crate) fn standing(&self, producer: Producer) -> Standing {
-        let Identity {
-            current,
-            previous_id,
-            owner,
-        } = *self;
+        let current = self.current;
+        let is_rotated = current.epoch.0 == 0 && producer.id == self.previous_id && producer.epoch.0 == LAST_EPOCH_GIVEN;
         if producer == current {
-            return Standing::Current;
-        }
-        let is_owners = if producer.id == owner.id {
-            producer.epoch >= owner.epoch
+            Standing::Current
+        } else if producer.id == current.id && producer.epoch.0.checked_add(1) == Some(current.epoch.0) {
+            Standing::Previous
+        } else if producer.id == current.id {
+            Standing::OtherEpoch
+        } else if is_rotated && !producer.id.is_none() {
+            Standing::Previous
         } else {
-            producer.id == current.id || producer.id == previous_id && owner.id != current.id
-        };
-        if !is_owners {
-            let is_known = [owner.id, current.id, previous_id].contains(&producer.id);
-            return if is_known { Standing::Fenced } else { Standing::Stranger };
+            Standing::OtherId
         }
-        let rotated = current.epoch.0 == 0 && producer.id == previous_id && producer.epoch.0 == LAST_EPOCH_GIVEN;
-        if rotated || producer.id == current.id && producer.epoch.0.checked_add(1) == Some(current.epoch.0) {
-            return Standing::Last;
-        }
-        Standing::Astray
+    }
+
+    /// Whether the producer had the previous epoch, and nobody has taken over since.
+    pub(crate) fn was_last_given_to(&self, producer: Producer) -> bool {
+        self.standing(producer) == Standing::Previous && self.owner != self.current
     }
 
     /// No client may have the current epoch: it needs a new id.
@@ -70,11 +62,8 @@ impl Identity {
         self.current.epoch.0 > LAST_EPOCH_GIVEN
     }
 
-    /// The next epoch, above all that the producer claims to have.
-    pub(crate) fn raised(mut self, claimed: Option<Producer>) -> Identity {
-        let claimed = claimed.filter(|producer| producer.id == self.current.id);
-        let highest = claimed.map_or(self.current.epoch, |producer| producer.epoch.max(self.current.epoch));
-        self.current.epoch = ProducerEpoch(highest.0.saturating_add(1));
+    pub(crate) fn raised(mut self) -> Identity {
+        self.current.epoch = ProducerEpoch(self.current.epoch.0.saturating_add(1));
         self
     }
 

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::ProducerEpoch;
-use dohle_protocol::transaction_records::TransactionStatus;
 
+use crate::differences::Difference;
 use crate::machine::Producer;
 use crate::txn::identity::{Identity, Standing};
 use crate::txn::mutant::{TxnMutant, mutant_is};
@@ -29,25 +29,29 @@ impl<'a> Turn<'a> {
         let Some(transaction) = entry.transaction.as_deref() else {
             return self.create(entry, timeout_ms);
         };
-        if let Some(producer) = known {
-            match transaction.standing(producer) {
-                Standing::Fenced | Standing::Stranger => return Err(ErrorCode::ProducerFenced),
-                // The answer to its last request has been lost.
-                Standing::Last if transaction.status == TransactionStatus::Empty => return Ok(Some(transaction.identity.current)),
-                Standing::Last | Standing::Current | Standing::Astray => {}
-            }
+        let (standing, identity) = (known.map(|producer| transaction.standing(producer)), transaction.identity);
+        let is_retry = known.is_some_and(|producer| identity.was_last_given_to(producer));
+        let is_stale = standing.is_some_and(|standing| standing != Standing::Current);
+        if standing == Some(Standing::OtherId) || is_stale && transaction.is_open() && self.config.differences.has(Difference::StaleInit) {
+            return Err(ErrorCode::ProducerFenced);
         }
         if transaction.is_open() {
             self.abort(entry);
+            // Only the epoch that the abort has left counts.
+            return self.init_producer_id(entry, timeout_ms, known);
         }
-        if entry.is_ending() {
+        if transaction.is_ending() {
             return Ok(None);
         }
-        self.give_next(entry, timeout_ms, known)
+        if is_stale && !is_retry {
+            return Err(ErrorCode::ProducerFenced);
+        }
+        let next = if is_retry { identity } else { identity.raised() };
+        Ok(self.give(entry, timeout_ms, identity, next, known.is_none()))
     }
 
     fn create(&mut self, entry: &mut Entry<'a>, timeout_ms: i32) -> Result<Option<Producer>, ErrorCode> {
-        if self.hard.len() >= self.config.ids_max {
+        if self.hard.len() >= self.config.ids_max && !self.evict_oldest() {
             return Err(ErrorCode::PolicyViolation);
         }
         let Some(id) = self.fresh_producer_id(&entry.id) else {
@@ -62,23 +66,19 @@ impl<'a> Turn<'a> {
         Ok(Some(first))
     }
 
-    fn give_next(&mut self, entry: &mut Entry<'a>, timeout_ms: i32, known: Option<Producer>) -> Result<Option<Producer>, ErrorCode> {
-        let Some(transaction) = &entry.transaction else { return Ok(None) };
-        let mut next = transaction.identity.raised(known);
+    /// `None`: epochs have run out, and the request waits for a new id.
+    fn give(&mut self, entry: &mut Entry<'a>, timeout_ms: i32, last: Identity, mut next: Identity, takes_over: bool) -> Option<Producer> {
         if next.is_exhausted() {
-            match self.fresh_producer_id(&entry.id) {
-                Some(fresh) => next = transaction.identity.rotated(fresh),
-                None => return Ok(None),
-            }
+            next = last.rotated(self.fresh_producer_id(&entry.id)?);
         }
         if mutant_is(TxnMutant::EpochNotRaised) {
-            next = transaction.identity;
+            next = last;
         }
-        if known.is_none() {
+        if takes_over {
             next = next.taken_over();
         }
         entry.transaction = Some(Cow::Owned(Transaction::new(next, timeout_ms, self.now_ms)));
         entry.live.begin_epoch();
-        Ok(Some(next.current))
+        Some(next.current)
     }
 }

@@ -24,6 +24,7 @@ impl<'a> Turn<'a> {
         };
         transaction.updated_ms = self.now_ms;
         transaction.protocol = protocol;
+        entry.live.is_first_transaction = false;
         self.send_all_markers(entry);
     }
 

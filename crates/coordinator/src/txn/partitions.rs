@@ -6,10 +6,9 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::transaction_records::TransactionStatus;
 
 use crate::machine::Producer;
-use crate::txn::identity::Standing;
-use crate::txn::request::{Protocol, TopicPartition};
+use crate::txn::request::{ABORTED_EARLY, Protocol, TopicPartition};
 use crate::txn::transaction::{Partitions, Transaction};
-use crate::txn::turn::{Entry, Turn, lost};
+use crate::txn::turn::{Entry, Turn};
 
 impl<'a> Turn<'a> {
     /// The first partitions begin the transaction. `None`: the last one is still ending.
@@ -20,16 +19,21 @@ impl<'a> Turn<'a> {
         partitions: &Partitions,
         protocol: Protocol,
     ) -> Option<ErrorCode> {
+        if entry.id.is_empty() {
+            return Some(ErrorCode::InvalidRequest);
+        }
         let Some(transaction) = entry.transaction.as_deref() else {
             return Some(ErrorCode::InvalidProducerIdMapping);
         };
-        match transaction.standing(producer) {
-            Standing::Fenced => return Some(ErrorCode::ProducerFenced),
-            Standing::Stranger => return Some(ErrorCode::InvalidProducerIdMapping),
-            Standing::Last | Standing::Astray => return Some(lost(protocol)),
-            // Nobody was given this one.
-            Standing::Current if transaction.identity.is_exhausted() => return Some(lost(protocol)),
-            Standing::Current => {}
+        if protocol == Protocol::V1 && entry.live.aborted_early == Some(producer) {
+            return Some(ABORTED_EARLY);
+        }
+        if let Err(error) = transaction.check_current(producer) {
+            return Some(error);
+        }
+        // Nobody was given this epoch.
+        if transaction.identity.is_exhausted() && !transaction.is_ending() {
+            return Some(ErrorCode::ProducerFenced);
         }
         if transaction.is_ending() {
             return None;
@@ -58,21 +62,13 @@ impl<'a> Turn<'a> {
         let Some(transaction) = self.transaction(id) else {
             return ErrorCode::InvalidProducerIdMapping;
         };
-        match transaction.standing(producer) {
-            Standing::Fenced => ErrorCode::ProducerFenced,
-            Standing::Stranger => ErrorCode::InvalidProducerIdMapping,
-            Standing::Current if transaction.is_open() && transaction.partitions.contains(partition) => ErrorCode::None,
-            Standing::Current | Standing::Last | Standing::Astray => ErrorCode::TransactionAbortable,
+        if self.soft.live.get(id).is_some_and(|live| live.aborted_early == Some(producer)) {
+            return ABORTED_EARLY;
         }
-    }
-
-    /// The producer's transaction on this partition is open, or its marker is on the way.
-    pub(super) fn is_awaited(&self, producer: Producer, partition: &TopicPartition) -> bool {
-        let has_it = |transaction: &Transaction| {
-            let identity = transaction.identity;
-            let is_its = identity.current.id == producer.id || identity.previous_id == producer.id;
-            is_its && (transaction.is_open() || transaction.is_ending()) && transaction.partitions.contains(partition)
-        };
-        self.transactions().any(|(_, transaction)| has_it(transaction))
+        match transaction.check_current(producer) {
+            Err(error) => error,
+            Ok(()) if transaction.is_open() && transaction.partitions.contains(partition) => ErrorCode::None,
+            Ok(()) => ErrorCode::TransactionAbortable,
+        }
     }
 }

@@ -4,7 +4,11 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::{describe_transactions, list_transactions};
 
 use crate::machine::Producer;
-use crate::txn::Partitions;
+use crate::txn::{Knowledge, OpenTransaction, Partitions};
+
+/// What a producer of v1 gets that comes back after its transaction was aborted early. It aborts, asks for a new epoch and goes on (KIP-360). On Kafka
+/// its transaction would still be open, so it must not be fenced.
+pub const ABORTED_EARLY: ErrorCode = ErrorCode::UnknownProducerId;
 
 /// How a client speaks of its transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,15 +64,14 @@ pub enum TxnRequest {
         /// Milliseconds that the transaction has been open at least.
         open_for_ms: Option<i64>,
     },
-    /// The leader of a partition whose last stable offset stands asks whether it still has to wait for this producer.
-    IsAwaited {
-        producer: Producer,
-        partition: TopicPartition,
-    },
+    /// The leader of a partition whose last stable offset stands still asks what this shard knows of these transactions.
+    LookUp(Vec<OpenTransaction>),
     /// The client of the id has no connection left to any broker; this one was the last.
     ClientGone {
         id: String,
         connection: u64,
+        /// If it comes back, it gets [`ABORTED_EARLY`] instead of the responses of a timeout.
+        may_recover: bool,
     },
     /// What has become of markers.
     Markers {
@@ -102,7 +105,8 @@ pub enum TxnResponse {
     EndTxn(Result<Producer, ErrorCode>),
     Describe(describe_transactions::TransactionState),
     List(Vec<list_transactions::TransactionState>),
-    IsAwaited(bool),
+    /// Of each transaction, in the order of the request.
+    LookUp(Vec<Knowledge>),
     Noted,
 }
 
@@ -120,4 +124,6 @@ pub enum TxnAction {
     },
     /// To be answered by [`TxnRequest::ProducerId`].
     AllocateProducerId,
+    /// The shard has reached its limit of transactional ids, and has evicted so many. 0: none was finished, and a new id was refused.
+    ReportEviction(usize),
 }

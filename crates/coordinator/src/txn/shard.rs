@@ -65,7 +65,7 @@ impl Machine for TxnShard {
     }
 
     fn is_harmless(action: &TxnAction) -> bool {
-        matches!(action, TxnAction::AllocateProducerId)
+        matches!(action, TxnAction::AllocateProducerId | TxnAction::ReportEviction(_))
     }
 
     fn replay(&mut self, _origin: Origin, record: &TransactionRecord) {
@@ -137,16 +137,14 @@ impl TxnShard {
 
     /// The state of each transactional id, and when its transaction began (milliseconds since 1970) if that is not over.
     pub fn transactions(&self) -> impl Iterator<Item = (TransactionStatus, Option<i64>)> {
-        self.soft.transactions(&self.hard).map(|(_, transaction)| {
-            let is_going_on = transaction.is_open() || transaction.is_ending();
-            (transaction.status, is_going_on.then_some(transaction.started_ms))
-        })
+        let transactions = self.soft.transactions(&self.hard);
+        transactions.map(|(_, transaction)| (transaction.status, transaction.is_unfinished().then_some(transaction.started_ms)))
     }
 
     /// Whether [`TxnRequest::ClientGone`] would end a transaction.
     pub fn ends_with(&self, id: &str, connection: u64) -> bool {
         let known = self.hard.get(id).zip(self.soft.live.get(id));
-        known.is_some_and(|(transaction, live)| timers::ends_with(connection, &self.config, transaction, live))
+        known.is_some_and(|(transaction, live)| timers::ends_with(connection, transaction, live))
     }
 
     /// The requests that have not been answered yet.
@@ -186,9 +184,13 @@ impl Turn<'_> {
                 producer_ids,
                 open_for_ms,
             } => TxnResponse::List(self.list(&states, &producer_ids, open_for_ms)),
-            TxnRequest::IsAwaited { producer, partition } => TxnResponse::IsAwaited(self.is_awaited(producer, &partition)),
-            TxnRequest::ClientGone { id, connection } => {
-                self.on_client_gone(&id, connection);
+            TxnRequest::LookUp(open) => TxnResponse::LookUp(self.look_up(&open)),
+            TxnRequest::ClientGone {
+                id,
+                connection,
+                may_recover,
+            } => {
+                self.on_client_gone(&id, connection, may_recover);
                 TxnResponse::Noted
             }
             TxnRequest::Markers { id, producer, results } => {

@@ -1,10 +1,8 @@
-//! What happens by itself: timeouts, markers that are sent again, requests that have waited for too long, ids that nobody uses.
+//! What happens by itself: timeouts, markers that are sent again, requests that have waited for too long.
 
 use dohle_protocol::ErrorCode;
-use dohle_protocol::transaction_records::TransactionRecord;
 
 use crate::limits;
-use crate::txn::config::TxnConfig;
 use crate::txn::mutant::{TxnMutant, mutant_is};
 use crate::txn::transaction::Transaction;
 use crate::txn::turn::{Live, Turn, refusal};
@@ -22,13 +20,10 @@ pub(crate) enum TxnTimer {
 }
 
 /// Whether the transaction ends when this connection turns out to have been the last of its client. Clients with long timeouts may come back for theirs.
-/// Of those that have not spoken since the shard was loaded, and behind proxies that share connections, a connection says nothing.
-pub(super) fn ends_with(connection: u64, config: &TxnConfig, transaction: &Transaction, live: &Live) -> bool {
+/// Of those that have not spoken since the shard was loaded, a connection says nothing.
+pub(super) fn ends_with(connection: u64, transaction: &Transaction, live: &Live) -> bool {
     let last = live.connection.max(live.init_connection);
-    config.fences_connections
-        && (1..=connection).contains(&last)
-        && transaction.is_open()
-        && transaction.timeout_ms <= limits::DEAD_CLIENT_TIMEOUT_MS_MAX
+    (1..=connection).contains(&last) && transaction.is_open() && transaction.timeout_ms <= limits::DEAD_CLIENT_TIMEOUT_MS_MAX
 }
 
 impl Turn<'_> {
@@ -56,11 +51,13 @@ impl Turn<'_> {
     }
 
     /// Its last connection has broken.
-    pub(super) fn on_client_gone(&mut self, id: &str, connection: u64) {
+    pub(super) fn on_client_gone(&mut self, id: &str, connection: u64, may_recover: bool) {
         let mut entry = self.open(id);
         let transaction = entry.transaction.as_deref();
-        if transaction.is_some_and(|transaction| ends_with(connection, self.config, transaction, &entry.live)) {
+        if let Some(transaction) = transaction.filter(|transaction| ends_with(connection, transaction, &entry.live)) {
+            let producer = transaction.identity.current;
             self.abort(&mut entry);
+            entry.live.aborted_early = may_recover.then_some(producer);
         }
         self.close(entry);
     }
@@ -80,32 +77,5 @@ impl Turn<'_> {
     fn write_ended(&mut self) {
         self.changed.append(&mut self.soft.ended);
         self.writes_ended = true;
-    }
-
-    fn sweep(&mut self) {
-        let oldest_ms = self.now_ms.saturating_sub(self.config.id_expiration_ms);
-        let is_idle = |id: &String| !self.changed.contains_key(id) && self.soft.live.get(id).is_none_or(|live| live.parked.is_empty());
-        let expired: Vec<String> = self
-            .transactions()
-            .filter(|(id, transaction)| {
-                !transaction.is_open() && !transaction.is_ending() && transaction.updated_ms <= oldest_ms && is_idle(id)
-            })
-            .map(|(id, _)| id.clone())
-            .take(limits::EXPIRED_IDS_MAX)
-            .collect();
-        let next_ms = if expired.len() == limits::EXPIRED_IDS_MAX {
-            1
-        } else {
-            self.config.id_expiration_check_interval_ms.max(1)
-        };
-        for transactional_id in expired {
-            self.soft.live.remove(&transactional_id);
-            self.soft.ended.remove(&transactional_id);
-            self.decision.records.push(TransactionRecord {
-                transactional_id,
-                value: None,
-            });
-        }
-        self.soft.timers.schedule(TxnTimer::Sweep, self.now_ms.saturating_add(next_ms));
     }
 }

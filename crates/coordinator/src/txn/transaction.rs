@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_lean::CollectTree;
+use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
 use dohle_protocol::transaction_records::{PartitionsSchema, TransactionLogValue, TransactionStatus};
 
@@ -112,6 +113,11 @@ impl Transaction {
         self.status == TransactionStatus::Ongoing
     }
 
+    /// Open, or ending: its partitions wait for a marker.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.is_open() || self.is_ending()
+    }
+
     /// The transaction that ended last, or is about to end, was committed. `None`: it is not known any more.
     pub(crate) fn last_committed(&self) -> Option<bool> {
         match self.status {
@@ -141,6 +147,15 @@ impl Transaction {
             Standing::Current
         } else {
             self.identity.standing(producer)
+        }
+    }
+
+    /// For requests that only the current id and epoch may send.
+    pub(crate) fn check_current(&self, producer: Producer) -> Result<(), ErrorCode> {
+        match self.standing(producer) {
+            Standing::Current => Ok(()),
+            _ if producer.id == self.identity.current.id => Err(ErrorCode::ProducerFenced),
+            _ => Err(ErrorCode::InvalidProducerIdMapping),
         }
     }
 

@@ -9,10 +9,10 @@ use dohle_protocol::transaction_records::TransactionRecord;
 
 use crate::decision::{Effect, ReplyToken};
 use crate::limits;
+use crate::machine::Producer;
 use crate::timers::Timers;
 use crate::txn::config::TxnConfig;
-use crate::txn::identity::Standing;
-use crate::txn::request::{Protocol, TopicPartition, TxnAction, TxnRequest, TxnResponse};
+use crate::txn::request::{TopicPartition, TxnAction, TxnRequest, TxnResponse};
 use crate::txn::shard::TxnDecision;
 use crate::txn::timers::TxnTimer;
 use crate::txn::transaction::Transaction;
@@ -36,6 +36,10 @@ pub(crate) struct Live {
     pub(crate) knocked: u64,
     /// InitProducerId has given an epoch, or nobody had the id, since the shard was loaded: nothing that was forgotten counts any more.
     pub(crate) is_new: bool,
+    /// No transaction has ended since InitProducerId gave the epoch, so no request with that epoch can be meant for an earlier one.
+    pub(crate) is_first_transaction: bool,
+    /// This producer's transaction was aborted before its timeout, and it has not asked for a new epoch yet.
+    pub(crate) aborted_early: Option<Producer>,
     /// Partitions that have not confirmed the marker of the transaction that is ending.
     pub(crate) owed: BTreeSet<TopicPartition>,
     /// Those of them that are to be asked again.
@@ -96,6 +100,8 @@ impl Live {
     pub(crate) fn begin_epoch(&mut self) {
         self.connection = 0;
         self.is_new = true;
+        self.is_first_transaction = true;
+        self.aborted_early = None;
     }
 }
 
@@ -212,7 +218,7 @@ impl<'a> Turn<'a> {
 
     /// `None`: it has to wait.
     fn answer(&mut self, entry: &mut Entry<'a>, request: &TxnRequest) -> Option<TxnResponse> {
-        if let Some(error) = self.refused_connection(entry, request) {
+        if let Err(error) = self.check_connection(entry, request) {
             return Some(refusal(request, error));
         }
         match request {
@@ -239,52 +245,6 @@ impl<'a> Turn<'a> {
             }
             other => unreachable!("{other:?} waits for nothing"),
         }
-    }
-
-    /// A message on an older connection than the last one of its producer was sent before it: its sender has given it up. A producer that takes
-    /// over, though, may have been connected for longer than the one before. If so it asks again, which a message that was given up does not.
-    ///
-    /// [`ErrorCode::NetworkException`]: the connection is older than all that is remembered here, and has to be closed.
-    fn refused_connection(&self, entry: &mut Entry<'a>, request: &TxnRequest) -> Option<ErrorCode> {
-        let (connection, producer) = match request {
-            TxnRequest::InitProducerId { connection, known, .. } => (*connection, *known),
-            TxnRequest::AddPartitions { connection, producer, .. } | TxnRequest::EndTxn { connection, producer, .. } => {
-                (*connection, Some(*producer))
-            }
-            _ => (0, None),
-        };
-        if connection == 0 || !self.config.fences_connections {
-            return None;
-        }
-        let standing = producer.and_then(|producer| Some(entry.transaction.as_deref()?.standing(producer)));
-        if matches!(standing, Some(Standing::Fenced | Standing::Stranger)) {
-            // It is told so, and its connection is of no interest.
-            return None;
-        }
-        let live = &mut entry.live;
-        live.is_new |= entry.transaction.is_none();
-        let last = match request {
-            TxnRequest::InitProducerId { .. } => &mut live.init_connection,
-            _ => &mut live.connection,
-        };
-        if *last == 0 && !live.is_new && connection <= self.config.newest_connection {
-            return Some(ErrorCode::NetworkException);
-        }
-        let takes_over = producer.is_none();
-        if connection < *last && !(takes_over && connection == live.knocked) {
-            if takes_over {
-                live.knocked = connection;
-            }
-            return Some(match request {
-                TxnRequest::AddPartitions { protocol, .. } | TxnRequest::EndTxn { protocol, .. } => lost(*protocol),
-                _ => ErrorCode::ConcurrentTransactions,
-            });
-        }
-        *last = connection;
-        if takes_over {
-            live.knocked = 0;
-        }
-        None
     }
 
     /// An id that nobody has had. `None`: it has been asked for, and the request has to wait.
@@ -335,14 +295,5 @@ pub(crate) fn refusal(request: &TxnRequest, error: ErrorCode) -> TxnResponse {
         TxnRequest::AddPartitions { .. } => TxnResponse::AddPartitions(error),
         TxnRequest::EndTxn { .. } => TxnResponse::EndTxn(Err(error)),
         other => unreachable!("{other:?} is never refused"),
-    }
-}
-
-/// What a producer is told that has lost its transaction, though nobody has taken its place: it aborts, and goes on with a new epoch. With the old
-/// protocol it asks InitProducerId for one only after this code (KIP-360); with the new one, the answer to its abort brings it.
-pub(crate) fn lost(protocol: Protocol) -> ErrorCode {
-    match protocol {
-        Protocol::V1 => ErrorCode::UnknownProducerId,
-        Protocol::V2 => ErrorCode::TransactionAbortable,
     }
 }

@@ -47,44 +47,50 @@ fn who_waits_for_too_long_is_to_ask_again() {
     );
 }
 
+/// Flink passes over these codes when it restores a checkpoint, and fails after any other.
 #[test]
-fn t7_t15_a_commit_after_the_timeout_can_be_aborted_and_the_producer_lives() {
-    let mut world = World::new();
-    let first = world.init(None).unwrap();
-    world.add(first, Protocol::V2);
-    world.pass(10_000);
-    assert_eq!(world.end(first, true, Protocol::V2), Err(ErrorCode::TransactionAbortable));
-    let next = world.end(first, false, Protocol::V2).unwrap();
-    world.report_markers(Markers::Written);
-    assert_eq!(world.add(next, Protocol::V2), ErrorCode::None);
-
-    let mut world = World::new();
-    let first = world.init(None).unwrap();
-    world.add(first, Protocol::V1);
-    world.pass(10_000);
-    assert_eq!(world.end(first, true, Protocol::V1), Err(ErrorCode::UnknownProducerId));
-    assert!(world.end(first, false, Protocol::V1).is_ok());
-    world.report_markers(Markers::Written);
-    let next = world.init(Some(first)).unwrap();
-    assert_eq!(world.add(next, Protocol::V1), ErrorCode::None);
+fn t7_t15_a_commit_after_the_timeout_gets_the_errors_of_kafka() {
+    for written_in in [Protocol::V1, Protocol::V2] {
+        let mut world = World::new();
+        let first = world.init(None).unwrap();
+        world.add(first, written_in);
+        world.pass(10_000);
+        world.report_markers(Markers::Written);
+        assert_eq!(world.end(first, true, Protocol::V1), Err(ErrorCode::ProducerFenced));
+        assert_eq!(world.end(first, false, Protocol::V1), Err(ErrorCode::ProducerFenced));
+        assert_eq!(world.add(first, written_in), ErrorCode::ProducerFenced);
+        assert_eq!(world.end(first, true, Protocol::V2), Err(ErrorCode::InvalidTxnState));
+        let next = world.end(first, false, Protocol::V2).unwrap();
+        assert_eq!(world.add(next, Protocol::V2), ErrorCode::None);
+    }
 }
 
 #[test]
-fn t8_an_abort_before_anything_was_added_is_a_success() {
-    for protocol in [Protocol::V1, Protocol::V2] {
+fn a_commit_is_repeated_in_its_own_protocol_only() {
+    for (committed_in, other, error) in [
+        (Protocol::V1, Protocol::V2, ErrorCode::InvalidTxnState),
+        (Protocol::V2, Protocol::V1, ErrorCode::ProducerFenced),
+    ] {
         let mut world = World::new();
         let first = world.init(None).unwrap();
-        let next = world.end(first, false, protocol).unwrap();
-        world.add(next, protocol);
-        let next = world.end(next, true, protocol).unwrap();
+        assert_eq!(world.end(first, true, committed_in), Err(ErrorCode::InvalidTxnState), "empty");
+        world.add(first, committed_in);
+        world.end(first, true, committed_in).unwrap();
         world.report_markers(Markers::Written);
-        assert!(world.end(next, false, protocol).is_ok());
+        assert_eq!(world.end(first, true, other), Err(error));
+        assert_eq!(world.end(first, false, committed_in), Err(ErrorCode::InvalidTxnState), "abort");
+        assert!(world.end(first, true, committed_in).is_ok());
     }
-    // With the new protocol, what was on its way is refused when it arrives.
+}
+
+#[test]
+fn t8_an_abort_before_anything_was_added_is_a_success_with_v2_only() {
     let mut world = World::new();
     let first = world.init(None).unwrap();
-    world.end(first, false, Protocol::V2).unwrap();
-    assert_eq!(world.add(first, Protocol::V2), ErrorCode::TransactionAbortable);
+    assert_eq!(world.end(first, false, Protocol::V1), Err(ErrorCode::InvalidTxnState));
+    assert_eq!(world.end(first, false, Protocol::V2), Ok(producer(100, 1)));
+    // What was on its way is refused when it arrives.
+    assert_eq!(world.add(first, Protocol::V2), ErrorCode::ProducerFenced);
 }
 
 #[test]
@@ -119,14 +125,21 @@ fn t1_a_message_on_an_older_connection_does_nothing() {
         other => panic!("{other:?}"),
     };
     let mut world = World::new();
-    let first = world.init(None).unwrap();
-    world.ask(on(add(first, Protocol::V1), 3));
-    world.ask(on(end(first, true, Protocol::V1), 4));
+    world.call(TxnRequest::InitProducerId {
+        id: crate::world::ID.into(),
+        timeout_ms: crate::world::TIMEOUT_MS,
+        known: None,
+        connection: 4,
+    });
+    let first = producer(100, 0);
+    world.ask(on(add(first, Protocol::V1), 4));
+    // As Flink's committer does. There is no earlier transaction that it could mean.
+    assert_eq!(world.call(on(end(first, true, Protocol::V1), 3)), TxnResponse::EndTxn(Ok(first)));
     world.report_markers(Markers::Written);
     world.ask(on(add(first, Protocol::V1), 4));
     assert_eq!(
         world.call(on(end(first, true, Protocol::V1), 3)),
-        TxnResponse::EndTxn(Err(ErrorCode::UnknownProducerId))
+        TxnResponse::EndTxn(Err(ErrorCode::NetworkException))
     );
     assert_eq!(world.state(), "Ongoing");
     assert!(matches!(

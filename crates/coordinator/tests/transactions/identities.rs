@@ -1,6 +1,7 @@
 //! Who has the id, and with which epoch.
 
-use dohle_coordinator::txn::{Markers, Protocol, TxnResponse};
+use dohle_coordinator::differences::Differences;
+use dohle_coordinator::txn::{Markers, Protocol, TxnConfig, TxnResponse};
 use dohle_protocol::ErrorCode;
 
 use crate::world::{World, add, end, init, producer};
@@ -76,12 +77,11 @@ fn t9_a_timeout_with_the_last_epoch_leaves_nobody_behind() {
         let mut world = world.reloaded();
         match protocol {
             Protocol::V1 => {
-                assert_eq!(world.end(latest, true, protocol), Err(ErrorCode::UnknownProducerId));
-                assert!(world.end(latest, false, protocol).is_ok());
+                assert_eq!(world.end(latest, true, protocol), Err(ErrorCode::ProducerFenced));
                 assert_eq!(world.init(Some(latest)), Ok(producer(101, 0)));
             }
             Protocol::V2 => {
-                assert_eq!(world.end(latest, true, protocol), Err(ErrorCode::TransactionAbortable));
+                assert_eq!(world.end(latest, true, protocol), Err(ErrorCode::InvalidTxnState));
                 assert_eq!(world.end(latest, false, protocol), Ok(producer(101, 0)));
             }
         }
@@ -111,9 +111,26 @@ fn an_epoch_that_nobody_was_given_writes_nothing() {
     let given = world.init(None).unwrap();
     let guessed = producer(given.id.0, i16::MAX);
     let token = world.ask(add(guessed, Protocol::V2));
-    assert_eq!(
-        world.answer(token),
-        Some(TxnResponse::AddPartitions(ErrorCode::TransactionAbortable))
-    );
+    assert_eq!(world.answer(token), Some(TxnResponse::AddPartitions(ErrorCode::ProducerFenced)));
     assert_eq!(world.add(given, Protocol::V2), ErrorCode::None);
+}
+
+#[test]
+fn a_fenced_producer_that_asks_for_an_epoch_aborts_its_successor_only_as_on_kafka() {
+    for (differences, state) in [(Differences::default(), "Ongoing"), (Differences::NONE, "CompleteAbort")] {
+        let config = TxnConfig {
+            differences,
+            ..TxnConfig::default()
+        };
+        let mut world = World::with(config, &[]);
+        let (fenced, successor) = (world.init(None).unwrap(), world.init(None).unwrap());
+        world.add(successor, Protocol::V1);
+        let asked = world.ask(init(Some(fenced)));
+        world.report_markers(Markers::Written);
+        assert_eq!(
+            world.answer(asked),
+            Some(TxnResponse::InitProducerId(Err(ErrorCode::ProducerFenced)))
+        );
+        assert_eq!(world.state(), state);
+    }
 }

@@ -3,6 +3,7 @@
 mod ending;
 mod identities;
 mod markers;
+mod outcomes;
 mod table;
 mod upkeep;
 mod world;

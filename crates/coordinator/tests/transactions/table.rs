@@ -9,14 +9,13 @@ use dohle_protocol::transaction_records::{PartitionsSchema, TransactionLogValue,
 
 use crate::world::{ID, TIMEOUT_MS, World, add, end, init, partition, producer};
 
-const DOCUMENT: &str = include_str!("../../../../docs/transactions.md");
+const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/transactions.md");
 const EPOCH: i16 = 5;
 
 /// Who says it: what the log says has id 7 and epoch 5, and belongs to one producer since epoch 3.
 const CURRENT: Producer = producer_of(7, EPOCH);
 const LAST: Producer = producer_of(7, EPOCH - 1);
-const ASTRAY: Producer = producer_of(7, EPOCH - 2);
-const FENCED: Producer = producer_of(7, EPOCH - 3);
+const OLDER: Producer = producer_of(7, EPOCH - 2);
 const STRANGER: Producer = producer_of(1, EPOCH);
 
 const fn producer_of(id: i64, epoch: i16) -> Producer {
@@ -110,9 +109,8 @@ fn messages() -> Vec<(String, Message)> {
     let whom = [
         ("current", CURRENT),
         ("last", LAST),
-        ("older", ASTRAY),
+        ("older", OLDER),
         ("ahead", producer(7, EPOCH + 2)),
-        ("fenced", FENCED),
         ("unknown", STRANGER),
     ];
     let mut rows: Vec<(String, Message)> = vec![("InitProducerId, new producer".to_owned(), asking(init(None)))];
@@ -192,7 +190,12 @@ fn table() -> String {
 }
 
 #[test]
-fn the_documented_table_is_what_the_machine_does() {
-    let table = table();
-    assert!(DOCUMENT.contains(&table), "docs/transactions.md should have:\n{table}");
+fn docs_are_fresh() {
+    let (table, page) = (table(), std::fs::read_to_string(DOCUMENT).unwrap());
+    if std::env::var_os("DOHLE_REWRITE_DOCS").is_some() {
+        let (before, rest) = page.split_once("| message |").expect("the page has the table");
+        let (_, after) = rest.split_once("\n\n").expect("text follows the table");
+        return std::fs::write(DOCUMENT, format!("{before}{table}\n{after}")).unwrap();
+    }
+    assert!(page.contains(&table), "docs/transactions.md should have:\n{table}");
 }

@@ -1,6 +1,7 @@
 //! Timeouts, clients that are gone, ids that nobody uses, limits, and what administrators see.
 
-use dohle_coordinator::txn::{Partitions, Protocol, TxnConfig, TxnRequest, TxnResponse};
+use dohle_coordinator::differences::Differences;
+use dohle_coordinator::txn::{Markers, Partitions, Protocol, TxnConfig, TxnRequest, TxnResponse};
 use dohle_coordinator::{Machine, ReplyToken};
 use dohle_protocol::ErrorCode;
 
@@ -13,7 +14,7 @@ fn a_timeout_counts_from_the_beginning_of_its_own_transaction() {
     world.add(first, Protocol::V2);
     world.pass(9_000);
     let next = world.end(first, true, Protocol::V2).unwrap();
-    world.report_markers(dohle_coordinator::txn::Markers::Written);
+    world.report_markers(Markers::Written);
     world.add(next, Protocol::V2);
     world.pass(9_999);
     assert_eq!(world.state(), "Ongoing");
@@ -35,8 +36,8 @@ fn another_coordinator_counts_on() {
 
 #[test]
 fn a_client_without_connections_is_not_waited_for() {
-    let open_with = |config, timeout_ms| {
-        let mut world = World::with(config, &[]);
+    let open = |timeout_ms| {
+        let mut world = World::new();
         let given = world.call(TxnRequest::InitProducerId {
             id: ID.into(),
             timeout_ms,
@@ -46,26 +47,32 @@ fn a_client_without_connections_is_not_waited_for() {
         let TxnResponse::InitProducerId(Ok(first)) = given else {
             panic!("{given:?}")
         };
-        world.ask(add(first, Protocol::V2));
-        world
+        world.ask(add(first, Protocol::V1));
+        (world, first)
     };
-    let open = |timeout_ms| open_with(TxnConfig::default(), timeout_ms);
-    let gone = |connection| TxnRequest::ClientGone { id: ID.into(), connection };
-    let mut world = open(60_000);
-    world.ask(gone(6));
-    assert_eq!(world.state(), "Ongoing");
-    world.ask(gone(7));
-    assert_eq!(world.state(), "PrepareAbort");
-    let mut patient = open(60_001);
-    patient.ask(gone(7));
-    assert_eq!(patient.state(), "Ongoing");
-    // The next coordinator has not heard of the client yet, and behind a proxy connections say nothing.
-    let behind_proxy = TxnConfig {
-        fences_connections: false,
-        ..TxnConfig::default()
+    let gone = |connection, may_recover| TxnRequest::ClientGone {
+        id: ID.into(),
+        connection,
+        may_recover,
     };
-    for mut world in [open(60_000).reloaded(), open_with(behind_proxy, 60_000)] {
-        world.ask(gone(7));
+    for (may_recover, error) in [(true, ErrorCode::UnknownProducerId), (false, ErrorCode::ProducerFenced)] {
+        let (mut world, first) = open(60_000);
+        world.ask(gone(6, may_recover));
+        assert_eq!(world.state(), "Ongoing");
+        world.ask(gone(7, may_recover));
+        assert_eq!(world.state(), "PrepareAbort");
+        world.report_markers(Markers::Written);
+        // It was only cut off.
+        assert_eq!(world.add(first, Protocol::V1), error);
+        assert_eq!(world.end(first, true, Protocol::V1), Err(error));
+        assert_eq!(world.end(first, false, Protocol::V1).is_ok(), may_recover);
+        let next = world.init(Some(first)).unwrap();
+        assert_eq!(world.add(next, Protocol::V1), ErrorCode::None);
+        assert_eq!(world.add(first, Protocol::V1), ErrorCode::ProducerFenced);
+    }
+    // The next coordinator has not heard of the client yet.
+    for mut world in [open(60_001).0, open(60_000).0.reloaded()] {
+        world.ask(gone(7, true));
         assert_eq!(world.state(), "Ongoing");
     }
 }
@@ -90,12 +97,12 @@ fn who_has_been_connected_for_longer_than_the_coordinator_remembers_connects_aga
     let TxnResponse::InitProducerId(Ok(producer)) = given else {
         panic!("{given:?}")
     };
-    let config = |fences_connections| TxnConfig {
+    let config = |differences| TxnConfig {
         newest_connection: 9,
-        fences_connections,
+        differences,
         ..TxnConfig::default()
     };
-    let mut loaded = World::with(config(true), &world.log);
+    let mut loaded = World::with(config(Differences::default()), &world.log);
     for connection in [7, 9] {
         let again = TxnResponse::AddPartitions(ErrorCode::NetworkException);
         assert_eq!(loaded.call(add(producer, connection)), again);
@@ -106,7 +113,7 @@ fn who_has_been_connected_for_longer_than_the_coordinator_remembers_connects_aga
     // Now it is known which connection came last.
     assert_eq!(
         loaded.call(add(producer, 9)),
-        TxnResponse::AddPartitions(ErrorCode::UnknownProducerId)
+        TxnResponse::AddPartitions(ErrorCode::NetworkException)
     );
     // Nobody has said anything about a new id, and behind a proxy connections say nothing.
     let another = TxnRequest::InitProducerId {
@@ -116,7 +123,7 @@ fn who_has_been_connected_for_longer_than_the_coordinator_remembers_connects_aga
         connection: 3,
     };
     assert!(matches!(loaded.call(another), TxnResponse::InitProducerId(Ok(_))));
-    let mut shared = World::with(config(false), &world.log);
+    let mut shared = World::with(config(Differences::default().with_shared_connections()), &world.log);
     assert_eq!(shared.call(add(producer, 7)), TxnResponse::AddPartitions(ErrorCode::None));
 }
 
@@ -143,7 +150,7 @@ fn who_takes_over_may_have_been_connected_for_longer_than_the_one_before() {
     let first = given(world.call(init(3)));
     assert_eq!(world.call(add(first, 9)), TxnResponse::AddPartitions(ErrorCode::None));
     world.end(first, true, Protocol::V1).unwrap();
-    world.report_markers(dohle_coordinator::txn::Markers::Written);
+    world.report_markers(Markers::Written);
     let second = given(world.call(init(5)));
     assert_eq!(world.call(add(second, 5)), TxnResponse::AddPartitions(ErrorCode::None));
     assert_eq!(world.call(add(first, 9)), TxnResponse::AddPartitions(ErrorCode::ProducerFenced));
@@ -171,10 +178,9 @@ fn a_client_may_have_a_connection_of_its_own_for_its_producer_id() {
         connection,
     };
     assert_eq!(world.call(add(5)), TxnResponse::AddPartitions(ErrorCode::None));
-    assert_eq!(world.call(add(4)), TxnResponse::AddPartitions(ErrorCode::UnknownProducerId));
     assert_eq!(world.call(add(9)), TxnResponse::AddPartitions(ErrorCode::None));
     world.end(producer, false, Protocol::V1).unwrap();
-    world.report_markers(dohle_coordinator::txn::Markers::Written);
+    world.report_markers(Markers::Written);
     assert!(matches!(world.call(init(Some(producer))), TxnResponse::InitProducerId(Ok(_))));
 }
 
@@ -216,10 +222,6 @@ fn bad_requests_are_refused_clearly() {
     }
     assert_eq!(world.log, []);
     let first = world.init(None).unwrap();
-    assert_eq!(
-        world.call(begin("another", 1_000)),
-        TxnResponse::InitProducerId(Err(ErrorCode::PolicyViolation))
-    );
     let too_many = TxnRequest::AddPartitions {
         id: ID.into(),
         producer: first,
@@ -229,6 +231,61 @@ fn bad_requests_are_refused_clearly() {
     };
     assert_eq!(world.call(too_many), TxnResponse::AddPartitions(ErrorCode::PolicyViolation));
     assert_eq!(world.add(first, Protocol::V2), ErrorCode::None);
+    // The only id has a transaction open, so it cannot be evicted.
+    assert_eq!(
+        world.call(begin("another", 1_000)),
+        TxnResponse::InitProducerId(Err(ErrorCode::PolicyViolation))
+    );
+    assert_eq!(world.evictions, [0]);
+}
+
+#[test]
+fn a_full_shard_evicts_its_oldest_finished_ids() {
+    let config = TxnConfig {
+        ids_max: 200,
+        ..TxnConfig::default()
+    };
+    let mut world = World::with(config, &[]);
+    let oldest = world.init(None).unwrap();
+    world.add(oldest, Protocol::V2);
+    // Names sort against their age.
+    let name = |number: i32| format!("job-{}", 9_000 - number);
+    for number in 0..205 {
+        world.pass(1);
+        let request = TxnRequest::InitProducerId {
+            id: name(number),
+            timeout_ms: 1_000,
+            known: None,
+            connection: 1,
+        };
+        assert!(matches!(world.call(request), TxnResponse::InitProducerId(Ok(_))));
+    }
+    assert_eq!(world.evictions, [2, 2, 2]);
+    let evicted = world.log.iter().filter(|record| record.value.is_none());
+    let mut evicted: Vec<String> = evicted.map(|record| record.transactional_id.clone()).collect();
+    evicted.sort_by(|one, other| other.cmp(one));
+    assert_eq!(evicted, (0..6).map(name).collect::<Vec<_>>());
+    assert_eq!(world.state(), "Ongoing");
+    assert_eq!(world.reloaded().shard.transactions().count(), 200);
+}
+
+/// Ten million ids over the 50 partitions of `__transaction_state`, and a margin for an uneven spread.
+#[test]
+fn a_shard_carries_its_share_of_ten_million_ids() {
+    const IDS: usize = 210_000;
+    let mut world = World::new();
+    for number in 0..IDS {
+        let id = format!("job-{}-{}", number % 100, number / 100);
+        let request = TxnRequest::InitProducerId {
+            id,
+            timeout_ms: 1_000,
+            known: None,
+            connection: 1,
+        };
+        assert!(matches!(world.call(request), TxnResponse::InitProducerId(Ok(_))));
+    }
+    world.pass(2 * 3_600_000);
+    assert_eq!((world.shard.transactions().count(), world.evictions.len()), (IDS, 0));
 }
 
 #[test]
@@ -272,11 +329,5 @@ fn administrators_see_what_is_open() {
     assert_eq!(list(&["Empty"], &[], None), 0);
     assert_eq!(list(&[], &[101], None), 0);
     assert_eq!(list(&[], &[], Some(5_000)), 0);
-    let awaited = |index| TxnRequest::IsAwaited {
-        producer: first,
-        partition: partition("t", index),
-    };
-    assert_eq!(world.call(awaited(0)), TxnResponse::IsAwaited(true));
-    assert_eq!(world.call(awaited(1)), TxnResponse::IsAwaited(false));
     assert!(Partitions::from_iter([partition("t", 1)]).contains(&partition("t", 1)));
 }

@@ -20,6 +20,7 @@ pub(crate) struct World {
     /// Sent and not confirmed.
     pub(crate) markers: Vec<TxnAction>,
     pub(crate) log: Vec<TransactionRecord>,
+    pub(crate) evictions: Vec<usize>,
     /// While there are none, requests for one stay open.
     pub(crate) has_producer_ids: bool,
     wants_producer_id: bool,
@@ -63,6 +64,7 @@ impl World {
             now_ms: 1_000_000,
             markers: Vec::new(),
             log: Vec::new(),
+            evictions: Vec::new(),
             has_producer_ids: true,
             wants_producer_id: false,
             next_producer_id: 100,
@@ -102,6 +104,7 @@ impl World {
             match effect {
                 Effect::Reply { token, response } => assert!(self.answers.insert(token, response).is_none(), "answered twice"),
                 Effect::Do(TxnAction::AllocateProducerId) => self.wants_producer_id = true,
+                Effect::Do(TxnAction::ReportEviction(count)) => self.evictions.push(count),
                 Effect::Do(markers) => self.markers.push(markers),
             }
         }

@@ -50,6 +50,7 @@ impl World {
         for id in ids {
             nodes.set(*id, "transaction.state.log.num.partitions", "6");
             nodes.set(*id, "broker.session.timeout.ms", "60000");
+            nodes.set(*id, "kafka.differences.enable", "early-abort-java");
         }
         nodes.start(ids).await;
         until(ids.to_vec(), async || nodes.brokers(ids[0]).await).await;
@@ -343,6 +344,8 @@ async fn readers_of_committed_records_stop_where_a_transaction_is_open() {
         // Who waits for more bytes than the marker has is told when the records before it count.
         producer.begin().await;
         let batches = [producer.batch(), producer.batch()];
+        // Younger than the abort, so that its batches cannot be delayed ones.
+        let leader = world.connect(world.leader).await;
         for batch in &batches {
             assert_eq!(producer.send(&leader, batch).await.0, ErrorCode::None);
         }

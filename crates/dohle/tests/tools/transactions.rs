@@ -99,6 +99,39 @@ fn an_operator_ends_transactions_through_their_id_or_in_the_partition() {
     assert!(unknown.contains("transactional-id `y`"), "{unknown}");
 }
 
+#[test]
+fn a_commit_whose_marker_is_missing_is_not_aborted() {
+    const MARKER_BYTES: u64 = 78;
+    let writing = ["console-producer", "--topic", "t", "--transactional-id", "x"];
+    // The leader finds it by itself, or when the next producer of the id writes.
+    for (level, interval_ms) in [(2, 200), (2, 3_600_000), (1, 200), (1, 3_600_000)] {
+        let mut node = Node::start(&[&format!(
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms={interval_ms}"
+        )]);
+        if level == 1 {
+            at(&node, &["features", "downgrade", "--feature", "transaction.version=1"]).good();
+        }
+        at(&node, &["topics", "--create", "--topic", "t"]).quiet();
+        at_with_input(&node, &writing, b"committed\n").quiet();
+        assert_eq!(consume(&node, "1", "read_committed"), "committed\n");
+        // Its record says that the markers of the commit are written.
+        at(&node, &["transactions", "force-terminate", "--transactional-id", "x"]).good();
+        node.kill();
+        let segment = node.data().join("t-0/00000000000000000000.log");
+        let segment = std::fs::OpenOptions::new().write(true).open(segment).unwrap();
+        segment.set_len(segment.metadata().unwrap().len() - MARKER_BYTES).unwrap();
+        node.start_again();
+        if interval_ms == 200 {
+            assert_eq!(consume(&node, "1", "read_committed"), "committed\n", "level {level}");
+        }
+        at_with_input(&node, &writing, b"next\n").good();
+        assert_eq!(consume(&node, "2", "read_committed"), "committed\nnext\n", "level {level}");
+        node.wait_until("the repair is logged", |node| {
+            node.log().contains("t-0: committed a hanging transaction")
+        });
+    }
+}
+
 /// A node whose coordinators have lost their logs, with a transaction that is open in `t` from offset 0 on, and a plain record behind it.
 fn with_hanging_transaction() -> Node {
     // It would heal itself otherwise.

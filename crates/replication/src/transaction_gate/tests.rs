@@ -26,7 +26,7 @@ fn marker(epoch: i16, coordinator_epoch: i32, has_own_epoch: bool) -> Marker {
 fn fate_of_batch(known: Option<ProducerInLog>, epoch: i16) -> String {
     let mut gate = TransactionGate::new(0);
     match gate.on_batch(PRODUCER, ProducerEpoch(epoch), known) {
-        BatchFate::Ask(ticket) => format!("Ask, {:?}", gate.on_answer(ticket, ErrorCode::None, known)),
+        BatchFate::Ask(ticket) => format!("Ask, {:?}", gate.on_answer(ticket, ProducerEpoch(epoch), ErrorCode::None, known)),
         fate => format!("{fate:?}"),
     }
 }
@@ -41,7 +41,7 @@ fn the_first_batch_of_a_transaction_is_asked_about() {
         (5, false, "Ask, Append"),
         (5, true, "Append"),
         (6, false, "Ask, Append"),
-        (6, true, "Ask, AbortThenAppend(ProducerEpoch(5))"),
+        (6, true, "Ask, Hanging"),
     ] {
         assert_eq!(fate_of_batch(in_log(5, is_open), epoch), fate, "{epoch} {is_open}");
     }
@@ -56,10 +56,13 @@ fn t2_an_answer_counts_no_more_once_a_marker_has_come() {
         };
         let fate = gate.on_marker(&marker(5 + i16::from(has_own_epoch), 2, has_own_epoch), None);
         assert_eq!(fate, MarkerFate::Write);
-        let known = in_log(5, false);
+        let (known, error) = match has_own_epoch {
+            true => (in_log(6, false), ErrorCode::InvalidProducerEpoch),
+            false => (in_log(5, false), ErrorCode::TransactionAbortable),
+        };
         assert_eq!(
-            gate.on_answer(ticket, ErrorCode::None, known),
-            VerifiedFate::Refuse(ErrorCode::TransactionAbortable)
+            gate.on_answer(ticket, ProducerEpoch(5), ErrorCode::None, known),
+            VerifiedFate::Refuse(error)
         );
     }
 }
@@ -73,7 +76,7 @@ fn t2_nor_if_the_transaction_has_written_nothing() {
     };
     assert_eq!(gate.on_marker(&marker(5, 2, false), earlier), MarkerFate::Done);
     assert_eq!(
-        gate.on_answer(ticket, ErrorCode::None, earlier),
+        gate.on_answer(ticket, ProducerEpoch(5), ErrorCode::None, earlier),
         VerifiedFate::Refuse(ErrorCode::TransactionAbortable)
     );
 }
@@ -85,7 +88,10 @@ fn a_late_marker_does_not_concern_the_next_transaction() {
         panic!("not asked")
     };
     assert_eq!(gate.on_marker(&marker(6, 2, true), in_log(5, true)), MarkerFate::Write);
-    assert_eq!(gate.on_answer(ticket, ErrorCode::None, in_log(6, false)), VerifiedFate::Append);
+    assert_eq!(
+        gate.on_answer(ticket, ProducerEpoch(6), ErrorCode::None, in_log(6, false)),
+        VerifiedFate::Append
+    );
 }
 
 #[test]
@@ -95,7 +101,7 @@ fn what_the_coordinator_refuses_is_refused() {
         panic!("not asked")
     };
     assert_eq!(
-        gate.on_answer(ticket, ErrorCode::ProducerFenced, None),
+        gate.on_answer(ticket, ProducerEpoch(5), ErrorCode::ProducerFenced, None),
         VerifiedFate::Refuse(ErrorCode::ProducerFenced)
     );
 }
@@ -174,7 +180,7 @@ fn offsets_that_were_given_up_do_not_count_in_the_next_transaction() {
     assert_eq!(gate.check_offsets(OFFSETS, 7), late);
     assert_eq!(gate.check_offsets(OFFSETS, 8), Ok(()));
     // After an abort, nobody has said yet which connection is the last.
-    gate.on_offsets_aborted(OFFSETS, 12);
+    gate.on_aborted(OFFSETS, 12);
     assert_eq!(gate.check_offsets(OFFSETS, 13), Ok(()));
     assert_eq!(gate.check_offsets(OFFSETS, 10), again);
     assert_eq!(gate.check_offsets(OFFSETS, 12), again);
@@ -199,4 +205,36 @@ fn what_a_leader_remembers_of_offsets_is_bounded() {
     assert_eq!(gate.check_offsets(of(1), 10), Err(ErrorCode::CoordinatorLoadInProgress));
     assert_eq!(gate.check_offsets(of(1), 10), Ok(()));
     assert_eq!(gate.check_offsets(of(1), 11), Ok(()));
+}
+
+#[test]
+fn a_delayed_batch_of_an_aborted_transaction_does_not_join_the_next() {
+    const WRITER: (ProducerId, ProducerEpoch) = (PRODUCER, ProducerEpoch(5));
+    let mut gate = TransactionGate::new(7);
+    assert_eq!(gate.accept_batch(WRITER, 3), Ok(()), "nothing was aborted");
+    gate.on_aborted(WRITER, 12);
+    assert_eq!(gate.accept_batch(WRITER, 10), Err(ErrorCode::NotEnoughReplicas), "delayed");
+    assert_eq!(
+        gate.accept_batch(WRITER, 11),
+        Err(ErrorCode::NotEnoughReplicas),
+        "its client retries"
+    );
+    assert_eq!(gate.accept_batch(WRITER, 11), Ok(()));
+    assert_eq!(gate.accept_batch(WRITER, 11), Ok(()));
+    assert_eq!(gate.accept_batch(WRITER, 10), Err(ErrorCode::TransactionAbortable));
+    gate.on_aborted(WRITER, 12);
+    assert_eq!(gate.accept_batch(WRITER, 13), Ok(()), "younger than the abort");
+    assert_eq!(gate.accept_batch((PRODUCER, ProducerEpoch(6)), 3), Ok(()));
+}
+
+#[test]
+fn the_marker_of_a_later_transaction_does_not_end_one_that_hangs() {
+    let open = in_log(5, true);
+    let mut gate = TransactionGate::new(0);
+    assert_eq!(gate.on_marker(&marker(7, 2, true), open), MarkerFate::Hanging);
+    assert!(gate.is_hanging(PRODUCER));
+    assert_eq!(gate.on_marker(&marker(6, 2, false), open), MarkerFate::Hanging);
+    assert_eq!(gate.on_marker(&marker(5, 2, false), open), MarkerFate::Write);
+    assert!(!gate.is_hanging(PRODUCER));
+    assert_eq!(gate.on_marker(&marker(7, 2, true), in_log(5, false)), MarkerFate::Write);
 }

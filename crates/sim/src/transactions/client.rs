@@ -1,4 +1,4 @@
-//! A producer, as clients are: one transaction after the other, until another producer takes its id.
+//! A producer, as clients are: one transaction after the other, until it is fenced.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +62,6 @@ pub(super) struct Client {
     added: BTreeSet<usize>,
     sequences: Vec<i32>,
     needs_epoch: bool,
-    pub(super) has_old_epoch: bool,
 }
 
 impl Client {
@@ -83,7 +82,6 @@ impl Client {
             added: BTreeSet::new(),
             sequences: vec![0; partitions],
             needs_epoch: false,
-            has_old_epoch: false,
         }
     }
 
@@ -113,6 +111,11 @@ impl Client {
             Step::Aborting => Some(Ask::End(false)),
             Step::Idle | Step::Stopped => None,
         }
+    }
+
+    /// With v1 its abort may then reach a coordinator that knows no such transaction.
+    pub(super) fn has_added_nothing(&self) -> bool {
+        self.protocol == Protocol::V1 && self.added.is_empty()
     }
 
     pub(super) fn sequence(&self, partition: usize) -> i32 {

@@ -33,7 +33,7 @@ pub(super) struct Batch {
     pub(super) producer: Producer,
     pub(super) sequence: i32,
     pub(super) value: Value,
-    /// By which it comes, if it has offsets, and the epoch does not say of which transaction they are.
+    /// By which it comes, if the epoch does not say of which transaction it is.
     pub(super) connection: Option<u64>,
 }
 
@@ -135,25 +135,15 @@ impl Partition {
 
     /// The coordinator has answered; the batch may have come a second time meanwhile.
     pub(super) fn produce_verified(&mut self, batch: Batch, ticket: Ticket, answer: ErrorCode, mutant: Option<Mutant>) -> Answer {
-        let fate = self.gate.on_answer(ticket, answer, self.known(batch.producer.id));
+        let fate = self
+            .gate
+            .on_answer(ticket, batch.producer.epoch, answer, self.known(batch.producer.id));
         if let Some(answer) = self.known_or_refused(batch, mutant) {
             return answer;
         }
         match fate {
             VerifiedFate::Append => self.append_batch(batch),
-            VerifiedFate::AbortThenAppend(epoch) => {
-                let producer = Producer {
-                    id: batch.producer.id,
-                    epoch,
-                };
-                let coordinator_epoch = self.known(producer.id).map_or(0, |known| known.coordinator_epoch);
-                let marker = EndTxnMarker {
-                    committed: false,
-                    coordinator_epoch,
-                };
-                self.append(self.header(producer, NO_SEQUENCE, CONTROL), Some(marker), None);
-                self.append_batch(batch)
-            }
+            VerifiedFate::Hanging => panic!("{batch:?} finds an earlier transaction open"),
             VerifiedFate::Refuse(error) => Answer::No(error),
         }
     }
@@ -181,7 +171,11 @@ impl Partition {
         // Offsets are not numbered.
         let sequence = if self.groups.is_some() { NO_SEQUENCE } else { batch.sequence };
         if let Some(connection) = batch.connection {
-            self.gate.on_offsets(identity(batch.producer), connection);
+            if self.groups.is_some() {
+                self.gate.on_offsets(identity(batch.producer), connection);
+            } else if let Err(error) = self.gate.accept_batch(identity(batch.producer), connection) {
+                return Answer::No(error);
+            }
         }
         self.sequences.insert((batch.producer.id, batch.sequence), self.end());
         self.append(self.header(batch.producer, sequence, 0), None, Some(batch.value));
@@ -190,8 +184,8 @@ impl Partition {
 
     pub(super) fn write_marker(&mut self, marker: Marker, committed: bool, newest_connection: u64, mutant: Option<Mutant>) -> Answer {
         let fate = self.gate.on_marker(&marker, self.known(marker.producer_id));
-        if matches!(fate, MarkerFate::Write | MarkerFate::Done) && self.groups.is_some() && !committed && !marker.has_own_epoch {
-            self.gate.on_offsets_aborted((marker.producer_id, marker.epoch), newest_connection);
+        if matches!(fate, MarkerFate::Write | MarkerFate::Done) && !committed && !marker.has_own_epoch {
+            self.gate.on_aborted((marker.producer_id, marker.epoch), newest_connection);
         }
         match fate {
             MarkerFate::Done if mutant == Some(Mutant::RepeatedMarkerRefused) => return Answer::No(ErrorCode::InvalidTxnState),
@@ -199,6 +193,7 @@ impl Partition {
             MarkerFate::Done => return Answer::After(self.end()),
             MarkerFate::Reconnect => return Answer::No(ErrorCode::RequestTimedOut),
             MarkerFate::Refuse(error) => return Answer::No(error),
+            MarkerFate::Hanging => panic!("{marker:?} finds an earlier transaction open"),
             MarkerFate::Write => {}
         }
         let producer = Producer {

@@ -30,6 +30,8 @@ const EVENTS_MAX: u64 = 500_000;
 const REQUEST_TIMEOUT_MS: i64 = 500;
 /// What is late arrives within this time.
 const LATE_MS_MAX: i64 = 5_000;
+/// Producers of one run, with those that have stopped.
+const CLIENTS_MAX: usize = 30;
 /// Longer than any timeout.
 const REST_MS: i64 = 90_000;
 
@@ -302,7 +304,7 @@ impl World {
             self.clients[client].step = Step::Stopped;
         }
         let id = self.clients[client].id;
-        if self.clients.len() < 30 {
+        if self.clients.len() < CLIENTS_MAX {
             self.start_client(id);
         }
         self.again(self.plan.clients_die_every_ms, Event::ClientDies);
@@ -370,7 +372,7 @@ impl World {
                     producer: client.producer?,
                     sequence: client.sequence(partition),
                     value,
-                    connection: (self.is_offsets(partition) && protocol == Protocol::V1).then_some(connection),
+                    connection: (protocol == Protocol::V1).then_some(connection),
                 };
                 return Some(Event::Produce(Produce {
                     call,
@@ -382,10 +384,6 @@ impl World {
         };
         let asker = Asker::Client(call);
         Some(Event::Coordinate { asker, request })
-    }
-
-    fn is_offsets(&self, partition: usize) -> bool {
-        partition == self.plan.partitions
     }
 
     fn is_awaited(&self, call: Call) -> bool {
@@ -416,6 +414,7 @@ impl World {
         client.attempt += 1;
         client.retries = 0;
         let (transaction, age_ms) = (client.transaction, self.queue.now_ms() - client.begun_ms);
+        let has_timed_out = transaction > 0 && age_ms >= i64::from(self.plan.timeout_ms);
         let mut pause_ms = 0;
         match told {
             Told::Nothing => {}
@@ -429,15 +428,18 @@ impl World {
                 self.checker.on_written(partition, value);
                 pause_ms = if self.random.chance(200) { self.plan.pause_ms_max } else { 0 };
             }
-            Told::Ended(committed) => {
-                // The timeout was quicker than its abort, and the answer of the old protocol cannot say so.
-                client.has_old_epoch = !committed && client.protocol == Protocol::V1 && age_ms >= i64::from(self.plan.timeout_ms);
-                self.checker.on_ended(index, transaction, committed);
-            }
+            Told::Ended(committed) => self.checker.on_ended(index, transaction, committed),
             Told::Lost(error) => demand!(
-                age_ms >= i64::from(self.plan.timeout_ms) || client.has_old_epoch || self.checker.has_successor(index),
+                has_timed_out || self.checker.has_successor(index),
                 "{index} is told {error} after {age_ms} ms, and nobody has taken its place"
             ),
+            // As on Kafka, the application has to make a new producer.
+            Told::Fatal(error) if has_timed_out || error == ErrorCode::InvalidTxnState && client.has_added_nothing() => {
+                let id = client.id;
+                if !self.checker.has_successor(index) && self.clients.len() < CLIENTS_MAX {
+                    self.start_client(id);
+                }
+            }
             Told::Fatal(error) => self.checker.on_fatal(index, error)?,
             Told::Again => pause_ms = 100,
         }
@@ -548,6 +550,7 @@ impl World {
                     let asker = Asker::Nobody;
                     self.queue.after(5, Event::Coordinate { asker, request });
                 }
+                Effect::Do(TxnAction::ReportEviction(_)) => unreachable!("there are few ids"),
                 Effect::Do(TxnAction::WriteMarkers {
                     id,
                     producer,

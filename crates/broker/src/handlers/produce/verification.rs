@@ -3,16 +3,19 @@
 use std::mem;
 
 use dohle_coordinator::Producer;
-use dohle_coordinator::txn::TopicPartition;
+use dohle_coordinator::differences::Difference;
+use dohle_coordinator::txn::{ABORTED_EARLY, TopicPartition};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
-use dohle_protocol::messages::produce::{PartitionProduceData, PartitionProduceResponse, TopicProduceResponse};
+use dohle_protocol::messages::produce::{PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceResponse};
 use uuid::Uuid;
 
 use super::Produce;
 use crate::coordinator::transaction_questions::TransactionQuestion;
 use crate::replica::cell::Question;
+use crate::request_context::RequestContext;
+use crate::state::BrokerState;
 
 /// From this version on clients of the second protocol do not name their partitions before they write to them.
 const SECOND_PROTOCOL_FROM: i16 = 12;
@@ -57,23 +60,21 @@ impl RequestTransaction {
         Ok(())
     }
 
-    /// The code in which the client is told that it cannot write. Those of the first protocol take INVALID_PRODUCER_EPOCH for the end of their producer,
-    /// which only another producer with the same id is. Apache's client of the second one aborts after it, and Kafka Streams
-    /// starts its tasks anew, which it does not after TRANSACTION_ABORTABLE.
+    /// The code in which a client of this version is told that it cannot write.
     pub(super) fn told(&self, error: ErrorCode) -> ErrorCode {
         match error {
-            _ if !self.has_id => error,
             ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
-            ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionAbortable if self.api_version >= SECOND_PROTOCOL_FROM => {
-                ErrorCode::InvalidProducerEpoch
-            }
-            ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionAbortable if self.api_version >= ABORTABLE_FROM => {
-                ErrorCode::TransactionAbortable
-            }
-            ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionAbortable => ErrorCode::InvalidTxnState,
+            ErrorCode::TransactionAbortable if self.api_version < ABORTABLE_FROM => ErrorCode::InvalidTxnState,
             _ => error,
         }
     }
+}
+
+/// The connection by which the partition recognizes a delayed batch of the first protocol.
+pub(super) fn fenced_connection(broker: &BrokerState, ctx: &RequestContext, request: &ProduceRequest) -> Option<u64> {
+    let is_of_first_protocol = request.transactional_id.is_some() && ctx.api_version < SECOND_PROTOCOL_FROM;
+    let is_fenced = is_of_first_protocol && broker.settings.load().differences.has(Difference::ConnectionFencing);
+    is_fenced.then_some(ctx.connection.number)
 }
 
 impl Produce<'_> {
@@ -100,6 +101,40 @@ impl Produce<'_> {
             };
             let topic = self.find(&name, id);
             *partitions[place] = self.append_partition(topic.as_deref().map_err(|error| *error), (&name, id), partition, place);
+        }
+    }
+
+    /// A partition cannot tell an early abort from a timeout or a takeover, and its error would end the producer. The coordinator can.
+    pub(super) async fn explain_early_abort(&self, ctx: &RequestContext, id: &str, responses: &mut [TopicProduceResponse]) {
+        let is_stale = |partition: &PartitionProduceResponse| partition.error_code == ErrorCode::InvalidProducerEpoch.code();
+        let stale = responses.iter().find_map(|topic| {
+            let partition = topic.partition_responses.iter().find(|partition| is_stale(partition))?;
+            Some(TopicPartition {
+                topic: topic.name.clone(),
+                partition: partition.index,
+            })
+        });
+        let (Some(stale), Some((producer_id, epoch)), Some(software)) =
+            (stale, self.transaction.producer, ctx.connection.client.software())
+        else {
+            return;
+        };
+        if !software.recovers_from_early_abort() || !software.is_aborted_early(self.broker.settings.load().differences) {
+            return;
+        }
+        let question = TransactionQuestion {
+            transactional_id: id.to_owned(),
+            producer: Producer { id: producer_id, epoch },
+            partitions: [stale].into_iter().collect(),
+            adds: false,
+        };
+        let answers = self.broker.transaction_questions.ask(question).await;
+        if answers.values().any(|answer| *answer == ABORTED_EARLY) {
+            let partitions = responses.iter_mut().flat_map(|topic| &mut topic.partition_responses);
+            for partition in partitions.filter(|partition| is_stale(partition)) {
+                partition.error_code = ABORTED_EARLY.code();
+                partition.error_message = Some("the transaction was aborted while its producer was disconnected".to_owned());
+            }
         }
     }
 
@@ -145,15 +180,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_another_producer_ends_one() {
-        use ErrorCode::{InvalidProducerEpoch, InvalidTxnState, OutOfOrderSequenceNumber, ProducerFenced, TransactionAbortable};
+    fn a_stale_epoch_has_the_same_error_in_every_version() {
+        use ErrorCode::{InvalidProducerEpoch, InvalidTxnState, ProducerFenced, TransactionAbortable};
         let told = |api_version, error| RequestTransaction::new(true, api_version).told(error);
-        for (api_version, lost) in [(10, InvalidTxnState), (11, TransactionAbortable), (12, InvalidProducerEpoch)] {
+        for (api_version, not_added) in [(10, InvalidTxnState), (11, TransactionAbortable), (12, TransactionAbortable)] {
             assert_eq!(told(api_version, ProducerFenced), InvalidProducerEpoch);
-            assert_eq!(told(api_version, TransactionAbortable), lost);
-            assert_eq!(told(api_version, InvalidProducerEpoch), lost);
-            assert_eq!(told(api_version, OutOfOrderSequenceNumber), OutOfOrderSequenceNumber);
+            assert_eq!(told(api_version, InvalidProducerEpoch), InvalidProducerEpoch);
+            assert_eq!(told(api_version, TransactionAbortable), not_added);
         }
-        assert_eq!(RequestTransaction::new(false, 9).told(InvalidProducerEpoch), InvalidProducerEpoch);
     }
 }

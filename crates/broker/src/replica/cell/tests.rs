@@ -73,6 +73,7 @@ fn append(cell: &Arc<Cell>, now: Instant) -> Result<Offset, ProduceError> {
         turned_away: None,
         patience_ms: 0,
         verified: None,
+        connection: None,
         ends_transaction: false,
         now_ms: 1,
         now,

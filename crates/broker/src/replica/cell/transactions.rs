@@ -129,6 +129,7 @@ impl Cell {
         }
         let known = in_log(producers, marker.producer_id);
         let written = match replica.gate.on_marker(marker, known) {
+            MarkerFate::Hanging => return Err(self.report_hanging().into()),
             MarkerFate::Write => {
                 let end_marker = EndTxnMarker {
                     committed: *committed,
@@ -141,6 +142,10 @@ impl Cell {
             MarkerFate::Reconnect => return Err(MarkerError::Reconnect),
             MarkerFate::Refuse(error) => return Err(error.into()),
         };
+        if !committed && !marker.has_own_epoch {
+            let producer = (marker.producer_id, marker.epoch);
+            replica.gate.on_aborted(producer, self.services.connections.newest());
+        }
         // One that came before may have been appended a moment ago.
         let end = replica.log.log_end_offset();
         if !replica.role.is_acknowledged(Acks::All, end) {
@@ -157,7 +162,6 @@ impl Cell {
         batch: &BatchHeader,
         records: &mut Bytes,
         context: &ProduceContext,
-        effects: &mut Vec<Effect>,
     ) -> Result<(), ProduceError> {
         // It may have come a second time while the coordinator was asked.
         let is_new = matches!(
@@ -166,18 +170,15 @@ impl Cell {
         );
         if is_new && batch.has_producer_id() {
             let producer = (batch.producer_id, batch.producer_epoch);
-            self.enter(replica, producer, context.verified, records, effects)?;
+            self.enter(replica, producer, context.verified, records)?;
+            if let Some(connection) = context.connection {
+                replica.gate.accept_batch(producer, connection)?;
+            }
         }
         Ok(())
     }
 
-    /// A transaction with offsets of groups, which are kept here, was aborted.
-    pub(crate) fn note_aborted_offsets(&self, producer: (ProducerId, ProducerEpoch)) {
-        let newest_connection = self.services.connections.newest();
-        self.lock().gate.on_offsets_aborted(producer, newest_connection);
-    }
-
-    /// Lets a coordinator that keeps its records here write for a producer. Returns where the log ends then, if an older transaction had to be aborted first.
+    /// Lets a coordinator that keeps its records here write for a producer.
     pub(crate) fn enter_transaction(
         self: &Arc<Cell>,
         leader_epoch: LeaderEpoch,
@@ -186,39 +187,33 @@ impl Cell {
             connection,
             verified,
         }: Committer,
-    ) -> Result<Option<Offset>, ProduceError> {
-        let mut effects = Vec::new();
-        let entered = {
-            let mut replica = self.lock();
-            replica.role.leader(leader_epoch)?;
-            if let Some(connection) = connection {
-                replica.gate.check_offsets(producer, connection)?;
-            }
-            let entered = self.enter(&mut replica, producer, verified, &mut Bytes::new(), &mut effects);
-            if let (Some(connection), Ok(_)) = (connection, &entered) {
-                replica.gate.on_offsets(producer, connection);
-            }
-            entered
-        };
-        self.carry_out(effects);
-        entered
+    ) -> Result<(), ProduceError> {
+        let mut replica = self.lock();
+        replica.role.leader(leader_epoch)?;
+        if let Some(connection) = connection {
+            replica.gate.check_offsets(producer, connection)?;
+        }
+        self.enter(&mut replica, producer, verified, &mut Bytes::new())?;
+        if let Some(connection) = connection {
+            replica.gate.on_offsets(producer, connection);
+        }
+        Ok(())
     }
 
     /// A producer may write here if its transaction is open here, or if the coordinator has said that it is to be. Else the coordinator has to be asked, and
-    /// the records wait with the question. Returns where the log ends if another transaction, which the coordinator does not know, had to be aborted first.
+    /// the records wait with the question.
     fn enter(
         self: &Arc<Cell>,
         replica: &mut Replica,
         (producer_id, epoch): (ProducerId, ProducerEpoch),
         verified: Option<Verified>,
         records: &mut Bytes,
-        effects: &mut Vec<Effect>,
-    ) -> Result<Option<Offset>, ProduceError> {
+    ) -> Result<(), ProduceError> {
         let known = in_log(replica.log.producers(), producer_id);
         let leader_epoch = replica.role.leader_epoch();
         let fate = match verified {
             Some(verified) if verified.leader_epoch != leader_epoch => VerifiedFate::Refuse(ErrorCode::NotLeaderOrFollower),
-            Some(verified) => replica.gate.on_answer(verified.ticket, verified.answer, known),
+            Some(verified) => replica.gate.on_answer(verified.ticket, epoch, verified.answer, known),
             None => match replica.gate.on_batch(producer_id, epoch, known) {
                 BatchFate::Append => VerifiedFate::Append,
                 BatchFate::Refuse(error) => VerifiedFate::Refuse(error),
@@ -233,17 +228,16 @@ impl Cell {
             },
         };
         match fate {
-            VerifiedFate::Append => Ok(None),
+            VerifiedFate::Append => Ok(()),
             VerifiedFate::Refuse(error) => Err(error.into()),
-            VerifiedFate::AbortThenAppend(open_epoch) => {
-                let marker = EndTxnMarker {
-                    committed: false,
-                    coordinator_epoch: known.map_or(0, |known| known.coordinator_epoch),
-                };
-                let info = self.append_marker(replica, producer_id, open_epoch, marker, effects)?;
-                Ok(Some(info.last_offset + 1))
-            }
+            VerifiedFate::Hanging => Err(self.report_hanging().into()),
         }
+    }
+
+    /// Has a hanging transaction repaired now. Returns an error that producers and coordinators retry.
+    fn report_hanging(self: &Arc<Cell>) -> ErrorCode {
+        self.services.long_transactions.add(Arc::downgrade(self));
+        ErrorCode::NotEnoughReplicas
     }
 
     fn append_marker(
@@ -286,7 +280,7 @@ impl Cell {
         }
     }
 
-    /// The transactions that have been open for long, the oldest first, if this broker leads.
+    /// The transactions that have been open for long or are known to hang, the oldest first, if this broker leads.
     pub(crate) fn long_transactions(&self, now_ms: i64) -> Vec<OpenTxn> {
         let long_ms = i64::try_from(self.services.long_transaction.as_millis()).unwrap_or(i64::MAX);
         let replica = self.lock();
@@ -294,7 +288,8 @@ impl Cell {
             return Vec::new();
         }
         let open = replica.log.producers().open_transactions();
-        open.filter(|open| now_ms - open.since_ms >= long_ms).collect()
+        open.filter(|open| now_ms - open.since_ms >= long_ms || replica.gate.is_hanging(open.producer_id))
+            .collect()
     }
 
     /// Milliseconds that the oldest open transaction has been open, if there is one and this broker leads.

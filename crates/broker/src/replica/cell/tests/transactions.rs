@@ -113,13 +113,17 @@ fn a_batch_that_comes_twice_while_the_coordinator_is_asked_is_written_once() {
 }
 
 #[test]
-fn a_transaction_that_its_coordinator_has_forgotten_is_aborted_before_the_next() {
+fn the_next_transaction_waits_until_one_that_hangs_is_settled() {
     let cell = leading_cell(FlushPolicy::Os);
     answer(&cell, ask(&cell, 0), ErrorCode::None).unwrap();
+    assert_eq!(cell.long_transactions(0), []);
+    assert_eq!(answer(&cell, ask(&cell, 1), ErrorCode::None), Err(ErrorCode::NotEnoughReplicas));
+    assert_eq!(cell.long_transactions(0).len(), 1);
+    end(&cell, 0, false, true);
     assert_eq!(answer(&cell, ask(&cell, 1), ErrorCode::None), Ok(Offset(2)));
     assert_eq!(ends(&cell), (3, 2));
     let view = cell.view(LeaderEpoch::NONE).unwrap();
-    assert_eq!(view.log.aborted_transactions(Offset(0), Offset(3)).len(), 1);
+    assert!(view.log.aborted_transactions(Offset(0), Offset(3)).is_empty());
 }
 
 #[test]

@@ -90,6 +90,7 @@ fn append(cell: &Arc<Cell>, count: usize) {
             turned_away: None,
             patience_ms: 0,
             verified: None,
+            connection: None,
             ends_transaction: false,
             now_ms: clock::now_ms(),
             now: Instant::now(),

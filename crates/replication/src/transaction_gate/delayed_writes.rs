@@ -1,8 +1,8 @@
-//! Offsets of transactions that come too late.
+//! Recognizes delayed writes of transaction protocol v1 by their connection.
 //!
-//! With the first protocol, offsets that a producer commits in a transaction have no number, and the epoch is that of the next transaction, too. So what the
-//! producer has given up looks like a part of the next one. On one connection the order holds: what is late comes by an older one than what was taken
-//! since. If nothing was, because the transaction was aborted or another broker led, the producer has to ask twice, which a late request does not.
+//! With v1 the next transaction has the same epoch, so offsets or a batch that the producer has given up look like a part of it. On one connection the
+//! order holds: a delayed request comes on an older one than what was accepted since. If nothing was, because the transaction was aborted or another
+//! broker led, the producer has to send it twice, which nobody does for a delayed request.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use dohle_protocol::id::{ProducerEpoch, ProducerId};
 
 use crate::limits;
 
-/// Of the leader of a partition in which groups keep their offsets.
+/// Of the leader of one partition.
 #[derive(Debug)]
-pub(super) struct LateOffsets {
+pub(super) struct DelayedWrites {
     /// Of producers that are not remembered: what comes by connections up to this one may be late.
     doubtful_to: u64,
-    producers: BTreeMap<(ProducerId, ProducerEpoch), LastOffsets>,
+    producers: BTreeMap<(ProducerId, ProducerEpoch), LastWrite>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct LastOffsets {
-    /// The connection of those that were taken last.
+struct LastWrite {
+    /// The connection of the write that was accepted last.
     connection: u64,
     /// What comes by connections up to this one may be late.
     doubtful_to: u64,
@@ -29,9 +29,9 @@ struct LastOffsets {
     knocked: u64,
 }
 
-impl LateOffsets {
-    pub(super) fn new(newest_connection: u64) -> LateOffsets {
-        LateOffsets {
+impl DelayedWrites {
+    pub(super) fn new(newest_connection: u64) -> DelayedWrites {
+        DelayedWrites {
             doubtful_to: newest_connection,
             producers: BTreeMap::new(),
         }
@@ -51,11 +51,15 @@ impl LateOffsets {
         Err(ErrorCode::CoordinatorLoadInProgress)
     }
 
+    pub(super) fn remembers(&self, producer: (ProducerId, ProducerEpoch)) -> bool {
+        self.producers.contains_key(&producer)
+    }
+
     pub(super) fn on_taken(&mut self, producer: (ProducerId, ProducerEpoch), connection: u64) {
         let (id, epoch) = producer;
-        let last = LastOffsets {
+        let last = LastWrite {
             connection,
-            ..LastOffsets::default()
+            ..LastWrite::default()
         };
         if self.producers.get(&producer) == Some(&last) {
             return;
@@ -68,9 +72,9 @@ impl LateOffsets {
         self.remember(producer, last);
     }
 
-    /// Its transaction was aborted: offsets of it may be on their way, on connections up to the newest one.
+    /// Its transaction was aborted: writes of it may be on their way, on connections up to the newest one.
     pub(super) fn on_abort(&mut self, producer: (ProducerId, ProducerEpoch), newest_connection: u64) {
-        let last = LastOffsets {
+        let last = LastWrite {
             doubtful_to: newest_connection,
             knocked: 0,
             ..self.last(producer)
@@ -78,14 +82,14 @@ impl LateOffsets {
         self.remember(producer, last);
     }
 
-    fn last(&self, producer: (ProducerId, ProducerEpoch)) -> LastOffsets {
-        self.producers.get(&producer).copied().unwrap_or(LastOffsets {
+    fn last(&self, producer: (ProducerId, ProducerEpoch)) -> LastWrite {
+        self.producers.get(&producer).copied().unwrap_or(LastWrite {
             doubtful_to: self.doubtful_to,
-            ..LastOffsets::default()
+            ..LastWrite::default()
         })
     }
 
-    fn remember(&mut self, producer: (ProducerId, ProducerEpoch), last: LastOffsets) {
+    fn remember(&mut self, producer: (ProducerId, ProducerEpoch), last: LastWrite) {
         if self.producers.len() >= limits::MARKED_PRODUCERS_MAX && !self.producers.contains_key(&producer) {
             // Nothing is remembered, so everybody has to ask twice.
             let newest = self.producers.values().map(|last| last.connection.max(last.doubtful_to)).max();

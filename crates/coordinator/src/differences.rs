@@ -1,0 +1,153 @@
+//! Every intended difference from Apache Kafka's responses, each with its reason, its test and its switch.
+//!
+//! Applications decide by the exact error code whether they go on, so a difference that is not in [`ROWS`] is a bug. `docs/differences.md` is
+//! generated from this table.
+
+mod client_software;
+
+pub use client_software::{ClientSoftware, Reconnects};
+
+/// What code asks [`Differences::has`] for. The variants are in the order of [`ROWS`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Difference {
+    ConnectionFencing,
+    EarlyAbort,
+    EarlyAbortJava,
+    LibrdkafkaAbort,
+    StaleInit,
+}
+
+/// One difference, as the manual describes it.
+#[derive(Debug, Clone, Copy)]
+pub struct Row {
+    pub difference: Difference,
+    /// Its name in `kafka.differences.enable` and `kafka.differences.disable`.
+    pub name: &'static str,
+    pub is_default: bool,
+    pub kafka: &'static str,
+    pub dohle: &'static str,
+    pub reason: &'static str,
+    /// File and name of a test with a real client.
+    pub test: (&'static str, &'static str),
+}
+
+const CUT_OFF: &str = "tests/clients/test_transactions_cut_off.py";
+
+pub const ROWS: &[Row] = &[
+    Row {
+        difference: Difference::ConnectionFencing,
+        name: "connection-fencing",
+        is_default: true,
+        kafka: "A delayed request of transaction protocol v1 is taken as part of the producer's next transaction.",
+        dohle: "A request that may be delayed, judging by its connection, has to be sent again: see [delayed requests](transactions.md#delayed-requests).",
+        reason: "A delayed EndTxn ends the wrong transaction, and a delayed Produce commits an aborted record.",
+        test: (CUT_OFF, "test_a_delayed_commit_does_not_end_the_next_transaction"),
+    },
+    Row {
+        difference: Difference::EarlyAbort,
+        name: "early-abort",
+        is_default: true,
+        kafka: "The transaction of a dead producer stays open until its timeout.",
+        dohle: "It is aborted 10 to 15 s after the producer has lost its connections, if that is librdkafka, kafka-python 3 or `dohle-client`: see \
+                [dead clients](transactions.md#dead-clients).",
+        reason: "Consumers with `read_committed` wait for it, and these clients cannot resume a transaction in another process.",
+        test: (CUT_OFF, "test_who_is_gone_loses_its_transaction_and_who_comes_back_does_not"),
+    },
+    Row {
+        difference: Difference::EarlyAbortJava,
+        name: "early-abort-java",
+        is_default: false,
+        kafka: "The transaction of a dead Java producer stays open until its timeout.",
+        dohle: "It is aborted as with `early-abort`. **Flink, Hazelcast and SeaTunnel then lose checkpointed records**: they commit the transaction of a \
+                dead process from a new one.",
+        reason: "Consumers go on sooner in a cluster that none of these applications writes to.",
+        test: (CUT_OFF, "test_who_is_gone_loses_its_transaction_and_who_comes_back_does_not"),
+    },
+    Row {
+        difference: Difference::LibrdkafkaAbort,
+        name: "librdkafka-abort",
+        is_default: true,
+        kafka: "A successful abort gets no error.",
+        dohle: "librdkafka 2 and later gets UNKNOWN_PRODUCER_ID. It asks for a new epoch, and reports success to its program.",
+        reason: "After an abort librdkafka reuses the sequence numbers of batches that may have been written. The next batch would be dropped as a \
+                 duplicate.",
+        test: (
+            CUT_OFF,
+            "test_librdkafka_goes_on_after_an_abort_that_drops_a_batch_which_was_written",
+        ),
+    },
+    Row {
+        difference: Difference::StaleInit,
+        name: "stale-init",
+        is_default: true,
+        kafka: "InitProducerId with a fenced epoch aborts the open transaction, and then gets PRODUCER_FENCED.",
+        dohle: "It gets PRODUCER_FENCED, and the transaction stays open.",
+        reason: "A replaced producer that recovers from an error would fence its successor.",
+        test: (
+            "tests/clients/test_transactions.py",
+            "test_a_replaced_producer_does_not_fence_its_successor",
+        ),
+    },
+];
+
+/// In `kafka.differences.disable`: start from Kafka's behaviour instead of the defaults.
+const ALL: &str = "all";
+
+const NAMES_AND_ALL: [&str; ROWS.len() + 1] = {
+    let mut names = [ALL; ROWS.len() + 1];
+    let mut index = 0;
+    while index < ROWS.len() {
+        assert!(ROWS[index].difference as usize == index && index < u32::BITS as usize);
+        names[index] = ROWS[index].name;
+        index += 1;
+    }
+    names
+};
+
+/// What `kafka.differences.enable` takes.
+pub const ENABLE_NAMES: &[&str] = NAMES_AND_ALL.split_at(ROWS.len()).0;
+/// What `kafka.differences.disable` takes.
+pub const DISABLE_NAMES: &[&str] = &NAMES_AND_ALL;
+
+/// The differences that are switched on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Differences(u32);
+
+impl Default for Differences {
+    fn default() -> Differences {
+        Differences::configured(&[], &[])
+    }
+}
+
+impl Differences {
+    /// Kafka's behaviour.
+    pub const NONE: Differences = Differences(0);
+
+    /// From the values of the two settings. A name that is in both is disabled.
+    pub fn configured(enable: &[String], disable: &[String]) -> Differences {
+        let has = |names: &[String], name: &str| names.iter().any(|given| given == name);
+        let is_on = |row: &&Row| (row.is_default && !has(disable, ALL) || has(enable, row.name)) && !has(disable, row.name);
+        ROWS.iter()
+            .filter(is_on)
+            .fold(Differences::NONE, |all, row| all.with(row.difference))
+    }
+
+    pub fn has(self, difference: Difference) -> bool {
+        self.0 & (1 << difference as u32) != 0
+    }
+
+    pub fn with(self, difference: Difference) -> Differences {
+        Differences(self.0 | (1 << difference as u32))
+    }
+
+    pub fn without(self, difference: Difference) -> Differences {
+        Differences(self.0 & !(1 << difference as u32))
+    }
+
+    /// Behind a proxy whose connections clients share, a connection says nothing about a client.
+    pub fn with_shared_connections(self) -> Differences {
+        self.without(Difference::ConnectionFencing)
+            .without(Difference::EarlyAbort)
+            .without(Difference::EarlyAbortJava)
+    }
+}

@@ -1,0 +1,117 @@
+//! Which differences apply to a client, by the software name and version in its ApiVersions request (KIP-511).
+
+use super::{Difference, Differences};
+
+/// Where a transactional producer connects as soon as it has lost the connection to its coordinator, even if it has nothing to send.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reconnects {
+    /// It requests metadata: on a connection that it has, or else on a new one to any broker.
+    ToAnyBroker,
+    ToCoordinator,
+}
+
+/// Software that is never without a connection for long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientSoftware {
+    Java,
+    /// From 3.0 on.
+    KafkaPython,
+    /// `major` is 0 if the version is not known.
+    Librdkafka {
+        major: u32,
+    },
+    Dohle,
+}
+
+impl ClientSoftware {
+    /// `None` for software that may live without a connection: franz-go connects when it has something to send, and aiokafka tries only once.
+    pub fn named(name: &str, version: &str) -> Option<ClientSoftware> {
+        match name {
+            "apache-kafka-java" => Some(ClientSoftware::Java),
+            "kafka-python" if major(version) >= 3 => Some(ClientSoftware::KafkaPython),
+            "dohle-transactional-producer" => Some(ClientSoftware::Dohle),
+            _ => version_of_librdkafka(name, version).map(|version| ClientSoftware::Librdkafka { major: major(version) }),
+        }
+    }
+
+    pub fn reconnects(self) -> Reconnects {
+        match self {
+            ClientSoftware::Java | ClientSoftware::KafkaPython => Reconnects::ToAnyBroker,
+            ClientSoftware::Librdkafka { .. } | ClientSoftware::Dohle => Reconnects::ToCoordinator,
+        }
+    }
+
+    /// Whether its transaction is aborted when it has no connection left.
+    pub fn is_aborted_early(self, differences: Differences) -> bool {
+        differences.has(match self {
+            ClientSoftware::Java => Difference::EarlyAbortJava,
+            _ => Difference::EarlyAbort,
+        })
+    }
+
+    /// Whether it is offered a new epoch if it comes back after an early abort. Java gets the responses of a timeout, which Kafka Streams depends on.
+    pub fn recovers_from_early_abort(self) -> bool {
+        self != ClientSoftware::Java
+    }
+
+    /// Whether its successful abort gets UNKNOWN_PRODUCER_ID: with protocol v1 only an error makes it ask for a new epoch.
+    pub fn needs_epoch_after_abort(self, differences: Differences) -> bool {
+        differences.has(Difference::LibrdkafkaAbort) && matches!(self, ClientSoftware::Librdkafka { major: 2.. })
+    }
+}
+
+/// Some of what is built on librdkafka gives the library's version as its own, and some puts it behind its own.
+fn version_of_librdkafka<'a>(name: &str, version: &'a str) -> Option<&'a str> {
+    match name {
+        "librdkafka" | "confluent-kafka-go" | "confluent-kafka-dotnet" => Some(version),
+        _ => version.rsplit_once("rdkafka").map(|(_, library)| library.trim_start_matches('-')),
+    }
+}
+
+fn major(version: &str) -> u32 {
+    version.split_once('.').and_then(|(major, _)| major.parse().ok()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClientSoftware::{Dohle, Java, KafkaPython, Librdkafka};
+    use super::*;
+
+    #[test]
+    fn software_is_known_by_its_name_and_version() {
+        for (name, version, expected) in [
+            ("apache-kafka-java", "4.0.0", Some(Java)),
+            ("kafka-python", "3.0.12", Some(KafkaPython)),
+            ("kafka-python", "2.2.15", None),
+            ("librdkafka", "1.9.2", Some(Librdkafka { major: 1 })),
+            ("librdkafka", "", Some(Librdkafka { major: 0 })),
+            ("confluent-kafka-go", "2.3.0", Some(Librdkafka { major: 2 })),
+            ("confluent-kafka-python", "2.16.1-rdkafka-2.16.0", Some(Librdkafka { major: 2 })),
+            (
+                "confluent-kafka-javascript",
+                "1.4.0-librdkafka-2.11.0",
+                Some(Librdkafka { major: 2 }),
+            ),
+            ("dohle-transactional-producer", "0.1.0", Some(Dohle)),
+            ("dohle", "0.1.0", None),
+            ("kgo", "1.19.0", None),
+            ("", "", None),
+        ] {
+            assert_eq!(ClientSoftware::named(name, version), expected, "{name} {version}");
+        }
+    }
+
+    #[test]
+    fn java_is_aborted_early_only_on_request() {
+        let default = Differences::default();
+        assert!(!Java.is_aborted_early(default) && Java.is_aborted_early(default.with(Difference::EarlyAbortJava)));
+        assert!(Dohle.is_aborted_early(default) && !Dohle.is_aborted_early(Differences::NONE));
+    }
+
+    #[test]
+    fn only_librdkafka_2_is_made_to_ask_for_an_epoch() {
+        let needs = [Java, Librdkafka { major: 1 }, Librdkafka { major: 2 }].map(|it| it.needs_epoch_after_abort(Differences::default()));
+        assert_eq!(needs, [false, false, true]);
+        assert!(!Librdkafka { major: 2 }.needs_epoch_after_abort(Differences::NONE));
+    }
+}

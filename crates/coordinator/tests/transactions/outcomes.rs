@@ -1,0 +1,79 @@
+//! What a coordinator says about a transaction that is still open in a partition.
+
+use dohle_coordinator::Producer;
+use dohle_coordinator::txn::{Knowledge, Markers, OpenTransaction, OutcomeSearch, Partitions, Protocol, TxnRequest, TxnResponse};
+use dohle_protocol::transaction_records::TransactionRecord;
+
+use crate::world::{ID, World, init, partition, producer};
+
+fn open(producer: Producer, index: i32) -> OpenTransaction {
+    OpenTransaction {
+        producer,
+        partition: partition("t", index),
+    }
+}
+
+fn knowledge(world: &mut World, open: OpenTransaction) -> Knowledge {
+    match world.call(TxnRequest::LookUp(vec![open])) {
+        TxnResponse::LookUp(known) => known[0],
+        other => panic!("{other:?}"),
+    }
+}
+
+fn is_committed(log: &[TransactionRecord], open: OpenTransaction) -> bool {
+    let mut search = OutcomeSearch::new(open);
+    log.iter()
+        .flat_map(|record| &record.value)
+        .for_each(|value| search.on_record(value));
+    search.is_committed()
+}
+
+/// One whole transaction in one partition. Returns the producer of the next one.
+fn transact(world: &mut World, producer: Producer, index: i32, committed: bool, protocol: Protocol) -> Producer {
+    let partitions = Partitions::from_iter([partition("t", index)]);
+    world.call(TxnRequest::AddPartitions {
+        id: ID.into(),
+        producer,
+        partitions,
+        protocol,
+        connection: 0,
+    });
+    assert_eq!(knowledge(world, open(producer, index)), Knowledge::InProgress);
+    let next = world.end(producer, committed, protocol).unwrap();
+    assert_eq!(knowledge(world, open(producer, index)), Knowledge::InProgress);
+    world.report_markers(Markers::Written);
+    world.pass(1_000);
+    next
+}
+
+#[test]
+fn a_commit_is_found_after_the_id_has_moved_on() {
+    for protocol in [Protocol::V1, Protocol::V2] {
+        let mut world = World::new();
+        let first = world.init(None).unwrap();
+        let second = transact(&mut world, first, 0, true, protocol);
+        assert!(is_committed(&world.log[world.log.len() - 1..], open(first, 0)), "compacted");
+        let third = transact(&mut world, second, 1, false, protocol);
+        transact(&mut world, third, 2, true, protocol);
+        let successor = world.init(None).unwrap();
+        world.add(successor, protocol);
+        assert_eq!(knowledge(&mut world, open(first, 0)), Knowledge::Finished);
+        assert_eq!(knowledge(&mut world, open(producer(5, 0), 0)), Knowledge::Unknown);
+        assert!(is_committed(&world.log, open(first, 0)), "{protocol:?}");
+        assert!(!is_committed(&world.log, open(second, 1)), "aborted");
+        assert!(!is_committed(&world.log, open(first, 3)), "never added");
+        assert!(!is_committed(&world.log, open(successor, 0)), "open");
+    }
+}
+
+#[test]
+fn a_transaction_that_the_coordinator_aborts_waits_for_its_marker() {
+    let mut world = World::new();
+    let first = world.init(None).unwrap();
+    transact(&mut world, first, 0, true, Protocol::V1);
+    world.add(first, Protocol::V1);
+    world.ask(init(None));
+    assert_eq!(knowledge(&mut world, open(first, 0)), Knowledge::InProgress);
+    world.report_markers(Markers::Written);
+    assert!(!is_committed(&world.log, open(first, 0)));
+}
