@@ -28,11 +28,11 @@ class Program:
         self.folder, self.command, self._environment = folder, command, environment
         self.process = None
 
-    def start(self):
+    def start(self, stdin=subprocess.DEVNULL):
         self.folder.mkdir(parents=True, exist_ok=True)
         with open(self.folder / "log", "ab") as log:
             self.process = subprocess.Popen(
-                list(map(str, self.command)), cwd=self.folder, env=self._environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                list(map(str, self.command)), cwd=self.folder, env=self._environment, stdin=stdin, stdout=log, stderr=log
             )
         return self
 

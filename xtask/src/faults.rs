@@ -2,7 +2,8 @@
 //! that know what was acknowledged. docs/reliability.md says what is done and what was found.
 
 use crate::process::{self, cargo};
-use crate::test::{TESTS_TIME_MAX, ci_cargo, pytest_on, release_binary};
+use crate::setup;
+use crate::test::{TESTS_TIME_MAX, ci_binary, ci_cargo, pytest_on, release_binary};
 use anyhow::Result;
 use std::path::Path;
 use std::time::Duration;
@@ -25,6 +26,7 @@ const CLIENTS_ON_THREE_NODES: &[&str] = &[
 
 /// On the binary that users run.
 pub(crate) fn run(long: bool) -> Result<()> {
+    setup::run()?;
     let binary = release_binary()?;
     if long {
         let kills = ["tests/cluster/test_leader_kills.py", "-s", "--kills", KILLS_LONG];
@@ -47,8 +49,17 @@ pub(crate) fn run(long: bool) -> Result<()> {
     ]))?;
     pytest_on(1, TIME_MAX, &binary, &["tests/keeper", "-m", "long"])?;
     pytest_on(1, TIME_MAX, &binary, &["tests/clients", "-m", "long"])?;
+    pytest_on(1, TIME_MAX, &binary, &["tests/applications"])?;
     simulate()?;
     pytest_on(3, TIME_MAX, &binary, CLIENTS_ON_THREE_NODES)
+}
+
+/// `cargo xtask applications`: all tests of docs/applications.md, without the rest of the long suite. `options` are pytest's.
+pub(crate) fn applications(options: &[String]) -> Result<()> {
+    setup::run()?;
+    let mut arguments = vec!["tests/applications"];
+    arguments.extend(options.iter().map(String::as_str));
+    pytest_on(1, TIME_MAX, &ci_binary()?, &arguments)
 }
 
 /// In the profile of the tests, which keeps the assertions of the code.

@@ -25,7 +25,7 @@ usage: cargo xtask NAME
   verify            tidy, rustfmt --check, clippy, commit subjects; writes nothing
   fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/ and the OpenAPI document
   setup             install what the tests need (Debian, PyPI, Maven Central); `test` does it by itself
-  test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, console, packages, powercut, faults, fuzzbuild, fuzz, instructions, lints
+  test [--only X]   everything CI runs; X is a list of: setup, style, build, rust, clients, clusters, keeper, agent, console, applications, packages, powercut, faults, fuzzbuild, fuzz, instructions, lints
   package [--profile NAME | --binary FILE] [--out DIR]
                     a static binary, a Debian package, an archive and a container file, in target/packages
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
@@ -33,6 +33,8 @@ usage: cargo xtask NAME
                     measure speed and memory and rewrite docs/benchmarks.md; with --quick (minutes) or --only (p7_, rest, ...)
                     the page goes to target/bench; FILE gets all raw values
   instructions      count the instructions of the steps that every byte takes, against thresholds
+  applications [-k WORD]
+                    Flink, Kafka Streams, Connect, MirrorMaker 2 and Debezium against a node; takes the options of pytest
   faults [--long]   power cuts, crashes, cut networks and broken disks against real processes; --long takes more than an hour";
 
 fn main() -> ExitCode {
@@ -70,6 +72,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
             json: option(rest, "--json"),
         })?,
         "instructions" => instructions::run()?,
+        "applications" => faults::applications(rest)?,
         "faults" => faults::run(rest.iter().any(|word| word == "--long"))?,
         _ => return Ok(false),
     }

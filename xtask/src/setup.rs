@@ -51,6 +51,9 @@ fn debian_packages() -> Result<()> {
     if !std::path::Path::new("/usr/include/zookeeper/zookeeper.h").exists() {
         missing.push("libzookeeper-mt-dev");
     }
+    if !has_postgres_server() {
+        missing.push("postgresql");
+    }
     if missing.is_empty() {
         return Ok(());
     }
@@ -72,6 +75,12 @@ fn debian_packages() -> Result<()> {
     };
     apt(&["update"])?;
     apt(&[&["install", "-y", "--no-install-recommends"], missing.as_slice()].concat())
+}
+
+/// For Debezium. Debian keeps the server's programs off the PATH, in a folder for each version.
+fn has_postgres_server() -> bool {
+    std::fs::read_dir("/usr/lib/postgresql")
+        .is_ok_and(|versions| versions.flatten().any(|version| version.path().join("bin/initdb").is_file()))
 }
 
 fn on_path(program: &str) -> bool {

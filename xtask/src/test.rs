@@ -52,6 +52,7 @@ const SECOND_LANE: &[Part] = &[
     ("keeper", keeper),
     ("agent", agent),
     ("console", console),
+    ("applications", applications),
     ("powercut", power_cut),
     ("faults", cluster_faults),
     // Not beside the tests: its limits go by the clock.
@@ -181,6 +182,11 @@ fn agent() -> Result<()> {
     pytest(&ci_binary()?, &["tests/agent", "-m", "not long"])
 }
 
+/// The quickest of the tests with Flink and Kafka Streams.
+fn applications() -> Result<()> {
+    pytest(&ci_binary()?, &["tests/applications", "-m", "not long"])
+}
+
 /// Each package in a clean root. They are made of what the tests have compiled, and kept apart from those for users.
 fn packages() -> Result<()> {
     let (binary, folder) = (ci_binary()?, root().join("target/ci/packages"));
@@ -204,7 +210,7 @@ fn power_cut() -> Result<()> {
 }
 
 /// Builds the tests in Rust, and with them the node that they run.
-fn ci_binary() -> Result<PathBuf> {
+pub(crate) fn ci_binary() -> Result<PathBuf> {
     static BUILT: OnceLock<()> = OnceLock::new();
     if BUILT.get().is_none() {
         run_command(ci_build())?;

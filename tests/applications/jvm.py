@@ -1,0 +1,115 @@
+"""The versions of the applications under test, and how their processes are started and controlled."""
+
+import functools
+import hashlib
+import pathlib
+import re
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+from harness.node import ROOT
+from harness.program import Program
+
+T = TypeVar("T")
+
+PROGRAMS = pathlib.Path(__file__).with_name("programs")
+CLASSES = ROOT / "target/applications"
+# A JVM may take minutes to start on a busy machine.
+WAIT_S = 240
+POLL_S = 0.25
+# These processes are short-lived: the optimising compiler and a parallel collector cost more than they save.
+JVM_OPTIONS = ["-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-XX:-UsePerfData"]
+LOGGER = "org.slf4j:slf4j-simple:1.7.36"
+
+
+def _flink(version: str, connector: str) -> list[str]:
+    artifacts = [f"flink-clients:{version}", f"flink-connector-base:{version}", f"flink-connector-kafka:{connector}"]
+    return [*(f"org.apache.flink:{artifact}" for artifact in artifacts), LOGGER]
+
+
+# Maven coordinates. docs/applications.md lists these versions.
+RELEASES = {
+    "flink-2.2.1": _flink("2.2.1", "5.0.0-2.2"),
+    "flink-1.20.5": _flink("1.20.5", "3.4.0-1.20"),
+    "kafka-streams-3.6.2": ["org.apache.kafka:kafka-streams:3.6.2", LOGGER],
+    "kafka-streams-3.9.1": ["org.apache.kafka:kafka-streams:3.9.1", LOGGER],
+    "kafka-streams-4.3.1": ["org.apache.kafka:kafka-streams:4.3.1", LOGGER],
+    "connect-4.3.1": [*(f"org.apache.kafka:connect-{part}:4.3.1" for part in ("runtime", "file", "json", "mirror")), LOGGER],
+    "debezium-3.6.4.Final": ["io.debezium:debezium-connector-postgres:3.6.4.Final"],
+}
+
+
+@functools.cache
+def jars(release: str) -> pathlib.Path:
+    """The folder with the jars of a release. The first call on a machine downloads them."""
+    command = [ROOT / "tests/servers/maven-fetch", "jars", release, *RELEASES[release]]
+    return pathlib.Path(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip())
+
+
+def compiled(release: str, program: str) -> pathlib.Path:
+    """The folder with the classes of one of `programs/`. It is compiled again only when a source file or the release changes."""
+    sources = b"".join(path.read_bytes() for path in sorted(PROGRAMS.glob("*.java")))
+    folder = CLASSES / f"{program}-{jars(release).name}-{hashlib.sha256(sources).hexdigest()[:8]}"
+    if not folder.exists():
+        CLASSES.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=CLASSES) as scratch:
+            javac = ["javac", *(f"-J{option}" for option in JVM_OPTIONS), "-proc:none", "-cp", f"{jars(release)}/*"]
+            subprocess.run([*javac, "-sourcepath", PROGRAMS, "-d", f"{scratch}/classes", PROGRAMS / f"{program}.java"], check=True)
+            pathlib.Path(scratch, "classes").rename(folder)
+    return folder
+
+
+class Application(Program):
+    """A JVM. `main` is a class of the release (with a package), or one of `programs/`."""
+
+    def __init__(self, folder: pathlib.Path, release: str, main: str, *arguments: object) -> None:
+        classpath = f"{jars(release)}/*" if "." in main else f"{compiled(release, main)}:{jars(release)}/*"
+        options = [
+            *JVM_OPTIONS,
+            # What Flink and RocksDB unpack is not deleted by a process that is killed.
+            f"-Djava.io.tmpdir={folder}",
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+            "-Dorg.slf4j.simpleLogger.showDateTime=true",
+            "--add-opens=java.base/java.lang=ALL-UNNAMED",
+            "--add-opens=java.base/java.util=ALL-UNNAMED",
+        ]
+        super().__init__(folder, ["java", *options, "-cp", classpath, main, *arguments])
+
+    def start(self) -> "Application":
+        return super().start(stdin=subprocess.PIPE)
+
+    def kill(self) -> None:
+        super().kill()
+        if self.process:
+            self.process.stdin.close()
+
+    def send(self, command: str) -> None:
+        self.process.stdin.write(f"{command}\n".encode())
+        self.process.stdin.flush()
+
+    def reports(self, name: str) -> list[str]:
+        """The values of the lines `> NAME: VALUE` that the program has printed."""
+        return re.findall(rf"> {name}: (.*)\n", self.said())
+
+    def call(self, command: str) -> str:
+        """Sends a command, and returns what the program reports when it has carried it out."""
+        name = command.split()[0]
+        before = len(self.reports(name))
+        self.send(command)
+        return wait_until(f"`{command}` is done", lambda: self.reports(name)[before:], self)[0]
+
+
+def wait_until(what: str, condition: Callable[[], T], *running: Program) -> T:
+    """Returns the first true result of `condition`. Fails at once if one of `running` ends."""
+    deadline = time.monotonic() + WAIT_S
+    while not (result := condition()):
+        assert all(program.runs for program in running), f"a process has ended before {what}"
+        assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
+        time.sleep(POLL_S)
+    return result
+
+
+Launch = Callable[..., Application]
