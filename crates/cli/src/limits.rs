@@ -69,9 +69,6 @@ pub(crate) const STATUS_VOTER_SILENCE: Duration = Duration::from_secs(5);
 /// `status` mentions transactions that are open for longer, and says that those hang that are open for so long beyond their timeout.
 pub(crate) const STATUS_TRANSACTION_LONG: Duration = Duration::from_secs(60);
 
-/// With less room in a log directory records are refused (docs/operation.md).
-pub(crate) const STATUS_ROOM_MIN: u64 = 8 * 1024 * 1024;
-
 /// `waste` looks back no further, and has producers watched no longer than brokers do it.
 pub(crate) const WASTE_IDLE_MS_MAX: i64 = 3650 * 86_400_000;
 pub(crate) const WASTE_SAMPLE_MS_MAX: i64 = 300_000;
@@ -90,6 +87,9 @@ pub(crate) const WASTE_BATCH_BYTES_SMALL: i64 = 16 * 1024;
 /// Lists and keys within each other in a file for `apply`, which needs five.
 pub(crate) const CLUSTER_FILE_DEPTH_MAX: usize = 32;
 
+/// Memory for the copies that its anchors and aliases expand to: enough for 100,000 topics with a dozen shared settings each.
+pub(crate) const CLUSTER_FILE_ALIASED_BYTES_MAX: usize = 128 * 1024 * 1024;
+
 /// How often SCRAM may hash a password: the least of RFC 7677, and the most of Kafka's servers.
 pub(crate) const SCRAM_ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=16384;
 
@@ -105,3 +105,9 @@ pub(crate) const MOVE_LOOKS_UNSEEN_MAX: u32 = 60;
 
 /// A broker that is to be unregistered, and does not answer within this time, counts as gone.
 pub(crate) const SIGN_OF_LIFE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long `configs --alter` tries to count the records that its change deletes.
+pub(crate) const DELETION_COUNT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A principal, resource name or host in an ACL; servers store no longer one.
+pub(crate) const ACL_NAME_BYTES_MAX: usize = i16::MAX as usize;

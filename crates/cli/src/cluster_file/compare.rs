@@ -1,7 +1,15 @@
 //! What makes a cluster as a file asks for. Nothing is ever deleted, apart from configurations of topics that say so.
 
+use std::collections::BTreeMap;
+
 use super::plan::{Alteration, Difference, Plan, QuotaChange};
 use super::{Problem, State, Topic, Wanted, WantedTopic, is_brake};
+
+/// The cluster creates these itself, and finds a group or a transaction by the number of their partitions.
+const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+
+/// Prefixes of the configurations of an internal topic that cannot lose its state.
+const INTERNAL_TOPIC_CONFIGS: [&str; 4] = ["flush.", "min.cleanable.dirty.ratio", "min.insync.replicas", "segment."];
 
 pub(crate) fn compare(wanted: &Wanted, state: &State) -> Plan {
     let mut plan = Plan {
@@ -11,12 +19,22 @@ pub(crate) fn compare(wanted: &Wanted, state: &State) -> Plan {
         ..Plan::default()
     };
     for (name, topic) in &wanted.topics {
+        let is_internal = INTERNAL_TOPICS.contains(&name.as_str());
         let Some(existing) = state.topics.get(name) else {
-            plan.created.push((name.clone(), topic.clone()));
+            match is_internal {
+                true => plan.refusals.push(Problem::new(
+                    topic.line,
+                    format_args!("topic {name}: the topic is internal, and the cluster creates it when it is needed"),
+                )),
+                false => plan.created.push((name.clone(), topic.clone())),
+            }
             continue;
         };
-        plan.refusals.extend(impossible(name, topic, existing));
+        plan.refusals.extend(impossible(name, topic, existing, is_internal));
         let altered = alteration(name, topic, existing);
+        if is_internal {
+            plan.refusals.extend(unsafe_for_internal(&altered));
+        }
         match altered.partitions.is_none() && altered.configs.is_empty() {
             true => plan.same_topics += 1,
             false => plan.altered.push(altered),
@@ -26,8 +44,36 @@ pub(crate) fn compare(wanted: &Wanted, state: &State) -> Plan {
             plan.kept.push((name.clone(), kept));
         }
     }
+    plan.refusals.extend(collisions(&plan.created));
     compare_quotas(wanted, state, &mut plan);
     plan
+}
+
+fn unsafe_for_internal(altered: &Alteration) -> impl Iterator<Item = Problem> {
+    let is_safe = |config: &str| INTERNAL_TOPIC_CONFIGS.iter().any(|prefix| config.starts_with(prefix));
+    let refused = altered.configs.iter().filter(move |difference| !is_safe(&difference.config));
+    refused.map(|Difference { config, line, .. }| {
+        let topic = &altered.topic;
+        Problem::new(
+            *line,
+            format_args!(
+                "topic {topic}: {config}: the topic is internal, and this could lose offsets or transactions. Only dohle configs changes it"
+            ),
+        )
+    })
+}
+
+/// A cluster refuses names that differ only in `.` and `_`, but it validates a new topic against existing ones only.
+fn collisions(created: &[(String, WantedTopic)]) -> Vec<Problem> {
+    let mut seen = BTreeMap::new();
+    let colliding = created.iter().filter_map(|(name, topic)| {
+        let other = seen.insert(name.replace('.', "_"), name)?;
+        Some(Problem::new(
+            topic.line,
+            format_args!("topic {name}: the name collides with {other}: they differ only in . and _"),
+        ))
+    });
+    colliding.collect()
 }
 
 fn compare_quotas(wanted: &Wanted, state: &State, plan: &mut Plan) {
@@ -43,10 +89,15 @@ fn compare_quotas(wanted: &Wanted, state: &State, plan: &mut Plan) {
     }
 }
 
-fn impossible(name: &str, wanted: &WantedTopic, existing: &Topic) -> Vec<Problem> {
+fn impossible(name: &str, wanted: &WantedTopic, existing: &Topic, is_internal: bool) -> Vec<Problem> {
     let mut refusals = Vec::new();
     let has = existing.partitions;
-    if let Some(given) = wanted.partitions.as_ref().filter(|given| given.value < has) {
+    if let Some(given) = wanted.partitions.as_ref().filter(|given| is_internal && given.value != has) {
+        let what = format!(
+            "topic {name}: partitions: the topic is internal and has {has}. With another number, groups lose their offsets and transactions their state"
+        );
+        refusals.push(Problem::new(given.line, what));
+    } else if let Some(given) = wanted.partitions.as_ref().filter(|given| given.value < has) {
         let what = format!(
             "topic {name}: partitions: the topic has {has}, and none can be taken away. To begin anew without its records: dohle topics --delete --topic {name}"
         );
@@ -87,6 +138,7 @@ fn alteration(name: &str, wanted: &WantedTopic, existing: &Topic) -> Alteration 
         topic: name.to_owned(),
         line: wanted.line,
         partitions: more.map(|given| (existing.partitions, given.value)),
+        preview: Default::default(),
         configs,
     }
 }

@@ -2,12 +2,14 @@
 
 use std::fmt::{self, Display};
 
+use dohle_client::admin::config_preview::ConfigPreview;
 use dohle_protocol::acl::Acl;
 use dohle_protocol::quota::QuotaEntity;
 
 use super::{Given, Problem, WantedTopic};
 use crate::listing::{Listing, row};
 use crate::output::{plain, quoted};
+use crate::time_text::span_text;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Plan {
@@ -35,6 +37,8 @@ pub(crate) struct Alteration {
     /// From so many to so many.
     pub(crate) partitions: Option<(i32, i32)>,
     pub(crate) configs: Vec<Difference>,
+    /// Empty until the cluster has been asked.
+    pub(crate) preview: ConfigPreview,
 }
 
 /// Quotas of one entity that are set anew.
@@ -60,40 +64,89 @@ impl Plan {
         !(self.created.is_empty() && self.altered.is_empty() && self.quotas.is_empty() && self.acls.is_empty())
     }
 
+    /// The most records that the changes would delete.
+    pub(crate) fn deleted_records(&self) -> i64 {
+        self.altered.iter().map(Alteration::deleted_records).sum()
+    }
+
     /// Whether the cluster is other than the file says.
     pub(crate) fn has_differences(&self) -> bool {
         self.has_changes() || !self.missing_users.is_empty()
     }
 
-    /// A row for each value that differs. `null` is a value that is not set.
-    pub(crate) fn listing(&self) -> Listing<6> {
+    /// A row for each value that differs. `from` and `to` are `null` where a value is not set for the topic itself.
+    pub(crate) fn listing(&self) -> Listing<9> {
         let (mut rows, none) = (Vec::new(), None::<&str>);
         for (name, topic) in &self.created {
             let partitions = topic.partitions.as_ref().map(|given| given.value);
             let factor = topic.replication_factor.as_ref().map(|given| given.value);
-            rows.push(row!["create", "topic", name, "partitions", none, partitions]);
-            rows.push(row!["create", "topic", name, "replication-factor", none, factor]);
+            rows.push(row![
+                "create",
+                "topic",
+                name,
+                "partitions",
+                none,
+                partitions,
+                none,
+                partitions,
+                none
+            ]);
+            rows.push(row![
+                "create",
+                "topic",
+                name,
+                "replication-factor",
+                none,
+                factor,
+                none,
+                factor,
+                none
+            ]);
             let configs = topic.configs.iter();
-            rows.extend(configs.map(|(key, given)| row!["create", "topic", name, key, none, given.value]));
+            rows.extend(configs.map(|(key, given)| row!["create", "topic", name, key, none, given.value, none, given.value, none]));
         }
-        for Alteration {
-            topic,
-            partitions,
-            configs,
-            ..
-        } in &self.altered
-        {
-            rows.extend(partitions.map(|(from, to)| row!["alter", "topic", topic, "partitions", from, to]));
-            rows.extend(configs.iter().map(|it| row!["alter", "topic", topic, it.config, it.from, it.to]));
+        for altered in &self.altered {
+            let (topic, ConfigPreview { before, after, .. }) = (&altered.topic, &altered.preview);
+            let partitions = altered.partitions.iter();
+            rows.extend(partitions.map(|(from, to)| row!["alter", "topic", topic, "partitions", from, to, from, to, none]));
+            let deleted = altered.deleted_records();
+            rows.extend(altered.configs.iter().map(|Difference { config, from, to, .. }| {
+                row![
+                    "alter",
+                    "topic",
+                    topic,
+                    config,
+                    from,
+                    to,
+                    before.get(config),
+                    after.get(config),
+                    deleted
+                ]
+            }));
         }
         for QuotaChange { entity, rates } in &self.quotas {
             let rates = rates.iter();
-            rows.extend(rates.map(|(key, from, to)| row!["alter", "quota", entity.to_string(), key, from, to.value]));
+            rows.extend(rates.map(|(key, from, to)| row!["alter", "quota", entity.to_string(), key, from, to.value, from, to.value, none]));
         }
-        rows.extend(self.acls.iter().map(|acl| row!["create", "acl", rule(acl), none, none, none]));
+        rows.extend(
+            self.acls
+                .iter()
+                .map(|acl| row!["create", "acl", rule(acl), none, none, none, none, none, none]),
+        );
         let users = self.missing_users.iter();
-        rows.extend(users.map(|user| row!["missing", "user", user, "password", none, none]));
-        Listing::new(["action", "kind", "name", "key", "from", "to"], rows)
+        rows.extend(users.map(|user| row!["missing", "user", user, "password", none, none, none, none, none]));
+        let columns = [
+            "action",
+            "kind",
+            "name",
+            "key",
+            "from",
+            "to",
+            "from_in_force",
+            "to_in_force",
+            "topic_records_deleted",
+        ];
+        Listing::new(columns, rows)
     }
 }
 
@@ -135,19 +188,45 @@ impl Display for Plan {
     }
 }
 
+impl Alteration {
+    fn deleted_records(&self) -> i64 {
+        self.preview.deletion.as_ref().map_or(0, |deletion| deletion.records)
+    }
+}
+
 impl Display for Alteration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "~ topic {}", plain(&self.topic))?;
         if let Some((from, to)) = self.partitions {
             writeln!(f, "    partitions: {from} -> {to}")?;
         }
-        let value = |value: &Option<String>| value.as_ref().map_or_else(|| "not set".to_owned(), |value| plain(value));
-        for difference in &self.configs {
-            let (from, to) = (value(&difference.from), value(&difference.to));
-            writeln!(f, "    {}: {from} -> {to}", plain(&difference.config))?;
+        let value = |own: &Option<String>, in_force: Option<&String>| match (own, in_force) {
+            (Some(own), _) => plain(own),
+            (None, Some(inherited)) => format!("{} (default)", plain(inherited)),
+            (None, None) => "not set".to_owned(),
+        };
+        for Difference { config, from, to, .. } in &self.configs {
+            let (before, after) = (self.preview.before.get(config), self.preview.after.get(config));
+            // A forgotten unit shows here: 7 is 7 ms.
+            let spans = span(config, before).zip(span(config, after));
+            let spans = spans.map(|(before, after)| format!("   [{before} -> {after}]")).unwrap_or_default();
+            writeln!(f, "    {}: {} -> {}{spans}", plain(config), value(from, before), value(to, after))?;
+        }
+        if let Some(deletion) = &self.preview.deletion {
+            writeln!(f, "    DELETES {deletion}")?;
         }
         Ok(())
     }
+}
+
+/// A number of milliseconds in a larger unit.
+fn span(config: &str, value: Option<&String>) -> Option<String> {
+    let ms: i64 = value.filter(|_| config.ends_with(".ms"))?.parse().ok()?;
+    Some(if ms < 0 || ms == i64::MAX {
+        "unlimited".to_owned()
+    } else {
+        span_text(ms)
+    })
 }
 
 fn facts(topic: &WantedTopic) -> String {

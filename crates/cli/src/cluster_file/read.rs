@@ -12,12 +12,16 @@ use crate::input_file::parse_whole;
 /// The error is all that is wrong, from top to bottom.
 pub(crate) fn read(text: &str) -> Result<Wanted, Vec<Problem>> {
     let root = yaml::parse(text).map_err(|problem| vec![problem])?;
-    let Some(root) = root.filter(|root| root.value != Value::Nothing) else {
+    let Some(mut root) = root.filter(|root| root.value != Value::Nothing) else {
         return Err(vec![Problem::new(
             1,
             "the file asks for nothing: topics, acls, quotas or users are expected",
         )]);
     };
+    // As in Compose files, these keys only hold anchors.
+    if let Value::Map(entries) = &mut root.value {
+        entries.retain(|(key, _)| !key.name.starts_with("x-"));
+    }
     let mut reader = Reader::default();
     let file = reader.fields(String::new(), &root, &["topics", "acls", "quotas", "users"]);
     let topics = file.get("topics").map(|node| reader.entries("topics", node)).unwrap_or_default();

@@ -7,6 +7,7 @@ use dohle_protocol::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permission,
 use super::Given;
 use super::fields::{Fields, Reader};
 use super::yaml::Node;
+use crate::limits::ACL_NAME_BYTES_MAX;
 
 const RESOURCES: &[ResourceType] = &[
     ResourceType::Topic,
@@ -50,6 +51,26 @@ fn rules(reader: &mut Reader, fields: &Fields<'_>) -> Vec<Acl> {
         _ => needed(reader, fields, "name"),
     };
     let host = optional(reader, fields, "host").or_else(|| given(fields.line, WILDCARD));
+    for (key, given) in [("principal", &principal), ("name", &name), ("host", &host)] {
+        if let Some(given) = given.as_ref().filter(|given| given.value.len() > ACL_NAME_BYTES_MAX) {
+            reader.refuse(
+                given.line,
+                &fields.path(key),
+                format_args!("it may have {ACL_NAME_BYTES_MAX} bytes"),
+            );
+        }
+    }
+    if let Some(name) = &name {
+        if name.value.is_empty() {
+            reader.refuse(name.line, &fields.path("name"), "it is empty; \"*\" stands for all");
+        } else if resource_type == Some(ResourceType::Cluster) && name.value != CLUSTER_NAME {
+            reader.refuse(
+                name.line,
+                &fields.path("name"),
+                format_args!("the cluster's name is always {CLUSTER_NAME}"),
+            );
+        }
+    }
     if fields.get("allow").is_none() && fields.get("deny").is_none() {
         reader.refuse(
             fields.line,

@@ -1,17 +1,23 @@
 //! YAML as a tree that knows its lines. Values stay the text that somebody wrote: `010` and `yes` are no numbers and truths here.
+//!
+//! Aliases are expanded, and merge keys (`<<`, <https://yaml.org/type/merge.html>) resolved.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError};
 
 use super::Problem;
-use crate::limits::CLUSTER_FILE_DEPTH_MAX;
+use crate::limits::{CLUSTER_FILE_ALIASED_BYTES_MAX, CLUSTER_FILE_DEPTH_MAX};
 
-#[derive(Debug, PartialEq, Eq)]
+const MERGE_KEY: &str = "<<";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Node {
     pub(super) line: usize,
     pub(super) value: Value,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Value {
     /// `key:` with nothing behind it, `~` or `null`.
     Nothing,
@@ -20,7 +26,7 @@ pub(super) enum Value {
     Map(Vec<(Key, Node)>),
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Key {
     pub(super) line: usize,
     pub(super) name: String,
@@ -29,46 +35,128 @@ pub(super) struct Key {
 /// A list or a map whose end has not come.
 enum Open {
     List(usize, Vec<Node>),
-    Map(usize, Vec<(Key, Node)>, Option<Key>),
+    Map(OpenMap),
+}
+
+#[derive(Default)]
+struct OpenMap {
+    line: usize,
+    entries: Vec<(Key, Node)>,
+    /// From merge keys, in the order of precedence.
+    merged: Vec<(Key, Node)>,
+    merged_names: BTreeSet<String>,
+    /// The key whose value comes next, and whether it is a merge key.
+    awaiting: Option<(Key, bool)>,
+}
+
+/// The complete nodes that have anchors, by the parser's id. The id 0 stands for no anchor.
+#[derive(Default)]
+struct Anchors {
+    nodes: BTreeMap<usize, Node>,
+    copied_bytes: usize,
 }
 
 /// `None`: there is nothing but comments.
 pub(super) fn parse(text: &str) -> Result<Option<Node>, Problem> {
-    let mut open = Vec::new();
-    let mut root = None;
+    let mut open: Vec<(usize, Open)> = Vec::new();
+    let (mut root, mut anchors) = (None, Anchors::default());
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| malformed(text, &error))?;
         let line = span.start.line();
+        let is_merge_key = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == MERGE_KEY);
         let finished = match event {
             Event::Scalar(_, _, _, Some(tag)) if !tag.is_yaml_core_schema() => {
                 return Err(Problem::new(line, "tags (!) mean nothing here"));
             }
-            Event::Scalar(text, style, ..) => Some(scalar(line, &text, style)),
-            Event::Alias(_) => return Err(Problem::new(line, "references (*) are not resolved here: write the value itself")),
+            Event::Scalar(text, style, anchor, _) => Some((anchor, scalar(line, &text, style))),
+            Event::Alias(anchor) => Some((0, anchors.expand(anchor, line, open.len())?)),
             Event::DocumentStart(_) if root.is_some() => {
                 return Err(Problem::new(line, "a second document begins (---): one file has one"));
             }
-            Event::SequenceStart(..) => {
-                open.push(Open::List(line, Vec::new()));
+            Event::SequenceStart(anchor, _) => {
+                open.push((anchor, Open::List(line, Vec::new())));
                 None
             }
-            Event::MappingStart(..) => {
-                open.push(Open::Map(line, Vec::new(), None));
+            Event::MappingStart(anchor, _) => {
+                open.push((
+                    anchor,
+                    Open::Map(OpenMap {
+                        line,
+                        ..OpenMap::default()
+                    }),
+                ));
                 None
             }
-            Event::SequenceEnd | Event::MappingEnd => open.pop().map(Open::close),
+            Event::SequenceEnd | Event::MappingEnd => open.pop().map(|(anchor, open)| (anchor, open.close())),
             _ => None,
         };
-        if open.len() > CLUSTER_FILE_DEPTH_MAX {
-            return Err(Problem::new(line, "lists and keys are nested too deeply"));
-        }
-        match (finished, open.last_mut()) {
-            (Some(node), Some(parent)) => parent.take(node)?,
-            (Some(node), None) => root = Some(node),
-            (None, _) => {}
+        check_depth(line, open.len())?;
+        let Some((anchor, node)) = finished else { continue };
+        anchors.define(anchor, &node)?;
+        match open.last_mut() {
+            Some((_, Open::List(_, nodes))) => nodes.push(node),
+            Some((_, Open::Map(map))) => map.take(node, is_merge_key)?,
+            None => root = Some(node),
         }
     }
     Ok(root)
+}
+
+fn check_depth(line: usize, depth: usize) -> Result<(), Problem> {
+    match depth > CLUSTER_FILE_DEPTH_MAX {
+        true => Err(Problem::new(line, "lists and keys are nested too deeply")),
+        false => Ok(()),
+    }
+}
+
+impl Anchors {
+    fn define(&mut self, anchor: usize, node: &Node) -> Result<(), Problem> {
+        if anchor != 0 {
+            self.charge(node.line, node.measure().0)?;
+            self.nodes.insert(anchor, node.clone());
+        }
+        Ok(())
+    }
+
+    /// The copy has the line of the alias, and its parts keep theirs.
+    fn expand(&mut self, anchor: usize, line: usize, depth: usize) -> Result<Node, Problem> {
+        let Some((bytes, own_depth)) = self.nodes.get(&anchor).map(Node::measure) else {
+            return Err(Problem::new(line, "an alias (*) stands inside the value of its own anchor"));
+        };
+        check_depth(line, depth + own_depth)?;
+        self.charge(line, bytes)?;
+        let value = self.nodes[&anchor].value.clone();
+        Ok(Node { line, value })
+    }
+
+    fn charge(&mut self, line: usize, bytes: usize) -> Result<(), Problem> {
+        self.copied_bytes += bytes;
+        let mib = CLUSTER_FILE_ALIASED_BYTES_MAX >> 20;
+        match self.copied_bytes > CLUSTER_FILE_ALIASED_BYTES_MAX {
+            true => Err(Problem::new(
+                line,
+                format_args!("anchors and aliases expand to more than {mib} MiB"),
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Node {
+    /// Its bytes in memory, and its depth.
+    fn measure(&self) -> (usize, usize) {
+        let add = |(bytes, depth): (usize, usize), key_bytes: usize, child: &Node| {
+            let (more, below) = child.measure();
+            (bytes + key_bytes + more, depth.max(below + 1))
+        };
+        let own = (size_of::<(Key, Node)>(), 0);
+        match &self.value {
+            Value::Nothing => own,
+            Value::Text(text) => (own.0 + text.len(), 0),
+            Value::List(nodes) => nodes.iter().fold(own, |sum, node| add(sum, 0, node)),
+            Value::Map(entries) => entries.iter().fold(own, |sum, (key, node)| add(sum, key.name.len(), node)),
+        }
+    }
 }
 
 fn scalar(line: usize, text: &str, style: ScalarStyle) -> Node {
@@ -80,37 +168,63 @@ fn scalar(line: usize, text: &str, style: ScalarStyle) -> Node {
     Node { line, value }
 }
 
-impl Open {
-    fn take(&mut self, mut node: Node) -> Result<(), Problem> {
-        match self {
-            Open::List(_, nodes) => nodes.push(node),
-            Open::Map(_, entries, awaiting) => match (awaiting.take(), node.value) {
-                (Some(key), value) => {
-                    // What is not there has no line of its own.
-                    if value == Value::Nothing {
-                        node.line = key.line;
-                    }
-                    entries.push((key, Node { line: node.line, value }));
+impl OpenMap {
+    fn take(&mut self, mut node: Node, is_merge_key: bool) -> Result<(), Problem> {
+        let line = node.line;
+        match self.awaiting.take() {
+            Some((key, true)) => self.merge(key.line, node)?,
+            Some((key, false)) => {
+                // What is not there has no line of its own.
+                if node.value == Value::Nothing {
+                    node.line = key.line;
                 }
-                (None, Value::Text(name)) => *awaiting = Some(Key { line: node.line, name }),
-                (None, Value::Nothing) => return Err(Problem::new(node.line, "a key is missing; null as a name needs quotes")),
-                (None, _) => return Err(Problem::new(node.line, "a key has to be a text")),
+                self.entries.push((key, node));
+            }
+            None => match node.value {
+                Value::Text(name) => self.awaiting = Some((Key { line, name }, is_merge_key)),
+                Value::Nothing => return Err(Problem::new(line, "a key is missing; null as a name needs quotes")),
+                Value::List(_) | Value::Map(_) => return Err(Problem::new(line, "a key has to be a text")),
             },
         }
         Ok(())
     }
 
-    fn close(self) -> Node {
-        match self {
-            Open::List(line, nodes) => Node {
-                line,
-                value: Value::List(nodes),
-            },
-            Open::Map(line, entries, _) => Node {
-                line,
-                value: Value::Map(entries),
-            },
+    fn merge(&mut self, line: usize, node: Node) -> Result<(), Problem> {
+        let sources = match node.value {
+            Value::List(nodes) => nodes,
+            _ => vec![node],
+        };
+        for source in sources {
+            let Value::Map(entries) = source.value else {
+                return Err(Problem::new(
+                    line,
+                    "<< takes a mapping or a list of mappings, such as *name or [*one, *other]",
+                ));
+            };
+            // A key that one source has twice stays so, and is reported later.
+            let first_new = self.merged.len();
+            let new = entries.into_iter().filter(|(key, _)| !self.merged_names.contains(&key.name));
+            self.merged.extend(new);
+            self.merged_names
+                .extend(self.merged[first_new..].iter().map(|(key, _)| key.name.clone()));
         }
+        Ok(())
+    }
+}
+
+impl Open {
+    fn close(self) -> Node {
+        let (line, value) = match self {
+            Open::List(line, nodes) => (line, Value::List(nodes)),
+            Open::Map(mut map) => {
+                // A mapping's own keys override merged ones, wherever they stand.
+                let own: BTreeSet<&str> = map.entries.iter().map(|(key, _)| key.name.as_str()).collect();
+                map.merged.retain(|(key, _)| !own.contains(key.name.as_str()));
+                map.entries.extend(map.merged);
+                (map.line, Value::Map(map.entries))
+            }
+        };
+        Node { line, value }
     }
 }
 

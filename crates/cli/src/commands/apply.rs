@@ -6,6 +6,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::Parser;
 use dohle_client::Admin;
 
@@ -36,6 +37,9 @@ struct ApplyArgs {
     /// Make the changes without asking
     #[arg(long)]
     yes: bool,
+    /// Also make changes that delete records, such as a shorter retention; --yes alone does not
+    #[arg(long)]
+    allow_record_deletion: bool,
     /// Only show what would change
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
@@ -63,6 +67,10 @@ fn apply(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
         if !plan.refusals.is_empty() {
             return Ok(refuse(&args.file, &plan.refusals));
         }
+        if !args.dry_run && !plan.acls.is_empty() {
+            Box::pin(check::can_add_acls(&admin)).await?;
+        }
+        Box::pin(preview(&admin, &mut plan)).await?;
         match args.format {
             Some(format) => plan.listing().print(format)?,
             None => say(&plan),
@@ -74,7 +82,7 @@ fn apply(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             say("Nothing to change.\n");
             return Ok(ExitCode::SUCCESS);
         }
-        if !args.yes && !is_agreed()? {
+        if !is_confirmed(args, &plan)? {
             eprintln!("Nothing was changed.");
             return Ok(ExitCode::FAILURE);
         }
@@ -111,21 +119,51 @@ async fn state(admin: &Admin, wanted: &Wanted) -> anyhow::Result<State> {
     Ok(state)
 }
 
+async fn preview(admin: &Admin, plan: &mut Plan) -> anyhow::Result<()> {
+    for altered in plan.altered.iter_mut().filter(|altered| !altered.configs.is_empty()) {
+        let preview = admin.preview_topic_configs(&altered.topic, &steps::changes(altered)).await;
+        let topic = &altered.topic;
+        altered.preview =
+            preview.with_context(|| format!("Nothing was changed: cannot count the records that topic {topic} would lose"))?;
+    }
+    Ok(())
+}
+
 /// A reader who has gone does not keep the changes from being made.
 fn say(text: impl Display) {
     let _ = io::stdout().write_all(text.to_string().as_bytes());
 }
 
-fn is_agreed() -> io::Result<bool> {
-    if !io::stdin().is_terminal() {
-        eprintln!("There is nobody to ask: --yes makes the changes without asking.");
+/// Deleting records needs a confirmation of its own, which neither `--yes` nor a habitual "y" gives.
+fn is_confirmed(args: &ApplyArgs, plan: &Plan) -> io::Result<bool> {
+    let deleted = plan.deleted_records();
+    let needs_second = deleted > 0 && !args.allow_record_deletion;
+    let can_ask = !args.yes && io::stdin().is_terminal();
+    if needs_second && !can_ask {
+        eprintln!("These changes delete up to {deleted} records for good. To make them, pass --yes --allow-record-deletion.");
         return Ok(false);
     }
-    say("Make these changes? (y/n) ");
+    if !can_ask {
+        if !args.yes {
+            eprintln!("There is nobody to ask: --yes makes the changes without asking.");
+        }
+        return Ok(args.yes);
+    }
+    if !["y", "yes"].contains(&ask("Make these changes? (y/n) ")?.as_str()) {
+        return Ok(false);
+    }
+    Ok(!needs_second
+        || ask(&format!(
+            "They delete up to {deleted} records for good. Type \"delete\" to confirm: "
+        ))? == "delete")
+}
+
+fn ask(prompt: &str) -> io::Result<String> {
+    say(prompt);
     io::stdout().flush()?;
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer)?;
-    Ok(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line)?;
+    Ok(line.trim().to_lowercase())
 }
 
 /// Stops at the first failure: most often the next steps would fail, too.

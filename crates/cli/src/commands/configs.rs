@@ -12,6 +12,7 @@ use dohle_protocol::ErrorCode;
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{ServerArgs, block_on};
+use crate::limits::DELETION_COUNT_TIMEOUT;
 use crate::listing::FormatFlag;
 use crate::output::stdout;
 
@@ -122,7 +123,18 @@ async fn alter(admin: &Admin, entity: Entity, changes: &[ConfigChange], out: &mu
         Entity::Clients(parts) => return quotas::alter(admin, &parts, changes, out).await,
         Entity::AllTopics | Entity::AllBrokers => return usage("An entity name must be specified with --alter"),
     };
+    let deletion = match &resource {
+        Resource::Topic(topic) => {
+            // A topic that cannot be counted can still be altered, as with Kafka's tool.
+            let preview = tokio::time::timeout(DELETION_COUNT_TIMEOUT, Box::pin(admin.preview_topic_configs(topic, changes))).await;
+            preview.ok().and_then(|preview| preview.ok()?.deletion)
+        }
+        _ => None,
+    };
     admin.alter_configs(&resource, changes).await?;
+    if let Some(deletion) = deletion {
+        eprintln!("WARNING: this deletes {deletion}.");
+    }
     writeln!(out, "Completed updating {name}.")?;
     Ok(())
 }

@@ -219,7 +219,7 @@ async fn list(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyhow:
 
 async fn alter(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<()> {
     let assignment = args.replica_assignment.as_deref().map(parse_assignment).transpose()?;
-    let names = existing_topics(admin, args).await?;
+    let names = topics_to_change(admin, args).await?;
     let described = admin.describe_topics(&names, args.partition_size_limit_per_response).await?;
     let wanted = described.into_iter().map(|topic| {
         // The assignment names all partitions; the server wants to hear of the new ones.
@@ -236,7 +236,7 @@ async fn alter(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<()> {
 }
 
 async fn delete(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<()> {
-    let names = existing_topics(admin, args).await?;
+    let names = topics_to_change(admin, args).await?;
     all_done(admin.delete_topics(&names).await?)
 }
 
@@ -273,6 +273,29 @@ async fn existing_topics(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<Vec
         Some(topic) if found.is_empty() && !args.if_exists => Err(missing(topic).into()),
         _ => Ok(found.iter().map(|topic| topic.name.to_string()).collect()),
     }
+}
+
+/// Like [`existing_topics`], but unlike in Kafka's tool a pattern spares internal topics: groups would lose their offsets.
+async fn topics_to_change(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<Vec<String>> {
+    let mut names = existing_topics(admin, args).await?;
+    let metadata = admin.cluster().metadata();
+    names.retain(|name| {
+        if !metadata.topic(name).is_some_and(|topic| topic.is_internal) {
+            return true;
+        }
+        let is_named = args
+            .topic
+            .as_deref()
+            .unwrap_or_default()
+            .split([',', '|'])
+            .any(|given| given.trim() == name);
+        match is_named {
+            true => eprintln!("WARNING: {name} is internal. Groups lose their offsets, or transactions their state, with this change."),
+            false => eprintln!("Skipping the internal topic {name}: only its exact name selects it."),
+        }
+        is_named
+    });
+    Ok(names)
 }
 
 fn missing(topic: &str) -> ClientError {

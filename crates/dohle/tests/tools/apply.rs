@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::harness::Node;
-use crate::tool::{Finished, at, run};
+use crate::tool::{Finished, at, at_with_input, run};
 
 /// With rules that keep nobody from applying them.
 fn guarded() -> Node {
@@ -114,6 +114,7 @@ users:
 fn all_that_the_cluster_refuses_is_told_before_anything_changes() {
     let node = Node::start(&[]);
     at(&node, &["topics", "--create", "--topic", "old", "--partitions", "2"]).quiet();
+    at(&node, &["topics", "--create", "--topic", "large"]).quiet();
     let file = File::new(
         "topics:
   new:
@@ -126,17 +127,21 @@ fn all_that_the_cluster_refuses_is_told_before_anything_changes() {
     configs:
       segment.bytes: -5
   good:
+  a.b:
+  a_b:
+  large:
+    partitions: 2000000000
 ",
     );
     let told = file.apply(&node, "--yes").failed();
     let places = told.lines().filter_map(|line| line.split_once("cluster.yaml:"));
     let lines: Vec<&str> = places.filter_map(|(_, rest)| rest.split(':').next()).collect();
-    assert_eq!(lines, ["2", "5", "6", "8", "10"], "{told}");
+    assert_eq!(lines, ["2", "5", "6", "8", "10", "13", "14"], "{told}");
     assert!(
         told.contains("Is retention.ms meant?") && told.contains("--delete --topic old"),
         "{told}"
     );
-    assert_eq!(at(&node, &["topics", "--list"]).quiet(), "old\n");
+    assert_eq!(at(&node, &["topics", "--list"]).quiet(), "large\nold\n");
 
     file.write("acls:\n  - {principal: User:a, resource: Topic, name: t, allow: Read}\n");
     assert!(file.apply(&node, "--yes").failed().contains("authorizer.class.name"));
@@ -144,7 +149,7 @@ fn all_that_the_cluster_refuses_is_told_before_anything_changes() {
 }
 
 #[test]
-fn a_failure_in_the_middle_says_what_is_done_and_what_is_not() {
+fn nothing_is_changed_for_a_user_who_may_not_add_the_acls() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let node = Node::start(&[authorizer, "allow.everyone.if.no.acl.found=true"]);
     let allow = ["acls", "--add", "--allow-principal", "User:ANONYMOUS"];
@@ -153,10 +158,87 @@ fn a_failure_in_the_middle_says_what_is_done_and_what_is_not() {
     at(&node, &[&allow[..], &["--cluster", "--operation", "Describe"]].concat()).quiet();
     let file = File::new("topics:\n  t:\nacls:\n  - {principal: User:a, resource: Topic, name: t, allow: [Read, Write]}\n");
     let told = file.apply(&node, "--yes").failed();
-    assert!(told.contains("Done: create topic t\n"), "{told}");
-    for part in ["Not done: add 2 ACLs", "1 of 2 changes are made"] {
-        assert!(told.contains(part), "{part}: {told}");
+    assert!(told.contains("not authorized to Alter the cluster"), "{told}");
+    assert_eq!(at(&node, &["topics", "--list"]).quiet().trim(), "");
+}
+
+#[test]
+fn a_change_that_deletes_records_counts_them_and_needs_its_own_confirmation() {
+    let node = Node::start(&["log.retention.hours=48"]);
+    let file = File::new("topics:\n  t:\n    partitions: 2\n    configs: {retention.ms: -1}\n  u:\n");
+    file.apply(&node, "--yes").quiet();
+    for topic in ["t", "u"] {
+        at_with_input(&node, &["console-producer", "--topic", topic], b"a\nb\nc\n").quiet();
     }
-    let again = file.apply(&node, "--yes").failed();
-    assert!(again.contains("0 of 1 changes are made"), "{again}");
+    let before = at(&node, &["export"]).quiet();
+    for (configs, said) in [
+        (
+            "retention.ms: 1",
+            "retention.ms: 172800000 (default) -> 1   [2d -> 1ms]\n    DELETES up to 3 of 3 records",
+        ),
+        ("retention.bytes: 1", "DELETES up to 3 of 3 records: the oldest"),
+        (
+            "cleanup.policy: compact",
+            "delete (default) -> compact\n    DELETES up to 3 of 3 records: compaction",
+        ),
+    ] {
+        file.write(&format!("topics:\n  new:\n  u:\n    configs: {{{configs}}}\n"));
+        let told = file.apply(&node, "--yes").failed();
+        assert!(told.contains(said) && told.contains("--allow-record-deletion"), "{told}");
+    }
+    assert_eq!(at(&node, &["export"]).quiet(), before);
+
+    // No record is that old.
+    file.write("topics:\n  t:\n    other-configs: reset\n");
+    let told = file.apply(&node, "--yes").quiet();
+    assert!(
+        told.contains("retention.ms: -1 -> 172800000 (default)") && !told.contains("DELETES"),
+        "{told}"
+    );
+
+    file.write("topics:\n  u:\n    configs: {cleanup.policy: compact, retention.ms: 1}\n");
+    at(&node, &["apply", file.path().to_str().unwrap(), "--yes", "--allow-record-deletion"]).quiet();
+    file.write("topics:\n  u:\n    other-configs: reset\n    configs: {retention.ms: 1}\n");
+    let told = file.apply(&node, "--yes").failed();
+    assert!(
+        told.contains("cleanup.policy: compact -> delete (default)\n    DELETES up to 3 of 3"),
+        "{told}"
+    );
+
+    let altered = at(&node, &["configs", "--alter", "--topic", "t", "--add-config", "retention.ms=1"]);
+    assert!(
+        altered.code == 0 && altered.errors.contains("deletes up to 3 of 3 records"),
+        "{altered:?}"
+    );
+}
+
+#[test]
+fn neither_a_file_nor_a_pattern_resizes_or_deletes_the_offsets_topic() {
+    let node = Node::start(&["offsets.topic.num.partitions=2"]);
+    at(&node, &["topics", "--create", "--topic", "t"]).quiet();
+    at(
+        &node,
+        &[
+            "consumer-groups",
+            "--reset-offsets",
+            "--group",
+            "g",
+            "--topic",
+            "t",
+            "--to-earliest",
+            "--execute",
+        ],
+    )
+    .quiet();
+    let file = File::new("topics:\n  __consumer_offsets:\n    partitions: 5\n");
+    assert!(file.apply(&node, "--yes").failed().contains("is internal"));
+    for action in [&["--alter", "--partitions", "5"][..], &["--delete"]] {
+        let done = at(&node, &[&["topics", "--topic", ".*"], action].concat());
+        assert!(done.code == 0 && done.errors.contains("Skipping the internal topic"), "{done:?}");
+    }
+    let left = at(&node, &["topics", "--describe"]).quiet();
+    assert!(
+        left.matches("PartitionCount: ").count() == 1 && left.contains("PartitionCount: 2"),
+        "{left}"
+    );
 }

@@ -190,7 +190,12 @@ fn the_plan_of_apply_has_a_row_for_each_value_that_differs() {
     let file = folder.path().join("cluster.yaml");
     std::fs::write(&file, "topics:\n  new:\n    partitions: 3\n  old:\n    partitions: 2\n").unwrap();
     let apply = |flag| at(&node, &["apply", file.to_str().unwrap(), flag, "--format", "json"]);
-    let row = |action, name, key, from: Option<i32>, to: Option<i32>| json!({"action": action, "kind": "topic", "name": name, "key": key, "from": from, "to": to});
+    let row = |action, name, key, from: Option<i32>, to: Option<i32>| {
+        json!({
+            "action": action, "kind": "topic", "name": name, "key": key, "from": from, "to": to,
+            "from_in_force": from, "to_in_force": to, "topic_records_deleted": null,
+        })
+    };
     let expected = json!([
         row("create", "new", "partitions", None, Some(3)),
         row("create", "new", "replication-factor", None, None),

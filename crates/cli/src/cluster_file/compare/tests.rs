@@ -72,3 +72,24 @@ fn an_empty_cluster_is_a_file_too() {
     assert_eq!(text, "topics: {}\n");
     assert!(!plan(&text, &state(&[])).has_differences());
 }
+
+#[test]
+fn internal_topics_are_neither_created_nor_resized_nor_emptied() {
+    let mut state = state(&[("cleanup.policy", "compact")]);
+    state.topics.insert("__consumer_offsets".to_owned(), state.topics["old"].clone());
+    for (topic, refusals) in [
+        ("__consumer_offsets: {partitions: 100}", 1),
+        ("__consumer_offsets: {partitions: 1}", 1),
+        ("__consumer_offsets: {other-configs: reset}", 1),
+        ("__consumer_offsets: {configs: {cleanup.policy: delete, retention.ms: 1}}", 2),
+        ("__transaction_state: {}", 1),
+        (
+            "__consumer_offsets: {partitions: 3, configs: {cleanup.policy: compact, min.insync.replicas: 2}}",
+            0,
+        ),
+    ] {
+        let refused = plan(&format!("topics:\n  {topic}\n"), &state).refusals;
+        assert_eq!(refused.len(), refusals, "{topic}: {refused:?}");
+        assert!(refused.iter().all(|refusal| refusal.what.contains("is internal")), "{refused:?}");
+    }
+}

@@ -63,6 +63,34 @@ fn a_file_is_read_as_people_write_it() {
     assert_eq!(read(&FILE.replace('\n', "\r\n")), Ok(wanted));
 }
 
+#[test]
+fn aliases_are_expanded_and_own_keys_override_merged_ones() {
+    let file = "
+x-week: &week {retention.ms: 7d, segment.ms: 1d}
+x-day: &day {retention.ms: 1d, flush.ms: 5}
+topics:
+  orders: &usual
+    partitions: &many 3
+    configs: *week
+  payments: *usual
+  logs:
+    partitions: 1
+    <<: *usual
+  clicks:
+    partitions: *many
+    configs: {<<: [*day, *week], flush.ms: 6}
+";
+    let wanted = read(file).unwrap();
+    let told = |name: &str| {
+        let topic = &wanted.topics[name];
+        let configs = topic.configs.iter().map(|(key, given)| format!(" {key}={}", given.value));
+        format!("{}{}", topic.partitions.as_ref().unwrap().value, configs.collect::<String>())
+    };
+    assert_eq!(told("payments"), "3 retention.ms=604800000 segment.ms=86400000");
+    assert_eq!(told("logs"), "1 retention.ms=604800000 segment.ms=86400000");
+    assert_eq!(told("clicks"), "3 flush.ms=6 retention.ms=86400000 segment.ms=86400000");
+}
+
 fn told(text: &str) -> Vec<String> {
     let problems = read(text).expect_err(text);
     problems
@@ -94,12 +122,31 @@ fn all_mistakes_are_told_at_once_with_line_and_key() {
 #[test]
 fn what_is_no_such_file_is_refused_with_its_line() {
     let deep = "[".repeat(100_000);
+    let aliases = |first: &str, next: fn(usize) -> String| {
+        let further = (1..50).map(|number| format!("x-{number}: &a{number} {}\n", next(number - 1)));
+        format!("x-0: &a0 {first}\n{}", further.collect::<String>())
+    };
+    let doubling = aliases(&"x".repeat(10_000), |last| format!("[*a{last}, *a{last}]"));
+    let chain = aliases("x", |last| format!("[*a{last}]"));
     for (text, expected) in [
         ("", "1: the file asks for nothing"),
         ("# later\n", "1: the file asks for nothing"),
         ("topics:\n  a:\n\tpartitions: 1\n", "3: the line is indented with a tab"),
         ("topics:\n  a: [\n", "this is no YAML"),
-        ("topics: &x\n  a:\nusers: *x\n", "3: references"),
+        ("topics: &x\n  a: *x\n", "2: an alias (*) stands inside"),
+        ("topics:\n  a: *nowhere\n", "2: this is no YAML"),
+        ("topics:\n  a:\n    <<: 3\n", "3: << takes a mapping"),
+        ("topics:\n  a:\n    '<<': {}\n", "3: topic a: <<: there is no such key"),
+        (&doubling, "expand to more than 128 MiB"),
+        (&chain, "nested too deeply"),
+        (
+            "acls: [{principal: User:a, resource: Cluster, name: c, allow: All}]",
+            "always kafka-cluster",
+        ),
+        (
+            "acls: [{principal: User:a, resource: Topic, name: '', allow: All}]",
+            "name: it is empty",
+        ),
         ("topics:\n  a:\n---\ntopics:\n", "3: a second document"),
         ("topics:\n  a: !secret x\n", "2: tags"),
         ("- topics\n", "1: lines such as `key: value`"),

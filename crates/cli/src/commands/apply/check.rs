@@ -3,6 +3,7 @@
 use dohle_client::admin::configs::Resource;
 use dohle_client::admin::topics::NewTopic;
 use dohle_client::{Admin, ClientError};
+use dohle_protocol::acl::Operation;
 
 use super::steps::{changes, new_topic};
 use crate::cluster_file::{Alteration, Plan, Problem, QuotaChange, WantedTopic};
@@ -52,6 +53,11 @@ pub(super) async fn refusals(admin: &Admin, plan: &Plan) -> Result<Vec<Problem>,
     for altered in plan.altered.iter().filter(|altered| !altered.configs.is_empty()) {
         problems.extend(of_altered(admin, altered).await?);
     }
+    for altered in &plan.altered {
+        let Some((_, count)) = altered.partitions else { continue };
+        let what = refusal(admin.validate_partitions(&altered.topic, count).await)?;
+        problems.extend(what.map(|what| Problem::new(altered.line, format_args!("topic {}: partitions: {what}", altered.topic))));
+    }
     for QuotaChange { entity, rates } in &plan.quotas {
         for (key, _, to) in rates {
             let what = refusal(admin.validate_quotas(entity, &[(key.clone(), Some(to.value))]).await)?;
@@ -59,6 +65,20 @@ pub(super) async fn refusals(admin: &Admin, plan: &Plan) -> Result<Vec<Problem>,
         }
     }
     Ok(problems)
+}
+
+/// CreateAcls has no dry run, so its preconditions are checked one by one.
+pub(super) async fn can_add_acls(admin: &Admin) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        admin.is_authorized_on_cluster(Operation::Alter).await? != Some(false),
+        "Nothing was changed: the file adds ACLs, and this user is not authorized to Alter the cluster"
+    );
+    let features = admin.features().await?.features;
+    anyhow::ensure!(
+        !features.iter().any(|feature| feature.name == "dohle.metadata" && feature.level < 2),
+        "Nothing was changed: the file adds ACLs, which need: dohle features upgrade --feature dohle.metadata=2"
+    );
+    Ok(())
 }
 
 async fn of_new(admin: &Admin, name: &str, topic: &WantedTopic) -> Result<Vec<Problem>, ClientError> {
