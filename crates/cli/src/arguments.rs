@@ -9,6 +9,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use crate::listing::Format;
 use crate::output;
+use crate::secrets::{redacted, secret_start};
 use crate::zookeeper::ZookeeperFlag;
 
 /// The arguments fit the syntax, but not each other; the usage is printed behind it.
@@ -40,7 +41,10 @@ pub(crate) fn run_tool_reporting<T: Parser>(
     if crate::manual::hand_over(T::command) {
         return ExitCode::SUCCESS;
     }
-    let mut command = T::command().no_binary_name(true).infer_long_args(true);
+    let command = T::command();
+    // Actions take the beginning of their usage lines from this name.
+    let name = command.get_name().to_owned();
+    let mut command = command.bin_name(name).no_binary_name(true).infer_long_args(true);
     let mut has_format = false;
     let mut parse = |arguments: &[OsString]| {
         let matches = command.try_get_matches_from_mut(arguments)?;
@@ -84,6 +88,15 @@ pub(crate) fn run_tool_reporting<T: Parser>(
 
 /// Help and version go to stdout and succeed; all else goes to stderr with the usage.
 fn end_with(error: &clap::Error) -> ExitCode {
+    let repeated = [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand];
+    let mut repeated = repeated.into_iter().filter_map(|kind| Some(error.get(kind)?.to_string()));
+    if let Some(argument) = repeated.find(|argument| secret_start(argument.as_bytes()).is_some()) {
+        return fail_with(&format!(
+            "error: {}: '{}'\n\nFor more information, try '--help'.",
+            error.kind(),
+            redacted(&argument)
+        ));
+    }
     // Nobody reads any more: nothing can be done about it.
     let _ = error.print();
     match error.kind() {

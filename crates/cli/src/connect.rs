@@ -48,6 +48,9 @@ impl<'a> Bootstrap<'a> {
 
 pub(crate) async fn connect_admin(bootstrap: Bootstrap<'_>, file: Option<&PathBuf>) -> anyhow::Result<Admin> {
     let mut properties = properties_of(file)?;
+    // The flag decides, whichever of the two the file names.
+    properties.remove("bootstrap.servers");
+    properties.remove("bootstrap.controllers");
     match bootstrap {
         Bootstrap::Servers(addresses) => properties.set("bootstrap.servers", addresses),
         Bootstrap::Controllers(addresses) => properties.set("bootstrap.controllers", addresses),

@@ -6,12 +6,17 @@
 //! Start at [`run`] and [`tool`] (the list of tools); each tool is one file under [`commands`], and `arguments` says how all of
 //! them read their flags and report what is wrong.
 
+// First, since its macros hold for the modules that follow.
+#[macro_use]
+mod terminal;
+
 mod arguments;
 mod cluster_file;
 mod commands;
 mod connect;
 mod controller_listeners;
 mod group_records;
+mod help;
 mod input_file;
 mod limits;
 mod listing;
@@ -20,6 +25,7 @@ mod missing_topic;
 mod output;
 mod progress;
 mod prove;
+mod secrets;
 mod stop_signal;
 mod table;
 mod time_text;
@@ -32,6 +38,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+pub use secrets::secret_start;
 use tool::{TOOLS, Tool};
 
 /// Runs the tool that the arguments name (the first one is the program), and returns what it exits with.
@@ -45,15 +52,19 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
         return tool.run(&arguments.collect::<Vec<_>>());
     }
     let Some(name) = arguments.next() else {
-        eprint!("{}", tool::overview());
+        eprint!("{}", help::overview());
         return ExitCode::FAILURE;
     };
     match name.to_str().map(|name| (name, find(name))) {
-        Some(("help" | "--help" | "-h", _)) => output::print_and_exit(&tool::overview()),
+        Some(("help" | "--help" | "-h", _)) => output::print_and_exit(&help::overview()),
         Some(("version" | "--version" | "-V", _)) => output::print_and_exit(&format!("dohle {}\n", env!("CARGO_PKG_VERSION"))),
+        Some(("rest", _)) => {
+            eprintln!("dohle rest has one action: dohle rest start");
+            ExitCode::FAILURE
+        }
         Some((_, Some(tool))) => tool.run(&arguments.collect::<Vec<_>>()),
         _ => {
-            eprint!("There is no tool {name:?}.\n\n{}", tool::overview());
+            eprintln!("{}", help::unknown_tool(&name.to_string_lossy()));
             ExitCode::FAILURE
         }
     }

@@ -3,8 +3,26 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
-/// Buffered when it goes to a file or a pipe, line by line when it goes to a terminal.
+use crate::terminal::{Escaping, escape};
+
+/// Buffered when it goes to a file or a pipe; line by line, with control characters escaped, when it goes to a terminal.
 pub(crate) fn stdout() -> Box<dyn Write + Send> {
+    match io::stdout().is_terminal() {
+        true => Box::new(Escaping(io::stdout())),
+        false => raw_stdout(),
+    }
+}
+
+/// Unbuffered, and escaped on a terminal.
+pub(crate) fn stderr() -> Box<dyn Write + Send> {
+    match io::stderr().is_terminal() {
+        true => Box::new(Escaping(io::stderr())),
+        false => Box::new(io::stderr()),
+    }
+}
+
+/// Escapes nothing: for the bytes of records, and for text with colours whose names are [`plain`].
+pub(crate) fn raw_stdout() -> Box<dyn Write + Send> {
     if io::stdout().is_terminal() {
         Box::new(io::stdout())
     } else {
@@ -42,13 +60,5 @@ pub(crate) fn quoted(argument: &str) -> String {
 
 /// Names are what users have made of them: none may command the terminal or turn the line round.
 pub(crate) fn plain(text: &str) -> String {
-    let is_command = |c: char| c.is_control() || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let mut plain = String::with_capacity(text.len());
-    for c in text.chars() {
-        match is_command(c) {
-            true => plain.extend(c.escape_default()),
-            false => plain.push(c),
-        }
-    }
-    plain
+    escape(text, &[])
 }

@@ -1,7 +1,6 @@
 //! The list of tools.
 
 use std::ffi::OsString;
-use std::fmt::Write;
 use std::process::ExitCode;
 
 use crate::commands;
@@ -9,7 +8,7 @@ use crate::commands;
 pub(crate) struct Tool {
     /// Kafka's script without `kafka-` and `.sh`.
     pub(crate) name: &'static str,
-    about: &'static str,
+    pub(crate) about: &'static str,
     run: fn(&[OsString]) -> ExitCode,
 }
 
@@ -187,21 +186,10 @@ pub(crate) const TOOLS: &[Tool] = &[
     },
 ];
 
-pub(crate) fn overview() -> String {
-    let mut text = String::from("Usage: dohle TOOL [OPTIONS]        (TOOL --help tells the options)\n\n");
-    let mut line = |name: &str, about: &str| writeln!(text, "  {name:<22}{about}").expect("a string takes all that is written");
-    line("start, server-start", "run a node: dohle start [server.properties]");
-    line("agent run", "collect events and deliver them: dohle agent run FLUME.CONF --name a1");
-    line("rest start", "run the REST proxy alone: dohle rest start [kafka-rest.properties]");
-    for tool in TOOLS {
-        line(tool.name, tool.about);
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::help::overview;
 
     #[test]
     fn every_tool_explains_itself_and_refuses_what_it_does_not_know() {

@@ -4,19 +4,6 @@ use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 
-/// Ends of the names of settings whose values are secrets, in lower case.
-const SECRETS: [&str; 9] = [
-    "--hmac=",
-    "apikey=",
-    "jaas.config=",
-    "keystore.key=",
-    "password=",
-    "secret.key=",
-    "secret=",
-    "secretkey=",
-    "sessiontoken=",
-];
-
 /// The place of `arg_start` among the fields of `/proc/PID/stat` behind the name of the program (proc_pid_stat(5)).
 const ARG_START: usize = 45;
 
@@ -45,9 +32,7 @@ fn masked(listed: &[u8]) -> Vec<u8> {
         } else if login == Some(place) {
             argument.fill(b'*');
         }
-        let lower = argument.to_ascii_lowercase();
-        let is_secret = |start: &usize| SECRETS.iter().any(|name| lower[..*start].ends_with(name.as_bytes()));
-        if let Some(start) = (0..lower.len()).find(is_secret) {
+        if let Some(start) = dohle_cli::secret_start(argument) {
             argument[start..].fill(b'*');
         }
     }

@@ -20,7 +20,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     #[cfg(target_env = "gnu")]
     host_names::use_built_in_sources();
-    let arguments: Vec<OsString> = std::env::args_os().collect();
+    let arguments: Vec<OsString> = with_help_flag(std::env::args_os().collect());
     listed_arguments::hide_secrets();
     match command(&arguments) {
         Command::Start(rest) => start(Server::Node, rest),
@@ -31,6 +31,29 @@ fn main() -> ExitCode {
         Command::FlumeNg(rest) => dohle_agent::main_flume_ng(rest.iter().cloned()),
         Command::Tool => dohle_cli::run(arguments),
     }
+}
+
+/// `dohle help TOOL` is `dohle TOOL --help`. `dohle rest` has one action, whose help is its own.
+fn with_help_flag(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let words: Vec<&str> = arguments.iter().map(|word| word.to_str().unwrap_or_default()).collect();
+    let program = words
+        .first()
+        .and_then(|path| Path::new(path).file_stem()?.to_str())
+        .unwrap_or_default();
+    let is_script = program == "flume-ng" || program.starts_with("kafka-") || program.starts_with("zookeeper-");
+    match words.get(1..).unwrap_or_default() {
+        _ if is_script => {}
+        ["rest"] | ["rest", "--help" | "-h" | "help"] | ["help", "rest"] => {
+            arguments.truncate(1);
+            arguments.extend(["rest", "start", "--help"].map(OsString::from));
+        }
+        ["help", _, ..] => {
+            arguments.remove(1);
+            arguments.push("--help".into());
+        }
+        _ => {}
+    }
+    arguments
 }
 
 fn start(server: Server, arguments: &[OsString]) -> ExitCode {

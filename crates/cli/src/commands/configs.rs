@@ -15,6 +15,7 @@ use crate::connect::{ServerArgs, block_on};
 use crate::limits::DELETION_COUNT_TIMEOUT;
 use crate::listing::FormatFlag;
 use crate::output::stdout;
+use crate::secrets::{redacted, secret_start};
 
 mod add_config;
 mod entity;
@@ -58,7 +59,7 @@ struct ConfigsArgs {
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     let all = arguments
         .iter()
-        .map(|argument| users::without_password(&argument.to_string_lossy()))
+        .map(|argument| redacted(&argument.to_string_lossy()))
         .collect::<Vec<_>>()
         .join(" ");
     let tool = |args: &ConfigsArgs| configs(args, arguments);
@@ -107,6 +108,13 @@ fn changes(args: &ConfigsArgs) -> anyhow::Result<Vec<ConfigChange>> {
         .iter()
         .find(|(key, _)| !key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)))
     {
+        // Behind a comma in a secret, the "key" is the rest of that secret.
+        let follows_secret = args.add_config.as_ref().is_some_and(|text| secret_start(text.as_bytes()).is_some());
+        let key = if follows_secret {
+            "[hidden]. A value with commas needs brackets: key=[a,b]"
+        } else {
+            key
+        };
         return usage(format!("Invalid character found for config key: {key}"));
     }
     let set = pairs.into_iter().map(|(key, value)| ConfigChange::Set(key, value));

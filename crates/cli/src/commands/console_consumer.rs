@@ -18,7 +18,7 @@ use crate::arguments::{UsageError, run_tool, usage};
 use crate::connect::{block_on, properties_of};
 use crate::limits::WITHOUT_END;
 use crate::missing_topic::naming_missing;
-use crate::output::{is_broken_pipe, stdout};
+use crate::output::{is_broken_pipe, raw_stdout};
 use crate::stop_signal::{Asked, stop_signal};
 use crate::topic_pattern::TopicPattern;
 
@@ -265,7 +265,7 @@ async fn print_records(
 ) -> anyhow::Result<ExitCode> {
     let timeout = timeout(args);
     let records_max = args.max_messages.and_then(|count| u64::try_from(count).ok()).unwrap_or(u64::MAX);
-    let mut out = stdout();
+    let mut out = raw_stdout();
     let mut last_record = Instant::now();
     if partitions.is_none() {
         subscribe(consumer, args)?;

@@ -158,7 +158,7 @@ fn consumer_groups(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
                 delete::delete_groups(&admin, &groups, &mut out).await?;
             } else if args.listing.format.is_some() {
                 // Standard output is for the listing alone.
-                reset::reset_offsets(&admin, &groups, args, &mut std::io::stderr()).await?;
+                reset::reset_offsets(&admin, &groups, args, &mut crate::output::stderr()).await?;
             } else {
                 reset::reset_offsets(&admin, &groups, args, &mut out).await?;
             }

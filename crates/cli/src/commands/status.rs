@@ -3,7 +3,7 @@
 //! `collect` asks the cluster and keeps the answers as `facts`; `judge` makes a `report` of them, which `text` and `json` print.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use dohle_client::{Admin, ClientConfig};
 use crate::arguments::run_tool;
 use crate::connect::{ServerArgs, block_on, properties_of};
 use crate::listing::Format;
-use crate::output::{is_broken_pipe, stdout, takes_colours};
+use crate::output::{is_broken_pipe, raw_stdout, stdout, takes_colours};
 
 mod collect;
 mod facts;
@@ -106,7 +106,8 @@ async fn look(config: &ClientConfig, kept: &mut Option<Admin>, wait_max: Duratio
 fn show(args: &StatusArgs, report: &Report) -> io::Result<()> {
     let mut shown = String::new();
     if args.watch.is_some() && io::stdout().is_terminal() {
-        shown.push_str(CLEAR_SCREEN);
+        // Buffered until the end of the first line.
+        io::stdout().write_all(CLEAR_SCREEN.as_bytes())?;
     }
     match args.format {
         Format::Json => shown.push_str(&json::to_json(report, &args.server.flags()).to_string()),
@@ -119,7 +120,7 @@ fn show(args: &StatusArgs, report: &Report) -> io::Result<()> {
         ""
     };
     shown.push_str(ends);
-    let mut out = stdout();
+    let mut out = if args.format == Format::Json { stdout() } else { raw_stdout() };
     out.write_all(shown.as_bytes())?;
     out.flush()
 }

@@ -84,7 +84,7 @@ async fn run_shell(args: &ShellArgs) -> anyhow::Result<ExitCode> {
 async fn execute(shell: &mut Shell, words: &[String]) -> anyhow::Result<ExitCode> {
     match shell.execute(words).await {
         Ok(answer) => {
-            let mut out = std::io::stdout().lock();
+            let mut out = crate::output::stdout();
             out.write_all(&answer)?;
             out.flush()?;
             Ok(ExitCode::SUCCESS)

@@ -67,7 +67,8 @@ fn good(output: Output) -> String {
 fn the_kept_login_is_all_that_a_client_needs_and_nothing_works_without_it() {
     let folder = tempfile::tempdir().unwrap();
     let (data, login) = (folder.path().join("data"), folder.path().join("client.properties"));
-    let address = format!("127.0.0.1:{}", free_ports(2));
+    let port = free_ports(2);
+    let address = format!("127.0.0.1:{port}");
     let node = Secure::start(&data, &address);
     // It may be written into a log that others read.
     assert!(!node.said.contains("password="), "{}", node.said);
@@ -79,8 +80,18 @@ fn the_kept_login_is_all_that_a_client_needs_and_nothing_works_without_it() {
     let read = ["console-consumer", "--topic", "t", "--from-beginning", "--max-messages", "1"];
     assert_eq!(good(tool(&read, &address, &login, "")), "hello\n");
 
+    // The file names brokers, and the flag a controller.
+    let mut quorum = Command::new(BINARY);
+    quorum.args([
+        "metadata-quorum",
+        "--bootstrap-controller",
+        &format!("127.0.0.1:{}", port + 1),
+        "--command-config",
+    ]);
+    assert!(good(quorum.arg(&login).args(["describe", "--status"]).output().unwrap()).contains("LeaderId"));
+
     // A user whom nobody has allowed anything.
-    let password = "SCRAM-SHA-256=[password=b-secret]";
+    let password = "SCRAM-SHA-256=[password=b[se]cr]et]";
     let add = [
         "configs",
         "--alter",
@@ -97,7 +108,7 @@ fn the_kept_login_is_all_that_a_client_needs_and_nothing_works_without_it() {
         .replace("plain.PlainLoginModule", "scram.ScramLoginModule")
         .lines()
         .map(|line| match line.split_once("username=") {
-            Some((module, _)) => format!("{module}username=\"bob\" password=\"b-secret\";"),
+            Some((module, _)) => format!("{module}username=\"bob\" password=\"b[se]cr]et\";"),
             None => line.to_owned(),
         })
         .collect();

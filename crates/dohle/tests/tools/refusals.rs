@@ -1,7 +1,7 @@
 //! Rows C1 and C4: what cannot work is said in a sentence, at once, and with the right exit code.
 
-use crate::harness::free_port;
-use crate::tool::{run, run_with_input};
+use crate::harness::{Node, free_port};
+use crate::tool::{at, run, run_with_input};
 use std::time::{Duration, Instant};
 
 const ONLINE_TOOLS: [&[&str]; 13] = [
@@ -147,4 +147,33 @@ fn c4_unknown_flags_and_missing_arguments_are_answered_with_the_usage() {
     assert!(run(&["no-such-tool"]).failed().contains("no-such-tool"));
     assert!(run(&["--help"]).quiet().contains("server-start"));
     assert!(run(&["--version"]).quiet().starts_with("dohle "));
+}
+
+#[test]
+fn help_is_about_the_tool_that_is_named_and_a_near_miss_gets_a_hint() {
+    for (asked, said) in [
+        ("--help", "\nTopics and records:\n  topics "),
+        ("help topics", "--partitions"),
+        ("help start", "--data-dir"),
+        ("rest --help", "Usage: dohle rest start"),
+        ("help cluster decommission", "Usage: dohle cluster decommission"),
+    ] {
+        let help = run(&asked.split(' ').collect::<Vec<_>>()).quiet();
+        assert!(help.contains(said), "{asked}: {help}");
+    }
+    assert!(run(&["stauts"]).failed().contains("Did you mean status?"));
+}
+
+#[test]
+fn no_error_repeats_a_secret() {
+    let node = Node::start(&[]);
+    let jaas = "listener.name.plaintext.plain.sasl.jaas.config=[PlainLoginModule required user_alice=\"hush\";]";
+    for rest in [
+        &["--add-config", jaas][..],
+        &[jaas],
+        &["--add-config", "ssl.key.password=a,hush!=b"],
+    ] {
+        let told = at(&node, &[&["configs", "--alter", "--broker", "1"], rest].concat()).failed();
+        assert!(told.contains("[hidden]") && !told.contains("hush"), "{told}");
+    }
 }

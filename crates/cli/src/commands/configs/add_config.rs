@@ -1,29 +1,58 @@
-//! The value of `--add-config`: `k1=v1,k2=[v1,v2],k3=[]`. Commas within brackets belong to the value; the brackets do not.
+//! The value of `--add-config`: `k1=v1,k2=[v1,v2],k3=[]`. Commas within brackets belong to the value.
+//!
+//! Kafka's tool drops every bracket. Here only the pair around a value goes, so that passwords and IPv6 addresses keep theirs.
 
 use crate::arguments::usage;
 
 pub(super) fn parse_pairs(text: &str) -> anyhow::Result<Vec<(String, String)>> {
-    let mut pairs = Vec::new();
-    for pair in split_outside_brackets(text) {
-        let Some((key, value)) = pair.split_once('=') else {
+    let (mut pairs, mut rest) = (Vec::new(), Some(text));
+    while let Some(text) = rest {
+        let Some((key, text)) = text.split_once('=').filter(|(key, _)| !key.contains(',')) else {
             return usage("Invalid entity config: all configs to be added must be in the format \"key=val\".");
         };
-        pairs.push((key.trim().to_owned(), value.replace(['[', ']'], "").trim().to_owned()));
+        let split = match text.trim_start().strip_prefix('[') {
+            Some(inside) => bracketed_value(inside),
+            None => Some(bare_value(text)),
+        };
+        let Some((value, after)) = split else {
+            return usage("Invalid entity config: a value that begins with [ must end with ].");
+        };
+        let key = key.trim();
+        if key.starts_with("SCRAM-") && value.ends_with(char::is_whitespace) {
+            return usage(format!(
+                "{key}: the password ends with a blank, which would be dropped. Use --add-config-file for such a password."
+            ));
+        }
+        pairs.push((key.to_owned(), value.trim().to_owned()));
+        rest = after;
     }
     Ok(pairs)
 }
 
-fn split_outside_brackets(text: &str) -> Vec<&str> {
+/// The value, and the further pairs. It ends at the first `]` that is followed by nothing or by `,key=`: a password need not balance its brackets.
+fn bracketed_value(text: &str) -> Option<(&str, Option<&str>)> {
+    let is_key = |key: &str| !key.is_empty() && !key.contains(['[', ']', ',', ':', '/', '"']);
+    text.match_indices(']').find_map(|(end, _)| match text[end + 1..].trim_start() {
+        "" => Some((&text[..end], None)),
+        after => {
+            let rest = after.strip_prefix(',')?;
+            is_key(rest.split_once('=')?.0.trim()).then_some((&text[..end], Some(rest)))
+        }
+    })
+}
+
+/// The value up to the first comma outside brackets, and the further pairs.
+fn bare_value(text: &str) -> (&str, Option<&str>) {
     let mut depth = 0;
-    text.split(|c| {
+    let is_end = |c| {
         match c {
             '[' => depth += 1,
             ']' => depth -= 1,
             _ => {}
         }
         c == ',' && depth <= 0
-    })
-    .collect()
+    };
+    text.split_once(is_end).map_or((text, None), |(value, rest)| (value, Some(rest)))
 }
 
 #[cfg(test)]
@@ -43,6 +72,24 @@ mod tests {
                 ("x", "")
             ]
         );
-        assert!(parse_pairs("a=1,b").is_err());
+        for wrong in ["a=1,b", "a=1,b,c=2", "a=[1", "a=[1],b", "SCRAM-SHA-256=[password=a ]"] {
+            assert!(parse_pairs(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn brackets_within_a_value_stay() {
+        for value in [
+            "password=k9[Zr]x",
+            "password=a[b",
+            "password=a]b,c",
+            "password=]",
+            "password=[a],b",
+            "A://[::1]:1,B://[::1]:2",
+        ] {
+            let pairs = parse_pairs(&format!("SCRAM-SHA-256=[{value}], SCRAM-SHA-512=[{value}]")).unwrap();
+            assert_eq!(pairs.iter().map(|(_, value)| value.as_str()).collect::<Vec<_>>(), [value, value]);
+        }
+        assert_eq!(parse_pairs("ssl.key.password=a[b]").unwrap()[0].1, "a[b]");
     }
 }

@@ -41,6 +41,11 @@ fn password(mechanism: ScramMechanism, text: &str) -> anyhow::Result<PasswordCha
             "Invalid credential property for {mechanism}: it must be {mechanism}=[password=SECRET] or {mechanism}=[iterations=NUMBER,password=SECRET]"
         ));
     };
+    if password.contains(",iterations=") {
+        return usage(format!(
+            "{mechanism}: iterations must come first, or it would be a part of the password"
+        ));
+    }
     match NonZeroU32::new(iterations) {
         Some(iterations) if (ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations.get()) => Ok(PasswordChange::Set {
             mechanism,
@@ -71,14 +76,6 @@ pub(super) async fn describe(admin: &Admin, user: Option<String>, has_quotas: bo
     Ok(())
 }
 
-/// An argument as it may be repeated in an error.
-pub(super) fn without_password(argument: &str) -> String {
-    match argument.split_once("password=") {
-        Some((before, _)) => format!("{before}password=[hidden]"),
-        None => argument.to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -105,6 +102,7 @@ mod tests {
             "",
             "alice-secret",
             "password=",
+            "password=x,iterations=8192",
             "iterations=8192",
             "iterations=1,password=x",
             "iterations=x,password=x",
@@ -114,12 +112,5 @@ mod tests {
         }
         assert!(passwords(&[ConfigChange::Delete("SCRAM-SHA-256".into())]).is_ok());
         assert!(passwords(&[ConfigChange::Delete("retention.ms".into())]).is_err());
-    }
-
-    #[test]
-    fn an_error_does_not_repeat_a_password() {
-        let shown = without_password("SCRAM-SHA-512=[iterations=4096,password=secret one],x=1");
-        assert_eq!(shown, "SCRAM-SHA-512=[iterations=4096,password=[hidden]");
-        assert_eq!(without_password("--alter"), "--alter");
     }
 }

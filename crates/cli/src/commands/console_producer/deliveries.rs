@@ -91,7 +91,7 @@ impl Tally {
         let size = |size: Option<usize>| size.map_or_else(|| "null".to_owned(), |bytes| format!("{bytes} bytes"));
         // Standard error may be closed as well.
         let _ = writeln!(
-            std::io::stderr(),
+            crate::output::stderr(),
             "ERROR Line {} is lost: Error when sending message to topic {topic} with key: {}, value: {} with error: {error}",
             line.number,
             size(line.key_bytes),

@@ -38,7 +38,7 @@ pub(super) async fn produce(producer: Producer, reader: &LineReader, args: &Prod
     if tally.uncommitted > 0 {
         // Standard error may be closed.
         let _ = writeln!(
-            std::io::stderr(),
+            crate::output::stderr(),
             "{} of {} lines were not committed",
             tally.uncommitted,
             tally.read

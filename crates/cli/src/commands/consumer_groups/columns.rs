@@ -2,10 +2,16 @@
 
 use std::io::{self, Write};
 
+use crate::terminal;
+
 /// A column: its heading, and how wide it is at least. 0 for the last one leaves it ragged.
 pub(super) type Column = (&'static str, usize);
 
 pub(super) fn write_columns(out: &mut impl Write, columns: &[Column], rows: &[Vec<String>]) -> io::Result<()> {
+    let rows: Vec<Vec<String>> = rows
+        .iter()
+        .map(|row| row.iter().map(|text| terminal::cell(text)).collect())
+        .collect();
     let last = columns.len() - 1;
     let width = |(index, &(_, width_min)): (usize, &Column)| {
         if index == last {
@@ -16,7 +22,7 @@ pub(super) fn write_columns(out: &mut impl Write, columns: &[Column], rows: &[Ve
     };
     let widths: Vec<usize> = columns.iter().enumerate().map(width).collect();
     let headings: Vec<String> = columns.iter().map(|(heading, _)| (*heading).to_owned()).collect();
-    for row in [&headings].into_iter().chain(rows) {
+    for row in [&headings].into_iter().chain(&rows) {
         let cells: Vec<String> = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:<width$}")).collect();
         writeln!(out, "{}", cells.join(" "))?;
     }

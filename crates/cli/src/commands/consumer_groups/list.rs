@@ -9,6 +9,7 @@ use super::columns::write_columns;
 use super::is_of_consumers;
 use crate::arguments::usage;
 use crate::listing::{Format, Listing, row};
+use crate::terminal;
 
 const STATES: [&str; 7] = [
     "PreparingRebalance",
@@ -38,7 +39,7 @@ pub(super) async fn list(
         let rows = listed.iter().map(|group| row![group.id, told(&group.kind), told(&group.state)]);
         Listing::new(["group", "type", "state"], rows).print(format)?;
     } else if state.is_none() && kind.is_none() {
-        listed.iter().try_for_each(|group| writeln!(out, "{}", group.id))?;
+        listed.iter().try_for_each(|group| writeln!(out, "{}", terminal::cell(&group.id)))?;
     } else {
         write_list(out, &listed, state.is_some(), kind.is_some())?;
     }

@@ -1,0 +1,128 @@
+//! `dohle --help`, and the hint for a command that does not exist.
+
+use crate::missing_topic::nearest;
+use crate::tool::TOOLS;
+
+/// What the binary routes past the tools.
+const SERVERS: [(&str, &str); 3] = [
+    ("start, server-start", "run a node: dohle start [server.properties]"),
+    ("agent run", "collect events and deliver them: dohle agent run FLUME.CONF --name a1"),
+    ("rest start", "run the REST proxy alone: dohle rest start [kafka-rest.properties]"),
+];
+
+/// The first group begins with the servers. The last one takes the tools that no group names.
+const GROUPS: [(&str, &[&str]); 7] = [
+    ("Run servers", &["dev", "server-stop", "zookeeper"]),
+    (
+        "Topics and records",
+        &["topics", "console-producer", "console-consumer", "get-offsets", "delete-records"],
+    ),
+    ("Groups and transactions", &["consumer-groups", "transactions"]),
+    (
+        "Configuration and security",
+        &["configs", "apply", "export", "acls", "delegation-tokens", "security"],
+    ),
+    (
+        "Operate a cluster",
+        &[
+            "status",
+            "waste",
+            "cluster",
+            "metadata-quorum",
+            "leader-election",
+            "reassign-partitions",
+            "log-dirs",
+            "features",
+            "broker-api-versions",
+        ],
+    ),
+    ("Measure and test", &["producer-perf-test", "consumer-perf-test", "prove", "sim"]),
+    ("Local files", &[]),
+];
+
+/// Words of other programs, and ours for the same.
+const SYNONYMS: [(&str, &str); 6] = [
+    ("consume", "console-consumer"),
+    ("health", "status"),
+    ("produce", "console-producer"),
+    ("run", "start"),
+    ("serve", "start"),
+    ("users", "configs"),
+];
+
+/// A shorter word is a part of too many names.
+const PART_CHARS_MIN: usize = 3;
+
+pub(crate) fn overview() -> String {
+    let line = |name: &str, about: &str| format!("  {name:<22}{about}\n");
+    let mut text = String::from("Usage: dohle TOOL [OPTIONS]        (dohle help TOOL tells the options)\n");
+    for (place, (title, names)) in GROUPS.iter().enumerate() {
+        text += &format!("\n{title}:\n");
+        text.extend(SERVERS.iter().filter(|_| place == 0).map(|(name, about)| line(name, about)));
+        let named = names.iter().filter_map(|name| crate::find(name));
+        let ungrouped = TOOLS
+            .iter()
+            .filter(|tool| names.is_empty() && !GROUPS.iter().any(|(_, names)| names.contains(&tool.name)));
+        text.extend(named.chain(ungrouped).map(|tool| line(tool.name, tool.about)));
+    }
+    text
+}
+
+pub(crate) fn unknown_tool(name: &str) -> String {
+    let hint = match suggestions(name).as_slice() {
+        [] => String::new(),
+        names => format!(" Did you mean {}?", names.join(" or ")),
+    };
+    format!("There is no tool {name:?}.{hint}\ndohle --help lists all tools.")
+}
+
+fn suggestions(typed: &str) -> Vec<&'static str> {
+    let typed = typed.to_lowercase().replace('_', "-");
+    let typed = typed.trim_start_matches('-').trim_start_matches("kafka-").trim_end_matches(".sh");
+    if let Some((_, name)) = SYNONYMS.iter().find(|(word, _)| *word == typed) {
+        return vec![*name];
+    }
+    let names = || {
+        ["start", "agent", "rest", "help", "version"]
+            .into_iter()
+            .chain(TOOLS.iter().map(|tool| tool.name))
+    };
+    let containing: Vec<&str> = names()
+        .filter(|name| typed.len() >= PART_CHARS_MIN && name.contains(typed))
+        .collect();
+    match containing.is_empty() {
+        true => nearest(typed, names()).into_iter().collect(),
+        false => containing,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_near_miss_names_the_tool() {
+        for (typed, meant) in [
+            ("stauts", &["status"][..]),
+            ("strat", &["start"]),
+            ("topic", &["topics"]),
+            ("kafka-topics.sh", &["topics"]),
+            ("groups", &["consumer-groups"]),
+            ("produce", &["console-producer"]),
+            ("perf", &["producer-perf-test", "consumer-perf-test"]),
+            ("xylophone", &[]),
+            ("", &[]),
+        ] {
+            assert_eq!(suggestions(typed), meant, "{typed}");
+        }
+    }
+
+    #[test]
+    fn every_tool_is_listed_once() {
+        let text = overview();
+        assert!(
+            TOOLS.iter().all(|tool| text.matches(&format!("\n  {} ", tool.name)).count() == 1),
+            "{text}"
+        );
+    }
+}
