@@ -1,6 +1,7 @@
 //! Every tool as a process of its own, against a node of ours: what it prints, what it exits with, what it refuses.
 
 mod apply;
+mod backup;
 mod cluster;
 mod configs;
 mod console;

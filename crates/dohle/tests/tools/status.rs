@@ -105,6 +105,7 @@ fn a_cluster_that_has_lost_a_node_says_which_and_what_is_missing() {
         .find(|finding| finding["kind"] == "under_replicated");
     assert_eq!(reason.unwrap()["first"][0]["reason"], "without node 3 (not in service)");
     assert_eq!(told["nodes"][2]["state"], "away");
+    assert_eq!(told["unwritable_partitions"], 0);
 }
 
 #[test]

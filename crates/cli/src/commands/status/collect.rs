@@ -66,6 +66,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
     let mut unanswered = Unanswered::default();
     let mut facts = Facts {
         fenced: Vec::new(),
+        fenced_but_running: BTreeSet::new(),
         quorum: unanswered.take_of_controller("the quorum", quorum),
         log_dirs: BTreeMap::new(),
         reports: BTreeMap::new(),
@@ -95,6 +96,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
     let adding = moves.into_iter().map(|(tp, reassignment)| (tp, reassignment.adding));
     facts.adding = adding.collect_tree();
     nodes.into_iter().for_each(|answers| take_answers(answers, &mut facts));
+    ask_fenced(admin, wait_max, &mut facts).await;
     ask_for_ends(admin, wait_max, &mut facts).await;
     ask_controllers(admin, wait_max, &mut facts).await;
     Ok(facts)
@@ -194,6 +196,26 @@ fn take_answers(answers: NodeAnswers, facts: &mut Facts) {
     facts
         .transactions
         .extend(unanswered.take(node, "open transactions", answers.transactions).unwrap_or_default());
+}
+
+/// A fenced broker may be running: one with a full disk asks to be fenced.
+async fn ask_fenced(admin: &Admin, wait_max: Duration, facts: &mut Facts) {
+    let fenced = facts
+        .fenced
+        .iter()
+        .filter(|broker| !facts.unanswered.silent.contains_key(&broker.id));
+    let asked = fenced.map(async |broker| {
+        let dirs = Box::pin(admin.probe_log_dirs(broker, true));
+        (broker.id, within(wait_max, &broker.address(), "DescribeLogDirs", dirs).await)
+    });
+    let responses: Vec<(i32, Result<Vec<LogDirDescription>, ClientError>)> = join_all(asked).await;
+    for (id, dirs) in responses {
+        if matches!(dirs, Ok(_) | Err(ClientError::Refused { .. })) {
+            facts.fenced_but_running.insert(id);
+            let dirs = facts.unanswered.take(Some(id), "log directories", dirs);
+            facts.log_dirs.extend(dirs.map(|dirs| (id, dirs)));
+        }
+    }
 }
 
 /// Asks the leaders that answer for the ends of the partitions that groups have committed for.

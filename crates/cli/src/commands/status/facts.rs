@@ -10,10 +10,14 @@ use dohle_client::cluster_metadata::Broker;
 use dohle_client::{ClientError, ClusterMetadata, TopicPartition};
 use dohle_protocol::node_report::NodeReport;
 
+use crate::limits::STATUS_VOTER_SILENCE;
+
 pub(super) struct Facts {
     pub(super) metadata: Arc<ClusterMetadata>,
     /// Brokers that are registered, but not in service.
     pub(super) fenced: Vec<Broker>,
+    /// Those of them that respond.
+    pub(super) fenced_but_running: BTreeSet<i32>,
     pub(super) quorum: Option<QuorumDescription>,
     pub(super) log_dirs: BTreeMap<i32, Vec<LogDirDescription>>,
     /// Of the nodes that tell of their processes.
@@ -30,6 +34,26 @@ pub(super) struct Facts {
     pub(super) unanswered: Unanswered,
     /// Milliseconds since 1970, on the clock of this machine.
     pub(super) now_ms: i64,
+}
+
+impl Facts {
+    /// Whether leaders and in-sync replicas are frozen. `false` if the user may not know.
+    pub(super) fn lacks_controller(&self) -> bool {
+        let lacks_majority = |quorum: &QuorumDescription| !quorum.has_majority(STATUS_VOTER_SILENCE);
+        self.unanswered.controller.is_some() || self.quorum.as_ref().is_some_and(lacks_majority)
+    }
+
+    /// Whether the node is a broker that does not respond.
+    pub(super) fn is_down(&self, id: i32) -> bool {
+        let is_fenced = self.fenced.iter().any(|broker| broker.id == id);
+        self.unanswered.silent.contains_key(&id) || (is_fenced && !self.fenced_but_running.contains(&id))
+    }
+
+    pub(super) fn has_full_disk(&self, id: i32) -> bool {
+        self.log_dirs
+            .get(&id)
+            .is_some_and(|dirs| dirs.iter().any(LogDirDescription::is_full))
+    }
 }
 
 pub(super) struct Group {

@@ -34,6 +34,11 @@ pub(super) static NO_CONTROLLER: Kind = trouble(
     "No active controller",
     "start controllers until more than half of the voters run",
 );
+pub(super) static NO_MAJORITY: Kind = trouble(
+    "no_majority",
+    "The controller quorum has lost its majority; voters that are down",
+    "start controllers until more than half of the voters run. Until then no leader, in-sync replica or topic can change",
+);
 pub(super) static VOTER_AWAY: Kind = trouble(
     "voter_away",
     "Voters that are not heard of",
@@ -48,6 +53,11 @@ pub(super) static NODE_AWAY: Kind = trouble(
     "node_away",
     "Nodes that are not in service",
     "start the node again, or see \"Replace a dead node\" in docs/howto.md",
+);
+pub(super) static NODE_FENCED: Kind = trouble(
+    "node_fenced",
+    "Nodes that run, but are fenced",
+    "read the node's log: it may be starting or stopping, reach no controller, or be unable to write",
 );
 pub(super) static NODE_SILENT: Kind = trouble(
     "node_silent",
@@ -66,8 +76,8 @@ pub(super) static DISK_SILENT: Kind = trouble(
 );
 pub(super) static DISK_FULL: Kind = trouble(
     "disk_full",
-    "Log directories without room",
-    "make room on the volume, or see \"Move partitions to another disk\" in docs/howto.md",
+    "Log directories whose disk is full",
+    "free space on the volume, and the node recovers by itself; or see \"Move partitions to another disk\" in docs/howto.md",
 );
 pub(super) static DISK_LOW: Kind = notice(
     "disk_low",
@@ -77,17 +87,22 @@ pub(super) static DISK_LOW: Kind = notice(
 pub(super) static PARTITION_OFFLINE: Kind = trouble(
     "partition_offline",
     "Partitions without a leader",
-    "start the missing nodes. If one will not come back: dohle cluster unregister {server} --id ID",
+    "fix the nodes that are named. If one will not come back: dohle cluster unregister {server} --id ID",
+);
+pub(super) static WRITES_BLOCKED: Kind = trouble(
+    "writes_blocked",
+    "Partitions that have a leader, but cannot be written",
+    "fix the nodes that are named",
 );
 pub(super) static UNDER_MIN_IN_SYNC: Kind = trouble(
     "under_min_in_sync",
     "Partitions that refuse writes, with fewer replicas in sync than min.insync.replicas",
-    "start the missing nodes; dohle topics {server} --describe --under-min-isr-partitions",
+    "fix the nodes that are named; dohle topics {server} --describe --under-min-isr-partitions",
 );
 pub(super) static UNDER_REPLICATED: Kind = trouble(
     "under_replicated",
     "Under-replicated partitions",
-    "start the missing nodes, and wait for those that catch up; dohle topics {server} --describe --under-replicated-partitions",
+    "fix the nodes that are named, and wait for those that catch up; dohle topics {server} --describe --under-replicated-partitions",
 );
 pub(super) static NOT_PREFERRED: Kind = notice(
     "not_preferred",

@@ -17,6 +17,7 @@ pub(super) fn to_json(report: &Report, server: &str) -> Value {
         "quorum": report.quorum.as_ref().map(quorum),
         "topics": report.topics,
         "partitions": report.partitions,
+        "unwritable_partitions": report.unwritable_partitions,
         "groups": {
             "total": groups.total,
             "without_members": groups.without_members,
@@ -31,6 +32,7 @@ pub(super) fn to_json(report: &Report, server: &str) -> Value {
 fn node(node: &Node) -> Value {
     let state = match node.state {
         NodeState::InService => "in_service",
+        NodeState::Fenced => "fenced",
         NodeState::Silent => "silent",
         NodeState::Away => "away",
     };
@@ -111,13 +113,14 @@ mod tests {
             "quorum": {"leader": 1, "epoch": 3, "voters": [{"id": 1, "state": "leads", "lag": 0}, {"id": 2, "state": "away", "lag": 7}]},
             "topics": 1,
             "partitions": 2,
+            "unwritable_partitions": 0,
             "groups": {
                 "total": 2, "without_members": 1, "lagging": 1,
                 "worst": [{"group": "g\u{1b}[31m", "state": "Stable", "members": 3, "lag": 12}],
             },
             "findings": [{
                 "kind": "under_replicated", "trouble": true, "count": 2, "first": [{"what": "t-0", "reason": "without node 2"}],
-                "next": "start the missing nodes, and wait for those that catch up; \
+                "next": "fix the nodes that are named, and wait for those that catch up; \
                          dohle topics --bootstrap-server h:1 --describe --under-replicated-partitions",
             }],
             "unknown": [{"what": "log directories", "nodes": [2], "reason": "not allowed"}],

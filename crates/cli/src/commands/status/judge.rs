@@ -14,9 +14,9 @@ mod transactions;
 
 pub(super) fn judge(facts: &Facts) -> Report {
     let mut findings = Findings::default();
-    let quorum = quorum::judge(facts.quorum.as_ref(), facts.unanswered.controller.as_deref(), &mut findings);
+    let quorum = quorum::judge(facts, &mut findings);
     let nodes = nodes::judge(facts, quorum.as_ref(), &mut findings);
-    partitions::judge(facts, &nodes, &mut findings);
+    let unwritable_partitions = partitions::judge(facts, &nodes, &mut findings);
     transactions::judge(&facts.transactions, facts.now_ms, &mut findings);
     let groups = groups::judge(&facts.groups, &facts.ends, &mut findings);
     let topics = &facts.metadata.topics;
@@ -31,6 +31,7 @@ pub(super) fn judge(facts: &Facts) -> Report {
         quorum,
         topics: topics.len(),
         partitions: topics.values().map(|topic| topic.partitions.len()).sum(),
+        unwritable_partitions,
         groups,
         findings: findings.in_order(),
         missing: missing.collect(),

@@ -11,6 +11,8 @@ pub(super) struct Report {
     pub(super) quorum: Option<Quorum>,
     pub(super) topics: usize,
     pub(super) partitions: usize,
+    /// Those on which a write with `acks=all` fails.
+    pub(super) unwritable_partitions: usize,
     pub(super) groups: Groups,
     pub(super) findings: Vec<Finding>,
     pub(super) missing: Vec<Missing>,
@@ -48,6 +50,8 @@ pub(super) struct Process {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NodeState {
     InService,
+    /// It runs and responds, but is out of service.
+    Fenced,
     Silent,
     Away,
 }
@@ -56,6 +60,7 @@ pub(super) enum NodeState {
 pub(super) struct LogDir {
     pub(super) path: String,
     pub(super) is_offline: bool,
+    pub(super) is_full: bool,
     /// Bytes of all replicas in it.
     pub(super) used_bytes: u64,
     /// Of the volume; `None` here and below: the server does not tell.

@@ -52,7 +52,11 @@ fn verdict(report: &Report) -> String {
     let troubles: Vec<String> = troubles
         .map(|finding| format!("{}: {}.", finding.kind.caption, finding.count))
         .collect();
-    format!("The cluster is NOT WELL. {}", troubles.join(" "))
+    let writes = match report.unwritable_partitions {
+        0 => format!("Writes succeed{seen}."),
+        some => format!("Writes with acks=all FAIL on {some} of {}.", count(report.partitions, "partition")),
+    };
+    format!("The cluster is NOT WELL. {writes} {}", troubles.join(" "))
 }
 
 fn finding(finding: &Finding, server: &str, lines: &mut Vec<String>) {
@@ -132,6 +136,7 @@ fn node_cells(node: &Node) -> Vec<String> {
     };
     let state = match node.state {
         NodeState::InService => "in service",
+        NodeState::Fenced => "FENCED",
         NodeState::Silent => "does not answer",
         NodeState::Away => "AWAY",
     };
@@ -214,6 +219,7 @@ pub(super) mod tests {
         let dir = LogDir {
             path: "/d".into(),
             is_offline: false,
+            is_full: false,
             used_bytes: 2048,
             free_bytes: Some(1024),
             total_bytes: Some(4096),
@@ -248,6 +254,7 @@ pub(super) mod tests {
             }),
             topics: 1,
             partitions: 2,
+            unwritable_partitions: 0,
             groups: Groups {
                 total: 2,
                 without_members: 1,
@@ -271,12 +278,12 @@ pub(super) mod tests {
     fn the_verdict_comes_first_and_names_stay_text() {
         let text = to_text(&unwell(), "--bootstrap-server h:1", false);
         let expected = "\
-The cluster is NOT WELL. Under-replicated partitions: 2.
+The cluster is NOT WELL. Writes succeed, as far as can be seen. Under-replicated partitions: 2.
 
 Under-replicated partitions: 2
   t-0: without node 2
   and 1 more
-  Next: start the missing nodes, and wait for those that catch up; dohle topics --bootstrap-server h:1 --describe --under-replicated-partitions
+  Next: fix the nodes that are named, and wait for those that catch up; dohle topics --bootstrap-server h:1 --describe --under-replicated-partitions
 
 Cluster id: 1 node, 1 topic with 2 partitions, 2 groups (1 without members)
 Active controller: node 1, epoch 3; voters: 1, 2 (not heard of)

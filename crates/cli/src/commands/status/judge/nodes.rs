@@ -7,9 +7,10 @@ use dohle_client::cluster_metadata::{Broker, Partition};
 use dohle_lean::CollectTree;
 
 use crate::commands::status::facts::Facts;
-use crate::commands::status::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, NODE_AWAY, NODE_SILENT};
+use crate::commands::status::findings::{
+    DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, NODE_AWAY, NODE_FENCED, NODE_SILENT,
+};
 use crate::commands::status::report::{LogDir, Node, NodeState, Process, Quorum, Voter, VoterState};
-use crate::limits::STATUS_ROOM_MIN;
 
 pub(super) fn judge(facts: &Facts, quorum: Option<&Quorum>, findings: &mut Findings) -> Vec<Node> {
     let partitions = || facts.metadata.topics.values().flat_map(|topic| &topic.partitions);
@@ -60,7 +61,9 @@ fn state(facts: &Facts, id: i32, is_broker: bool, voter: Option<&Voter>) -> Node
     let is_known = facts.metadata.brokers.contains_key(&id);
     if facts.unanswered.silent.contains_key(&id) {
         NodeState::Silent
-    } else if is_known || (!is_broker && voter.is_some_and(|voter| voter.state != VoterState::Away)) {
+    } else if facts.fenced_but_running.contains(&id) {
+        NodeState::Fenced
+    } else if is_known || facts.has_full_disk(id) || (!is_broker && voter.is_some_and(|voter| voter.state != VoterState::Away)) {
         NodeState::InService
     } else {
         NodeState::Away
@@ -72,6 +75,7 @@ fn log_dir(dir: &LogDirDescription) -> LogDir {
     LogDir {
         path: dir.path.clone(),
         is_offline: !dir.error.is_none(),
+        is_full: dir.is_full(),
         used_bytes: dir.replicas.iter().map(|replica| bytes(replica.size_bytes)).sum(),
         free_bytes: dir.usable_bytes.map(bytes),
         total_bytes: dir.total_bytes.map(bytes),
@@ -95,7 +99,9 @@ fn find_trouble(facts: &Facts, node: &Node, findings: &mut Findings) {
             };
             (name(), reason.to_owned())
         }),
-        NodeState::Away | NodeState::InService => {}
+        // A full disk is reported below.
+        NodeState::Fenced if !facts.has_full_disk(node.id) => findings.add(&NODE_FENCED, || (name(), "responds, and is fenced".to_owned())),
+        NodeState::Away | NodeState::Fenced | NodeState::InService => {}
     }
     for dir in &node.log_dirs {
         let name = || format!("node {}, {}", node.id, dir.path);
@@ -111,8 +117,13 @@ fn find_trouble(facts: &Facts, node: &Node, findings: &mut Findings) {
             continue;
         };
         let reason = || format!("{} free of {}", indicatif::HumanBytes(free), indicatif::HumanBytes(total));
-        if free < STATUS_ROOM_MIN {
-            findings.add(&DISK_FULL, || (name(), reason()));
+        if dir.is_full {
+            let fenced = if node.state == NodeState::Fenced {
+                "; the node runs, and is fenced until there is free space"
+            } else {
+                ""
+            };
+            findings.add(&DISK_FULL, || (name(), reason() + fenced));
         } else if free < total / 10 {
             findings.add(&DISK_LOW, || (name(), reason()));
         }
@@ -195,6 +206,22 @@ mod tests {
             ("disk_low", 1, "node 1, /c: 9.00 GiB free of 100.00 GiB".to_owned()),
         ];
         assert_eq!(findings.told(), told);
+    }
+
+    #[test]
+    fn a_fenced_node_that_responds_is_not_away_and_its_full_disk_is_the_cause() {
+        let mut facts = facts(&[1], vec![]);
+        facts.fenced = vec![broker(2), broker(3)];
+        facts.fenced_but_running = [2, 3].into();
+        facts.log_dirs.insert(3, vec![dir("/a", ErrorCode::None, 0)]);
+        let mut findings = Findings::default();
+        judge(&facts, None, &mut findings);
+        let full = "node 3, /a: 0 B free of 100.00 GiB; the node runs, and is fenced until there is free space";
+        let fenced = "node 2 at h:2: responds, and is fenced";
+        assert_eq!(
+            findings.told(),
+            [("node_fenced", 1, fenced.to_owned()), ("disk_full", 1, full.to_owned())]
+        );
     }
 
     #[test]

@@ -3,14 +3,28 @@
 use std::collections::BTreeMap;
 
 use dohle_client::TopicPartition;
+use dohle_client::admin::availability::{Outages, WriteFailure};
 use dohle_client::cluster_metadata::Partition;
 use dohle_lean::CollectTree;
 
 use crate::commands::status::facts::Facts;
-use crate::commands::status::findings::{Findings, MOVING, NOT_PREFERRED, PARTITION_OFFLINE, UNDER_MIN_IN_SYNC, UNDER_REPLICATED};
+use crate::commands::status::findings::{
+    Findings, MOVING, NOT_PREFERRED, PARTITION_OFFLINE, UNDER_MIN_IN_SYNC, UNDER_REPLICATED, WRITES_BLOCKED,
+};
 use crate::commands::status::report::{Node, NodeState};
 
-pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) {
+/// Returns the number of partitions on which writes fail.
+pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) -> usize {
+    let down = nodes
+        .iter()
+        .filter(|node| matches!(node.state, NodeState::Silent | NodeState::Away));
+    let mut outages = Outages {
+        lacks_controller: facts.lacks_controller(),
+        unreachable: down.map(|node| node.id).collect(),
+        ..Outages::default()
+    };
+    facts.log_dirs.iter().for_each(|(id, dirs)| outages.add_log_dirs(*id, dirs));
+    let mut unwritable = 0;
     let nodes: BTreeMap<i32, &Node> = nodes.iter().map(|node| (node.id, node)).collect_tree();
     for topic in facts.metadata.topics.values() {
         let min_in_sync = facts.min_in_sync.get(&*topic.name).copied().unwrap_or(1);
@@ -29,8 +43,25 @@ pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) {
                 });
             }
             find_trouble(&tp, partition, adding.unwrap_or_default(), min_in_sync, &nodes, findings);
+            if let Some(failure) = outages.write_failure(&tp, partition, min_in_sync) {
+                unwritable += 1;
+                find_blocked(&tp, failure, &nodes, findings);
+            }
         }
     }
+    unwritable
+}
+
+fn find_blocked(tp: &TopicPartition, failure: WriteFailure, nodes: &BTreeMap<i32, &Node>, findings: &mut Findings) {
+    let (before, node, after) = match failure {
+        // These have findings of their own.
+        WriteFailure::NoLeader | WriteFailure::BelowMinInSync => return,
+        WriteFailure::LeaderUnreachable(leader) | WriteFailure::LeaderDiskFull(leader) => ("led by", leader, ""),
+        WriteFailure::StuckInSyncReplica(replica) => ("waits for", replica, ", which only a controller can remove from the ISR"),
+    };
+    findings.add(&WRITES_BLOCKED, || {
+        (tp.to_string(), format!("{before} {}{after}", named(nodes, &[node], "")))
+    });
 }
 
 fn find_trouble(
@@ -88,9 +119,9 @@ fn named(nodes: &BTreeMap<i32, &Node>, ids: &[i32], in_service: &str) -> String 
         let state = match node.map_or(NodeState::Away, |node| node.state) {
             NodeState::Away => " (not in service)",
             NodeState::Silent => " (does not answer)",
-            NodeState::InService if node.is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_offline)) => {
-                " (has a log directory offline)"
-            }
+            _ if node.is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_full && !dir.is_offline)) => " (its disk is full)",
+            _ if node.is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_offline)) => " (has a log directory offline)",
+            NodeState::Fenced => " (fenced)",
             NodeState::InService => in_service,
         };
         format!("node {id}{state}")

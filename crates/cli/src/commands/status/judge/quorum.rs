@@ -3,19 +3,22 @@
 use dohle_client::admin::quorum::QuorumDescription;
 use dohle_protocol::messages::describe_quorum::ReplicaState;
 
-use crate::commands::status::findings::{Findings, NO_CONTROLLER, VOTER_AWAY, VOTER_BEHIND};
+use crate::commands::status::facts::Facts;
+use crate::commands::status::findings::{Findings, NO_CONTROLLER, NO_MAJORITY, VOTER_AWAY, VOTER_BEHIND};
 use crate::commands::status::report::{Quorum, Voter, VoterState};
 use crate::limits::STATUS_VOTER_SILENCE;
 
-pub(super) fn judge(quorum: Option<&QuorumDescription>, silence: Option<&str>, findings: &mut Findings) -> Option<Quorum> {
-    if let Some(reason) = silence {
-        findings.add(&NO_CONTROLLER, || ("the quorum".to_owned(), reason.to_owned()));
+pub(super) fn judge(facts: &Facts, findings: &mut Findings) -> Option<Quorum> {
+    if let Some(reason) = &facts.unanswered.controller {
+        findings.add(&NO_CONTROLLER, || {
+            ("the quorum".to_owned(), format!("it may have lost its majority: {reason}"))
+        });
     }
-    let quorum = quorum?;
+    let quorum = facts.quorum.as_ref()?;
     let leader = quorum.voters.iter().find(|voter| voter.replica_id == quorum.leader_id);
-    if leader.is_none() {
-        findings.add(&NO_CONTROLLER, || ("the quorum".to_owned(), "has elected none".to_owned()));
-    }
+    let has_majority = quorum.has_majority(STATUS_VOTER_SILENCE);
+    // Without timestamps it is only the last leader that the broker remembers.
+    let leader = leader.filter(|leader| has_majority || leader.last_fetch_timestamp >= 0);
     let voter = |replica: &ReplicaState| Voter {
         id: replica.replica_id,
         address: address_of(quorum, replica.replica_id),
@@ -24,7 +27,11 @@ pub(super) fn judge(quorum: Option<&QuorumDescription>, silence: Option<&str>, f
     };
     let mut voters: Vec<Voter> = quorum.voters.iter().map(voter).collect();
     voters.sort_by_key(|voter| voter.id);
-    for voter in &voters {
+    if !has_majority {
+        find_lost_majority(facts, &voters, findings);
+    }
+    // A full disk is reported as such.
+    for voter in voters.iter().filter(|voter| !facts.has_full_disk(voter.id)) {
         let node = || format!("node {}", voter.id);
         match voter.state {
             VoterState::Away => findings.add(&VOTER_AWAY, || (node(), "does not ask the active controller for news".to_owned())),
@@ -33,10 +40,32 @@ pub(super) fn judge(quorum: Option<&QuorumDescription>, silence: Option<&str>, f
         }
     }
     Some(Quorum {
-        leader: leader.map(|leader| leader.replica_id),
+        leader: leader.filter(|_| has_majority).map(|leader| leader.replica_id),
         epoch: quorum.leader_epoch,
         voters,
     })
+}
+
+fn find_lost_majority(facts: &Facts, voters: &[Voter], findings: &mut Findings) {
+    let is_lost = |voter: &&Voter| voter.state == VoterState::Away || facts.is_down(voter.id);
+    let lost: Vec<&Voter> = voters.iter().filter(is_lost).collect();
+    let (left, needed) = (voters.len() - lost.len(), voters.len() / 2 + 1);
+    let reason = match left < needed {
+        true => {
+            for voter in lost {
+                findings.add(&NO_MAJORITY, || (format!("node {}", voter.id), "does not respond".to_owned()));
+            }
+            format!(
+                "has lost its majority: {left} of {} voters are left, and {needed} are needed",
+                voters.len()
+            )
+        }
+        false => format!(
+            "has no leader: {needed} of its {} voters must run and reach each other",
+            voters.len()
+        ),
+    };
+    findings.add(&NO_CONTROLLER, || ("the quorum".to_owned(), reason));
 }
 
 /// All times are those of the leader's clock, which it tells as its own.
@@ -63,6 +92,7 @@ fn address_of(quorum: &QuorumDescription, id: i32) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::status::judge::sample::facts;
 
     fn replica(replica_id: i32, fetched: i64, caught_up: i64) -> ReplicaState {
         ReplicaState {
@@ -84,7 +114,9 @@ mod tests {
             nodes: vec![],
         };
         let mut findings = Findings::default();
-        let judged = judge(Some(&quorum), None, &mut findings).unwrap();
+        let mut facts = facts(&[], vec![]);
+        facts.quorum = Some(quorum);
+        let judged = judge(&facts, &mut findings).unwrap();
         (
             judged.voters.iter().map(|voter| voter.state).collect(),
             findings.0.iter().map(|finding| finding.kind.name).collect(),
@@ -105,6 +137,13 @@ mod tests {
         use VoterState::{Away, Behind, Follows, Leads};
         assert_eq!(states, [Leads, Follows, Behind, Away, Away]);
         assert_eq!(found, ["voter_behind", "voter_away"]);
+    }
+
+    #[test]
+    fn a_leader_that_hears_from_too_few_has_lost_the_majority() {
+        let (now, old) = (1_000_000, 900_000);
+        let (_, found) = judged(1, vec![replica(1, now, now), replica(2, old, old), replica(3, old, old)]);
+        assert_eq!(found, ["no_majority", "no_controller", "voter_away"]);
     }
 
     #[test]

@@ -49,6 +49,7 @@ pub(super) fn facts(brokers: &[i32], partitions: Vec<Partition>) -> Facts {
     Facts {
         metadata: metadata(brokers, partitions),
         fenced: vec![],
+        fenced_but_running: [].into(),
         quorum: None,
         log_dirs: [].into(),
         reports: [].into(),
