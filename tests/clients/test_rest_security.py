@@ -181,6 +181,17 @@ def test_rights_count_once_they_are_given(guarded, topic):
     assert dave.read(instance) == [0]
 
 
+def test_the_configurations_of_all_topics_leave_out_what_is_hidden(guarded, topic):
+    erin = guarded.stranger.showing(auth=guarded.set_password("erin", "e"))
+    path = "/v3/clusters/" + erin("GET", "/v3/clusters").json()["data"][0]["cluster_id"] + "/topics/-/configs"
+    for name in (f"{topic}-a", f"{topic}-b"):
+        guarded.tool("topics", "--create", "--topic", name)
+        guarded.allow("erin", "--operation", "Describe", "--topic", name)
+    assert erin("GET", path).json()["data"] == []
+    guarded.allow("erin", "--operation", "DescribeConfigs", "--topic", f"{topic}-b")
+    assert {entry["topic_name"] for entry in erin("GET", path).json()["data"]} == {f"{topic}-b"}
+
+
 def test_an_old_password_ends_requests_and_streams_but_no_instance(guarded, topic):
     old = guarded.stranger.showing(auth=guarded.set_password("carol", "old"))
     cluster = old("GET", "/v3/clusters").json()["data"][0]["cluster_id"]

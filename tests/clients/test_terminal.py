@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
+
 from harness.node import BINARY, Node, dohle
 
 NAME = "g\x1b[2J\u009bx"

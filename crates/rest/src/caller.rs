@@ -119,7 +119,7 @@ fn proof(config: &LoginConfig, headers: &HeaderMap, peer: &Peer) -> Option<Resul
     Some(login.ok_or_else(|| "its header Authorization holds neither a name with a password nor a token".to_owned()))
 }
 
-fn turn_away(proxy: &Proxy, request: Request, error: RestError) -> Response {
+pub(crate) fn turn_away(proxy: &Proxy, request: Request, error: RestError) -> Response {
     // To read the body of a client that waits for 100 Continue would ask for it.
     if !request.headers().contains_key(header::EXPECT) {
         tokio::spawn(boxed(drop_rest(request.into_body(), proxy.config.body_timeout)));

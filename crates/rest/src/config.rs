@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_auth::OriginPolicy;
 use dohle_client::config::ConfigError;
 use dohle_client::{ClientConfig, ConsumerConfig, ProducerConfig, Properties};
 
@@ -128,6 +129,15 @@ impl RestConfig {
             Ok(config)
         } else {
             Err(RestConfigError::Unknown(unknown.join(", ")))
+        }
+    }
+
+    /// The pages that CORS allows, and those at the proxy's own addresses.
+    pub(crate) fn origin_policy(&self) -> OriginPolicy {
+        let advertised: Vec<&str> = self.advertised.splitn(4, '/').take(3).collect();
+        OriginPolicy {
+            origins: self.cors.origins.iter().cloned().chain([advertised.join("/")]).collect(),
+            hosts: self.listeners.iter().map(Listener::name).collect(),
         }
     }
 

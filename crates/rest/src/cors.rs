@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue, Method, header};
+use dohle_auth::origin_matches;
 use tower_http::cors::{AllowHeaders, AllowMethods, AllowOrigin, AllowPrivateNetwork, Any, CorsLayer, ExposeHeaders};
 
 /// How long a browser may remember the answer, as in the original.
@@ -39,7 +40,7 @@ impl CorsConfig {
         let origins = self.origins.clone();
         let is_allowed = move |origin: &HeaderValue, _: &_| {
             let origin = origin.to_str().unwrap_or_default();
-            origins.iter().any(|pattern| matches(pattern, origin))
+            origins.iter().any(|pattern| origin_matches(pattern, origin))
         };
         // Only pages that are named may use the cookies and logins that a browser keeps.
         let layer = layer.allow_origin(AllowOrigin::predicate(is_allowed)).allow_credentials(true);
@@ -52,37 +53,5 @@ fn or<T: Clone>(configured: &[T], default: &[T]) -> Vec<T> {
         default.to_vec()
     } else {
         configured.to_vec()
-    }
-}
-
-/// An origin, or one with a star for any name: `https://*.example.org`.
-fn matches(pattern: &str, origin: &str) -> bool {
-    match pattern.split_once('*') {
-        None => pattern.eq_ignore_ascii_case(origin),
-        Some((before, after)) => {
-            let rest = origin.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
-            rest.is_some_and(|name| !name.is_empty() && !name.contains(['/', ':', '@']))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::matches;
-
-    #[test]
-    fn a_star_stands_for_a_name() {
-        assert!(matches("https://pages.example", "https://pages.example"));
-        assert!(matches("https://*.pages.example", "https://a.b.pages.example"));
-        assert!(matches("http://*", "http://localhost") && matches("http://localhost:*", "http://localhost:3000"));
-        for (pattern, other) in [
-            ("https://pages.example", "https://pages.example.org"),
-            ("https://*.pages.example", "https://pages.example"),
-            ("https://*.pages.example", "https://evil.org/.pages.example"),
-            ("https://*.pages.example", "http://a.pages.example"),
-            ("https://*", "https://a:8443"),
-        ] {
-            assert!(!matches(pattern, other), "{pattern} {other}");
-        }
     }
 }

@@ -31,6 +31,7 @@ mod metrics;
 mod offsets;
 mod openapi;
 mod operations;
+mod origin_guard;
 mod proxy;
 mod reader;
 mod refusals;

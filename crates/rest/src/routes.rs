@@ -12,7 +12,7 @@ use axum::routing::get;
 use crate::error::RestError;
 use crate::media::{Accepted, JSON};
 use crate::proxy::Proxy;
-use crate::{caller, console, metrics, openapi, operations, v2, v3};
+use crate::{caller, console, metrics, openapi, operations, origin_guard, v2, v3};
 
 pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
     if proxy.config.console.is_some() {
@@ -31,6 +31,9 @@ pub(crate) fn router(proxy: &Arc<Proxy>) -> Router {
     let mut router = operations::routes().route("/openapi.json", described).merge(v2).merge(v3);
     if proxy.config.logins.is_some() {
         router = router.layer(middleware::from_fn_with_state(proxy.clone(), caller::admit));
+    } else {
+        let state = (proxy.clone(), Arc::new(proxy.config.origin_policy()));
+        router = router.layer(middleware::from_fn_with_state(state, origin_guard::check));
     }
     router = router.layer(middleware::from_fn_with_state(proxy.clone(), metrics::count));
     if let Some(cors) = proxy.config.cors.layer() {

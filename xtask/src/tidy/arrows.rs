@@ -42,6 +42,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-keeper-server",
         &[
             "dohle-lean",
+            "dohle-auth",
             "dohle-keeper",
             "dohle-protocol",
             "dohle-raft",
@@ -77,6 +78,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "dohle-lean",
             "dohle-agent-config",
+            "dohle-auth",
             "dohle-protocol",
             "dohle-client",
             "dohle-storage",

@@ -6,8 +6,10 @@ mod json;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
+use dohle_auth::OriginPolicy;
 use dohle_client::Stream;
 use dohle_lean::CollectTree;
 use futures_util::future::BoxFuture;
@@ -44,6 +46,7 @@ struct Http {
     handler: Handler,
     /// The answer while a channel is full.
     if_full: StatusCode,
+    pages: OriginPolicy,
 }
 
 const JSON_HANDLER: &str = "org.apache.flume.source.http.JSONHandler";
@@ -68,8 +71,15 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
     for part in ["QueuedThreadPool.", "HttpConfiguration.", "SslContextFactory.", "ServerConnector."] {
         settings.group(part);
     }
+    let address = Address::read(settings, "bind");
+    let origins = settings.text_or("allowedOrigins", "");
+    let origins = origins.split([' ', ',']).filter(|origin| !origin.is_empty());
     Some(Box::new(Http {
-        address: Address::read(settings, "bind"),
+        pages: OriginPolicy {
+            origins: origins.map(|origin| origin.trim_end_matches('/').to_owned()).collect(),
+            hosts: vec![address.host.clone()],
+        },
+        address,
         encryption: Encryption::of_source(settings),
         handler,
         // Flume's senders know 503.
@@ -84,11 +94,12 @@ impl Source for Http {
     fn run(self: Box<Self>, collector: Collector, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
             let listener = self.address.listen().await?;
-            let converse = |incoming: Arrival, _| {
+            let converse = |incoming: Arrival, peer: SocketAddr| {
+                let guard = (self.pages.clone(), peer.ip().to_canonical().is_loopback());
                 let (handler, if_full, collector, stop) = (self.handler, self.if_full, collector.clone(), stop.clone());
                 async move {
                     if let Some(stream) = incoming.open().await {
-                        converse(stream, handler, if_full, collector, stop).await;
+                        converse(stream, handler, if_full, guard, collector, stop).await;
                     }
                 }
             };
@@ -98,10 +109,29 @@ impl Source for Http {
     }
 }
 
-async fn converse(stream: Stream, handler: Handler, if_full: StatusCode, collector: Collector, stop: CancellationToken) {
-    let service = service_fn(|request| {
+/// `guard`: the web pages that may send, and whether the connection comes from this machine.
+async fn converse(
+    stream: Stream,
+    handler: Handler,
+    if_full: StatusCode,
+    guard: (OriginPolicy, bool),
+    collector: Collector,
+    stop: CancellationToken,
+) {
+    let service = service_fn(|request: Request<Incoming>| {
         let collector = collector.clone();
-        async move { Ok::<_, Infallible>(answer(request, handler, if_full, &collector).await) }
+        let header = |name: &str| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
+        let allowed = guard.0.check(header, guard.1);
+        async move {
+            let events = match allowed {
+                Ok(()) => read(request, handler).await,
+                Err(origin) => Err((
+                    StatusCode::FORBIDDEN,
+                    format!("a web page of {origin} may not send events: allowedOrigins does not name it"),
+                )),
+            };
+            Ok::<_, Infallible>(answer(events, if_full, &collector).await)
+        }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -120,8 +150,8 @@ async fn converse(stream: Stream, handler: Handler, if_full: StatusCode, collect
     }
 }
 
-async fn answer(request: Request<Incoming>, handler: Handler, if_full: StatusCode, collector: &Collector) -> Response<Full<Bytes>> {
-    let outcome = match read(request, handler).await {
+async fn answer(events: Result<Vec<Event>, (StatusCode, String)>, if_full: StatusCode, collector: &Collector) -> Response<Full<Bytes>> {
+    let outcome = match events {
         Ok(events) if events.is_empty() => Ok(()),
         Ok(events) => collector.put(events).await.map_err(|full| (if_full, full.to_string())),
         Err(refused) => {
@@ -191,6 +221,7 @@ mod tests {
             Stream::Plain(stream),
             handler,
             StatusCode::SERVICE_UNAVAILABLE,
+            (OriginPolicy::default(), true),
             collector,
             CancellationToken::new(),
         ));
@@ -231,6 +262,13 @@ mod tests {
         assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("not JSON"), "{answer}");
         let (answer, _) = ask(&post("/", "12345"), Handler::Blob { bytes_max: 4 }, 100).await;
         assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn a_page_of_another_site_sends_no_events() {
+        let request = post("/", r#"[{"body":"one"}]"#).replace("Host: h", "Host: localhost\r\nOrigin: https://other.example");
+        let (answer, _) = ask(&request, Handler::Json, 100).await;
+        assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("allowedOrigins"), "{answer}");
     }
 
     #[tokio::test]

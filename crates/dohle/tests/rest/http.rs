@@ -32,7 +32,10 @@ impl Client {
     pub(crate) fn call(&mut self, method: &str, path: &str, headers: &[(&str, &str)], body: impl AsRef<[u8]>) -> Reply {
         let body = body.as_ref();
         self.asked_for_head = method == "HEAD";
-        let mut head = format!("{method} {path} HTTP/1.1\r\nHost: somewhere.else:1\r\n");
+        let mut head = format!("{method} {path} HTTP/1.1\r\n");
+        if !headers.iter().any(|(name, _)| *name == "Host") {
+            head.push_str("Host: somewhere.else:1\r\n");
+        }
         for (name, value) in headers {
             head.push_str(&format!("{name}: {value}\r\n"));
         }

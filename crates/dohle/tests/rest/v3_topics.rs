@@ -172,3 +172,39 @@ fn partitions_replicas_and_offsets() {
     rest.v3("GET", "/topics/t/partitions/1/replicas/9", &null)
         .is_error(404, 404, "Broker 9");
 }
+
+#[test]
+fn a_page_of_another_site_creates_no_topic_but_programs_gateways_and_allowed_pages_do() {
+    let rest = Rest::start(&["rest.access.control.allow.origin=https://shop.example"]);
+    let path = format!("/v3/clusters/{}/topics", rest.cluster_id());
+    for (topic, headers, status) in [
+        (
+            "rebound",
+            &[("Host", "other.example:8082"), ("Origin", "http://other.example:8082")][..],
+            403,
+        ),
+        (
+            "cross-site",
+            &[("Host", "localhost:8082"), ("Origin", "https://other.example")],
+            403,
+        ),
+        ("allowed", &[("Host", "localhost:8082"), ("Origin", "https://shop.example")], 201),
+        ("gateway", &[("Host", "events.example"), ("Origin", "https://events.example")], 201),
+        ("program", &[("Host", "other.example:8082")], 201),
+    ] {
+        let headers = [headers, &[("Content-Type", "application/json")]].concat();
+        let reply = rest
+            .client()
+            .call("POST", &path, &headers, json!({"topic_name": topic}).to_string());
+        assert_eq!(reply.status, status, "{topic}: {reply:?}");
+    }
+    assert_eq!(rest.get("/topics").json(), json!(["allowed", "gateway", "program"]));
+}
+
+#[test]
+fn an_internal_topic_gets_no_more_partitions() {
+    let rest = Rest::start(&[]);
+    assert_eq!(rest.v3("POST", "/topics", &json!({"topic_name": "__consumer_offsets"})).status, 201);
+    let grown = rest.v3("PATCH", "/topics/__consumer_offsets", &json!({"partitions_count": 100}));
+    grown.is_error(400, 40002, "is internal");
+}

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
+use dohle_auth::OriginPolicy;
 use dohle_lean::boxed;
 use serde_json::Value;
 use tokio::net::TcpListener;
@@ -93,11 +94,16 @@ async fn links(State(admin): State<Arc<Admin>>) -> Html<String> {
 }
 
 /// Errors have status 200 too, as with ZooKeeper.
-async fn run(State(admin): State<Arc<Admin>>, Path(name): Path<String>) -> Response {
+async fn run(State(admin): State<Arc<Admin>>, Path(name): Path<String>, headers: HeaderMap) -> Response {
     let Some((command, first_name)) = Command::find(&name) else {
         return json(&unknown(&name));
     };
     if let Some(counters) = command.resets() {
+        let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+        // Operators open these links in a browser under any name of the machine, so the name is not checked.
+        if let Err(origin) = OriginPolicy::default().check(header, false) {
+            return (StatusCode::FORBIDDEN, format!("a web page of {origin} may not reset counters\n")).into_response();
+        }
         admin.reporter.reset(counters);
     }
     let report = admin.reporter.report(command.details());
@@ -132,7 +138,7 @@ mod tests {
     }
 
     /// The whole answer to a request for each path.
-    async fn get_all<const N: usize>(router: Router, paths: [&str; N]) -> [String; N] {
+    async fn get_all<const N: usize>(router: Router, paths: [&str; N], headers: &str) -> [String; N] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let mut tasks = JoinSet::new();
@@ -140,7 +146,7 @@ mod tests {
         let mut answers = [const { String::new() }; N];
         for (path, answer) in paths.iter().zip(&mut answers) {
             let mut stream = TcpStream::connect(address).await.unwrap();
-            let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+            let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n");
             stream.write_all(request.as_bytes()).await.unwrap();
             stream.read_to_string(answer).await.unwrap();
         }
@@ -152,7 +158,11 @@ mod tests {
         let text = b"dataDir=/nowhere\nclientPort=2181\n";
         let config = KeeperConfig::read(text, "zoo.cfg", |_| Err(std::io::ErrorKind::NotFound.into()));
         let router = commands(Arc::new(Sample), Arc::new(config.unwrap().config), "/commands");
-        let [links, stats, unknown, outside] = get_all(router, ["/commands", "/commands/srvr", "/commands/x", "/"]).await;
+        let [links, stats, unknown, outside] = get_all(router.clone(), ["/commands", "/commands/srvr", "/commands/x", "/"], "").await;
+        for (headers, status) in [("", "HTTP/1.1 200"), ("Sec-Fetch-Site: cross-site\r\n", "HTTP/1.1 403")] {
+            let [reset] = get_all(router.clone(), ["/commands/stat_reset"], headers).await;
+            assert!(reset.starts_with(status), "{reset}");
+        }
         assert!(links.contains("<a href=\"/commands/monitor\">monitor</a>"), "{links}");
         assert!(stats.contains("application/json") && stats.contains("\"node_count\": 9"), "{stats}");
         assert!(
@@ -164,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn prometheus_reads_every_metric_with_its_type() {
-        let [metrics] = get_all(prometheus(Arc::new(Sample)), ["/metrics"]).await;
+        let [metrics] = get_all(prometheus(Arc::new(Sample)), ["/metrics"], "").await;
         for lines in [
             "# TYPE znode_count gauge\nznode_count 9\n",
             "# TYPE avg_latency gauge\navg_latency 127.6667\n",

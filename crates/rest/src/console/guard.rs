@@ -1,12 +1,12 @@
 //! Keeps other sites away from the console, and the console away from other sites.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use dohle_auth::is_known_host;
 
 use crate::error::RestError;
 use crate::media::JSON;
@@ -27,12 +27,7 @@ pub(crate) struct Hosts(pub(crate) Vec<String>);
 impl Hosts {
     /// `host`: the header, with or without a port.
     fn allow(&self, host: &str) -> bool {
-        let with_port = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
-        let name = with_port.map_or(host, |(name, _)| name);
-        let bracketed = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
-        let is_address = name.parse::<Ipv4Addr>().is_ok() || bracketed.is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
-        let mut names = self.0.iter().map(String::as_str).chain(["localhost"]);
-        is_address || !name.is_empty() && names.any(|allowed| allowed.eq_ignore_ascii_case(name))
+        is_known_host(host, &self.0)
     }
 }
 

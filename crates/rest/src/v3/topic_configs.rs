@@ -3,9 +3,11 @@
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
+use dohle_client::ClientError;
 use dohle_client::admin::configs::{ConfigEntry, Resource as Configured};
 use dohle_protocol::ErrorCode;
-use futures_util::{StreamExt, stream};
+use futures_util::future::ready;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -44,10 +46,14 @@ pub(super) async fn list_all(scope: Scope) -> Answer {
     // Written while it is read: with many topics this is long.
     let pages: Vec<Vec<String>> = names.chunks(TOPICS_PER_PAGE).map(<[String]>::to_vec).collect();
     let scope = std::sync::Arc::new(scope);
-    let pages = stream::iter(pages.into_iter().enumerate()).then(move |(number, names)| {
+    let pages = stream::iter(pages).then(move |names| {
         let scope = scope.clone();
-        async move { page(&scope, number, &names).await }
+        async move { page(&scope, &names).await }
     });
+    // Any page may be empty. The first entry of all has no comma before it.
+    let mut is_first = true;
+    let pages = pages.try_filter(|text| ready(!text.is_empty()));
+    let pages = pages.map_ok(move |text| text.slice(usize::from(std::mem::take(&mut is_first))..));
     let ends = |text: String| stream::once(async { Ok(Bytes::from(text)) });
     Ok(Response::new(Body::from_stream(ends(head).chain(pages).chain(ends(tail)))))
 }
@@ -122,15 +128,13 @@ fn configured(topic: &str) -> Result<Configured, RestError> {
     Ok(Configured::Topic(topic.to_owned()))
 }
 
-/// The entries of some topics, with a comma before each but the first of all. The connection is cut if they cannot be had.
-async fn page(scope: &Scope, number: usize, names: &[String]) -> Result<Bytes, std::io::Error> {
+/// The entries of some topics, with a comma before each. The connection is cut if they cannot be had.
+async fn page(scope: &Scope, names: &[String]) -> Result<Bytes, std::io::Error> {
     let mut text = Vec::new();
     let failed = |error: RestError| std::io::Error::other(error.message().to_owned());
     for (topic, entries) in described(scope, names).await.map_err(failed)? {
         for entry in entries {
-            if number > 0 || !text.is_empty() {
-                text.push(b',');
-            }
+            text.push(b',');
             serde_json::to_writer(&mut text, &shown(scope, &topic, entry))?;
         }
     }
@@ -141,13 +145,12 @@ async fn described(scope: &Scope, names: &[String]) -> Result<Vec<(String, Vec<C
     let resources: Vec<Configured> = names.iter().cloned().map(Configured::Topic).collect();
     match scope.admin.describe_configs(&resources, true).await {
         Ok(described) => Ok(names.iter().cloned().zip(described).collect()),
-        // One of them has been deleted since they were listed.
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+        Err(error) if is_left_out(&error) => {
             let mut left = Vec::new();
             for (name, resource) in names.iter().zip(&resources) {
                 match scope.admin.describe_configs(std::slice::from_ref(resource), true).await {
                     Ok(described) => left.push((name.clone(), described.into_iter().flatten().collect())),
-                    Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
+                    Err(error) if is_left_out(&error) => {}
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -155,6 +158,14 @@ async fn described(scope: &Scope, names: &[String]) -> Result<Vec<(String, Vec<C
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// The topic has been deleted since it was listed, or the caller may describe it but not its configuration.
+fn is_left_out(error: &ClientError) -> bool {
+    matches!(
+        error.code(),
+        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::TopicAuthorizationFailed)
+    )
 }
 
 fn shown(scope: &Scope, topic: &str, entry: ConfigEntry) -> Resource<TopicConfigData> {

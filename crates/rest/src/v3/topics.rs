@@ -146,6 +146,10 @@ pub(super) async fn get(scope: Scope, Segments((_, name)): Segments<(String, Str
 pub(super) async fn update(scope: Scope, Segments((_, name)): Segments<(String, String)>, body: RequestBody) -> Answer {
     check_topic(&name)?;
     let request: UpdateTopicRequest = parse(&body)?;
+    if scope.topic(&name).await?.is_internal {
+        let reason = format!("{name} is internal: with more partitions, groups lose their offsets and transactions their state");
+        return Err(RestError::invalid_request(reason));
+    }
     scope.admin.create_partitions(&name, request.partitions_count, None).await?;
     Ok(json(&described(&scope, &name).await?))
 }
