@@ -71,6 +71,22 @@ def test_a_key_of_a_broker_is_set_and_reset(console, how):
     expect(console.column("Configuration", 3)).to_have_text("default")
 
 
+def test_a_change_that_deletes_records_is_confirmed_first(console, node, topic):
+    create(node.address, topic, config=FOR_EVER)
+    produce(node.address, topic, [{"value": "old", "timestamp": NOON_MS}, {"value": "new"}])
+    console.go("topic", name=topic, tab="configs", filter="retention.ms")
+    console.press("Reset retention.ms")
+    for _ in range(2):
+        console.submit()
+        expect(console.dialog.get_by_role("alert")).to_contain_text("Nothing is changed")
+    expect(console.dialog).to_contain_text("This deletes up to 1 of 2 records")
+    assert "retention.ms=-1" in dohle("configs", "--bootstrap-server", node.address, "--describe", "--topic", topic).stdout
+    console.dialog.get_by_role("checkbox").check()
+    console.submit()
+    expect(console.dialog).to_have_count(0)
+    assert "retention.ms=-1" not in dohle("configs", "--bootstrap-server", node.address, "--describe", "--topic", topic).stdout
+
+
 def test_a_secret_is_not_set_to_nothing(console):
     key = "ssl.key.password"
     console.go("node", name=1, filter=key)

@@ -118,3 +118,10 @@ def test_markup_stays_text_and_binary_and_huge_values_are_shown(console, node, t
     assert pathlib.Path(download.value.path()).read_bytes() == b"x" + huge
     open_offset(3)
     assert value.text_content() == '{\n  "id": 12345678901234567890,\n  "tags": [\n    "a\\"}",\n    {}\n  ]\n}'
+
+
+def test_text_is_found_in_json_with_escapes(console, node, topic):
+    create(node.address, topic)
+    produce(node.address, topic, [{"value": value} for value in ['{"n":"김😀"}', r'{"n":"\uae40\ud83d\ude00"}', '{"n":"other"}']])
+    console.go("topic", name=topic, text="김😀")
+    expect(console.rows("Messages")).to_have_count(2)

@@ -3,7 +3,7 @@
 import { call, liveTable, v3 } from "./api.js";
 import { change } from "./change.js";
 import { configCommand } from "./command.js";
-import { badge, button, field, h, input, muted } from "./dom.js";
+import { badge, button, field, h, input, muted, notice, replace } from "./dom.js";
 import { duration, size, visible } from "./format.js";
 import { table } from "./table.js";
 
@@ -18,18 +18,30 @@ const SOURCES = {
 export function configs(type, name, parameters, signal) {
   const isOwn = (entry) => entry.source === (type === "topics" ? "DYNAMIC_TOPIC_CONFIG" : "DYNAMIC_BROKER_CONFIG");
   const source = (entry) => SOURCES[entry.source] ?? "default";
-  const alter = (entry, title, verb, fields, valueOf) =>
+  const alter = (entry, title, verb, fields, valueOf) => {
+    const consent = h("div");
+    // A change that deletes records is made only when the box for this very value is ticked.
+    const confirmDeletion = async (value, ticked) => {
+      if (ticked === JSON.stringify(value)) return;
+      const { deletes } = await call("api/topic/preview", { body: { topic: name, key: entry.name, value } });
+      if (!deletes) return;
+      const box = input("deletion", { type: "checkbox", value: JSON.stringify(value) });
+      replace(consent, notice("warn", `This deletes ${deletes}.`), h("label", { class: "check" }, box, "Delete these records for good"));
+      throw new Error("Nothing is changed until you confirm the deletion.");
+    };
     change({
       title,
       verb,
-      fields,
+      fields: [fields, consent],
       command: (given) => configCommand(type, name, entry.name, valueOf(given)),
       run: async (given) => {
         const value = valueOf(given);
+        if (type === "topics") await confirmDeletion(value, given.deletion);
         await call(v3(type, name, "configs:alter"), { body: { data: [{ name: entry.name, value, operation: value === null ? "DELETE" : "SET" }] } });
         return `${entry.name} is ${value === null ? "reset" : "changed"}.`;
       },
     });
+  };
   const edit = (entry) => {
     const hint = h("span", null, meaning(entry.name, entry.value));
     const oninput = ({ target }) => (hint.textContent = meaning(entry.name, target.value));

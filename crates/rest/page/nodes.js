@@ -11,6 +11,8 @@ export const FULL = 0.9;
 /** A voter that the leader has not heard of for so long counts as silent. */
 const SILENT_MS = 5000;
 
+const STATES = { up: "Up", down: "Down", fenced: "Fenced", full: "Disk full" };
+
 export const usedShare = (disk) => (disk.total > 0 && disk.free !== null ? 1 - disk.free / disk.total : null);
 
 /** How long the leader has not heard of a member, by its own clock; null if it never has. */
@@ -28,7 +30,7 @@ export function brokerTable() {
     label: "Brokers",
     columns: [
       { title: "Broker", class: "name", value: (broker) => String(broker.id), cell: link },
-      { title: "State", cell: (broker) => (broker.is_fenced ? badge("Down", "bad") : badge("Up", "good")) },
+      { title: "State", cell: (broker) => badge(STATES[broker.state], broker.is_fenced ? "bad" : "good") },
       { title: "Address", class: "data", value: (broker) => broker.address },
       { title: "Rack", value: (broker) => visible(broker.rack ?? "–") },
       numbers("Leads", (broker) => broker.leads),

@@ -11,6 +11,11 @@ import { placementColumns } from "./topic.js";
 const GROUPS_SHOWN = 5;
 /** Only the quorum can note that a broker is down. */
 const LAST_KNOWN = "Brokers and partitions are shown as they were last known.";
+const FENCED = {
+  down: "is down. Start it again, or read its log.",
+  fenced: "runs, but is fenced. Read its log.",
+  full: "runs, but its disk is full. It is fenced until there is free space.",
+};
 
 export function overview(_, signal) {
   const [verdict, summary, brokers] = [h("div", { role: "status" }), h("div"), brokerTable()];
@@ -18,12 +23,13 @@ export function overview(_, signal) {
   const troubles = table({ label: "Partitions in trouble", pageRows: 10, columns: [topic, ...placementColumns] });
   const troubled = section("Partitions in trouble", troubles.node);
   // What is amiss, by subject; null while it is not known, and false if the user may not know.
-  const findings = { brokers: null, quorum: null, disks: null };
+  const findings = { brokers: null, quorum: null, disks: null, outages: null };
+  let writes;
   const found = (subject, sentences) => {
     findings[subject] = sentences;
-    replace(verdict, verdictOf(findings));
+    replace(verdict, verdictOf(findings, writes));
   };
-  // These two may take long exactly when something is wrong, and hold nothing else up.
+  // These may take long exactly when something is wrong, and hold nothing else up.
   const watch = async (subject, judge) => {
     while (!signal.aborted && findings[subject] !== false) {
       const then = subject === "quorum" ? LAST_KNOWN : "";
@@ -59,13 +65,14 @@ export function overview(_, signal) {
   const content = live(signal, 5000, [verdict, summary, troubled, section("Brokers", brokers.node)], update);
   watch("quorum", ofQuorum);
   watch("disks", ofDisks);
+  watch("outages", (outages) => ofOutages((writes = outages)));
   const about = muted(`Cluster ${cluster.id} · Dohle ${cluster.version}`);
   return [heading(null, "Overview", about), content, section("Groups that lag most", liveTable(signal, 10_000, lagging, loadLagging))];
 }
 
 function ofBrokers({ offline, under_replicated }) {
   return [
-    ...cluster.brokers.filter((broker) => broker.is_fenced).map(({ id }) => ["warn", `Node ${id} is down. Start it again, or read its log.`]),
+    ...cluster.brokers.filter((broker) => broker.is_fenced).map(({ id, state }) => ["warn", `Node ${id} ${FENCED[state]}`]),
     offline > 0 && ["bad", `${counted(offline, "partition")} without a leader can be neither read nor written.`],
     under_replicated > 0 && ["warn", `A replica is not in sync in ${counted(under_replicated, "partition")}.`],
   ].filter(Boolean);
@@ -73,25 +80,37 @@ function ofBrokers({ offline, under_replicated }) {
 
 function ofQuorum(quorum) {
   const voters = quorum.members.filter((member) => member.votes);
-  const silent = voters.filter((voter) => isSilent(quorum, voter));
-  const lost = 2 * silent.length >= voters.length && ["bad", `The quorum has no majority. ${LAST_KNOWN}`];
+  // Only a leader knows who is silent.
+  const isKnown = voters.some(({ id, fetched_ms }) => id === quorum.leader && fetched_ms >= 0);
+  const silent = voters.filter((voter) => isKnown && isSilent(quorum, voter));
+  const lost = !quorum.has_majority && ["bad", `The quorum has no majority. ${LAST_KNOWN}`];
   return [lost, ...silent.map(({ id }) => ["warn", `Voter ${id} of the quorum is silent.`])].filter(Boolean);
+}
+
+function ofOutages({ unreachable, unwritable, partitions }) {
+  const silent = cluster.brokers.filter((broker) => !broker.is_fenced && unreachable.includes(broker.id));
+  return [
+    ...silent.map(({ id }) => ["bad", `Node ${id} does not respond.`]),
+    unwritable > 0 && ["bad", `Writes with acks=all fail on ${count(unwritable)} of ${counted(partitions, "partition")}.`],
+  ].filter(Boolean);
 }
 
 function ofDisks(disks) {
   return disks.flatMap((disk) => {
     const where = `${disk.path ?? "The disks"} of node ${disk.broker}`;
     if (disk.error) return [["bad", `${where}: ${disk.error}.`]];
+    if (disk.is_full) return [["bad", `${where} is on a full disk.`]];
     return usedShare(disk) >= FULL ? [["warn", `${where} is on a volume that is ${Math.round(100 * usedShare(disk))} % full.`]] : [];
   });
 }
 
-function verdictOf(findings) {
+function verdictOf(findings, writes) {
   const all = Object.values(findings).filter(Boolean).flat();
   const box = (tone, title, ...more) => h("div", { class: `verdict ${tone}` }, h("strong", null, title), more);
   if (all.length) {
     const tone = all.some(([tone]) => tone === "bad") ? "bad" : "warn";
-    return box(tone, "The cluster needs attention", h("ul", null, all.map(([, sentence]) => h("li", null, sentence))));
+    const succeed = writes?.is_complete && writes.unwritable === 0 && h("p", null, "Writes succeed.");
+    return box(tone, "The cluster needs attention", h("ul", null, all.map(([, sentence]) => h("li", null, sentence))), succeed);
   }
   if (Object.values(findings).includes(null)) return box("", "Checking the cluster", h("p", null, "The quorum or the disks have not answered yet."));
   if (Object.values(findings).includes(false)) return box("good", "What you may see is well", h("p", null, "Quorum and disks need a right on the cluster."));

@@ -23,7 +23,9 @@ mod groups;
 mod guard;
 mod gzip;
 mod history;
+mod json_escapes;
 mod messages;
+mod outages;
 mod scan;
 mod search;
 mod topics;
@@ -37,9 +39,11 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/health", get(cluster::health))
         .route("/api/quorum", get(cluster::quorum))
         .route("/api/disks", get(cluster::disks))
+        .route("/api/outages", get(outages::get))
         .route("/api/topics", get(topics::list))
         .route("/api/sizes", get(topics::sizes))
         .route("/api/topic", get(topics::get))
+        .route("/api/topic/preview", post(topics::preview))
         .route("/api/messages", post(messages::find))
         .route("/api/groups", get(groups::list))
         .route("/api/group", get(groups::get).delete(groups::delete))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dohle_client::admin::cluster_info::DescribedBroker;
 use dohle_client::admin::log_dirs::LogDirDescription;
 use dohle_client::cluster::Topics;
 use dohle_client::{Admin, ClientError, TopicPartition};
@@ -11,17 +12,19 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::outages::probe;
 use crate::answer::{Answer, json};
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::CONSOLE_TROUBLES_MAX;
+use crate::limits::{CONSOLE_TROUBLES_MAX, CONSOLE_VOTER_SILENCE};
 
 pub(super) async fn brokers(caller: Caller) -> Answer {
     let admin = caller.clients().admin().await?;
     let cluster = admin.describe_cluster(true).await?;
-    let brokers = cluster.brokers.iter().map(|described| {
+    let states: Vec<_> = cluster.brokers.iter().map(|described| state(&admin, described)).collect();
+    let brokers = cluster.brokers.iter().zip(join_all(states).await).map(|(described, state)| {
         let broker = &described.broker;
-        json!({"id": broker.id, "address": broker.address(), "rack": broker.rack, "is_fenced": described.is_fenced})
+        json!({"id": broker.id, "address": broker.address(), "rack": broker.rack, "is_fenced": described.is_fenced, "state": state})
     });
     let security = &admin.cluster().config().security;
     Ok(json(&json!({
@@ -30,6 +33,18 @@ pub(super) async fn brokers(caller: Caller) -> Answer {
         "brokers": brokers.collect::<Value>(),
         "tools_need_settings": security.tls.is_some() || security.login.is_some(),
     })))
+}
+
+/// A fenced broker may be running: one with a full disk asks to be fenced.
+async fn state(admin: &Admin, described: &DescribedBroker) -> &'static str {
+    if !described.is_fenced {
+        return "up";
+    }
+    match probe(admin, &described.broker, false).await {
+        Some(dirs) if dirs.iter().any(LogDirDescription::is_full) => "full",
+        Some(_) => "fenced",
+        None => "down",
+    }
 }
 
 #[derive(Default, Serialize)]
@@ -93,18 +108,25 @@ pub(super) async fn quorum(caller: Caller) -> Answer {
     let observers = quorum.observers.iter().map(|replica| member(replica, false));
     Ok(json(&json!({
         "leader": quorum.leader_id, "epoch": quorum.leader_epoch, "high_watermark": quorum.high_watermark,
-        "members": voters.chain(observers).collect::<Value>(),
+        "has_majority": quorum.has_majority(CONSOLE_VOTER_SILENCE), "members": voters.chain(observers).collect::<Value>(),
     })))
 }
 
 pub(super) async fn disks(caller: Caller) -> Answer {
     let mut shown = Vec::new();
-    for (broker, dirs) in log_dirs(&caller.clients().admin().await?, None).await? {
+    let admin = caller.clients().admin().await?;
+    let mut all = log_dirs(&admin, None).await?;
+    let mut fenced = admin.describe_cluster(true).await?.brokers;
+    fenced.retain(|described| all.iter().all(|(id, _)| *id != described.broker.id));
+    let probes: Vec<_> = fenced.iter().map(|described| probe(&admin, &described.broker, true)).collect();
+    let probed = fenced.iter().zip(join_all(probes).await);
+    all.extend(probed.filter_map(|(described, dirs)| Some((described.broker.id, Ok(dirs?)))));
+    for (broker, dirs) in all {
         match dirs {
             Err(error) => shown.push(json!({"broker": broker, "error": error.to_string()})),
             Ok(dirs) => shown.extend(dirs.iter().map(|dir| {
                 json!({
-                    "broker": broker, "path": dir.path, "total": dir.total_bytes, "free": dir.usable_bytes,
+                    "broker": broker, "path": dir.path, "total": dir.total_bytes, "free": dir.usable_bytes, "is_full": dir.is_full(),
                     "error": (dir.error != ErrorCode::None).then_some("the directory is offline"),
                     "replicas": dir.replicas.len(),
                     "size": dir.replicas.iter().map(|replica| replica.size_bytes).sum::<i64>(),

@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::json_escapes::unescaped;
 use super::scan::{Scan, Stretches};
 use super::search::{Found, Search};
 use super::topics::{describe, offsets, with_leader};
@@ -171,7 +172,7 @@ impl<'a> Filter<'a> {
         let holds = |text: &memmem::Finder| {
             let headers = record.headers.iter().flat_map(|header| header.value.iter().chain([&header.key]));
             let mut parts = record.key.iter().chain(&record.value).chain(headers);
-            parts.any(|part| text.find(part).is_some())
+            parts.any(|part| text.find(part).is_some() || unescaped(part).is_some_and(|part| text.find(&part).is_some()))
         };
         self.key.is_none_or(is_key) && self.text.as_ref().is_none_or(holds)
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use dohle_client::admin::configs::ConfigChange;
 use dohle_client::admin::offsets::at;
 use dohle_client::cluster::Topics;
 use dohle_client::cluster_metadata::Topic;
@@ -14,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{LogDirs, log_dirs};
 use crate::answer::{Answer, Parameters, check_topic, json};
+use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
 
@@ -74,6 +76,28 @@ pub(super) async fn get(caller: Caller, Parameters(named): Parameters<Named>) ->
 }
 
 /// As the cluster has it now.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Preview {
+    topic: String,
+    key: String,
+    /// Null: the key is reset.
+    value: Option<String>,
+}
+
+/// The records that a change of one key would delete, in words; null if there are none.
+pub(super) async fn preview(caller: Caller, body: RequestBody) -> Answer {
+    let Preview { topic, key, value } = body.parse()?;
+    check_topic(&topic)?;
+    let change = match value {
+        Some(value) => ConfigChange::Set(key, value),
+        None => ConfigChange::Delete(key),
+    };
+    let admin = caller.clients().admin().await?;
+    let preview = Box::pin(admin.preview_topic_configs(&topic, &[change])).await?;
+    Ok(json(&json!({"deletes": preview.deletion.map(|deletion| deletion.to_string())})))
+}
+
 pub(super) async fn describe(admin: &Admin, name: &str) -> Result<Topic, RestError> {
     check_topic(name)?;
     let names = [Arc::from(name)];

@@ -1,0 +1,69 @@
+"""The console and `dohle status` name the cause of an outage, and say whether writes succeed."""
+
+import pathlib
+import re
+from collections.abc import Callable
+
+import pytest
+from playwright.sync_api import expect
+
+from harness.cluster import DohleCluster
+from harness.console import Console
+from harness.node import dohle
+from harness.ports import free_port
+from harness.power import CAN_BE_CUT, PowerCutDisk
+
+
+def start_with_console(cluster: DohleCluster) -> str:
+    """Returns the URL of the console, which node 1 serves."""
+    address = f"127.0.0.1:{free_port()}"
+    cluster.write_properties(cluster.members[1], console_listener=address)
+    cluster.start()
+    cluster.create("t", assignment=[[1, 2, 3]])
+    return f"http://{address}"
+
+
+def status_with(cluster: DohleCluster, *parts: str) -> str:
+    """Waits until the report has all of these."""
+
+    def report() -> str:
+        text = dohle("status", "--bootstrap-server", cluster.members[1].address, check=False).stdout
+        assert all(part in text for part in parts), text
+        return text
+
+    return cluster.wait("status names the cause", report)
+
+
+@pytest.mark.skipif(not CAN_BE_CUT, reason="mounting a loop device needs root")
+def test_a_full_disk_is_not_a_dead_node(
+    open_console: Callable[[str], Console], tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    cluster = DohleCluster(tmp_path / "cluster")
+    disk = PowerCutDisk(tmp_path / "disk", 64 << 20).mount()
+    request.addfinalizer(disk.kill)
+    request.addfinalizer(cluster.kill)
+    cluster.members[3].data = disk.mount_point / "data"
+    cluster.write_properties(cluster.members[3])
+    url = start_with_console(cluster)
+    disk.fill()
+    dohle("console-producer", "--bootstrap-server", cluster.members[1].address, "--topic", "t", stdin=("x" * 100_000 + "\n") * 20)
+    text = status_with(cluster, "Writes succeed.", "the node runs, and is fenced", "without node 3 (its disk is full)")
+    assert "Replace a dead node" not in text and "AWAY" not in text, text
+    console = open_console(url)
+    console.go()
+    expect(console.page.locator(".verdict")).to_contain_text(re.compile("Node 3 runs, but its disk is full.*Writes succeed"))
+    expect(console.column("Brokers", 2)).to_have_text(["Up", "Up", "Disk full"])
+
+
+def test_a_lost_majority_is_named_and_writes_fail(
+    open_console: Callable[[str], Console], tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    cluster = DohleCluster(tmp_path)
+    request.addfinalizer(cluster.kill)
+    console = open_console(start_with_console(cluster))
+    cluster.members[3].kill()
+    cluster.members[2].kill()
+    first_line = status_with(cluster, "Writes with acks=all FAIL on 1 of 1 partition", "voters that are down: 2").splitlines()[0]
+    assert "lost its majority" in first_line
+    console.go()
+    expect(console.page.locator(".verdict")).to_contain_text(re.compile("no majority.*Writes with acks=all fail on 1 of 1 partition"))
