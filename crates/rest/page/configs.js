@@ -14,6 +14,9 @@ const SOURCES = {
   STATIC_BROKER_CONFIG: "server.properties",
 };
 
+/** Keys of a broker that decide which records its topics keep. */
+const DELETING = /^log\.(retention\.(ms|bytes)|cleanup\.policy)$/;
+
 /** `type` is topics or brokers. What is set comes first. */
 export function configs(type, name, parameters, signal) {
   const isOwn = (entry) => entry.source === (type === "topics" ? "DYNAMIC_TOPIC_CONFIG" : "DYNAMIC_BROKER_CONFIG");
@@ -32,6 +35,7 @@ export function configs(type, name, parameters, signal) {
     change({
       title,
       verb,
+      danger: type === "brokers" && DELETING.test(entry.name) && "This applies to every topic without a value of its own, and may delete their records for good.",
       fields: [fields, consent],
       command: (given) => configCommand(type, name, entry.name, valueOf(given)),
       run: async (given) => {
