@@ -50,6 +50,8 @@ class Topic:
     def messages(self, isolation: str = "read_committed") -> list[Message]:
         """All that a new consumer gets. Nothing while the topic or one of its partitions does not exist."""
         settings = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
+        # librdkafka falls back on this if its request for the first offset fails.
+        settings["auto.offset.reset"] = "earliest"
         consumer = Consumer({"bootstrap.servers": self.address, "isolation.level": isolation, "check.crcs": True, **settings, **QUIET})
         try:
             if len(consumer.list_topics(self.name, WAIT_S).topics[self.name].partitions) < self.partitions:
@@ -63,6 +65,9 @@ class Topic:
                     messages.append(message)
                 elif message.error().code() == KafkaError._PARTITION_EOF:
                     at_end.add(message.partition())
+                elif message.error().code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    # The metadata of a new topic may be ahead of its leader.
+                    return []
                 else:
                     raise KafkaException(message.error())
             return messages
