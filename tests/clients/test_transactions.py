@@ -127,22 +127,17 @@ def test_a_producer_that_takes_over_fences_the_one_before(made, topic):
     assert read(node, topic, 1) == ["successor"]
 
 
-def test_a_replaced_producer_does_not_fence_its_successor(node: Node, topic: str) -> None:
-    """A record that times out makes librdkafka ask for its next epoch. No partition was added, so no EndTxn tells it before that it is fenced."""
+@pytest.mark.parametrize("client_id,error", [("app", "InvalidTxnState"), ("app-1-StreamThread-1-producer", "ProducerFenced")])
+def test_streams_is_fenced_when_it_commits_after_the_timeout(node: Node, topic: str, client_id: str, error: str) -> None:
     create(node, topic)
-    replaced = Librdkafka(node.address, topic, **{"message.timeout.ms": 500, "linger.ms": 1, "allow.auto.create.topics": False})
-    replaced.init()
-    successor = Librdkafka(node.address, topic)
-    successor.init()
-    successor.begin()
-    successor.send(topic, "successor")
-    replaced.begin()
-    with pytest.raises(Refused, match="timed out"):
-        replaced.send(f"{topic}-missing", "never sent")
-    with pytest.raises(Refused, match="(?i)fenced"):
-        replaced.abort()
-    successor.commit()
-    assert read(node, topic, 1) == ["successor"]
+    producer = Java(node.address, topic, **{"client.id": client_id, "transaction.timeout.ms": 3000})
+    producer.init()
+    producer.begin()
+    producer.send(topic, "too slow")
+    wait_until_all_is_stable(node, topic)
+    with pytest.raises(Refused, match=error):
+        producer.commit()
+    producer.close()
 
 
 def test_offsets_count_with_their_transaction(made, topic):

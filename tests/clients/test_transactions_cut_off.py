@@ -11,7 +11,7 @@ from harness.load import QUIET, eventually, read_back
 from harness.node import BINARY, Node, dohle
 from harness.ports import free_port
 from harness.relay import Relay
-from transactional_producers import TIMEOUT_S, Aiokafka, Java, KafkaPython, Librdkafka
+from transactional_producers import TIMEOUT_S, Aiokafka, Java, KafkaPython, Librdkafka, Refused
 
 # Until a batch is sent again. On a machine that stands still for so long, the abort finds none that waits.
 BACKOFF_MS = 2000
@@ -152,6 +152,27 @@ def test_a_delayed_commit_does_not_end_the_next_transaction(doors: tuple[Node, D
     producer.send("t", "last")
     producer.commit()
     eventually(lambda: list(read_back(node.address, "t", 1).values()) == ["committed", "last"])
+
+
+@pytest.mark.parametrize("doors,survives", [({}, True), ({"kafka.differences.disable": "stale-init"}, False)], indirect=["doors"])
+def test_a_replaced_producer_does_not_fence_its_successor(doors: tuple[Node, Door, Door], survives: bool) -> None:
+    """With v1 an oversized record makes Java's producer ask for its next epoch, before anything has told it that it is fenced."""
+    node, _, _ = doors
+    dohle("features", "downgrade", "--bootstrap-server", node.address, "--feature", "transaction.version=1")
+    try:
+        replaced, successor = Java(node.address, "x", **{"max.request.size": 200}), Java(node.address, "x")
+        for producer in (replaced, successor):
+            producer.init()
+            producer.begin()
+        successor.send("t", "successor")
+        with pytest.raises(Refused, match="RecordTooLarge"):
+            replaced.send("t", "x" * 200)
+        with pytest.raises(Refused, match="ProducerFenced"):
+            replaced.abort()
+        with contextlib.nullcontext() if survives else pytest.raises(Refused, match="ProducerFenced"):
+            successor.commit()
+    finally:
+        Java.end()
 
 
 def test_who_is_kept_out_by_a_limit_is_not_gone(doors):
