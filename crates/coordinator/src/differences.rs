@@ -5,7 +5,7 @@
 
 mod client_software;
 
-pub use client_software::{ClientSoftware, Reconnects};
+pub use client_software::{ClientSoftware, Reconnects, commit_error_for};
 
 /// What code asks [`Differences::has`] for. The variants are in the order of [`ROWS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +15,7 @@ pub enum Difference {
     EarlyAbortJava,
     LibrdkafkaAbort,
     StaleInit,
+    StreamsLateCommit,
 }
 
 /// One difference, as the manual describes it.
@@ -83,9 +84,18 @@ pub const ROWS: &[Row] = &[
         kafka: "InitProducerId with a fenced epoch aborts the open transaction, and then gets PRODUCER_FENCED.",
         dohle: "It gets PRODUCER_FENCED, and the transaction stays open.",
         reason: "A replaced producer that recovers from an error would fence its successor.",
+        test: (CUT_OFF, "test_a_replaced_producer_does_not_fence_its_successor"),
+    },
+    Row {
+        difference: Difference::StreamsLateCommit,
+        name: "streams-late-commit",
+        is_default: true,
+        kafka: "With protocol v2 the commit of a transaction that has timed out gets INVALID_TXN_STATE.",
+        dohle: "A producer with `-StreamThread-` in its `client.id` gets PRODUCER_FENCED.",
+        reason: "Kafka Streams recovers from this error, and shuts down after the other (KAFKA-20785).",
         test: (
             "tests/clients/test_transactions.py",
-            "test_a_replaced_producer_does_not_fence_its_successor",
+            "test_streams_is_fenced_when_it_commits_after_the_timeout",
         ),
     },
 ];

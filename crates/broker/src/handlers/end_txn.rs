@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use dohle_coordinator::Producer;
 use dohle_coordinator::txn::{Protocol, TxnRequest, TxnResponse};
+use dohle_coordinator::{Producer, differences};
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
 use dohle_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use dohle_protocol::{ApiKey, ErrorCode};
@@ -32,7 +32,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             ..EndTxnResponse::default()
         }
         .into(),
-        Err(error) => {
+        Err(mut error) => {
+            if is_commit && ctx.api_version >= OWN_EPOCH_FROM {
+                let client_id = ctx.client_id.as_deref().unwrap_or_default();
+                error = differences::commit_error_for(client_id, error, broker.settings.load().differences);
+            }
             let error = transaction_errors::known_to(ctx.api_version >= FENCED_FROM, error);
             broker.metrics.error(ApiKey::EndTxn, error);
             let response = EndTxnResponse {

@@ -1,4 +1,6 @@
-//! Which differences apply to a client, by the software name and version in its ApiVersions request (KIP-511).
+//! Which differences apply to a client, by its `client.id`, or by the software name and version in its ApiVersions request (KIP-511).
+
+use dohle_protocol::ErrorCode;
 
 use super::{Difference, Differences};
 
@@ -57,6 +59,15 @@ impl ClientSoftware {
     /// Whether its successful abort gets UNKNOWN_PRODUCER_ID: with protocol v1 only an error makes it ask for a new epoch.
     pub fn needs_epoch_after_abort(self, differences: Differences) -> bool {
         differences.has(Difference::LibrdkafkaAbort) && matches!(self, ClientSoftware::Librdkafka { major: 2.. })
+    }
+}
+
+/// The error that this client gets for a failed commit of protocol v2.
+pub fn commit_error_for(client_id: &str, error: ErrorCode, differences: Differences) -> ErrorCode {
+    let is_streams = differences.has(Difference::StreamsLateCommit) && client_id.contains("-StreamThread-");
+    match error {
+        ErrorCode::InvalidTxnState if is_streams => ErrorCode::ProducerFenced,
+        _ => error,
     }
 }
 
