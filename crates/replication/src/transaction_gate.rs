@@ -116,7 +116,7 @@ impl TransactionGate {
     /// Accepts a batch of v1 that nothing else speaks against, unless it may be a delayed one of an aborted transaction. NOT_ENOUGH_REPLICAS, which
     /// every client retries: it is to be sent once more.
     pub fn accept_batch(&mut self, producer: (ProducerId, ProducerEpoch), connection: u64) -> Result<(), ErrorCode> {
-        if !self.delayed_batches.remembers(producer) {
+        if !self.delayed_batches.has_doubts_about(producer) {
             return Ok(());
         }
         self.delayed_batches.check(producer, connection).map_err(|error| match error {
@@ -177,6 +177,10 @@ impl TransactionGate {
         if in_log.is_some_and(|known| marker.coordinator_epoch < known.coordinator_epoch) {
             return MarkerFate::Refuse(ErrorCode::TransactionCoordinatorFenced);
         }
+        if in_log.is_some_and(|known| self.is_of_later_transaction(marker, known)) {
+            self.hanging.insert(marker.producer_id);
+            return MarkerFate::Hanging;
+        }
         if !marker.has_own_epoch && self.is_late(marker) {
             return MarkerFate::Reconnect;
         }
@@ -184,12 +188,6 @@ impl TransactionGate {
             self.forget(marker);
             return MarkerFate::Write;
         };
-        // A transaction's marker has the epoch of its records, or the next one. Once its producer has gone on, the next one is another transaction's.
-        let epochs_ahead = i32::from(marker.epoch.0) - i32::from(known.epoch.0);
-        if known.is_open && (epochs_ahead > 1 || epochs_ahead == 1 && !marker.has_own_epoch && self.is_hanging(marker.producer_id)) {
-            self.hanging.insert(marker.producer_id);
-            return MarkerFate::Hanging;
-        }
         // With an epoch of its own, a marker that finds the same one here has come before. Without, it has if nothing is open; then it is
         // written again only to say who the coordinator is.
         let is_here = if marker.has_own_epoch {
@@ -208,6 +206,19 @@ impl TransactionGate {
         self.forget(marker);
         self.hanging.remove(&marker.producer_id);
         MarkerFate::Write
+    }
+
+    /// The leader itself ends a transaction that hangs. Its marker comes by no connection and from no coordinator.
+    pub fn on_repair(&mut self, marker: &Marker) -> MarkerFate {
+        self.forget(marker);
+        self.hanging.remove(&marker.producer_id);
+        MarkerFate::Write
+    }
+
+    /// A transaction's marker has the epoch of its records, or the next one. Once its producer has gone on, the next one is another transaction's.
+    fn is_of_later_transaction(&self, marker: &Marker, known: ProducerInLog) -> bool {
+        let epochs_ahead = i32::from(marker.epoch.0) - i32::from(known.epoch.0);
+        known.is_open && (epochs_ahead > 1 || epochs_ahead == 1 && !marker.has_own_epoch && self.is_hanging(marker.producer_id))
     }
 
     /// Without an epoch of its own, a marker looks like that of the next transaction. It can only be told by its connection.

@@ -51,23 +51,17 @@ impl DelayedWrites {
         Err(ErrorCode::CoordinatorLoadInProgress)
     }
 
-    pub(super) fn remembers(&self, producer: (ProducerId, ProducerEpoch)) -> bool {
-        self.producers.contains_key(&producer)
+    pub(super) fn has_doubts_about(&self, producer: (ProducerId, ProducerEpoch)) -> bool {
+        self.doubtful_to > 0 || self.producers.contains_key(&producer)
     }
 
     pub(super) fn on_taken(&mut self, producer: (ProducerId, ProducerEpoch), connection: u64) {
-        let (id, epoch) = producer;
         let last = LastWrite {
             connection,
             ..LastWrite::default()
         };
         if self.producers.get(&producer) == Some(&last) {
             return;
-        }
-        // Nobody speaks for the earlier epochs of the id any more.
-        while let Some((earlier, _)) = self.producers.range((id, ProducerEpoch(i16::MIN))..(id, epoch)).next() {
-            let earlier = *earlier;
-            self.producers.remove(&earlier);
         }
         self.remember(producer, last);
     }
@@ -90,6 +84,12 @@ impl DelayedWrites {
     }
 
     fn remember(&mut self, producer: (ProducerId, ProducerEpoch), last: LastWrite) {
+        let (id, epoch) = producer;
+        // Nobody speaks for the earlier epochs of the id any more.
+        while let Some((earlier, _)) = self.producers.range((id, ProducerEpoch(i16::MIN))..(id, epoch)).next() {
+            let earlier = *earlier;
+            self.producers.remove(&earlier);
+        }
         if self.producers.len() >= limits::MARKED_PRODUCERS_MAX && !self.producers.contains_key(&producer) {
             // Nothing is remembered, so everybody has to ask twice.
             let newest = self.producers.values().map(|last| last.connection.max(last.doubtful_to)).max();

@@ -233,8 +233,9 @@ fn the_marker_of_a_later_transaction_does_not_end_one_that_hangs() {
     let mut gate = TransactionGate::new(0);
     assert_eq!(gate.on_marker(&marker(7, 2, true), open), MarkerFate::Hanging);
     assert!(gate.is_hanging(PRODUCER));
-    assert_eq!(gate.on_marker(&marker(6, 2, false), open), MarkerFate::Hanging);
-    assert_eq!(gate.on_marker(&marker(5, 2, false), open), MarkerFate::Write);
+    // A newer coordinator's marker does not make the repair's look late.
+    assert_eq!(gate.on_marker(&marker(6, 3, false), open), MarkerFate::Hanging);
+    assert_eq!(gate.on_repair(&marker(5, 2, false)), MarkerFate::Write);
     assert!(!gate.is_hanging(PRODUCER));
     assert_eq!(gate.on_marker(&marker(7, 2, true), in_log(5, false)), MarkerFate::Write);
 }

@@ -128,7 +128,11 @@ impl Cell {
             return Ok(None);
         }
         let known = in_log(producers, marker.producer_id);
-        let written = match replica.gate.on_marker(marker, known) {
+        let fate = match only {
+            Some(_) => replica.gate.on_repair(marker),
+            None => replica.gate.on_marker(marker, known),
+        };
+        let written = match fate {
             MarkerFate::Hanging => return Err(self.report_hanging().into()),
             MarkerFate::Write => {
                 let end_marker = EndTxnMarker {
