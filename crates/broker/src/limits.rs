@@ -171,7 +171,7 @@ pub(crate) const OFFSETS_PER_SHARD_MAX: usize = 200_000;
 /// Between two warnings that `transactional.id.max.per.partition` is reached.
 pub(crate) const TRANSACTIONAL_ID_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Open transactions in one request to a coordinator, which reads all its transactional ids for each request.
+/// Open transactions in one request to a coordinator.
 pub(crate) const TRANSACTIONS_PER_LOOKUP_MAX: usize = 10_000;
 
 /// The coordinator may have to read its logs for the response.

@@ -1,19 +1,20 @@
 //! Ends transactions that are open in a partition although no coordinator will send their marker: their readers would wait for ever.
 //!
 //! The log may have been written by another server, a power cut may have taken the marker, or the coordinator's log may be lost. So the leader of a
-//! partition asks all coordinators about a transaction that has been open for a while. If one has committed it, the leader writes that marker. It aborts
-//! what none has committed twice in a row: the first time a coordinator may just have moved to a broker that had been asked before.
+//! partition asks all coordinators about a transaction that has been open for a while. If it is in progress at none, they search their logs, and the
+//! leader writes the marker: a commit if one has committed it, else an abort.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dohle_client::ClientError;
-use dohle_lean::CollectTree;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name::TRANSACTION_STATE;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
-use dohle_protocol::messages::look_up_transactions::{COMMITTED, LookUpTransactionsRequest, LookedUpTransaction, NOT_COMMITTED};
+use dohle_protocol::id::BrokerId;
+use dohle_protocol::messages::look_up_transactions::{
+    COMMITTED, IN_PROGRESS, LookUpTransactionsRequest, LookUpTransactionsResponse, LookedUpTransaction, NOT_COMMITTED,
+};
 use dohle_replication::Marker;
 use dohle_storage::producer_state::OpenTxn;
 use tokio_util::sync::CancellationToken;
@@ -28,9 +29,32 @@ use crate::limits;
 use crate::replica::cell::{Cell, TransactionEnd};
 use crate::replica::replica_node::ReplicaNode;
 
-/// Transactions that no coordinator knew when they were looked for last, by the partition that they are open in and where they begin there; with the
-/// leader epochs of the coordinators' partitions at that time.
-type Suspects = BTreeMap<(TopicId, PartitionIndex, ProducerId, Offset), Vec<LeaderEpoch>>;
+/// A transaction, and the replica in which it is open.
+struct Suspect {
+    cell: Arc<Cell>,
+    open: OpenTxn,
+}
+
+impl Suspect {
+    /// Its marker may have come while the coordinators were asked.
+    fn is_still_open(&self) -> bool {
+        self.cell
+            .inspect(|log| log.producers().open_transactions().any(|other| other == self.open))
+    }
+
+    fn to_request(&self) -> LookedUpTransaction {
+        let Suspect { cell, open } = self;
+        let last_timestamp = cell.inspect(|log| log.producers().get(open.producer_id).map(|entry| entry.last_timestamp));
+        LookedUpTransaction {
+            producer_id: open.producer_id.0,
+            producer_epoch: open.epoch.0,
+            last_timestamp: last_timestamp.unwrap_or(-1),
+            topic: cell.topic.to_string(),
+            partition: cell.partition.0,
+            ..LookedUpTransaction::default()
+        }
+    }
+}
 
 /// Looks at what the cells report, until `stop`.
 pub(crate) async fn run(
@@ -39,62 +63,50 @@ pub(crate) async fn run(
     links: NodeLinks,
     stop: CancellationToken,
 ) {
-    let node = &transactions.shards.node;
-    let reported = &node.services.long_transactions;
-    let mut suspects = Suspects::new();
+    let reported = &transactions.shards.node.services.long_transactions;
     while stop.run_until_cancelled(reported.added()).await.is_some() {
-        let cells: Vec<Arc<Cell>> = reported.take().into_iter().filter_map(|cell| cell.upgrade()).collect();
-        let looked = end_hanging(&transactions, &groups, &links, cells, &mut suspects);
-        if stop.run_until_cancelled(looked).await.is_none() {
-            return;
+        let mut suspects = Vec::new();
+        for cell in reported.take().into_iter().filter_map(|cell| cell.upgrade()) {
+            let long = cell.long_transactions(clock::now_ms()).into_iter();
+            suspects.extend(long.map(|open| Suspect {
+                cell: Arc::clone(&cell),
+                open,
+            }));
+        }
+        let repaired = async {
+            let mut suspects = suspects.into_iter().peekable();
+            while suspects.peek().is_some() {
+                let some = suspects.by_ref().take(limits::TRANSACTIONS_PER_LOOKUP_MAX).collect();
+                repair(&transactions, &groups, &links, some).await?;
+            }
+            Ok::<(), ClientError>(())
+        };
+        if let Some(Err(error)) = stop.run_until_cancelled(repaired).await {
+            // The cells report them again.
+            tracing::debug!("not all coordinators say which transactions are open: {error}");
         }
     }
 }
 
-async fn end_hanging(
+async fn repair(
     transactions: &TransactionCoordinator,
     groups: &GroupCoordinator,
     links: &NodeLinks,
-    cells: Vec<Arc<Cell>>,
-    suspects: &mut Suspects,
-) {
-    let node = &transactions.shards.node;
-    let now_ms = clock::now_ms();
-    let places: BTreeSet<_> = cells.iter().map(|cell| (cell.topic_id, cell.partition)).collect_tree();
-    let open: Vec<(Arc<Cell>, OpenTxn)> = cells
-        .into_iter()
-        .flat_map(|cell| {
-            let open = cell.long_transactions(now_ms);
-            open.into_iter().map(move |open| (Arc::clone(&cell), open))
-        })
-        .collect();
-    if open.is_empty() {
-        return;
+    suspects: Vec<Suspect>,
+) -> Result<(), ClientError> {
+    // Nearly all are just long, as those between two checkpoints of Flink.
+    let hanging = not_in_progress(transactions, links, suspects, false).await?;
+    if hanging.is_empty() {
+        return Ok(());
     }
-    let epochs = coordinator_epochs(&node.quorum.image());
-    let outcomes = match look_up(transactions, links, &open).await {
-        Ok(outcomes) => outcomes,
-        // The cells report them again.
-        Err(error) => return tracing::debug!("not all coordinators say which transactions are open: {error}"),
-    };
-    let is_looked_at = |(topic, partition, ..): &(TopicId, PartitionIndex, ProducerId, Offset)| places.contains(&(*topic, *partition));
-    let before: Suspects = suspects.extract_if(.., |suspect, _| is_looked_at(suspect)).collect_tree();
-    for ((cell, open), outcome) in open.into_iter().zip(outcomes) {
-        let suspect = (cell.topic_id, cell.partition, open.producer_id, open.first_offset);
-        match outcome {
-            COMMITTED => end(node, groups, &cell, open, true).await,
-            NOT_COMMITTED if before.get(&suspect) == Some(&epochs) => end(node, groups, &cell, open, false).await,
-            NOT_COMMITTED => drop(suspects.insert(suspect, epochs.clone())),
-            _ => {}
-        }
+    let hanging = hanging.into_iter().map(|(suspect, _)| suspect).collect();
+    for (Suspect { cell, open }, is_committed) in not_in_progress(transactions, links, hanging, true).await? {
+        end(&transactions.shards.node, groups, &cell, open, is_committed).await;
     }
+    Ok(())
 }
 
 async fn end(node: &ReplicaNode, groups: &GroupCoordinator, cell: &Cell, open: OpenTxn, committed: bool) {
-    if !cell.inspect(|log| log.producers().open_transactions().any(|other| other == open)) {
-        // It has ended in the usual way while the coordinators were asked.
-        return;
-    }
     let ended = EndedTransaction {
         end: TransactionEnd {
             marker: Marker {
@@ -123,67 +135,60 @@ async fn end(node: &ReplicaNode, groups: &GroupCoordinator, cell: &Cell, open: O
     tracing::warn!("{topic}-{partition}: {ended} a hanging transaction of producer {producer}, open since offset {since}: {why}");
 }
 
-/// What the coordinators say of each transaction: an error unless every one responds.
-async fn look_up(transactions: &TransactionCoordinator, links: &NodeLinks, open: &[(Arc<Cell>, OpenTxn)]) -> Result<Vec<i8>, ClientError> {
-    let node = &transactions.shards.node;
-    let image = node.quorum.image();
-    let asked = |(cell, open): &(Arc<Cell>, OpenTxn)| LookedUpTransaction {
-        producer_id: open.producer_id.0,
-        producer_epoch: open.epoch.0,
-        topic: cell.topic.to_string(),
-        partition: cell.partition.0,
-        ..LookedUpTransaction::default()
+/// The transactions that no coordinator will end, and whether each was committed. It is an error unless every shard has responded.
+async fn not_in_progress(
+    transactions: &TransactionCoordinator,
+    links: &NodeLinks,
+    suspects: Vec<Suspect>,
+    searches_log: bool,
+) -> Result<Vec<(Suspect, bool)>, ClientError> {
+    let request = LookUpTransactionsRequest {
+        searches_log,
+        transactions: suspects.iter().map(Suspect::to_request).collect(),
+        ..LookUpTransactionsRequest::default()
     };
-    let mut outcomes = vec![NOT_COMMITTED; open.len()];
-    for coordinator in coordinators(&image)? {
-        let chunk = limits::TRANSACTIONS_PER_LOOKUP_MAX;
-        for (open, outcomes) in open.chunks(chunk).zip(outcomes.chunks_mut(chunk)) {
-            let request = LookUpTransactionsRequest {
-                transactions: open.iter().map(asked).collect(),
-                ..LookUpTransactionsRequest::default()
-            };
-            let response = if coordinator == node.services.me {
-                transactions.look_up(request).await
-            } else {
-                let address = endpoints::inter_broker(&image, &node.config, coordinator)
-                    .ok_or_else(|| ClientError::Incomplete(format!("broker {coordinator} has not said where it is")))?;
-                let connection = links.open(&address).await?;
-                connection
-                    .start(&request, 0, limits::TRANSACTION_LOOKUP_TIMEOUT)
-                    .await?
-                    .wait()
-                    .await?
-            };
-            ClientError::check(response.error_code, None)?;
-            if response.outcomes.len() != open.len() {
-                return Err(ClientError::Incomplete(format!("broker {coordinator} has left out transactions")));
-            }
-            for (outcome, said) in outcomes.iter_mut().zip(response.outcomes) {
-                *outcome = said.max(*outcome);
+    let image = transactions.shards.node.quorum.image();
+    // There are none if there never was a coordinator.
+    let shards = || image.topic(TRANSACTION_STATE).into_iter().flat_map(|topic| topic.partitions.iter());
+    let mut silent: BTreeSet<i32> = shards().map(|(index, _)| index.0).collect();
+    let coordinators: BTreeSet<BrokerId> = shards().map(|(_, shard)| shard.leader).filter(|leader| !leader.is_none()).collect();
+    let mut outcomes = vec![NOT_COMMITTED; suspects.len()];
+    for coordinator in coordinators {
+        let response = ask(transactions, links, &image, coordinator, &request).await?;
+        ClientError::check(response.error_code, None)?;
+        if response.outcomes.len() != outcomes.len() {
+            return Err(ClientError::Incomplete(format!("broker {coordinator} has left out transactions")));
+        }
+        silent.retain(|shard| !response.shards.contains(shard));
+        for (outcome, said) in outcomes.iter_mut().zip(response.outcomes) {
+            if said != NOT_COMMITTED && *outcome != IN_PROGRESS {
+                *outcome = said;
             }
         }
     }
-    Ok(outcomes)
-}
-
-/// Whoever leads a partition in which coordinators keep their records; none if there never was a coordinator.
-fn coordinators(image: &ClusterImage) -> Result<BTreeSet<BrokerId>, ClientError> {
-    let partitions = image
-        .topic(TRANSACTION_STATE)
-        .into_iter()
-        .flat_map(|topic| topic.partitions.values());
-    let leaders: BTreeSet<BrokerId> = partitions.map(|partition| partition.leader).collect_tree();
-    if leaders.iter().any(|leader| leader.is_none()) {
-        return Err(ClientError::Incomplete(format!("a partition of {TRANSACTION_STATE} has no leader")));
+    if let Some(shard) = silent.first() {
+        return Err(ClientError::Incomplete(format!(
+            "{TRANSACTION_STATE}-{shard} has no leader, or has just moved"
+        )));
     }
-    Ok(leaders)
+    let judged = suspects.into_iter().zip(outcomes);
+    let hanging = judged.filter(|(suspect, outcome)| *outcome != IN_PROGRESS && suspect.is_still_open());
+    Ok(hanging.map(|(suspect, outcome)| (suspect, outcome == COMMITTED)).collect())
 }
 
-/// Any of them changes when a coordinator moves.
-fn coordinator_epochs(image: &ClusterImage) -> Vec<LeaderEpoch> {
-    let topic = image.topic(TRANSACTION_STATE).into_iter();
-    topic
-        .flat_map(|topic| topic.partitions.values())
-        .map(|partition| partition.leader_epoch)
-        .collect()
+async fn ask(
+    transactions: &TransactionCoordinator,
+    links: &NodeLinks,
+    image: &ClusterImage,
+    coordinator: BrokerId,
+    request: &LookUpTransactionsRequest,
+) -> Result<LookUpTransactionsResponse, ClientError> {
+    let node = &transactions.shards.node;
+    if coordinator == node.services.me {
+        return Ok(transactions.look_up(request.clone()).await);
+    }
+    let address = endpoints::inter_broker(image, &node.config, coordinator)
+        .ok_or_else(|| ClientError::Incomplete(format!("broker {coordinator} has not said where it is")))?;
+    let connection = links.open(&address).await?;
+    connection.start(request, 0, limits::TRANSACTION_LOOKUP_TIMEOUT).await?.wait().await
 }

@@ -26,25 +26,26 @@ impl TransactionCoordinator {
                 topic: open.topic,
                 partition: open.partition,
             },
+            last_timestamp: open.last_timestamp,
         });
-        let (error, outcomes) = match self.outcomes(open.collect()).await {
-            Ok(outcomes) => (ErrorCode::None, outcomes),
-            Err(error) => (error, Vec::new()),
-        };
-        LookUpTransactionsResponse {
+        let response = self.outcomes(open.collect(), request.searches_log).await;
+        response.unwrap_or_else(|error| LookUpTransactionsResponse {
             error_code: error.code(),
-            outcomes,
             ..LookUpTransactionsResponse::default()
-        }
+        })
     }
 
-    /// One outcome for each transaction. It is an error if any shard of this broker cannot tell: the leader aborts what nobody knows.
-    async fn outcomes(&self, open: Vec<OpenTransaction>) -> Result<Vec<i8>, ErrorCode> {
-        let mut outcomes = vec![NOT_COMMITTED; open.len()];
+    async fn outcomes(&self, open: Vec<OpenTransaction>, searches: bool) -> Result<LookUpTransactionsResponse, ErrorCode> {
+        let (mut outcomes, mut shards) = (vec![NOT_COMMITTED; open.len()], Vec::new());
         for shard in self.shards.each()? {
-            let TxnResponse::LookUp(known) = shard.ask(&NOBODY, TxnRequest::LookUp(open.clone()))?.answer().await? else {
+            let request = TxnRequest::LookUp {
+                open: open.clone(),
+                searches,
+            };
+            let TxnResponse::LookUp(known) = shard.ask(&NOBODY, request)?.answer().await? else {
                 unreachable!("LookUp has its own response")
             };
+            shards.push(shard.cell.partition.0);
             let mut finished = Vec::new();
             for (index, knowledge) in known.into_iter().enumerate() {
                 match knowledge {
@@ -63,7 +64,11 @@ impl TransactionCoordinator {
                 }
             }
         }
-        Ok(outcomes)
+        Ok(LookUpTransactionsResponse {
+            shards,
+            outcomes,
+            ..LookUpTransactionsResponse::default()
+        })
     }
 }
 

@@ -19,12 +19,14 @@ use crate::txn::turn::Turn;
 pub struct OpenTransaction {
     pub producer: Producer,
     pub partition: TopicPartition,
+    /// Of its last batch, as its producer has stamped it.
+    pub last_timestamp: i64,
 }
 
 /// What a shard's present state says about an [`OpenTransaction`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Knowledge {
-    /// The producer id is not in this shard.
+    /// The producer id is not in this shard, or nobody has searched for it.
     Unknown,
     /// The partition will get its marker.
     InProgress,
@@ -33,30 +35,26 @@ pub enum Knowledge {
 }
 
 impl Turn<'_> {
-    /// One pass over the ids, however many transactions are asked for.
-    pub(super) fn look_up(&self, open: &[OpenTransaction]) -> Vec<Knowledge> {
-        let mut owners: BTreeMap<ProducerId, Option<&Transaction>> = open.iter().map(|open| (open.producer.id, None)).collect();
-        for (_, transaction) in self.transactions() {
-            for id in [transaction.identity.current.id, transaction.identity.previous_id] {
-                if let Some(owner) = owners.get_mut(&id).filter(|_| !id.is_none()) {
-                    *owner = Some(transaction);
-                }
+    /// What is in progress is found by an index. To find finished ones, `searches` makes one pass over all ids.
+    pub(super) fn look_up(&self, open: &[OpenTransaction], searches: bool) -> Vec<Knowledge> {
+        let mut known: BTreeMap<ProducerId, Knowledge> = open.iter().map(|open| (open.producer.id, Knowledge::Unknown)).collect();
+        if searches {
+            let ids = self.hard.values().flat_map(|it| [it.identity.current.id, it.identity.previous_id]);
+            for id in ids.filter(|id| !id.is_none()) {
+                known.entry(id).and_modify(|knowledge| *knowledge = Knowledge::Finished);
             }
         }
-        let knowledge = |open: &OpenTransaction| match owners[&open.producer.id] {
-            None => Knowledge::Unknown,
-            Some(transaction) if will_mark(transaction, open) => Knowledge::InProgress,
-            Some(_) => Knowledge::Finished,
+        let knowledge = |open: &OpenTransaction| match self.will_mark(open) {
+            true => Knowledge::InProgress,
+            false => known[&open.producer.id],
         };
         open.iter().map(knowledge).collect()
     }
-}
 
-fn will_mark(transaction: &Transaction, open: &OpenTransaction) -> bool {
-    let current = transaction.identity.current;
-    // A coordinator of v1 that aborts by itself raises the epoch, too.
-    let is_fenced = transaction.status == TransactionStatus::PrepareAbort && current == next_epoch(open.producer);
-    transaction.is_unfinished() && transaction.partitions.contains(&open.partition) && (writer(transaction) == open.producer || is_fenced)
+    fn will_mark(&self, open: &OpenTransaction) -> bool {
+        let transaction = self.soft.unfinished.get(&open.producer.id).and_then(|id| self.transaction(id));
+        transaction.is_some_and(|it| it.is_unfinished() && writer(it) == open.producer && it.partitions.contains(&open.partition))
+    }
 }
 
 /// Id and epoch of the transaction's records.
@@ -72,13 +70,6 @@ fn writer(transaction: &Transaction) -> Producer {
     Producer {
         id,
         epoch: ProducerEpoch(epoch),
-    }
-}
-
-fn next_epoch(producer: Producer) -> Producer {
-    Producer {
-        epoch: ProducerEpoch(producer.epoch.0.saturating_add(1)),
-        ..producer
     }
 }
 
@@ -111,8 +102,9 @@ impl OutcomeSearch {
         if transaction.partitions.contains(&self.open.partition) {
             self.is_committed = is_prepared;
         } else if transaction.status == TransactionStatus::CompleteCommit && !self.is_prepared {
-            // Compaction has removed the record with the partitions.
-            self.is_committed = true;
+            // Compaction has removed the record with the partitions. With v1 the epoch has had many transactions, and older records are another's.
+            let earliest_ms = transaction.started_ms.saturating_sub(transaction.timeout_ms.into());
+            self.is_committed = transaction.protocol == Protocol::V2 || self.open.last_timestamp >= earliest_ms;
         }
         self.is_prepared = is_prepared || self.is_prepared && transaction.status == TransactionStatus::CompleteCommit;
     }

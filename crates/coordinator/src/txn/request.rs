@@ -65,7 +65,11 @@ pub enum TxnRequest {
         open_for_ms: Option<i64>,
     },
     /// The leader of a partition whose last stable offset stands still asks what this shard knows of these transactions.
-    LookUp(Vec<OpenTransaction>),
+    LookUp {
+        open: Vec<OpenTransaction>,
+        /// Also for those that are finished.
+        searches: bool,
+    },
     /// The client of the id has no connection left to any broker; this one was the last.
     ClientGone {
         id: String,

@@ -69,10 +69,21 @@ impl Machine for TxnShard {
     }
 
     fn replay(&mut self, _origin: Origin, record: &TransactionRecord) {
-        match record.value.as_ref().and_then(Transaction::from_value) {
-            Some(transaction) => self.hard.insert(record.transactional_id.clone(), transaction),
-            None => self.hard.remove(&record.transactional_id),
+        let id = &record.transactional_id;
+        let unfinished_id = |transaction: &Transaction| transaction.is_unfinished().then_some(transaction.identity.current.id);
+        let transaction = record.value.as_ref().and_then(Transaction::from_value);
+        let now = transaction.as_ref().and_then(unfinished_id);
+        let replaced = match transaction {
+            Some(transaction) => self.hard.insert(id.clone(), transaction),
+            None => self.hard.remove(id),
         };
+        let before = replaced.as_ref().and_then(unfinished_id);
+        if before != now {
+            if let Some(before) = before {
+                self.soft.unfinished.remove(&before);
+            }
+            self.soft.unfinished.extend(now.map(|producer_id| (producer_id, id.clone())));
+        }
     }
 
     /// Nobody writes into this log within a transaction.
@@ -184,7 +195,7 @@ impl Turn<'_> {
                 producer_ids,
                 open_for_ms,
             } => TxnResponse::List(self.list(&states, &producer_ids, open_for_ms)),
-            TxnRequest::LookUp(open) => TxnResponse::LookUp(self.look_up(&open)),
+            TxnRequest::LookUp { open, searches } => TxnResponse::LookUp(self.look_up(&open, searches)),
             TxnRequest::ClientGone {
                 id,
                 connection,

@@ -56,6 +56,8 @@ pub(crate) struct Soft {
     /// Transactions whose markers are all written, while the log still says that they are about to end. Their ids' next records say more; without one,
     /// [`TxnTimer::Ended`] has them written down. A coordinator that does not know of it sends the markers again, which changes nothing.
     pub(crate) ended: BTreeMap<String, Transaction>,
+    /// Transactional ids whose record in the log is open or ending, by producer id.
+    pub(crate) unfinished: BTreeMap<ProducerId, String>,
     pub(crate) timers: Timers<TxnTimer>,
     /// Nobody has had it yet.
     pub(crate) producer_id: Option<ProducerId>,

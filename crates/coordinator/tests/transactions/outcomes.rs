@@ -10,11 +10,15 @@ fn open(producer: Producer, index: i32) -> OpenTransaction {
     OpenTransaction {
         producer,
         partition: partition("t", index),
+        last_timestamp: 1_000_000,
     }
 }
 
 fn knowledge(world: &mut World, open: OpenTransaction) -> Knowledge {
-    match world.call(TxnRequest::LookUp(vec![open])) {
+    match world.call(TxnRequest::LookUp {
+        open: vec![open],
+        searches: true,
+    }) {
         TxnResponse::LookUp(known) => known[0],
         other => panic!("{other:?}"),
     }
@@ -76,4 +80,26 @@ fn a_transaction_that_the_coordinator_aborts_waits_for_its_marker() {
     assert_eq!(knowledge(&mut world, open(first, 0)), Knowledge::InProgress);
     world.report_markers(Markers::Written);
     assert!(!is_committed(&world.log, open(first, 0)));
+}
+
+#[test]
+fn a_compacted_commit_of_v1_does_not_speak_for_much_older_records() {
+    let mut world = World::new();
+    let first = world.init(None).unwrap();
+    transact(&mut world, first, 0, false, Protocol::V1);
+    world.pass(60_000);
+    transact(&mut world, first, 1, true, Protocol::V1);
+    assert!(!is_committed(&world.log[world.log.len() - 1..], open(first, 0)));
+}
+
+#[test]
+fn the_abort_of_a_successor_does_not_hold_up_the_repair() {
+    let mut world = World::new();
+    let first = world.init(None).unwrap();
+    transact(&mut world, first, 0, true, Protocol::V1);
+    let successor = world.init(None).unwrap();
+    world.add(successor, Protocol::V1);
+    world.end(successor, false, Protocol::V1).unwrap();
+    assert_eq!(knowledge(&mut world, open(first, 0)), Knowledge::Finished);
+    assert!(is_committed(&world.log, open(first, 0)));
 }

@@ -13,6 +13,8 @@ pub const COMMITTED: i8 = 2;
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
 pub struct LookUpTransactionsRequest {
+    /// Otherwise the response only says which are [`IN_PROGRESS`], which is cheap.
+    pub searches_log: bool,
     pub transactions: Vec<LookedUpTransaction>,
     pub unknown_tagged_fields: TaggedFields,
 }
@@ -23,6 +25,8 @@ pub struct LookedUpTransaction {
     pub producer_id: i64,
     /// Of its records.
     pub producer_epoch: i16,
+    /// Of its last batch.
+    pub last_timestamp: i64,
     pub topic: String,
     pub partition: i32,
     pub unknown_tagged_fields: TaggedFields,
@@ -37,6 +41,8 @@ impl Request for LookUpTransactionsRequest {
 #[message(versions = "0", flexible = "0+")]
 pub struct LookUpTransactionsResponse {
     pub error_code: i16,
+    /// The partitions of `__transaction_state` that the response speaks for.
+    pub shards: Vec<i32>,
     /// Of each transaction, in the order of the request: one of the constants of this module.
     pub outcomes: Vec<i8>,
     pub unknown_tagged_fields: TaggedFields,
