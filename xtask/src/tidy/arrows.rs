@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-lean", &[]),
     ("dohle-text", &[]),
+    ("dohle-regex", &[]),
     ("dohle-protocol-derive", &[]),
     ("dohle-protocol", &["dohle-protocol-derive"]),
     ("dohle-storage", &["dohle-protocol"]),
@@ -17,7 +18,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-replication", &["dohle-protocol"]),
     ("dohle-coordinator", &["dohle-lean", "dohle-protocol"]),
     ("dohle-auth", &["dohle-protocol"]),
-    ("dohle-tls", &["dohle-text"]),
+    ("dohle-tls", &["dohle-regex", "dohle-text"]),
     ("dohle-keeper", &[]),
     ("dohle-keeper-client", &["dohle-keeper"]),
     (
@@ -35,7 +36,14 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "dohle-client",
-        &["dohle-lean", "dohle-protocol", "dohle-text", "dohle-auth", "dohle-tls"],
+        &[
+            "dohle-lean",
+            "dohle-protocol",
+            "dohle-regex",
+            "dohle-text",
+            "dohle-auth",
+            "dohle-tls",
+        ],
     ),
     ("dohle-raft", &["dohle-lean", "dohle-protocol", "dohle-storage"]),
     (
@@ -82,6 +90,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-protocol",
             "dohle-client",
             "dohle-storage",
+            "dohle-regex",
             "dohle-text",
             "dohle-tls",
         ],
@@ -95,6 +104,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-client",
             "dohle-keeper-client",
             "dohle-storage",
+            "dohle-regex",
             "dohle-text",
             "dohle-tls",
         ],
@@ -105,6 +115,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-lean",
             "dohle-protocol",
             "dohle-client",
+            "dohle-regex",
             "dohle-text",
             "dohle-auth",
             "dohle-tls",

@@ -5,6 +5,7 @@ use super::Source;
 const PURE: &[&str] = &[
     "crates/lean/src",
     "crates/text/src",
+    "crates/regex/src",
     "crates/agent-config/src",
     "crates/protocol/src",
     "crates/metadata/src",
