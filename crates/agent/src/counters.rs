@@ -44,6 +44,8 @@ pub(crate) struct SourceCounters {
     pub(crate) channel_failures: Count,
     /// What came in and was no event.
     pub(crate) read_failures: Count,
+    /// Events that were dropped because an interceptor could not process them.
+    pub(crate) interceptor_failures: Count,
     pub(crate) open_connections: Count,
     /// Files of a spooling directory that are not begun.
     pub(crate) waiting_files: Count,
@@ -61,7 +63,7 @@ impl SourceCounters {
             ("AppendAcceptedCount", 0),
             ("ChannelWriteFail", self.channel_failures.get()),
             ("EventReadFail", self.read_failures.get()),
-            ("GenericProcessingFail", 0),
+            ("GenericProcessingFail", self.interceptor_failures.get()),
             ("OpenConnectionCount", self.open_connections.get()),
             ("WaitingFileCount", self.waiting_files.get()),
         ]

@@ -1,5 +1,8 @@
 //! What a source does with events before they go into channels: headers are added, bodies changed, events left out.
 
+use dohle_regex::LimitExceeded;
+
+use crate::counters::Count;
 use crate::event::Event;
 use crate::known::{self, Absent, Known};
 use crate::settings::Settings;
@@ -7,14 +10,13 @@ use crate::settings::Settings;
 mod extract;
 mod filter;
 mod headers;
-mod pattern;
 mod replace;
 mod time_pattern;
 
 /// One of them.
 pub(crate) trait Interceptor: Send + Sync {
-    /// Changes the event; false leaves it out.
-    fn intercept(&self, event: &mut Event) -> bool;
+    /// Changes the event; false leaves it out. So does an error, which is also counted.
+    fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded>;
 }
 
 type Make = fn(&mut Settings) -> Option<Box<dyn Interceptor>>;
@@ -77,9 +79,10 @@ impl Chain {
         Chain(chain)
     }
 
-    pub(crate) fn intercept(&self, mut events: Vec<Event>) -> Vec<Event> {
-        if !self.0.is_empty() {
-            events.retain_mut(|event| self.0.iter().all(|interceptor| interceptor.intercept(event)));
+    /// `failures` counts the events that are dropped because an interceptor could not process them.
+    pub(crate) fn intercept(&self, mut events: Vec<Event>, failures: &Count) -> Vec<Event> {
+        for interceptor in &self.0 {
+            events.retain_mut(|event| interceptor.intercept(event).inspect_err(|_| failures.add(1)) == Ok(true));
         }
         events
     }

@@ -31,6 +31,7 @@ mod metrics;
 mod monitoring;
 mod order;
 mod outage;
+mod pattern;
 mod pause;
 mod plan;
 mod positions;

@@ -41,6 +41,12 @@ const COUNTERS: &[(&str, &str, &str, &str)] = &[
     ),
     ("SOURCE", "EventReadFail", "source_read_failures", "Input that was no event"),
     (
+        "SOURCE",
+        "GenericProcessingFail",
+        "source_interceptor_failures",
+        "Events dropped because an interceptor failed",
+    ),
+    (
         "CHANNEL",
         "EventPutSuccessCount",
         "channel_events_put",

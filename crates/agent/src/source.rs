@@ -73,7 +73,7 @@ impl Collector {
         let (path, count) = (&*self.0, events.len());
         path.counters.received.add(count);
         path.counters.batches_received.add(1);
-        let events = path.interceptors.intercept(events);
+        let events = path.interceptors.intercept(events, &path.counters.interceptor_failures);
         if events.is_empty() {
             path.counters.accepted.add(count);
             return Ok(());

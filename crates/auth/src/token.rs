@@ -102,8 +102,10 @@ impl KeySet {
 impl Key {
     fn of(json: &Value) -> Option<Key> {
         let text = |name: &str| json.get(name).and_then(Value::as_str);
-        let bytes = |name: &str| decode(text(name)?);
-        if text("use").is_some_and(|purpose| purpose != "sig") {
+        // Providers also publish numbers with padding, or in the standard alphabet. Kafka accepts both.
+        let bytes = |name: &str| decode(&text(name)?.replace(['=', '\r', '\n'], "").replace('+', "-").replace('/', "_"));
+        let operations = json.get("key_ops").and_then(Value::as_array);
+        if text("use").is_some_and(|purpose| purpose != "sig") || operations.is_some_and(|all| !all.iter().any(|it| it == "verify")) {
             return None;
         }
         let public = match (text("kty")?, text("crv")) {
@@ -111,9 +113,17 @@ impl Key {
                 modulus: bytes("n")?,
                 exponent: bytes("e")?,
             },
-            ("EC", Some(curve @ ("P-256" | "P-384"))) => {
-                let point = [vec![4], bytes("x")?, bytes("y")?].concat();
-                PublicKey::Ec(if curve == "P-256" { "ES256" } else { "ES384" }, point)
+            ("EC", Some(curve)) => {
+                let (algorithm, width) = match curve {
+                    "P-256" => ("ES256", 32),
+                    "P-384" => ("ES384", 48),
+                    "P-521" => ("ES512", 66),
+                    _ => return None,
+                };
+                PublicKey::Ec(
+                    algorithm,
+                    [vec![4], with_width(&bytes("x")?, width)?, with_width(&bytes("y")?, width)?].concat(),
+                )
             }
             ("OKP", Some("Ed25519")) => PublicKey::Ec("EdDSA", bytes("x")?),
             _ => return None,
@@ -145,6 +155,7 @@ impl Key {
                 let verification: &dyn VerificationAlgorithm = match algorithm {
                     "ES256" => &signature::ECDSA_P256_SHA256_FIXED,
                     "ES384" => &signature::ECDSA_P384_SHA384_FIXED,
+                    "ES512" => &signature::ECDSA_P521_SHA512_FIXED,
                     _ => &signature::ED25519,
                 };
                 let key = UnparsedPublicKey::new(verification, point);
@@ -163,7 +174,9 @@ impl TokenRules {
         let header = object(header).ok_or(TokenError::Form)?;
         let signature = decode(signature).ok_or(TokenError::Form)?;
         let algorithm = header.get("alg").and_then(Value::as_str).unwrap_or("none");
-        let known = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
+        let known = [
+            "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA",
+        ];
         // What must be understood is not.
         if !known.contains(&algorithm) || header.get("crit").is_some() {
             return Err(TokenError::Algorithm);
@@ -230,6 +243,12 @@ fn decode(text: &str) -> Option<Vec<u8>> {
 fn without_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     &number[zeros..]
+}
+
+/// Java's `BigInteger` writes a coordinate with a leading zero too many or too few.
+fn with_width(number: &[u8], width: usize) -> Option<Vec<u8>> {
+    let digits = without_zeros(number);
+    Some([&vec![0; width.checked_sub(digits.len())?][..], digits].concat())
 }
 
 #[cfg(test)]
@@ -307,6 +326,24 @@ mod tests {
             (with("iat", Value::Null), NOW_S, TokenError::Claims),
         ] {
             assert_eq!(verify(&claims, now_s), Err(error), "{claims}");
+        }
+    }
+
+    #[test]
+    fn keys_may_be_padded_and_must_be_meant_for_signatures() {
+        let provider = Provider(EcdsaKeyPair::generate(&signature::ECDSA_P521_SHA512_FIXED_SIGNING).unwrap());
+        let (x, y) = provider.0.public_key().as_ref()[1..].split_at(66);
+        let encode = |bytes: &[u8]| base64::engine::general_purpose::STANDARD.encode(bytes);
+        let token = provider.sign(&json!({"alg": "ES512"}), &claims());
+        for (name, value, is_used) in [
+            ("use", json!("sig"), true),
+            ("use", json!("enc"), false),
+            ("key_ops", json!(["verify"]), true),
+            ("key_ops", json!(["encrypt"]), false),
+        ] {
+            let key = json!({"kty": "EC", "crv": "P-521", "x": encode(&[&[0], x].concat()), "y": encode(without_zeros(y)), name: value});
+            let keys = KeySet::parse(&json!({"keys": [key]}).to_string()).unwrap();
+            assert_eq!(rules().verify(&token, &keys, NOW_S).is_ok(), is_used, "{key}");
         }
     }
 

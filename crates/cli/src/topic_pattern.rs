@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use regex_lite::Regex;
+use dohle_regex::{Limits, Pattern};
 
 use crate::arguments::UsageError;
 
 #[derive(Debug)]
-pub(crate) struct TopicPattern(Regex);
+pub(crate) struct TopicPattern(Pattern);
 
 impl TopicPattern {
     /// Quotes around the list and blanks in it are ignored, as Kafka's tools do.
@@ -15,13 +15,15 @@ impl TopicPattern {
         let quotes = ['"', '\''];
         let pattern = list.trim().replace(',', "|").replace(' ', "");
         let pattern = pattern.trim_start_matches(quotes).trim_end_matches(quotes);
-        Regex::new(&format!("^(?:{pattern})$"))
+        Pattern::whole(pattern, Limits::NAMES)
             .map(TopicPattern)
             .map_err(|error| UsageError(format!("{list} is an invalid regex: {error}")))
     }
 
+    /// A topic on which the pattern exceeds its backtracking limit is skipped, with a warning.
     pub(crate) fn matches(&self, topic: &str) -> bool {
-        self.0.is_match(topic)
+        let matched = self.0.is_match(topic);
+        matched.inspect_err(|error| tracing::warn!("Skipping topic {topic}: {error}")) == Ok(true)
     }
 }
 
@@ -40,6 +42,8 @@ mod tests {
         let pattern = TopicPattern::new("'a.*, b'").unwrap();
         assert!(["a", "abc", "b"].iter().all(|topic| pattern.matches(topic)));
         assert!(!["ba", "bb", ""].iter().any(|topic| pattern.matches(topic)));
+        let pattern = TopicPattern::new(r"(?!__)[\w-.]+").unwrap();
+        assert!(pattern.matches("a-b.c") && !pattern.matches("__consumer_offsets"));
         assert!(TopicPattern::new("*").is_err());
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
+use dohle_regex::{Limits, Pattern};
 use dohle_text::properties;
-use regex_lite::Regex;
 
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
@@ -33,7 +33,7 @@ pub struct ConfigProviderError {
 #[derive(Debug)]
 enum Provider {
     Environment {
-        allowed: Option<Regex>,
+        allowed: Option<Pattern>,
     },
     File {
         allowed: Option<Vec<PathBuf>>,
@@ -140,8 +140,8 @@ fn providers(values: &BTreeMap<String, String>) -> Result<BTreeMap<String, Provi
     Ok(providers)
 }
 
-fn whole_name(key: String, pattern: &str) -> Result<Regex, ConfigProviderError> {
-    Regex::new(&format!("^(?:{pattern})$")).map_err(|error| ConfigProviderError {
+fn whole_name(key: String, pattern: &str) -> Result<Pattern, ConfigProviderError> {
+    Pattern::whole(pattern, Limits::NAMES).map_err(|error| ConfigProviderError {
         key,
         value: pattern.to_owned(),
         reason: error.to_string(),
@@ -195,7 +195,7 @@ impl Provider {
             Provider::Environment { .. } if !path.is_empty() => {
                 return Err(format!("an environment variable has no path, such as '{path}'"));
             }
-            Provider::Environment { allowed: Some(allowed) } if !allowed.is_match(key) => {
+            Provider::Environment { allowed: Some(allowed) } if allowed.is_match(key) != Ok(true) => {
                 Err(format!("allowlist.pattern does not allow the environment variable {key}"))
             }
             Provider::Environment { .. } => {

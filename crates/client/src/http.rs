@@ -1,6 +1,7 @@
 //! One question by HTTP, as those ask it who log in with tokens: small answers, and clear words when there is none.
 
 use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,8 +12,9 @@ use hyper::http::request::Builder;
 use hyper::{Method, Request, Uri, header};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
 
-use crate::limits::{HTTP_ANSWER_BYTES_MAX, HTTP_TIMEOUT};
+use crate::limits::{HTTP_ANSWER_BYTES_MAX, HTTP_REDIRECTS_MAX, HTTP_TIMEOUT};
 use crate::login_modules::LoginModules;
 use crate::stream::Stream;
 
@@ -67,9 +69,9 @@ impl Provider {
         &self.url
     }
 
-    /// What the server answers with. The sentence says why there is nothing.
+    /// What the server answers with, after redirects. The sentence says why there is nothing.
     pub async fn get(&self) -> Result<Bytes, String> {
-        self.exchange(Request::builder(), Bytes::new()).await
+        self.exchange(Box::pin(self.follow_redirects())).await
     }
 
     /// The answer to a form. `authorization` is the value of that header.
@@ -78,20 +80,49 @@ impl Provider {
             .method(Method::POST)
             .header(header::AUTHORIZATION, authorization)
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-        self.exchange(request, form.into()).await
+        self.exchange(Box::pin(async {
+            match ask(&self.url, self.tls.as_ref(), request, form.into()).await? {
+                Reply::Body(body) => Ok(body),
+                Reply::Redirect(location) => Err(format!("it redirects to {location:?}, and credentials are not sent on")),
+            }
+        }))
+        .await
     }
 
-    async fn exchange(&self, request: Builder, body: Bytes) -> Result<Bytes, String> {
+    async fn follow_redirects(&self) -> Result<Bytes, String> {
+        let mut url = self.url.clone();
+        for _ in 0..=HTTP_REDIRECTS_MAX {
+            match ask(&url, self.tls.as_ref(), Request::builder(), Bytes::new()).await? {
+                Reply::Body(body) => return Ok(body),
+                Reply::Redirect(location) => url = redirect_target(&url, &location)?,
+            }
+        }
+        Err(format!("it redirects more than {HTTP_REDIRECTS_MAX} times"))
+    }
+
+    async fn exchange(&self, exchange: impl Future<Output = Result<Bytes, String>>) -> Result<Bytes, String> {
         let warnings = std::mem::take(&mut *self.warnings.lock());
         for warning in warnings {
             tracing::warn!("{warning}");
         }
         let url = &self.url;
-        match tokio::time::timeout(HTTP_TIMEOUT, Box::pin(ask(url, self.tls.as_ref(), request, body))).await {
+        match tokio::time::timeout(HTTP_TIMEOUT, exchange).await {
             Ok(answer) => answer.map_err(|reason| format!("{url}: {reason}")),
             Err(_) => Err(format!("{url}: no answer within {} s", HTTP_TIMEOUT.as_secs())),
         }
     }
+}
+
+/// The path of a `file:` URL in any of the forms that Java reads: `file:///path`, `file:/path`, `file://localhost/path`, `file:path`.
+pub fn file_path(url: &str) -> Option<PathBuf> {
+    let (_, rest) = url.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
+    let on_localhost = rest.strip_prefix("//localhost").filter(|path| path.starts_with('/'));
+    let written = on_localhost.or(rest.strip_prefix("//")).unwrap_or(rest);
+    // A name with a percent sign may be meant as it is written.
+    Some(match Path::new(written).exists() {
+        true => written.into(),
+        false => percent_decode_str(written).decode_utf8_lossy().into_owned().into(),
+    })
 }
 
 fn is_on_this_machine(url: &str) -> bool {
@@ -100,7 +131,46 @@ fn is_on_this_machine(url: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: Bytes) -> Result<Bytes, String> {
+/// Resolves a `Location` header. As in Java the scheme must stay the same, so `https` never leads to `http`.
+fn redirect_target(url: &str, location: &str) -> Result<String, String> {
+    let base = url.parse::<Uri>().unwrap_or_default();
+    let (scheme, path) = (base.scheme_str().unwrap_or_default(), base.path());
+    let origin = format!("{scheme}://{}", base.authority().map_or("", |authority| authority.as_str()));
+    let is_scheme = |name: &str| {
+        name.chars()
+            .all(|character| character.is_ascii_alphanumeric() || "+-.".contains(character))
+    };
+    Ok(match location.split_once(':').filter(|(name, _)| is_scheme(name)) {
+        Some((other, _)) if other.eq_ignore_ascii_case(scheme) => location.to_owned(),
+        Some(_) => {
+            return Err(format!(
+                "it redirects to {location:?}, and only redirects within {scheme}:// are followed"
+            ));
+        }
+        None if location.starts_with("//") => format!("{scheme}:{location}"),
+        None if location.starts_with('/') => format!("{origin}{location}"),
+        None if location.starts_with('?') => format!("{origin}{path}{location}"),
+        None => {
+            let mut segments: Vec<&str> = path.split('/').skip(1).collect();
+            segments.pop();
+            let mut rest = location;
+            while let Some((dots @ ("." | ".."), after)) = rest.split_once('/') {
+                segments.truncate(segments.len().saturating_sub(dots.len() - 1));
+                rest = after;
+            }
+            segments.push(rest);
+            format!("{origin}/{}", segments.join("/"))
+        }
+    })
+}
+
+enum Reply {
+    Body(Bytes),
+    /// The `Location` header.
+    Redirect(String),
+}
+
+async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: Bytes) -> Result<Reply, String> {
     let uri: Uri = url.parse().map_err(|error: hyper::http::uri::InvalidUri| error.to_string())?;
     let port = if tls.is_some() { 443 } else { 80 };
     let host = uri.host().ok_or("it names no host")?;
@@ -119,16 +189,72 @@ async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: By
         .map_err(|error| error.to_string())?;
     let response = sender.send_request(request).await.map_err(failed)?;
     let status = response.status();
+    let location = response.headers().get(header::LOCATION).and_then(|location| location.to_str().ok());
+    if let Some(location) = location.filter(|_| status.is_redirection()) {
+        return Ok(Reply::Redirect(location.to_owned()));
+    }
     if !status.is_success() {
         return Err(format!("the answer is {status}"));
     }
     let body = Limited::new(response.into_body(), HTTP_ANSWER_BYTES_MAX).collect().await;
-    body.map(|body| body.to_bytes()).map_err(|error| error.to_string())
+    body.map(|body| Reply::Body(body.to_bytes())).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_redirect_is_resolved_and_never_leaves_https() {
+        let target = |location| redirect_target("https://a.example:8443/realm/old/keys?v=1", location);
+        for (location, expected) in [
+            ("https://b.example/keys", "https://b.example/keys"),
+            ("//b.example/keys", "https://b.example/keys"),
+            ("/keys?from=http://c", "https://a.example:8443/keys?from=http://c"),
+            ("?v=2", "https://a.example:8443/realm/old/keys?v=2"),
+            ("./../new/keys", "https://a.example:8443/realm/new/keys"),
+        ] {
+            assert_eq!(target(location).unwrap(), expected);
+        }
+        for location in ["http://a.example/keys", "HTTP://a.example/keys", "file:/keys.json"] {
+            assert!(target(location).unwrap_err().contains("only redirects within https://"));
+        }
+    }
+
+    #[tokio::test]
+    async fn redirects_are_followed_up_to_a_limit_and_without_credentials() {
+        use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut head = String::new();
+                let mut reader = BufReader::new(&mut stream);
+                while reader.read_line(&mut head).await.unwrap() > 2 {}
+                let start = match head.split(' ').nth(1) {
+                    Some("/keys") => "200 OK",
+                    Some("/loop") => "307 Temporary Redirect\r\nlocation: loop",
+                    _ => "302 Found\r\nlocation: /keys",
+                };
+                let response = format!("HTTP/1.1 {start}\r\ncontent-length: 2\r\n\r\n{{}}");
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let modules = LoginModules::find(Some("OAuthBearerLoginModule required;"), &[]).unwrap();
+        let provider = |path| Provider::new(&format!("http://{address}/{path}"), &modules, &mut |_| None).unwrap();
+        assert_eq!(provider("moved").get().await.unwrap(), "{}");
+        assert!(provider("loop").get().await.unwrap_err().contains("redirects more than"));
+        let error = provider("moved").post_form("Basic x", String::new()).await.unwrap_err();
+        assert!(error.contains("credentials are not sent on"), "{error}");
+    }
+
+    #[test]
+    fn file_urls_are_read_in_all_of_javas_forms() {
+        for url in ["file:///a b/k", "file:/a%20b/k", "FILE://localhost/a b/k"] {
+            assert_eq!(file_path(url), Some("/a b/k".into()), "{url}");
+        }
+        assert_eq!((file_path("file:k"), file_path("https://a/k")), (Some("k".into()), None));
+    }
 
     /// Nobody is asked.
     #[test]

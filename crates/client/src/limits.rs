@@ -57,6 +57,9 @@ pub const SESSION_USED: f64 = 0.8;
 
 /// Of the servers that those ask who log in with tokens.
 pub const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Redirects that are followed to the keys of a token provider. Java has the same limit.
+pub(crate) const HTTP_REDIRECTS_MAX: usize = 20;
 pub const HTTP_ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
 /// A connection for requests that take their time is closed when nobody has used it for so long.

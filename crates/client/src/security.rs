@@ -138,7 +138,7 @@ impl LoginSource {
             setting(key).or(older).ok_or(SecurityError::Token(key))
         };
         let url = either("sasl.oauthbearer.token.endpoint.url", "")?;
-        if let Some(path) = url.strip_prefix("file://") {
+        if let Some(path) = crate::http::file_path(&url) {
             return Ok(LoginSource::Token(Arc::new(TokenSource::file(path))));
         }
         let id = either("sasl.oauthbearer.client.credentials.client.id", "clientId")?;

@@ -72,7 +72,9 @@ pub const FETCH_BYTES_MIN: std::ops::RangeInclusive<i64> = -1..=10_000_000;
 pub const NAME_BYTES_MAX: usize = 255;
 pub const PATTERN_BYTES_MAX: usize = 1000;
 /// What a topic pattern is compiled to.
-pub const PATTERN_COMPILED_BYTES_MAX: usize = 64 * 1024;
+pub const PATTERN_COMPILED_BYTES_MAX: usize = 256 * 1024;
+/// Backtracking steps of a topic pattern on one name.
+pub const PATTERN_BACKTRACKS_MAX: usize = 20_000;
 pub const SUBSCRIPTION_TOPICS_MAX: usize = 1000;
 
 /// Kafka's limit for names of topics.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets, PendingCommit, StartAt};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 use dohle_protocol::ErrorCode;
-use regex_lite::Regex;
+use dohle_regex::Pattern;
 use tokio::time::Instant;
 
 use crate::clients::Clients;
@@ -43,8 +43,14 @@ pub(crate) struct Reader {
 pub(crate) enum Wants {
     Nothing,
     Topics(Vec<String>),
-    Pattern(Regex),
+    Pattern(Pattern),
     Partitions,
+}
+
+/// A topic on which the pattern exceeds its backtracking limit is not read.
+pub(crate) fn is_subscribed(pattern: &Pattern, topic: &str) -> bool {
+    let matched = pattern.is_match(topic);
+    matched.inspect_err(|error| tracing::warn!("topic_pattern {:?} skips the topic {topic}: {error}", pattern.as_str())) == Ok(true)
 }
 
 /// When a read ends.
@@ -94,7 +100,7 @@ impl Reader {
             Wants::Topics(topics) => self.consumer.subscribe(topics.iter().map(String::as_str))?,
             Wants::Pattern(pattern) => {
                 let pattern = pattern.clone();
-                self.consumer.subscribe_matching(move |topic| pattern.is_match(topic))?;
+                self.consumer.subscribe_matching(move |topic| is_subscribed(&pattern, topic))?;
             }
             Wants::Nothing | Wants::Partitions => {}
         }

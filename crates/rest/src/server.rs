@@ -207,8 +207,8 @@ fn proof_of(stream: &Stream, tls: &ServerTls) -> Option<Result<Proof, String>> {
     let certificate = stream.certificate()?;
     let subject = subject_of(certificate)?;
     Some(match tls.user(certificate) {
-        Some(user) => Ok(Proof::Certificate { subject, user }),
-        None => Err(format!("confluent.rest.auth.ssl.principal.mapping.rules has no rule for {subject}")),
+        Ok(user) => Ok(Proof::Certificate { subject, user }),
+        Err(unmapped) => Err(format!("confluent.rest.auth.ssl.principal.mapping.rules {unmapped}")),
     })
 }
 

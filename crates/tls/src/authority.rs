@@ -8,7 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 
@@ -89,7 +89,9 @@ impl Authority {
         let leaf = CertificateDer::from(leaf.der);
         let Some(leaf) = certificate::parse(&leaf) else { return false };
         let needed_until = (now + DAY * NODE_DAYS_LEFT_MIN).duration_since(UNIX_EPOCH).unwrap_or_default();
-        signed.ends_with(&self.certificate) && certificate::is_valid_at(&leaf, needed_until.as_secs()) && hosts.is_subset(&hosts_of(&leaf))
+        signed.ends_with(&self.certificate)
+            && certificate::check_validity(&leaf, UnixTime::since_unix_epoch(needed_until)).is_ok()
+            && hosts.is_subset(&hosts_of(&leaf))
     }
 }
 

@@ -10,6 +10,7 @@ use rustls::pki_types::ServerName;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::TlsConnector;
 
+use crate::rotation::Credentials;
 use crate::server::certified;
 use crate::settings::{ClientRole, TlsError, TlsSettings};
 use crate::subject;
@@ -19,15 +20,19 @@ use crate::witness::Witness;
 
 /// How a client encrypts its connections, and which servers it believes.
 pub struct ClientTls {
-    settings: TlsSettings,
-    current: Watched<Arc<ClientConfig>>,
+    pub(crate) current: Watched<Current>,
+}
+
+pub(crate) struct Current {
+    config: Arc<ClientConfig>,
+    pub(crate) credentials: Credentials,
 }
 
 impl ClientTls {
     /// Reads the files.
     pub fn new(settings: TlsSettings) -> Result<ClientTls, TlsError> {
-        let current = Watched::new(settings.clone(), make)?;
-        Ok(ClientTls { settings, current })
+        let current = Watched::new(settings, make)?;
+        Ok(ClientTls { current })
     }
 
     /// The subjects of all keys in the key store, as RFC 2253 writes them.
@@ -49,12 +54,17 @@ impl ClientTls {
     }
 
     pub fn connector(&self) -> TlsConnector {
-        TlsConnector::from(Arc::clone(&*self.current.get()))
+        TlsConnector::from(Arc::clone(&self.current.get().config))
     }
 
     /// Whether a file is another than the one that was read.
     pub fn has_changed(&self) -> bool {
         self.current.has_changed()
+    }
+
+    /// New connections use the settings and files of `new` from now on.
+    pub fn replace(&self, new: &ClientTls) {
+        self.current.replace(&new.current);
     }
 
     /// Reads the files again. What cannot be used leaves things as they are.
@@ -65,7 +75,7 @@ impl ClientTls {
 
 impl fmt::Debug for ClientTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.settings.fmt(f)
+        self.current.settings().fmt(f)
     }
 }
 
@@ -79,7 +89,7 @@ pub fn server_name(host: &str) -> Option<ServerName<'static>> {
     }
 }
 
-fn make(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
+fn make(settings: &TlsSettings) -> Result<Current, TlsError> {
     let provider = Arc::new(settings.provider()?);
     let verifier = match &settings.role {
         ClientRole::Witness(witness) => ServerVerifier::believing_all(Arc::clone(witness), &provider),
@@ -88,24 +98,33 @@ fn make(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
             ServerVerifier::new(settings.trusted()?, settings.checks_names, &provider).or(others)
         }
     };
+    let trust = Some(Arc::clone(&verifier.trust));
+    let current = |config, chain| Current {
+        config: Arc::new(config),
+        credentials: Credentials { chain, trust },
+    };
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(settings.versions())
         .map_err(|error| TlsError(format!("ssl.cipher.suites and ssl.enabled.protocols do not fit together: {error}")))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let key = match &settings.role {
-        ClientRole::Witness(witness) => return Ok(Arc::new(builder.with_client_cert_resolver(Arc::clone(witness) as _))),
+        ClientRole::Witness(witness) => return Ok(current(builder.with_client_cert_resolver(Arc::clone(witness) as _), Vec::new())),
         ClientRole::Subject(subject) => {
             let key = keys_by_subject(settings)?.remove(subject);
             key.ok_or_else(|| format!("it holds no key for {}", subject.escape_debug()))
         }
         ClientRole::Own => match settings.identity()? {
             Some(identity) => certified(identity, &provider),
-            None => return Ok(Arc::new(builder.with_no_client_auth())),
+            None => return Ok(current(builder.with_no_client_auth(), Vec::new())),
         },
     };
     let key = key.map_err(|reason| settings.wrong_key_store(&reason))?;
-    Ok(Arc::new(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))))
+    let chain = key.cert.clone();
+    Ok(current(
+        builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
+        chain,
+    ))
 }
 
 fn keys_by_subject(settings: &TlsSettings) -> Result<BTreeMap<String, CertifiedKey>, TlsError> {

@@ -1,5 +1,7 @@
 //! Steps through DER: the elements of a sequence, and an element around bytes.
 
+use x509_parser::asn1_rs::Oid;
+
 /// One element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Element<'a> {
@@ -9,7 +11,15 @@ pub(crate) struct Element<'a> {
     pub(crate) whole: &'a [u8],
 }
 
+impl Element<'_> {
+    /// The content in dotted notation.
+    pub(crate) fn object_identifier(&self) -> String {
+        Oid::new(self.content.into()).to_id_string()
+    }
+}
+
 pub(crate) const INTEGER: u8 = 0x02;
+pub(crate) const OCTET_STRING: u8 = 0x04;
 pub(crate) const SEQUENCE: u8 = 0x30;
 
 /// All elements, one after the other; `None` if the bytes are something else.
@@ -30,7 +40,7 @@ pub(crate) fn sequence(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
 }
 
 /// The first element, and what follows it.
-fn element(bytes: &[u8]) -> Option<(Element<'_>, &[u8])> {
+pub(crate) fn element(bytes: &[u8]) -> Option<(Element<'_>, &[u8])> {
     let (&tag, rest) = bytes.split_first()?;
     let (&first, rest) = rest.split_first()?;
     let (length, rest) = match first {

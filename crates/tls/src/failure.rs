@@ -1,8 +1,12 @@
 //! Why a handshake failed, in the words of whoever has to mend it.
 
 use std::io;
+use std::sync::Arc;
 
-use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
+use x509_parser::certificate::X509Certificate;
+
+use crate::{TlsError, subject};
 
 /// What went wrong between two sides that should have understood each other.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,11 +20,25 @@ pub struct Failure {
 /// `None`: the error is none of TLS, but one of the connection below.
 pub fn explain(error: &io::Error) -> Option<Failure> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
-    let reason = match error {
+    Some(Failure {
+        reason: reason_for(error),
+        is_final: true,
+    })
+}
+
+/// The error for a certificate of the peer's chain that breaks a rule. `reason` follows the certificate's subject.
+pub(crate) fn rejected(certificate: &X509Certificate<'_>, reason: &str) -> Error {
+    let message = format!("{} {reason}", subject::name(certificate.subject()).escape_debug());
+    CertificateError::Other(OtherError(Arc::new(TlsError(message)))).into()
+}
+
+pub(crate) fn reason_for(error: &Error) -> String {
+    match error {
         // A bad signature is that of another authority of the same name.
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "its certificate leads to no authority that this side trusts (ssl.truststore.location)".to_owned()
         }
+        Error::InvalidCertificate(CertificateError::Other(reason)) => format!("its certificate is not accepted: {reason}"),
         Error::InvalidCertificate(reason) => format!("its certificate is not accepted: {reason}"),
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => "it does not speak TLS".to_owned(),
         Error::NoCertificatesPresented => "it shows no certificate, and ssl.client.auth=required asks for one".to_owned(),
@@ -40,6 +58,5 @@ pub fn explain(error: &io::Error) -> Option<Failure> {
         Error::PeerIncompatible(reason) => format!("no version or cipher suite of TLS is common to both sides ({reason:?})"),
         Error::General(reason) => reason.clone(),
         other => other.to_string(),
-    };
-    Some(Failure { reason, is_final: true })
+    }
 }

@@ -1,4 +1,4 @@
-//! JKS, the old format of Java's key stores, for reading: entries between a header and a digest, with keys masked by a stream of digests.
+//! JKS and JCEKS, the old formats of Java's key stores, for reading: entries between a header and a digest, with keys masked by a stream of digests.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
@@ -6,12 +6,15 @@ use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use crate::der;
 
 pub(crate) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
+/// JCEKS differs in how it encrypts keys, and can hold secret keys.
+pub(crate) const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
 
 /// Something is digested with every password.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 
 const KEY: u32 = 1;
 const CERTIFICATE: u32 = 2;
+const SECRET_KEY: u32 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entry {
@@ -48,6 +51,12 @@ pub(crate) fn entries(bytes: &[u8], password: Option<&str>) -> Result<Vec<Entry>
                 Entry::Key { masked, chain }
             }
             CERTIFICATE => Entry::Certificate(left.certificate(version)?),
+            SECRET_KEY => {
+                return Err(
+                    "it holds a secret key, which only Java can read; `keytool -importkeystore -deststoretype PKCS12` converts it"
+                        .to_owned(),
+                );
+            }
             _ => return Err(format!("an entry is of an unknown kind ({tag})")),
         });
     }

@@ -4,18 +4,24 @@
 //! An [`Authority`] makes such files. A server's connection is a [`Handshake`], and then a [`Session`].
 
 mod authority;
+mod ber;
 mod certificate;
 mod client;
 mod der;
 mod failure;
 mod handshake;
 mod jks;
-mod old_certificates;
+mod limits;
+mod p12;
+mod path;
+mod pbe;
 mod pem;
 mod principal_rules;
+mod rotation;
 mod server;
 mod session;
 mod settings;
+mod signature;
 mod stores;
 mod subject;
 #[cfg(test)]
@@ -30,6 +36,8 @@ pub use authority::Authority;
 pub use client::{ClientTls, server_name};
 pub use failure::{Failure, explain};
 pub use handshake::Handshake;
+pub use principal_rules::UnmappedSubject;
+pub use rotation::AllowedChanges;
 pub use server::ServerTls;
 pub use session::grammar::RECORD_BYTES_MAX;
 pub use session::{Opened, Session};

@@ -1,6 +1,15 @@
 //! `ssl.principal.mapping.rules`: from the subject of a certificate to the name of a user.
 
-use regex_lite::Regex;
+use dohle_regex::{LimitExceeded, Limits, Pattern, Replacement, SyntaxError};
+
+/// Why a certificate stands for no user. The message follows the name of the setting.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UnmappedSubject {
+    #[error("has no rule for the subject of its certificate, {}", .0.escape_debug())]
+    NoRule(String),
+    #[error("exceeded the backtracking limit on the subject of its certificate, {}", .0.escape_debug())]
+    LimitExceeded(String),
+}
 
 /// Rules between commas; the first that fits the whole subject gives the name. Without rules the subject is the name.
 #[derive(Debug, Clone)]
@@ -9,7 +18,13 @@ pub(crate) struct PrincipalRules(Vec<Rule>);
 #[derive(Debug, Clone)]
 enum Rule {
     Default,
-    Replace { pattern: Regex, replacement: String, case: Case },
+    /// As in Kafka, `whole` decides whether the rule applies, and then each match of `anywhere` is replaced.
+    Replace {
+        whole: Pattern,
+        anywhere: Pattern,
+        replacement: Replacement,
+        case: Case,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,11 +51,7 @@ impl PrincipalRules {
                     Some(b'U') => (Case::Upper, &after[1..]),
                     _ => (Case::Kept, after),
                 };
-                rules.push(Rule::Replace {
-                    pattern: Regex::new(&format!("^(?:{pattern})$")).map_err(|error| format!("the pattern \"{pattern}\": {error}"))?,
-                    replacement: replacement.to_owned(),
-                    case,
-                });
+                rules.push(Rule::replace(pattern, replacement, case)?);
                 after
             } else {
                 rest
@@ -57,30 +68,49 @@ impl PrincipalRules {
         Ok(PrincipalRules(rules))
     }
 
-    /// `None`: no rule fits.
-    pub(crate) fn apply(&self, subject: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| rule.apply(subject))
+    /// If a rule exceeds its limit, the later ones are not tried: they might give a name that an ACL does not deny.
+    pub(crate) fn apply(&self, subject: &str) -> Result<String, UnmappedSubject> {
+        match self.0.iter().find_map(|rule| rule.apply(subject).transpose()) {
+            Some(Ok(name)) => Ok(name),
+            Some(Err(LimitExceeded)) => Err(UnmappedSubject::LimitExceeded(subject.to_owned())),
+            None => Err(UnmappedSubject::NoRule(subject.to_owned())),
+        }
     }
 }
 
 impl Rule {
-    fn apply(&self, subject: &str) -> Option<String> {
+    fn replace(pattern: &str, replacement: &str, case: Case) -> Result<Rule, String> {
+        let invalid = |error: SyntaxError| format!("the pattern \"{pattern}\": {error}");
+        let whole = Pattern::whole(pattern, Limits::NAMES).map_err(invalid)?;
+        let anywhere = Pattern::anywhere(pattern, Limits::NAMES).map_err(invalid)?;
+        let parsed = Replacement::parse(&escape_missing_groups(replacement, anywhere.group_count()), &anywhere);
+        Ok(Rule::Replace {
+            replacement: parsed.map_err(|error| format!("the replacement \"{replacement}\": {error}"))?,
+            whole,
+            anywhere,
+            case,
+        })
+    }
+
+    fn apply(&self, subject: &str) -> Result<Option<String>, LimitExceeded> {
         let Rule::Replace {
-            pattern,
+            whole,
+            anywhere,
             replacement,
             case,
         } = self
         else {
-            return Some(subject.to_owned());
+            return Ok(Some(subject.to_owned()));
         };
-        let found = pattern.captures(subject)?;
-        let groups: Vec<&str> = found.iter().map(|group| group.map_or("", |group| group.as_str())).collect();
-        let name = expand(replacement, &groups);
-        Some(match case {
-            Case::Kept => name,
+        if !whole.is_match(subject)? {
+            return Ok(None);
+        }
+        let name = anywhere.replace_all(subject, replacement)?;
+        Ok(Some(match case {
+            Case::Kept => name.into_owned(),
             Case::Lower => name.to_lowercase(),
             Case::Upper => name.to_uppercase(),
-        })
+        }))
     }
 }
 
@@ -98,30 +128,19 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Puts groups in the places of `$1` and its like. As in Java a backslash takes the meaning from what follows it, and of a number with more digits than
-/// there are groups only the first digits count. What names no group stays.
-fn expand(replacement: &str, groups: &[&str]) -> String {
-    let mut name = String::new();
+/// In Kafka `$4` is literal text if the pattern has groups, but fewer than four.
+fn escape_missing_groups(replacement: &str, groups: usize) -> String {
+    let mut escaped = String::new();
     let mut rest = replacement.chars().peekable();
     while let Some(character) = rest.next() {
-        match character {
-            '\\' => name.extend(rest.next()),
-            '$' => {
-                let mut group = None;
-                while let Some(digit) = rest.peek().and_then(|next| next.to_digit(10)) {
-                    let longer = group.unwrap_or(0) * 10 + digit as usize;
-                    if longer >= groups.len() {
-                        break;
-                    }
-                    group = Some(longer);
-                    rest.next();
-                }
-                name.push_str(group.map_or("$", |group| groups[group]));
-            }
-            other => name.push(other),
+        let digit = rest.peek().and_then(|next| next.to_digit(10));
+        if character == '$' && groups > 0 && digit.is_some_and(|digit| digit as usize > groups) {
+            escaped.push('\\');
         }
+        escaped.push(character);
+        escaped.extend(rest.next_if(|_| character == '\\'));
     }
-    name
+    escaped
 }
 
 #[cfg(test)]
@@ -131,7 +150,7 @@ mod tests {
     const SUBJECT: &str = "CN=Duke,OU=ServiceUsers,O=Org,C=US";
 
     fn name(rules: &str) -> Option<String> {
-        PrincipalRules::parse(rules).unwrap().apply(SUBJECT)
+        PrincipalRules::parse(rules).unwrap().apply(SUBJECT).ok()
     }
 
     #[test]
@@ -143,8 +162,29 @@ mod tests {
         assert_eq!(name("RULE:^CN=(.*?),OU=(.*?),.*$/$1@$2/L").as_deref(), Some("duke@serviceusers"));
         assert_eq!(name("RULE:CN=(\\w+),.*/$1/U , DEFAULT").as_deref(), Some("DUKE"));
         assert_eq!(name("RULE:CN=(.*?),O=X/$1/"), None);
-        assert_eq!(name("RULE:CN=(.*?),.*/$12\\$1$x\\/$2/").as_deref(), Some("Duke2$1$x/$2"));
+        assert_eq!(name("RULE:CN=(.*?),.*/$12\\$1\\/$2/").as_deref(), Some("Duke2$1/$2"));
         assert_eq!(name("RULE:Duke/x/"), None, "the whole subject must fit");
+    }
+
+    /// The names are those of Kafka's `SslPrincipalMapper`.
+    #[test]
+    fn patterns_and_replacements_mean_what_they_mean_in_kafka() {
+        for (rules, expected) in [
+            ("RULE:^CN=(?<user>[^,]+),.*$/${user}/", "Duke"),
+            (r"RULE:^CN=([\w-.]+),.*$/$1/", "Duke"),
+            ("RULE:^CN=(?!Duke)([^,]+),.*$/$1/,RULE:^.*(?<=,O=)([^,]+).*$/$1/U", "ORG"),
+            ("RULE:^CN=(.*?)/$1/", "Duke,OU=ServiceUsers,O=Org,C=US"),
+            ("RULE:.*/x/", "xx"),
+        ] {
+            assert_eq!(name(rules).as_deref(), Some(expected), "{rules}");
+        }
+    }
+
+    #[test]
+    fn a_rule_that_exceeds_its_limit_does_not_fall_through_to_the_next() {
+        let rules = PrincipalRules::parse("RULE:^CN=(?:a|a(?=a))*,O=Banned$/banned/,DEFAULT").unwrap();
+        let subject = format!("CN={}", "a".repeat(60));
+        assert_eq!(rules.apply(&subject), Err(UnmappedSubject::LimitExceeded(subject)));
     }
 
     #[test]
@@ -152,6 +192,9 @@ mod tests {
         for (rules, part) in [
             ("RULE:^CN=(.*?)", "is not RULE:pattern"),
             ("RULE:(/x/", "the pattern"),
+            ("RULE:CN=(.*)/${user}/", "no group named {user}"),
+            ("RULE:CN=(?<user>.*)/$user/", "dollar sign"),
+            ("RULE:CN=.*/$1/", "$1 names no group"),
             ("NOTHING", "NOTHING"),
             ("DEFAULT RULE:a/b/", "neither"),
         ] {

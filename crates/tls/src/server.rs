@@ -13,6 +13,9 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::TlsAcceptor;
 
 use crate::handshake::Handshake;
+use crate::path::TrustAnchors;
+use crate::principal_rules::UnmappedSubject;
+use crate::rotation::Credentials;
 use crate::settings::{ClientAuth, TlsError, TlsSettings};
 use crate::stores::Identity;
 use crate::trust::ClientVerifier;
@@ -21,11 +24,11 @@ use crate::{certificate, subject};
 
 /// How a listener encrypts its connections, and whom it lets in.
 pub struct ServerTls {
-    settings: TlsSettings,
-    current: Watched<Current>,
+    pub(crate) current: Watched<Current>,
 }
 
-struct Current {
+pub(crate) struct Current {
+    pub(crate) credentials: Credentials,
     config: Arc<ServerConfig>,
     /// When the certificate ends.
     ends: SystemTime,
@@ -34,8 +37,8 @@ struct Current {
 impl ServerTls {
     /// Reads the files.
     pub fn new(settings: TlsSettings) -> Result<ServerTls, TlsError> {
-        let current = Watched::new(settings.clone(), make)?;
-        Ok(ServerTls { settings, current })
+        let current = Watched::new(settings, make)?;
+        Ok(ServerTls { current })
     }
 
     /// For a client that has connected.
@@ -55,7 +58,7 @@ impl ServerTls {
 
     /// Whether clients are asked for certificates.
     pub fn asks_for_certificates(&self) -> bool {
-        self.settings.client_auth != ClientAuth::None
+        self.current.settings().client_auth != ClientAuth::None
     }
 
     /// Whether a file is another than the one that was read. This costs a question to the file system for each.
@@ -63,20 +66,26 @@ impl ServerTls {
         self.current.has_changed()
     }
 
+    /// New connections use the settings and files of `new` from now on.
+    pub fn replace(&self, new: &ServerTls) {
+        self.current.replace(&new.current);
+    }
+
     /// Reads the files again. What cannot be used leaves things as they are.
     pub fn renew(&self) -> Result<(), TlsError> {
         self.current.renew()
     }
 
-    /// The user that a client's certificate stands for, by `ssl.principal.mapping.rules`. `None`: no rule fits.
-    pub fn user(&self, certificate: &CertificateDer<'_>) -> Option<String> {
-        self.settings.principals.apply(&subject::of(certificate)?)
+    /// The user that a client's certificate stands for, by `ssl.principal.mapping.rules`.
+    pub fn user(&self, certificate: &CertificateDer<'_>) -> Result<String, UnmappedSubject> {
+        let subject = subject::of(certificate).ok_or_else(|| UnmappedSubject::NoRule(String::new()))?;
+        self.current.settings().principals.apply(&subject)
     }
 }
 
 impl fmt::Debug for ServerTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.settings.fmt(f)
+        self.current.settings().fmt(f)
     }
 }
 
@@ -88,12 +97,14 @@ fn make(settings: &TlsSettings) -> Result<Current, TlsError> {
     let certified = certified(identity, &provider).map_err(|reason| settings.wrong_key_store(&reason))?;
     let leaf = certified.cert.first().and_then(certificate::parse);
     let ends = leaf.map_or(0, |leaf| leaf.validity().not_after.timestamp());
-    let verifier: Arc<dyn ClientCertVerifier> = match settings.client_auth {
-        ClientAuth::None => Arc::new(NoClientAuth),
-        asks => {
-            let verifier = ClientVerifier::new(settings.trusted()?, asks == ClientAuth::Required, &provider);
-            Arc::new(verifier.map_err(|reason| TlsError(format!("ssl.truststore.location: {reason}")))?)
-        }
+    let trusted = (settings.client_auth != ClientAuth::None).then(|| settings.trusted()).transpose()?;
+    let credentials = Credentials {
+        chain: certified.cert.clone(),
+        trust: trusted.map(|trusted| Arc::new(TrustAnchors::new(trusted, provider.signature_verification_algorithms))),
+    };
+    let verifier: Arc<dyn ClientCertVerifier> = match &credentials.trust {
+        None => Arc::new(NoClientAuth),
+        Some(trust) => Arc::new(ClientVerifier::new(Arc::clone(trust), settings.client_auth == ClientAuth::Required)),
     };
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(settings.versions())
@@ -103,6 +114,7 @@ fn make(settings: &TlsSettings) -> Result<Current, TlsError> {
     // For `Session`.
     config.enable_secret_extraction = true;
     Ok(Current {
+        credentials,
         config: Arc::new(config),
         ends: UNIX_EPOCH + Duration::from_secs(u64::try_from(ends).unwrap_or_default()),
     })

@@ -76,7 +76,11 @@ impl TlsSettings {
         let mut text = |key: &str| setting(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
         for key in ["ssl.keystore.type", "ssl.truststore.type"] {
             let kind = text(key);
-            if let Some(kind) = kind.filter(|kind| !["JKS", "PKCS12", "PEM"].iter().any(|known| kind.eq_ignore_ascii_case(known))) {
+            if let Some(kind) = kind.filter(|kind| {
+                !["JKS", "PKCS12", "PEM", "JCEKS"]
+                    .iter()
+                    .any(|known| kind.eq_ignore_ascii_case(known))
+            }) {
                 return Err(wrong(key, &kind, "JKS, PKCS12 or PEM"));
             }
         }
@@ -131,6 +135,10 @@ impl TlsSettings {
     /// The system's authorities, if they count beside a trust store.
     pub(crate) fn also_trusted(&self) -> Option<Vec<CertificateDer<'static>>> {
         (self.trusts_system_too && self.trust_store.is_some()).then(|| rustls_native_certs::load_native_certs().certs)
+    }
+
+    pub(crate) fn has_trust_store(&self) -> bool {
+        self.trust_store.is_some()
     }
 
     /// The files that are read.

@@ -1,13 +1,11 @@
-//! Key stores and trust stores: PEM, PKCS#12 or JKS. Which of them a file is, its bytes say.
+//! Key stores and trust stores: PEM, PKCS#12, JKS or JCEKS. Which of them a file is, its bytes say.
 
-use p12_keystore::Pkcs12Archive;
-use pkcs5::EncryptionScheme;
-use pkcs5::der::Decode;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer};
 
-use crate::der;
 use crate::jks::{self, Entry};
+use crate::pbe::{self, DecryptError};
 use crate::pem::{self, Section};
+use crate::{ber, der, p12};
 
 /// A private key, and the certificates beside it in any order.
 pub(crate) struct Identity {
@@ -19,29 +17,24 @@ pub(crate) struct Identity {
 enum Format {
     Pem,
     Jks,
+    Jceks,
     Pkcs12,
     /// One certificate, as some systems export it.
     Certificate,
 }
 
 impl Format {
-    fn of(bytes: &[u8]) -> Result<Format, String> {
-        const JCEKS: [u8; 4] = [0xce; 4];
+    fn of(bytes: &[u8]) -> Format {
         match bytes.first_chunk() {
-            Some(&jks::MAGIC) => return Ok(Format::Jks),
-            Some(&JCEKS) => {
-                return Err(
-                    "this is a JCEKS key store, which cannot be read; `keytool -importkeystore -deststoretype PKCS12` converts it"
-                        .to_owned(),
-                );
-            }
+            Some(&jks::MAGIC) => return Format::Jks,
+            Some(&jks::JCEKS_MAGIC) => return Format::Jceks,
             _ => {}
         }
         // PKCS#12 begins with its version.
-        match der::sequence(bytes).as_deref() {
-            Some([first, ..]) if first.tag == der::INTEGER => Ok(Format::Pkcs12),
-            Some(_) => Ok(Format::Certificate),
-            None => Ok(Format::Pem),
+        match ber::to_der(bytes).as_deref().and_then(der::sequence).as_deref() {
+            Some([first, ..]) if first.tag == der::INTEGER => Format::Pkcs12,
+            _ if der::sequence(bytes).is_some() => Format::Certificate,
+            _ => Format::Pem,
         }
     }
 }
@@ -49,7 +42,7 @@ impl Format {
 /// The first private key of a key store.
 pub(crate) fn identity(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Identity, String> {
     let all = identities(bytes, password, key_password)?;
-    if all.len() > 1 && Format::of(bytes)? == Format::Pem {
+    if all.len() > 1 && Format::of(bytes) == Format::Pem {
         return Err("it holds more than one private key".to_owned());
     }
     all.into_iter().next().ok_or_else(no_key)?
@@ -62,7 +55,8 @@ pub(crate) fn identities(
     key_password: Option<&str>,
 ) -> Result<Vec<Result<Identity, String>>, String> {
     let key_password = key_password.or(password);
-    Ok(match Format::of(bytes)? {
+    let format = Format::of(bytes);
+    Ok(match format {
         Format::Pem => {
             let sections = sections(bytes)?;
             let keys = sections.iter().filter_map(|section| private_key(section, key_password));
@@ -73,16 +67,29 @@ pub(crate) fn identities(
             keys.map(|key| key.map(identity)).collect()
         }
         Format::Pkcs12 => {
-            let archive = pkcs12(bytes, password)?;
-            let all = archive.keys.iter().map(|bag| Identity {
-                key: PrivatePkcs8KeyDer::from(bag.key.as_der().to_vec()).into(),
-                certificates: archive.certs.iter().map(|bag| owned(bag.cert.as_der())).collect(),
-            });
-            all.map(Ok).collect()
+            let archive = p12::read(bytes, password)?;
+            let identity = |key: &p12::Key| -> Result<Identity, String> {
+                let key = match key {
+                    p12::Key::Plain(key) => key.clone(),
+                    // Only Java gives a key a password of its own, so a setting that is meant for another file does no harm.
+                    p12::Key::Encrypted(key) => {
+                        decrypt(key, key_password.or(Some(""))).or_else(|error| decrypt(key, password.or(Some(""))).map_err(|_| error))?
+                    }
+                };
+                Ok(Identity {
+                    key: PrivatePkcs8KeyDer::from(key).into(),
+                    certificates: archive.certificates.iter().map(|bag| owned(&bag.der)).collect(),
+                })
+            };
+            archive.keys.iter().map(identity).collect()
         }
-        Format::Jks => {
+        Format::Jks | Format::Jceks => {
+            let unlock = |masked: &[u8]| match format {
+                Format::Jks => jks::unlock(masked, key_password.unwrap_or_default()),
+                _ => decrypt(masked, key_password),
+            };
             let identity = |entry| match entry {
-                Entry::Key { masked, chain } => Some(jks::unlock(&masked, key_password.unwrap_or_default()).map(|key| Identity {
+                Entry::Key { masked, chain } => Some(unlock(&masked).map(|key| Identity {
                     key: PrivatePkcs8KeyDer::from(key).into(),
                     certificates: chain.into_iter().map(CertificateDer::from).collect(),
                 })),
@@ -96,16 +103,19 @@ pub(crate) fn identities(
 
 /// The certificates that a trust store vouches for. Of a private key that is the one which belongs to it.
 pub(crate) fn trusted(bytes: &[u8], password: Option<&str>) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found: Vec<CertificateDer<'static>> = match Format::of(bytes)? {
+    let found: Vec<CertificateDer<'static>> = match Format::of(bytes) {
         Format::Pem => certificates(&sections(bytes)?),
         Format::Pkcs12 => {
-            let archive = pkcs12(bytes, password)?;
+            let archive = p12::read(bytes, password)?;
             // Java marks what is trusted. Other programs do not, and have nothing else in such a file.
-            let all = archive.keys.is_empty() && !archive.certs.iter().any(|bag| bag.trusted);
-            let bags = archive.certs.iter().filter(|bag| all || bag.trusted || bag.local_key_id.is_some());
-            bags.map(|bag| owned(bag.cert.as_der())).collect()
+            let all = archive.keys.is_empty() && !archive.certificates.iter().any(|bag| bag.is_trusted);
+            let bags = archive
+                .certificates
+                .iter()
+                .filter(|bag| all || bag.is_trusted || bag.belongs_to_key);
+            bags.map(|bag| owned(&bag.der)).collect()
         }
-        Format::Jks => {
+        Format::Jks | Format::Jceks => {
             let entries = jks::entries(bytes, password)?.into_iter();
             let trusted = entries.filter_map(|entry| match entry {
                 Entry::Key { chain, .. } => chain.into_iter().next(),
@@ -135,16 +145,10 @@ fn private_key(section: &Section, password: Option<&str>) -> Option<Result<Priva
 
 fn decrypt(der: &[u8], password: Option<&str>) -> Result<Vec<u8>, String> {
     let password = password.ok_or("the private key is encrypted, and ssl.key.password is not set")?;
-    let envelope = der::sequence(der).unwrap_or_default();
-    let [scheme, data] = envelope[..] else {
-        return Err("the encrypted private key is damaged".to_owned());
-    };
-    let scheme = EncryptionScheme::from_der(scheme.whole).map_err(|error| format!("the encryption of the private key: {error}"))?;
-    if scheme.pbes2().is_none() {
-        return Err("the private key is encrypted in an old way; `openssl pkcs8 -topk8 -v2 aes-256-cbc` converts it".to_owned());
-    }
-    let key = scheme.decrypt(password, data.content);
-    key.map_err(|_| "the private key cannot be decrypted with ssl.key.password".to_owned())
+    pbe::decrypt_key(der, password).map_err(|error| match error {
+        DecryptError::WrongPassword => "the private key cannot be decrypted with ssl.key.password".to_owned(),
+        DecryptError::Other(reason) => format!("the private key: {reason}"),
+    })
 }
 
 fn certificates(sections: &[Section]) -> Vec<CertificateDer<'static>> {
@@ -159,14 +163,6 @@ fn sections(bytes: &[u8]) -> Result<Vec<Section>, String> {
         true => Err("it is neither PEM nor PKCS#12 nor JKS".to_owned()),
         false => Ok(sections),
     }
-}
-
-fn pkcs12(bytes: &[u8], password: Option<&str>) -> Result<Pkcs12Archive, String> {
-    let archive = Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default());
-    archive.map_err(|error| match error {
-        p12_keystore::error::Error::MacError(_) => "the password is wrong, or the file is damaged".to_owned(),
-        error => error.to_string(),
-    })
 }
 
 fn owned(der: &[u8]) -> CertificateDer<'static> {

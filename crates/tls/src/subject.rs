@@ -25,7 +25,39 @@ pub fn of(certificate: &CertificateDer<'_>) -> Option<String> {
     certificate::parse(certificate).map(|parsed| name(parsed.subject()))
 }
 
-fn name(subject: &X509Name<'_>) -> String {
+/// A name for comparing, like Java's `X500Principal.equals`: case, spacing and string types do not matter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct CanonicalName(Vec<Vec<(Vec<u8>, Value)>>);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Value {
+    Text(String),
+    Other(Vec<u8>),
+}
+
+impl CanonicalName {
+    pub(crate) fn of(name: &X509Name<'_>) -> CanonicalName {
+        let canonical = |attribute: &AttributeTypeAndValue<'_>| {
+            let (tag, bytes) = (attribute.attr_value().tag().0 as u8, attribute.as_slice());
+            let words = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase();
+            let value = text(tag, bytes).map_or_else(|| Value::Other(der::wrap(tag, bytes)), |text| Value::Text(words(text)));
+            (attribute.attr_type().as_bytes().to_vec(), value)
+        };
+        let parts = name.iter_rdn().map(|part| {
+            let mut attributes: Vec<_> = part.iter().map(canonical).collect();
+            attributes.sort();
+            attributes
+        });
+        CanonicalName(parts.collect())
+    }
+
+    /// Whether it is in the subtree of `base`.
+    pub(crate) fn starts_with(&self, base: &CanonicalName) -> bool {
+        self.0.starts_with(&base.0)
+    }
+}
+
+pub(crate) fn name(subject: &X509Name<'_>) -> String {
     let parts = subject.iter_rdn().map(|part| {
         let attributes: Vec<String> = part.iter().map(attribute).collect();
         attributes.join("+")
@@ -86,6 +118,17 @@ mod tests {
     use x509_parser::prelude::FromDer;
 
     use super::*;
+
+    #[test]
+    fn names_are_equal_whatever_their_case_spacing_and_string_type() {
+        let common_name = |tag: u8, text: &str| {
+            let attribute = [der::wrap(6, &[0x55, 4, 3]), der::wrap(tag, text.as_bytes())].concat();
+            let name = der::wrap(der::SEQUENCE, &der::wrap(0x31, &der::wrap(der::SEQUENCE, &attribute)));
+            CanonicalName::of(&X509Name::from_der(&name).unwrap().1)
+        };
+        assert_eq!(common_name(12, "Example CA"), common_name(19, " example  ca"));
+        assert_ne!(common_name(12, "Example CA"), common_name(12, "ExampleCA"));
+    }
 
     /// What Java 17 answers for names in DER.
     #[test]

@@ -47,7 +47,7 @@ fn shake_hands(server: &ServerTls, client: &ClientTls, host: &str) -> Result<Opt
     }
     assert!(!near.is_handshaking() && !far.is_handshaking());
     let certificates = far.peer_certificates();
-    Ok(certificates.and_then(|certificates| server.user(&certificates[0])))
+    Ok(certificates.and_then(|certificates| server.user(&certificates[0]).ok()))
 }
 
 fn pass_on(from: &mut Connection, to: &mut Connection) -> Result<(), Error> {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
@@ -11,11 +11,17 @@ use arc_swap::ArcSwap;
 use crate::settings::{TlsError, TlsSettings};
 
 pub(crate) struct Watched<T> {
-    settings: TlsSettings,
     make: fn(&TlsSettings) -> Result<T, TlsError>,
     made: ArcSwap<T>,
+    source: ArcSwap<Source>,
+    /// Held while `made` and `source` change, so that a slow reload of the old files cannot undo a replacement.
+    update: Mutex<()>,
+}
+
+struct Source {
+    settings: Arc<TlsSettings>,
     /// Of the files when they were read last.
-    stamps: ArcSwap<Vec<Stamp>>,
+    stamps: Vec<Stamp>,
 }
 
 /// A file at one time; `None` if there was none.
@@ -23,11 +29,11 @@ type Stamp = Option<(SystemTime, u64, u64)>;
 
 impl<T> Watched<T> {
     pub(crate) fn new(settings: TlsSettings, make: fn(&TlsSettings) -> Result<T, TlsError>) -> Result<Watched<T>, TlsError> {
-        let stamps = stamps(&settings);
+        let (stamps, settings) = (stamps(&settings), Arc::new(settings));
         Ok(Watched {
             made: ArcSwap::from_pointee(make(&settings)?),
-            stamps: ArcSwap::from_pointee(stamps),
-            settings,
+            source: ArcSwap::from_pointee(Source { settings, stamps }),
+            update: Mutex::default(),
             make,
         })
     }
@@ -36,15 +42,32 @@ impl<T> Watched<T> {
         self.made.load_full()
     }
 
+    pub(crate) fn settings(&self) -> Arc<TlsSettings> {
+        Arc::clone(&self.source.load().settings)
+    }
+
     pub(crate) fn has_changed(&self) -> bool {
-        **self.stamps.load() != stamps(&self.settings)
+        let source = self.source.load();
+        source.stamps != stamps(&source.settings)
     }
 
     /// Files that cannot be used leave things as they are, until they change again.
     pub(crate) fn renew(&self) -> Result<(), TlsError> {
-        self.stamps.store(Arc::new(stamps(&self.settings)));
-        self.made.store(Arc::new((self.make)(&self.settings)?));
+        let _update = self.update.lock().unwrap_or_else(PoisonError::into_inner);
+        let settings = self.settings();
+        self.source.store(Arc::new(Source {
+            stamps: stamps(&settings),
+            settings: Arc::clone(&settings),
+        }));
+        self.made.store(Arc::new((self.make)(&settings)?));
         Ok(())
+    }
+
+    /// Takes over the settings of `other`, and what was made of them.
+    pub(crate) fn replace(&self, other: &Watched<T>) {
+        let _update = self.update.lock().unwrap_or_else(PoisonError::into_inner);
+        self.source.store(other.source.load_full());
+        self.made.store(other.get());
     }
 }
 

@@ -1,9 +1,11 @@
 //! `regex_extractor`: what the groups of a pattern find in the body goes into headers.
 
+use dohle_regex::LimitExceeded;
+
 use super::Interceptor;
-use super::pattern::Pattern;
 use super::time_pattern::TimePattern;
 use crate::event::Event;
+use crate::pattern::Pattern;
 use crate::settings::Settings;
 use crate::zone::Zone;
 
@@ -32,8 +34,10 @@ fn kind_of(text: &str) -> Option<&'static str> {
 }
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
-    let pattern = Pattern::read(settings, "regex");
     let names = settings.names("serializers");
+    let pattern = Pattern::read(settings, "regex", None, |source| {
+        Pattern::anywhere(source)?.with_groups(names.len())
+    });
     if names.is_empty() {
         settings.refuse("serializers", "it must name one serializer for each group of the pattern");
     }
@@ -51,8 +55,8 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
         headers.push(header);
     }
     let pattern = pattern?;
-    if headers.len() > pattern.group_count() {
-        let groups = pattern.group_count();
+    if headers.len() > pattern.regex.group_count() {
+        let groups = pattern.regex.group_count();
         settings.warn(
             "serializers",
             format!("the pattern has {groups} groups only, so that the last headers stay empty"),
@@ -66,11 +70,13 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
 }
 
 impl Interceptor for Extractor {
-    fn intercept(&self, event: &mut Event) -> bool {
+    fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded> {
         let body = String::from_utf8_lossy(&event.body);
-        if let Some(found) = self.pattern.find(&body) {
-            for (header, group) in self.headers.iter().zip(found.iter().skip(1)) {
-                let Some(text) = group.map(|group| group.as_str()) else { continue };
+        let found = self.pattern.regex.captures(&body);
+        let found = found.inspect_err(|_| self.pattern.log_failure("regex_extractor passes the event on without its headers"));
+        if let Ok(Some(found)) = found {
+            for (index, header) in self.headers.iter().enumerate() {
+                let Some(text) = found.get(index + 1) else { continue };
                 // A time in another form is none.
                 let value = match &header.time {
                     Some(pattern) => pattern.millis(text, &self.zone).map(|millis| millis.to_string()),
@@ -81,6 +87,6 @@ impl Interceptor for Extractor {
                 }
             }
         }
-        true
+        Ok(true)
     }
 }

@@ -1,8 +1,10 @@
 //! `regex_filter`: keeps events in whose body a pattern is found, or the others.
 
+use dohle_regex::LimitExceeded;
+
 use super::Interceptor;
-use super::pattern::Pattern;
 use crate::event::Event;
+use crate::pattern::Pattern;
 use crate::settings::Settings;
 
 struct Filter {
@@ -12,15 +14,14 @@ struct Filter {
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
     let excludes = settings.flag("excludeEvents", false);
-    let pattern = match settings.optional("regex") {
-        Some(_) => Pattern::read(settings, "regex")?,
-        None => Pattern::new(".*").expect("a pattern of ours"),
-    };
+    let default = settings.optional("regex").is_none().then_some(".*");
+    let pattern = Pattern::read(settings, "regex", default, Pattern::anywhere)?;
     Some(Box::new(Filter { pattern, excludes }))
 }
 
 impl Interceptor for Filter {
-    fn intercept(&self, event: &mut Event) -> bool {
-        self.pattern.is_found_in(&String::from_utf8_lossy(&event.body)) != self.excludes
+    fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded> {
+        let body = String::from_utf8_lossy(&event.body);
+        Ok(self.pattern.is_match(&body, "regex_filter drops the event")? != self.excludes)
     }
 }

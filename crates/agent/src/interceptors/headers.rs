@@ -2,9 +2,11 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use dohle_regex::LimitExceeded;
+
 use super::Interceptor;
-use super::pattern::Pattern;
 use crate::event::Event;
+use crate::pattern::Pattern;
 use crate::settings::Settings;
 use crate::this_machine;
 
@@ -16,11 +18,11 @@ struct SetHeader<F> {
 }
 
 impl<F: Fn() -> String + Send + Sync> Interceptor for SetHeader<F> {
-    fn intercept(&self, event: &mut Event) -> bool {
+    fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded> {
         if !(self.keeps_existing && event.headers.contains_key(&self.name)) {
             event.headers.insert(self.name.clone(), (self.value)());
         }
-        true
+        Ok(true)
     }
 }
 
@@ -76,14 +78,16 @@ pub(super) fn uuid(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
 pub(super) fn remove(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
     let mut names: Vec<String> = settings.optional("withName").into_iter().collect();
     let list = settings.text_or("fromList", "");
-    let separator = match settings.optional("fromListSeparator") {
-        Some(_) => Pattern::read(settings, "fromListSeparator")?,
-        None => Pattern::new(r"\s*,\s*").expect("a pattern of ours"),
-    };
-    names.extend(separator.split(&list).map(str::to_owned));
+    let default = settings.optional("fromListSeparator").is_none().then_some(r"\s*,\s*");
+    let separator = Pattern::read(settings, "fromListSeparator", default, Pattern::anywhere)?;
+    let listed = separator
+        .regex
+        .split(&list)
+        .inspect_err(|error| settings.refuse("fromListSeparator", error));
+    names.extend(listed.ok()?.into_iter().map(str::to_owned));
     names.retain(|name| !name.is_empty());
     let pattern = match settings.optional("matching") {
-        Some(_) => Some(Pattern::read_whole(settings, "matching")?),
+        Some(_) => Some(Pattern::read(settings, "matching", None, Pattern::name)?),
         None => None,
     };
     Some(Box::new(RemoveHeaders { names, pattern }))
@@ -95,13 +99,15 @@ struct RemoveHeaders {
 }
 
 impl Interceptor for RemoveHeaders {
-    fn intercept(&self, event: &mut Event) -> bool {
+    fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded> {
         for name in &self.names {
             event.headers.remove(name);
         }
         if let Some(pattern) = &self.pattern {
-            event.headers.retain(|name, _| !pattern.is_found_in(name));
+            event
+                .headers
+                .retain(|name, _| pattern.is_match(name, "remove_header removes the header") == Ok(false));
         }
-        true
+        Ok(true)
     }
 }

@@ -8,7 +8,7 @@ fn intercepted(body: &'static [u8], pairs: &[(&str, &str)]) -> Option<(String, V
     let chain = Chain::read(&mut settings);
     let problems = settings.finish();
     assert!(problems.is_empty(), "{problems:?}");
-    let event = chain.intercept(vec![Event::new(body)]).pop()?;
+    let event = chain.intercept(vec![Event::new(body)], &Count::default()).pop()?;
     let headers: Vec<String> = event.headers.iter().map(|(name, value)| format!("{name}={value}")).collect();
     Some((headers.join(" "), event.body.to_vec()))
 }
@@ -88,14 +88,14 @@ fn what_cannot_run_here_is_told_with_the_way_out() {
         ),
         ("interceptors.i2.morphlineFile", "m.conf"),
         ("interceptors.i3.type", "regex_filter"),
-        ("interceptors.i3.regex", "(?<!a)b"),
+        ("interceptors.i3.regex", "(?<!a+)b"),
         ("interceptors.i4.type", "timestmp"),
     ]);
     for part in [
         "line 3: a1.sources.r1.interceptors.i1.type=org.example.MyInterceptor$Builder: it is a Java class",
         "line 4: a1.sources.r1.interceptors.i2.type",
         "search_replace and regex_filter do what most morphlines do",
-        "line 7: a1.sources.r1.interceptors.i3.regex=(?<!a)b: it must be a regular expression that looks neither ahead nor back",
+        "line 7: a1.sources.r1.interceptors.i3.regex=(?<!a+)b: it is no regular expression that can be used: a look-behind without",
         "timestamp was probably meant",
     ] {
         assert!(told.contains(part), "{part} is missing in\n{told}");
@@ -119,4 +119,38 @@ fn a_time_in_the_body_becomes_the_time_of_the_event() {
     let headers = |body| intercepted(body, &pairs).unwrap().0;
     assert_eq!(headers(b"2012-10-18 18:47 +0000 started"), "timestamp=1350586020000");
     assert_eq!(headers(b"no time at all"), "");
+}
+
+#[test]
+fn patterns_and_replacements_have_javas_syntax() {
+    let pairs = [
+        ("interceptors", "i1 i2"),
+        ("interceptors.i1.type", "regex_filter"),
+        ("interceptors.i1.regex", r"^\<\d+\>(?!debug)"),
+        ("interceptors.i2.type", "search_replace"),
+        ("interceptors.i2.searchPattern", r"(?<=card=)\d+(?<last>\d{4})$"),
+        ("interceptors.i2.replaceString", r"\$${last}"),
+    ];
+    assert_eq!(intercepted(b"<13>card=12345678\n", &pairs).unwrap().1, b"<13>card=$5678\n");
+    assert_eq!(intercepted(b"13 card", &pairs), None);
+    assert_eq!(intercepted(b"<13>debug", &pairs), None);
+    let told = problems(&[&pairs[..5], &[("interceptors.i2.replaceString", "${first}")]].concat());
+    assert!(told.contains("no group named {first}"), "{told}");
+}
+
+#[test]
+fn an_event_that_exceeds_the_backtracking_limit_is_dropped_and_counted() {
+    // Each character leaves a state to return to, and the engine holds a million.
+    const PATTERN: &str = "^(?:a(?!c))*b";
+    let filter = [("interceptors.i.regex", PATTERN), ("interceptors.i.excludeEvents", "true")];
+    for (kind, keys) in [
+        ("regex_filter", &filter[..]),
+        ("search_replace", &[("interceptors.i.searchPattern", PATTERN)][..]),
+    ] {
+        let pairs = [&[("interceptors", "i"), ("interceptors.i.type", kind)], keys].concat();
+        let chain = Chain::read(&mut Settings::of_pairs("a1.sources.r1", &pairs));
+        let failures = Count::default();
+        let passed = chain.intercept(vec![Event::new(vec![b'a'; 1 << 20]), Event::new(&b"aa"[..])], &failures);
+        assert_eq!((passed.len(), passed[0].body.len(), failures.get()), (1, 2, 1), "{kind}");
+    }
 }

@@ -10,7 +10,6 @@ use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use dohle_lean::CollectTree;
 use futures_util::future::BoxFuture;
-use regex_lite::Regex;
 use tokio_util::sync::CancellationToken;
 
 use super::patience::put_until_taken;
@@ -19,12 +18,13 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::kafka::{self, Lag};
 use crate::limits::{GROUP_LEFT_WITHIN, GROUP_POLLED_EVERY};
+use crate::pattern::Pattern;
 use crate::settings::Settings;
 use crate::source::{Collector, Source};
 
 enum Topics {
     Named(Vec<String>),
-    Matching(Regex),
+    Matching(Pattern),
 }
 
 struct Kafka {
@@ -50,13 +50,7 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
     settings.renamed("topic", "kafka.topics");
     settings.renamed("groupId", "kafka.consumer.group.id");
     let topics = match settings.optional("kafka.topics.regex") {
-        Some(pattern) => {
-            let whole = Regex::new(&format!("^(?:{pattern})$"));
-            if let Err(error) = &whole {
-                settings.refuse("kafka.topics.regex", format!("it is no regular expression: {error}"));
-            }
-            Topics::Matching(whole.ok()?)
-        }
+        Some(source) => Topics::Matching(Pattern::read(settings, "kafka.topics.regex", Some(&source), Pattern::name)?),
         None => Topics::Named(settings.names("kafka.topics")),
     };
     if matches!(&topics, Topics::Named(names) if names.is_empty()) {
@@ -95,7 +89,7 @@ impl Source for Kafka {
                 Topics::Named(names) => consumer.subscribe(names.iter().map(String::as_str))?,
                 Topics::Matching(pattern) => {
                     let pattern = pattern.clone();
-                    consumer.subscribe_matching(move |topic| pattern.is_match(topic))?;
+                    consumer.subscribe_matching(move |topic| pattern.is_match(topic, "the topic is not read") == Ok(true))?;
                 }
             }
             let outcome = self.read(&mut consumer, &collector, &stop).await;

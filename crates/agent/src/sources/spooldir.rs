@@ -13,13 +13,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
-use regex_lite::Regex;
 use tokio_util::sync::CancellationToken;
 
 use super::patience::{on_disk, put_until_taken};
 use crate::charset::Charset;
 use crate::failure::Failure;
 use crate::limits::{FILE_WHOLE_AFTER, LINE_BYTES_MAX, POSITION_SAVED_EVERY, POST_BYTES_MAX};
+use crate::pattern::Pattern;
 use crate::settings::Settings;
 use crate::source::{Collector, Source};
 use spool::{Batch, Choices, Ending, Order, Spool, Unit};
@@ -95,10 +95,9 @@ fn read(settings: &mut Settings) -> SpoolDir {
 }
 
 /// For whole names.
-fn pattern(settings: &mut Settings, key: &str, default: &str) -> Regex {
-    let whole = |pattern: &str| Regex::new(&format!("^(?:{pattern})$"));
-    let default = whole(default).expect("the default is an expression");
-    settings.parsed(key, default, "a regular expression", |pattern| whole(pattern).ok())
+fn pattern(settings: &mut Settings, key: &str, default: &str) -> Pattern {
+    let pattern = Pattern::read(settings, key, Some(default), Pattern::name);
+    pattern.unwrap_or_else(|| Pattern::name(default).expect("the default is an expression"))
 }
 
 impl Source for SpoolDir {

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use dohle_auth::KeySet;
-use dohle_client::http::Provider;
+use dohle_client::http::{Provider, file_path};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -40,8 +40,8 @@ struct Read {
 impl TokenKeys {
     /// A file is read at once.
     pub(super) fn new(url: &str, provider: impl FnOnce() -> Result<Provider, String>, refresh: Duration) -> Result<TokenKeys, String> {
-        let source = match url.strip_prefix("file://") {
-            Some(path) => Source::File(path.into()),
+        let source = match file_path(url) {
+            Some(path) => Source::File(path),
             None => Source::Url {
                 provider: provider()?,
                 refresh,

@@ -62,9 +62,9 @@ async fn open(stream: TcpStream, address: SocketAddr, door: &Door) -> Option<(St
         return Some((Stream::Plain(stream), visitor(false, None)));
     };
     let reason = match Stream::accept(stream, tls).await {
-        Ok(stream) => match stream.certificate().map(|certificate| tls.user(certificate)) {
-            Some(None) => "ssl.principal.mapping.rules has no rule for the subject of its certificate".to_owned(),
-            user => return Some((stream, visitor(true, user.flatten()))),
+        Ok(stream) => match stream.certificate().map(|certificate| tls.user(certificate)).transpose() {
+            Err(unmapped) => format!("ssl.principal.mapping.rules {unmapped}"),
+            Ok(user) => return Some((stream, visitor(true, user))),
         },
         Err(error) => dohle_tls::explain(&error)?.reason,
     };

@@ -9,7 +9,7 @@ use dohle_protocol::ApiKey;
 use dohle_protocol::frame::{self, FrameError, LENGTH_BYTES};
 use dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest;
 use dohle_protocol::wire::Rope;
-use dohle_tls::ServerTls;
+use dohle_tls::{ServerTls, UnmappedSubject};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -30,8 +30,8 @@ pub(super) enum NotAdmitted {
     Handshake(String),
     #[error("{0}")]
     Tls(String),
-    #[error("ssl.principal.mapping.rules has no rule for the subject of its certificate")]
-    NoRule,
+    #[error("ssl.principal.mapping.rules {0}")]
+    NoRule(UnmappedSubject),
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error(transparent)]
@@ -62,7 +62,7 @@ impl NotAdmitted {
     /// What went wrong, if a person may want to know. Whoever only looks whether somebody listens is none of their business.
     pub(super) fn complaint(&self) -> Option<&'static str> {
         match self {
-            NotAdmitted::Handshake(_) | NotAdmitted::NoRule => Some("connection closed because it is not secure"),
+            NotAdmitted::Handshake(_) | NotAdmitted::NoRule(_) => Some("connection closed because it is not secure"),
             NotAdmitted::Tls(_) => Some("connection closed for an error of TLS"),
             NotAdmitted::Frame(_) | NotAdmitted::Request(_) | NotAdmitted::TooEarly(_) | NotAdmitted::NoRequest => {
                 Some("connection closed for a request that is none")
@@ -133,7 +133,7 @@ async fn encrypt(stream: TcpStream, tls: &Arc<ServerTls>) -> Result<(Stream, Pri
         None => NotAdmitted::Io(error),
     })?;
     let principal = match stream.certificate() {
-        Some(certificate) => Principal::user(&tls.user(certificate).ok_or(NotAdmitted::NoRule)?),
+        Some(certificate) => Principal::user(&tls.user(certificate).map_err(NotAdmitted::NoRule)?),
         None => Principal::ANONYMOUS,
     };
     Ok((stream, principal))

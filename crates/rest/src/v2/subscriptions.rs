@@ -1,6 +1,6 @@
 //! What an instance reads: topics shared with its group, or partitions of its own.
 
-use regex_lite::{Regex, RegexBuilder};
+use dohle_regex::{Limits, Pattern};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -9,8 +9,8 @@ use crate::answer::{Answer, Segments, check_topic, json, no_content};
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::{ErrorBody, RestError};
-use crate::limits::{PATTERN_BYTES_MAX, PATTERN_COMPILED_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
-use crate::reader::Wants;
+use crate::limits::{PATTERN_BACKTRACKS_MAX, PATTERN_BYTES_MAX, PATTERN_COMPILED_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
+use crate::reader::{Wants, is_subscribed};
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -63,15 +63,16 @@ fn topic_list(topics: Vec<String>) -> Result<Wants, RestError> {
 }
 
 /// Matches whole names, as in Java.
-fn compiled(pattern: &str) -> Result<Regex, RestError> {
+fn compiled(pattern: &str) -> Result<Pattern, RestError> {
     let invalid = |reason: &dyn std::fmt::Display| RestError::unprocessable(format!("topic_pattern is not valid: {reason}"));
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(invalid(&format!("it is longer than {PATTERN_BYTES_MAX} bytes")));
     }
-    let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(PATTERN_COMPILED_BYTES_MAX).build();
-    // Alone first: `a)|(?:b` is one only within the parentheses.
-    let whole = compile(pattern).and_then(|_| compile(&format!("^(?:{pattern})$")));
-    whole.map_err(|error| invalid(&error))
+    let limits = Limits {
+        backtracks: PATTERN_BACKTRACKS_MAX,
+        compiled_bytes: PATTERN_COMPILED_BYTES_MAX,
+    };
+    Pattern::whole(pattern, limits).map_err(|error| invalid(&error))
 }
 
 #[utoipa::path(
@@ -89,7 +90,9 @@ pub(super) async fn subscription(caller: Caller, Segments((group, id)): Segments
         Wants::Nothing | Wants::Partitions => Vec::new(),
         Wants::Pattern(pattern) => {
             let known = caller.clients().admin().await?.list_topics().await?;
-            let matching = known.iter().filter(|topic| !topic.is_internal && pattern.is_match(&topic.name));
+            let matching = known
+                .iter()
+                .filter(|topic| !topic.is_internal && is_subscribed(&pattern, &topic.name));
             matching.map(|topic| topic.name.to_string()).collect()
         }
     };
@@ -146,12 +149,12 @@ mod tests {
 
     #[test]
     fn patterns_match_whole_names_and_are_bounded() {
-        let pattern = compiled("a|b.*").unwrap();
+        let pattern = compiled(r"a|(?!bx)b[\w-.]*").unwrap();
         assert_eq!(
-            ["a", "b1", "a1", "xb"].map(|name| pattern.is_match(name)),
+            ["a", "b1", "a1", "bx"].map(|name| is_subscribed(&pattern, name)),
             [true, true, false, false]
         );
-        for bad in ["(", "a)|(?:b", "(a{1000}){1000}", "[a-z]{5000}", &"a".repeat(1001)] {
+        for bad in ["(", "a)|(?:b", "(a{1000}){1000}", "[a-z]{50000}", &"a".repeat(1001)] {
             assert_eq!(compiled(bad).unwrap_err().code(), 422, "{bad}");
         }
     }

@@ -1,7 +1,7 @@
 //! Stores in the formats of Java, OpenSSL and people.
 
 use p12_keystore::{Certificate as P12Certificate, KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
-use pkcs5::pbes2;
+use pkcs5::{EncryptionScheme, pbes2};
 
 use super::*;
 use crate::test_certificates::{Authority, to_pem};
@@ -67,11 +67,29 @@ fn pem_is_read_in_any_encoding_and_with_an_encrypted_key() {
 }
 
 #[test]
+fn no_damage_to_a_pkcs12_file_causes_a_panic() {
+    let authority = P12Certificate::from_der(&der_of(&Authority::new("authority").pem)).unwrap();
+    let mut store = KeyStore::new();
+    store.add_entry("authority", KeyStoreEntry::Certificate(authority));
+    let bytes = store.writer("").encryption_iterations(1).mac_iterations(1).write().unwrap();
+    assert!(trusted(&bytes, None).is_ok());
+    for at in 0..bytes.len() {
+        assert!(trusted(&bytes[..at], None).is_err());
+        for value in [0, 1, 0x80] {
+            let mut damaged = bytes.clone();
+            damaged[at] = value;
+            // Without a password the MAC does not stop the parser.
+            let _ = trusted(&damaged, None);
+        }
+    }
+}
+
+#[test]
 fn files_of_other_kinds_are_named() {
     let certificate = der_of(&Authority::new("authority").pem);
     assert_eq!(trusted(&certificate, None).unwrap(), [owned(&certificate)]);
     assert!(identity(&certificate, None, None).is_err());
-    assert!(trusted(&[0xce; 20], None).unwrap_err().contains("keytool -importkeystore"));
+    assert!(trusted(&[0xce; 20], None).unwrap_err().contains("cut off"));
     assert!(trusted(b"hello", None).unwrap_err().contains("neither PEM nor PKCS#12 nor JKS"));
     assert!(trusted(b"", None).unwrap_err().contains("neither PEM"));
 }

@@ -2,10 +2,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use regex_lite::Regex;
 use serde_json::{Value, json};
 
 use crate::event::Taken;
+use crate::pattern::Pattern;
 use crate::settings::Settings;
 use crate::template::timestamp_ms;
 
@@ -15,7 +15,7 @@ pub(super) enum Form {
     Simple { column: String },
     /// A group of the expression in each; the key may be one of them.
     Groups {
-        expression: Regex,
+        expression: Pattern,
         columns: Vec<String>,
         key: Option<usize>,
     },
@@ -25,15 +25,12 @@ impl Form {
     fn read_groups(settings: &mut Settings) -> Option<Form> {
         let ignores_case = settings.flag("regexIgnoreCase", false);
         let flags = if ignores_case { "(?si)" } else { "(?s)" };
-        let expression = Regex::new(&format!("{flags}^(?:{})$", settings.text_or("regex", "(.*)")));
-        if let Err(error) = &expression {
-            settings.refuse("regex", format!("it is no regular expression: {error}"));
-        }
-        let expression = expression.ok()?;
+        let compile = |source: &str| Pattern::whole(&format!("{flags}{source}"))?.with_groups(usize::MAX);
+        let expression = Pattern::read(settings, "regex", Some("(.*)"), compile)?;
         let columns = settings.text_or("colNames", "payload");
         let columns: Vec<String> = columns.split(',').map(|name| name.trim().to_owned()).collect();
-        if expression.captures_len() != columns.len() + 1 {
-            let groups = expression.captures_len() - 1;
+        let groups = expression.regex.group_count();
+        if groups != columns.len() {
             settings.refuse(
                 "colNames",
                 format!("it must name one column for each group of regex, which has {groups}"),
@@ -122,9 +119,10 @@ impl Rows {
                 key: key_group,
             } => {
                 let text = String::from_utf8_lossy(&event.body);
-                let groups = expression.captures(&text).ok_or("the body does not match the regular expression")?;
+                let groups = expression.regex.captures(&text).map_err(|error| error.to_string())?;
+                let groups = groups.ok_or("the body does not match the regular expression")?;
                 for (index, column) in columns.iter().enumerate() {
-                    let value = groups.get(index + 1).map_or("", |group| group.as_str());
+                    let value = groups.get(index + 1).unwrap_or_default();
                     if *key_group == Some(index) {
                         key = value.to_owned();
                     } else {

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use regex_lite::Regex;
 
 use super::current::{self, Current};
 use crate::charset::Charset;
 use crate::counters::SourceCounters;
 use crate::event::Event;
 use crate::limits::FOLDER_LISTED_EVERY;
+use crate::pattern::Pattern;
 use crate::sources::file_lines::LineReader;
 
 /// What becomes of a file that is done.
@@ -44,8 +44,8 @@ pub(super) struct Choices {
     pub(super) folder: PathBuf,
     pub(super) trackers: PathBuf,
     pub(super) suffix: String,
-    pub(super) included: Regex,
-    pub(super) ignored: Regex,
+    pub(super) included: Pattern,
+    pub(super) ignored: Pattern,
     pub(super) is_recursive: bool,
     pub(super) ending: Ending,
     pub(super) order: Order,
@@ -264,14 +264,14 @@ impl Spool {
             let (path, name) = (entry.path(), entry.file_name());
             let name = name.to_string_lossy();
             let Ok(metadata) = fs::metadata(&path) else { continue };
-            if name.starts_with('.') || self.choices.ignored.is_match(&name) {
+            if name.starts_with('.') || self.choices.ignored.is_match(&name, "the file is ignored") != Ok(false) {
                 continue;
             }
             if metadata.is_dir() && self.choices.is_recursive {
                 self.list(&path, found)?;
             }
             let is_done = name.ends_with(&self.choices.suffix) || self.choices.ending == Ending::Mark && self.mark(&path).exists();
-            if metadata.is_file() && !is_done && self.choices.included.is_match(&name) {
+            if metadata.is_file() && !is_done && self.choices.included.is_match(&name, "the file is ignored") == Ok(true) {
                 found.push((metadata.mtime(), path));
             }
         }

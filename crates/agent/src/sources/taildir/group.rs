@@ -6,14 +6,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use regex_lite::Regex;
+use crate::pattern::Pattern;
 
 /// Some file systems tell the time of a change in whole seconds: a folder that changed just now may change again unnoticed.
 const CHANGE_TIME_GRAIN: Duration = Duration::from_secs(2);
 
 pub(super) struct Group {
     folder: PathBuf,
-    name: Regex,
+    name: Pattern,
     /// Headers of all its events.
     pub(super) headers: BTreeMap<String, String>,
     /// The files that were there, and when the folder had changed.
@@ -34,7 +34,7 @@ impl Group {
                 "behind the last / a pattern for the names of files is missing, such as {path}.*"
             ));
         }
-        let name = Regex::new(&format!("^(?:{name})$")).map_err(|error| format!("{name:?} is no regular expression: {error}"))?;
+        let name = Pattern::name(name).map_err(|error| format!("{name:?} is no regular expression: {error}"))?;
         Ok(Group {
             folder: if folder.is_empty() { "/".into() } else { folder.into() },
             name,
@@ -74,7 +74,7 @@ impl Group {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
             let entry = entry?;
-            if self.name.is_match(&entry.file_name().to_string_lossy()) {
+            if self.name.is_match(&entry.file_name().to_string_lossy(), "the file is not followed") == Ok(true) {
                 files.push(entry.path());
             }
         }
@@ -92,6 +92,7 @@ impl Group {
     /// Whether a file of this name is followed.
     pub(super) fn has(&self, path: &Path) -> bool {
         let name = path.file_name().map(|name| name.to_string_lossy());
-        path.parent() == Some(self.folder.as_path()) && name.is_some_and(|name| self.name.is_match(&name))
+        path.parent() == Some(self.folder.as_path())
+            && name.is_some_and(|name| self.name.is_match(&name, "the file is not followed") == Ok(true))
     }
 }

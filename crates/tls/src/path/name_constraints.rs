@@ -1,0 +1,108 @@
+//! Name constraints (RFC 5280, 4.2.1.10): which names an authority may certify.
+
+use std::mem::discriminant;
+
+use rustls::Error;
+use x509_parser::extensions::GeneralName;
+
+use super::extensions::Extensions;
+use crate::limits::NAME_COMPARISONS_MAX;
+use crate::subject::{self, CanonicalName};
+
+/// Checks the names of one certificate against the constraints of an authority above it. With `common_name_is_host`, the common name
+/// counts as a DNS name if there is no other, as it does when a host name is verified.
+pub(super) fn check(own: &Extensions<'_>, authority: &Extensions<'_>, common_name_is_host: bool) -> Result<(), Error> {
+    let Some(constraints) = authority.name_constraints else {
+        return Ok(());
+    };
+    let violation = format!(
+        "has a name that the name constraints of {} do not allow",
+        subject::name(authority.certificate.subject()).escape_debug()
+    );
+    let permitted = constraints.permitted_subtrees.as_deref().unwrap_or_default();
+    let excluded = constraints.excluded_subtrees.as_deref().unwrap_or_default();
+    let names = names(own, common_name_is_host);
+    own.require(own.alternative_names.is_some(), "has malformed alternative names")?;
+    own.require(
+        names.len() * (permitted.len() + excluded.len()) <= NAME_COMPARISONS_MAX,
+        "has too many names to check",
+    )?;
+    for name in &names {
+        let is_same_kind = |base: &&GeneralName<'_>| match (name, base) {
+            (GeneralName::OtherName(kind, _), GeneralName::OtherName(other, _)) => kind == other,
+            _ => discriminant(name) == discriminant(*base),
+        };
+        let mut permitted = permitted.iter().map(|subtree| &subtree.base).filter(is_same_kind).peekable();
+        let mut excluded = excluded.iter().map(|subtree| &subtree.base).filter(is_same_kind);
+        // What cannot be compared is neither permitted nor safe from an exclusion.
+        let is_permitted = permitted.peek().is_none() || permitted.any(|base| is_within(name, base) == Some(true));
+        let is_excluded = excluded.any(|base| is_within(name, base) != Some(false) || wildcard_covers(name, base));
+        own.require(
+            is_permitted && !is_excluded && !matches!(name, GeneralName::Invalid(..)),
+            &violation,
+        )?;
+    }
+    Ok(())
+}
+
+fn names<'a>(own: &Extensions<'a>, common_name_is_host: bool) -> Vec<GeneralName<'a>> {
+    let subject = own.certificate.subject();
+    let mut names = own.alternative_names.unwrap_or_default().to_vec();
+    if names.is_empty() {
+        names.extend(
+            subject
+                .iter_email()
+                .filter_map(|address| address.as_str().ok())
+                .map(GeneralName::RFC822Name),
+        );
+    }
+    if common_name_is_host && !names.iter().any(|name| matches!(name, GeneralName::DNSName(_))) {
+        let is_host = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._*".contains(&byte));
+        let common = subject.iter_common_name().filter_map(|name| name.as_str().ok());
+        names.extend(common.filter(is_host).map(GeneralName::DNSName));
+    }
+    if subject.iter().next().is_some() {
+        names.push(GeneralName::DirectoryName(subject.clone()));
+    }
+    names
+}
+
+/// `None` if the two cannot be compared.
+fn is_within(name: &GeneralName<'_>, base: &GeneralName<'_>) -> Option<bool> {
+    Some(match (name, base) {
+        (GeneralName::DNSName(host), GeneralName::DNSName(base)) => is_host_within(host, base) || is_host_within(host, &format!(".{base}")),
+        (GeneralName::RFC822Name(address), GeneralName::RFC822Name(base)) if base.contains('@') => address.eq_ignore_ascii_case(base),
+        (GeneralName::RFC822Name(address), GeneralName::RFC822Name(base)) => is_host_within(address.rsplit_once('@')?.1, base),
+        (GeneralName::URI(uri), GeneralName::URI(base)) => {
+            let authority = uri.split_once("://")?.1.split(['/', '?', '#']).next()?;
+            is_host_within(authority.rsplit('@').next()?.split(':').next()?, base)
+        }
+        (GeneralName::IPAddress(address), GeneralName::IPAddress(base)) => {
+            let (network, mask) = base.split_at(base.len() / 2);
+            let mut bytes = address.iter().zip(network).zip(mask);
+            address.len() == network.len() && bytes.all(|((byte, network), mask)| (byte ^ network) & mask == 0)
+        }
+        (GeneralName::DirectoryName(name), GeneralName::DirectoryName(base)) => {
+            CanonicalName::of(name).starts_with(&CanonicalName::of(base))
+        }
+        _ => return (name == base).then_some(true),
+    })
+}
+
+/// A base with a leading dot stands for the hosts below it, an empty one for all, any other for one host.
+fn is_host_within(host: &str, base: &str) -> bool {
+    let (host, base) = (
+        host.trim_end_matches('.').to_ascii_lowercase(),
+        base.trim_end_matches('.').to_ascii_lowercase(),
+    );
+    if base.is_empty() || base.starts_with('.') {
+        host.ends_with(&base)
+    } else {
+        host == base
+    }
+}
+
+/// `*.example.com` is valid for the excluded `secret.example.com`.
+fn wildcard_covers(name: &GeneralName<'_>, base: &GeneralName<'_>) -> bool {
+    matches!((name, base), (GeneralName::DNSName(name), GeneralName::DNSName(base)) if crate::certificate::names_host(name, base))
+}
