@@ -4,6 +4,7 @@ pub(crate) mod altered;
 mod console;
 mod directories;
 pub(crate) mod docs;
+pub(crate) mod dynamic_stores;
 mod given;
 mod http_ports;
 mod kafka_keys;
@@ -65,6 +66,8 @@ pub struct NodeConfig {
     pub(crate) zookeeper: Option<Ensemble>,
     pub(crate) quorum: QuorumKeys,
     pub(crate) values: StaticValues,
+    /// Key stores and trust stores that were set at run time, and count before those of `values`.
+    pub(crate) stores: Arc<dynamic_stores::DynamicStores>,
     /// What other nodes are shown.
     pub(crate) outgoing: OutgoingSecurity,
     /// For nodes that join, if this one was started with `--secure`.
@@ -126,7 +129,7 @@ impl NodeConfig {
         for (key, value) in given.values.clone() {
             let is_enforced = not_enforced::consequence(&key, &value, &given.values).is_none();
             match known_keys::look_up(&key) {
-                Known::ToKafka if is_enforced => not_acted_on.push(key.clone()),
+                Known::ToKafka if is_enforced && !not_enforced::is_built_in(&key, &value) => not_acted_on.push(key.clone()),
                 Known::Here if registry::not_acted_on(&key).is_some() => not_acted_on.push(key.clone()),
                 _ => {}
             }
@@ -142,7 +145,8 @@ impl NodeConfig {
         warnings.extend(rules::drop_wrong_address_limits(&mut values));
         warnings.extend(rules::drop_wrong_newer_values(&mut values));
         let mut config = NodeConfig::resolve(StaticValues::check(values)?)?;
-        let (outgoing, of_certificates) = security::resolve(&config.values, &mut config.listeners)?;
+        warnings.extend(config.stores.load(&config)?);
+        let (outgoing, of_certificates) = security::resolve(&config.stores.over(&config.values), &mut config.listeners)?;
         config.outgoing = outgoing;
         warnings.extend(of_certificates);
         warnings.extend(http_ports::resolve(&mut config)?);
@@ -211,12 +215,14 @@ impl NodeConfig {
         let metrics_listener = values
             .optional("metrics.listener")
             .map(|text| Endpoint::parse(text).ok_or_else(|| bad_value("metrics.listener", text, "HOST:PORT")));
+        let log_dirs = directories::resolve(&values)?;
         Ok(NodeConfig {
             node_id,
             roles,
             rack: values.optional("broker.rack").map(str::to_string),
             listeners,
-            log_dirs: directories::resolve(&values)?,
+            stores: Arc::new(dynamic_stores::DynamicStores::empty(&log_dirs[0])),
+            log_dirs,
             metrics_listener: metrics_listener.transpose()?,
             zookeeper: values.optional("zookeeper.connect").and_then(|servers| servers.parse().ok()),
             delegation_key: values.optional("delegation.token.secret.key").map(DelegationKey::new).map(Arc::new),

@@ -68,6 +68,9 @@ pub(crate) const TOKEN_KEYS_PAUSE: Duration = Duration::from_secs(10);
 /// Keys that did not come are asked for again after so long. The login that asks may wait for a provider that is silent.
 pub(crate) const TOKEN_KEYS_RETRY: Duration = Duration::from_secs(60);
 
+/// A key store or trust store that a request names. Those with all public authorities have a few hundred kilobytes.
+pub(crate) const STORE_FILE_BYTES_MAX: u64 = 16 << 20;
+
 /// Tokens of logins up to this size are in nobody's way; longer ones share the memory below.
 pub(crate) const SHORT_TOKEN_BYTES: usize = 8 << 10;
 pub(crate) const TOKEN_BYTES: usize = 64 << 20;

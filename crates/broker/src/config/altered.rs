@@ -1,5 +1,5 @@
-//! Settings of security that somebody wants to alter while the node runs. Listeners are protected as the file says, so none is stored: an
-//! alteration asks for what is in force, or is refused.
+//! Settings of security that somebody wants to alter while the node runs. But for [the stores of a listener](super::dynamic_stores), listeners are
+//! protected as the file says: an alteration asks for what is in force, or is refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub(crate) fn must_be_in_force(values: &StaticValues, name: &str, value: Option<
         None => String::new(),
     };
     let other_way = match names_file(name) && reason.is_empty() {
-        true => ", or replace the file that is named there: that is read again without a restart",
+        true => ", or set it for one listener, behind listener.name.NAME., or replace the file that is named there",
         false => "",
     };
     Err(format!(
@@ -113,7 +113,9 @@ fn is_in_force(values: &StaticValues, name: &str, key: &ConfigKey, value: &str) 
     let in_force = given.as_deref().or(key.default).unwrap_or_default();
     match key.name {
         // The content of a file decides what it is read as.
-        "ssl.keystore.type" | "ssl.truststore.type" => ["JKS", "PKCS12", "PEM"].iter().any(|kind| value.eq_ignore_ascii_case(kind)),
+        "ssl.keystore.type" | "ssl.truststore.type" => ["JKS", "PKCS12", "PEM", "JCEKS"]
+            .iter()
+            .any(|kind| value.eq_ignore_ascii_case(kind)),
         "ssl.client.auth" => value.eq_ignore_ascii_case(in_force),
         _ if key.kind.is_list() => super::list(value).eq(super::list(in_force)),
         _ => value == in_force,

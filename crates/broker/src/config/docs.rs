@@ -74,9 +74,10 @@ pub fn render_docs() -> String {
     page.push_str("\n## Known to Kafka, not acted on\n\n`dohle configs --describe` shows their values. ");
     page.push_str("Keys with a star can be altered while the broker runs, as in Kafka.\n\n");
     let star = |key: &ConfigKey| if key.is_read_only() || is_of_security(key.name) { "" } else { "*" };
-    let ignored: Vec<String> = KAFKA_KEYS.iter().map(|key| format!("`{}`{}", key.name, star(key))).collect();
+    let ignored = KAFKA_KEYS.iter().filter(|key| !super::known_keys::is_of_providers(key.name));
+    let ignored: Vec<String> = ignored.map(|key| format!("`{}`{}", key.name, star(key))).collect();
     page.push_str(&ignored.join(", "));
-    page.push_str(", and all other keys that begin with `listener.name.`, `config.providers.`, `rlmm.config.` or `rsm.config.`.\n");
+    page.push_str(", and all other keys that begin with `listener.name.`, `rlmm.config.` or `rsm.config.`.\n");
     page
 }
 

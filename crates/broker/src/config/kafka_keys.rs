@@ -306,8 +306,6 @@ pub(super) const KAFKA_KEYS: &[ConfigKey] = &[
     key("socket.listen.backlog.size", int_from(1), ReadOnly),
     key("socket.receive.buffer.bytes", ConfigKind::ANY_INT, ReadOnly),
     key("socket.send.buffer.bytes", ConfigKind::ANY_INT, ReadOnly),
-    key("ssl.allow.dn.changes", Boolean, ReadOnly),
-    key("ssl.allow.san.changes", Boolean, ReadOnly),
     key("ssl.engine.factory.class", Text, PerBroker),
     key("ssl.keymanager.algorithm", Text, PerBroker),
     key("ssl.provider", Text, PerBroker),

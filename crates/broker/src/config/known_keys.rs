@@ -28,14 +28,7 @@ const OF_EARLIER_VERSIONS: &[&str] = &[
 ];
 
 /// Kafka repeats most security keys per listener, and passes whole families through to plug-ins.
-const FAMILIES: &[&str] = &[
-    "config.providers.",
-    "listener.name.",
-    "password.encoder.",
-    "rlmm.config.",
-    "rsm.config.",
-    "zookeeper.",
-];
+const FAMILIES: &[&str] = &["listener.name.", "password.encoder.", "rlmm.config.", "rsm.config.", "zookeeper."];
 
 /// Names that were given up, whose value now belongs elsewhere.
 const REPLACED: &[(&str, &str)] = &[
@@ -92,7 +85,7 @@ impl fmt::Display for UnknownKey {
 pub(super) fn look_up(name: &str) -> Known {
     // What a client of the cluster takes, the proxy judges.
     let is_of_proxy = name.starts_with("rest.client.") || is_tls_of_proxy(name);
-    if broker_key(name).is_some() || is_of_listener(name) || is_of_proxy {
+    if broker_key(name).is_some() || is_of_listener(name) || is_of_proxy || is_of_providers(name) {
         return Known::Here;
     }
     let is_kafkas = kafka_key(name).is_some() || OF_EARLIER_VERSIONS.contains(&name) || super::not_enforced::is_named(name);
@@ -106,6 +99,11 @@ pub(super) fn look_up(name: &str) -> Known {
     let nearest = all.map(|known| (strsim::damerau_levenshtein(name, known), known)).min();
     let nearest = nearest.filter(|(distance, _)| *distance <= name.chars().count() / 3);
     Known::No(nearest.map(|(_, known)| Hint::Nearest(known)))
+}
+
+/// These are acted on while the file is read.
+pub(super) fn is_of_providers(name: &str) -> bool {
+    name == "config.providers" || name.starts_with("config.providers.")
 }
 
 /// Whether it is one of ours for a single listener.

@@ -105,6 +105,40 @@ const HARMLESS: &[(&str, &str)] = &[
     ("ssl.client.auth", "none"),
 ];
 
+/// Classes of Kafka's own, below `org.apache.kafka.common.security.`, that do what Dohle does.
+const BUILT_IN: &[(&str, &[&str])] = &[
+    ("principal.builder.class", &["authenticator.DefaultKafkaPrincipalBuilder"]),
+    (
+        "sasl.login.callback.handler.class",
+        &[
+            "oauthbearer.OAuthBearerLoginCallbackHandler",
+            "oauthbearer.secured.OAuthBearerLoginCallbackHandler",
+        ],
+    ),
+    (
+        "sasl.oauthbearer.jwt.validator.class",
+        &["oauthbearer.BrokerJwtValidator", "oauthbearer.DefaultJwtValidator"],
+    ),
+    (
+        "sasl.server.callback.handler.class",
+        &[
+            "oauthbearer.OAuthBearerValidatorCallbackHandler",
+            "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+            "plain.internals.PlainServerCallbackHandler",
+            "scram.internals.ScramServerCallbackHandler",
+        ],
+    ),
+    ("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory"]),
+];
+
+/// Whether the setting names a class whose work is done here.
+pub(super) fn is_built_in(key: &str, value: &str) -> bool {
+    let class = value.trim().strip_prefix("org.apache.kafka.common.security.").unwrap_or_default();
+    BUILT_IN
+        .iter()
+        .any(|(known, classes)| *known == without_listener(key) && classes.contains(&class))
+}
+
 fn restriction(key: &str) -> Option<&'static Restriction> {
     let key = without_listener(key);
     let is_named = |name: &&str| *name == key || (name.ends_with('.') && key.starts_with(*name));
@@ -133,6 +167,7 @@ pub(super) fn table() -> String {
 pub(super) fn consequence(key: &str, value: &str, file: &Values) -> Option<String> {
     let (bare, value) = (without_listener(key), value.trim());
     let is_harmless = value.is_empty()
+        || is_built_in(key, value)
         || HARMLESS
             .iter()
             .any(|(key, harmless)| *key == bare && harmless.eq_ignore_ascii_case(value));

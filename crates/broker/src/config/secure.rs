@@ -5,7 +5,7 @@
 //! off does no harm.
 
 mod hosts;
-mod kept;
+pub(super) mod kept;
 mod place;
 mod secrets;
 mod token;

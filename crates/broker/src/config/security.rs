@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use dohle_auth::Mechanism;
 use dohle_client::{Security, SecurityProtocol};
-use dohle_tls::{ClientTls, ServerTls, TlsSettings};
+use dohle_tls::{ClientTls, ServerTls, TlsError, TlsSettings};
 
 use super::logins::{self, LoginRules};
 use super::{ConfigError, Listener, Listeners, StaticValues};
@@ -38,8 +38,7 @@ impl ListenerSecurity {
     fn resolve(values: &StaticValues, listener: &Listener) -> Result<ListenerSecurity, ConfigError> {
         let mut security = ListenerSecurity::default();
         if listener.protocol.is_encrypted() {
-            let settings = TlsSettings::read(&mut |key| of_listener(values, &listener.name, listener.protocol, key));
-            let tls = settings.and_then(ServerTls::new).map_err(|error| wrong(&listener.name, &error))?;
+            let tls = server_tls(values, listener).map_err(|error| wrong(&listener.name, &error))?;
             security.tls = Some(Arc::new(tls));
         }
         if listener.protocol.has_login() {
@@ -65,13 +64,22 @@ impl ListenerSecurity {
     }
 }
 
+pub(super) fn server_tls(values: &StaticValues, listener: &Listener) -> Result<ServerTls, TlsError> {
+    ServerTls::new(TlsSettings::read(&mut |key| {
+        of_listener(values, &listener.name, listener.protocol, key)
+    })?)
+}
+
+/// For connections to the listener of this name on other nodes. Nodes of one authority need no list of whom they trust.
+pub(super) fn client_tls(values: &StaticValues, listener: &str) -> Result<ClientTls, TlsError> {
+    ClientTls::new(TlsSettings::read(&mut |key| setting(values, listener, key))?.trusting_own_chain())
+}
+
 /// What this node brings to a listener of the same name on another.
 fn outgoing(values: &StaticValues, listener: &str, protocol: SecurityProtocol, mechanism_key: &str) -> Result<Security, ConfigError> {
     let mut security = Security::default();
     if protocol.is_encrypted() {
-        let settings = TlsSettings::read(&mut |key| setting(values, listener, key));
-        // Nodes of one authority need no list of whom they trust.
-        let tls = settings.and_then(|settings| ClientTls::new(settings.trusting_own_chain()));
+        let tls = client_tls(values, listener);
         security.tls = Some(Arc::new(tls.map_err(|error| wrong(listener, &error))?));
     }
     if protocol.has_login() {

@@ -127,6 +127,18 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         None,
         "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL: brokers use the first listener with this protocol among themselves, if inter.broker.listener.name is not set.",
     ),
+    fixed(
+        "ssl.allow.dn.changes",
+        Text,
+        Some("false"),
+        "true: a key store that is set at run time may have a certificate with another subject.",
+    ),
+    fixed(
+        "ssl.allow.san.changes",
+        Text,
+        Some("false"),
+        "true: a key store that is set at run time may have a certificate with fewer alternative names.",
+    ),
     key(
         "ssl.cipher.suites",
         List,
@@ -185,7 +197,7 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         "ssl.keystore.type",
         Text,
         Some("JKS"),
-        "JKS, PKCS12 or PEM. The content of the file decides what it is read as.",
+        "JKS, JCEKS, PKCS12 or PEM. The content of the file decides what it is read as.",
     ),
     fixed(
         "ssl.principal.mapping.rules",

@@ -41,6 +41,14 @@ impl StaticValues {
         &self.0
     }
 
+    /// These with other values for settings of listeners, whose names are in lower case.
+    pub(super) fn with_listener_settings(&self, settings: &Values) -> StaticValues {
+        let mut values = self.0.clone();
+        values.retain(|name, _| !settings.contains_key(&name.to_lowercase()));
+        values.extend(settings.clone());
+        StaticValues(values)
+    }
+
     /// What was given, without spaces around it.
     pub(crate) fn explicit(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|value| value.trim())

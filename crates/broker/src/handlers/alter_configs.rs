@@ -6,7 +6,7 @@ use dohle_metadata::controller::Refusal;
 use dohle_protocol::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse};
 use dohle_protocol::{ApiKey, ErrorCode};
 
-use super::security_configs::{Change, Resource, Verdicts, is_of_security};
+use super::security_configs::{Change, Deleted, Resource, Verdicts, is_of_security};
 use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
@@ -16,7 +16,12 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, mut 
     for mut resource in std::mem::take(&mut request.resources) {
         let kind = resource.resource_type;
         let changes: Vec<Change> = resource.configs.iter().map(|it| (&*it.name, it.value.as_deref())).collect();
-        if verdicts.admit(&broker.config, kind, &resource.resource_name, &changes).await {
+        let named = (kind, resource.resource_name.clone());
+        if verdicts
+            .admit_stores(&broker.config, ctx, named, &changes, Deleted::AllOthers)
+            .await
+            && verdicts.admit(&broker.config, kind, &resource.resource_name, &changes).await
+        {
             resource.configs.retain(|it| !is_of_security(kind, &it.name));
             request.resources.push(resource);
         }
@@ -29,12 +34,17 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, mut 
             Err(refusal) => verdicts.refuse_rest(&refusal),
         }
     }
-    for result in response
-        .responses
-        .iter()
-        .filter(|result| !validate_only && result.error_code == ErrorCode::None.code())
-    {
+    for result in &mut response.responses {
+        if validate_only || result.error_code != ErrorCode::None.code() {
+            continue;
+        }
         verdicts.note_altered(result.resource_type, &result.resource_name);
+        if let Err(refusal) = verdicts
+            .commit_stores(&broker.config, ctx, (result.resource_type, &result.resource_name))
+            .await
+        {
+            (result.error_code, result.error_message) = (refusal.code.code(), Some(refusal.message));
+        }
     }
     response.responses.extend(verdicts.into_refused().into_iter().map(refused));
     broker

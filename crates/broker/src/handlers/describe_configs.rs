@@ -16,7 +16,7 @@ use dohle_protocol::messages::describe_configs::{
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use super::broker_loggers;
-use crate::config;
+use crate::config::{self, NodeConfig, dynamic_stores};
 use crate::handlers::asked_once;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
@@ -33,7 +33,13 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
         } else {
             let configs = describe(broker, &image, resource.resource_type, &resource.resource_name);
             let to_wire = |config| to_wire(config, request.include_synonyms, request.include_documentation);
-            configs.map(|configs| configs.into_iter().map(to_wire).collect())
+            let is_me = resource.resource_type == ConfigResource::BROKER && resource.resource_name.parse() == Ok(broker.config.node_id);
+            let stores = if is_me {
+                describe_stores(&broker.config, to_wire)
+            } else {
+                Vec::new()
+            };
+            configs.map(|configs| configs.into_iter().map(to_wire).chain(stores).collect())
         };
         let (configs, (error, message)) = match described {
             Ok(configs) => (configs, (ErrorCode::None, String::new())),
@@ -98,6 +104,28 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
         )),
         _ => Err((ErrorCode::InvalidRequest, format!("there is no resource type {kind}"))),
     }
+}
+
+/// The settings of key stores and trust stores that were altered for a listener of this node.
+fn describe_stores(
+    config: &NodeConfig,
+    to_wire: impl Fn(DescribedConfig) -> DescribeConfigsResourceResult,
+) -> Vec<DescribeConfigsResourceResult> {
+    let describe = |(name, value): (&String, &String)| {
+        let key = dynamic_stores::store_key(name)?;
+        let view = BrokerView {
+            broker: &[(key.name.to_owned(), value.clone())].into(),
+            cluster: &Default::default(),
+            file: config.values.as_map(),
+        };
+        let mut described = to_wire(describe_broker([key], view).pop()?);
+        described.name.clone_from(name);
+        if let Some(strongest) = described.synonyms.first_mut() {
+            strongest.name.clone_from(name);
+        }
+        Some(described)
+    };
+    config.stores.get().iter().filter_map(describe).collect()
 }
 
 /// Of what holds for all brokers only that is shown which was altered for all of them.

@@ -10,7 +10,7 @@ use dohle_protocol::messages::incremental_alter_configs::{
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use super::broker_loggers;
-use super::security_configs::{Change, Resource, Verdicts, is_of_security};
+use super::security_configs::{Change, Deleted, Resource, Verdicts, is_of_security};
 use crate::limits::CONTROLLER_TIMEOUT_UNSAID;
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
@@ -53,7 +53,14 @@ async fn alter(
         let changes: Vec<Change> = kept
             .map(|it| (&*it.name, it.value.as_deref().filter(|_| it.config_operation == SET)))
             .collect();
-        if verdicts.admit(&broker.config, kind, &resource.resource_name, &changes).await {
+        let deleted = resource.configs.iter().filter(|it| it.config_operation == DELETE);
+        let deleted: Vec<&str> = deleted.map(|it| &*it.name).collect();
+        let named = (kind, resource.resource_name.clone());
+        if verdicts
+            .admit_stores(&broker.config, ctx, named, &changes, Deleted::These(&deleted))
+            .await
+            && verdicts.admit(&broker.config, kind, &resource.resource_name, &changes).await
+        {
             // They are in force as the file has them, and no other value stays behind.
             for config in resource.configs.iter_mut().filter(|it| is_of_security(kind, &it.name)) {
                 (config.config_operation, config.value) = (DELETE, None);
@@ -69,12 +76,17 @@ async fn alter(
             Err(refusal) => verdicts.refuse_rest(&refusal),
         }
     }
-    for result in response
-        .responses
-        .iter()
-        .filter(|result| !validate_only && result.error_code == ErrorCode::None.code())
-    {
+    for result in &mut response.responses {
+        if validate_only || result.error_code != ErrorCode::None.code() {
+            continue;
+        }
         verdicts.note_altered(result.resource_type, &result.resource_name);
+        if let Err(refusal) = verdicts
+            .commit_stores(&broker.config, ctx, (result.resource_type, &result.resource_name))
+            .await
+        {
+            (result.error_code, result.error_message) = (refusal.code.code(), Some(refusal.message));
+        }
     }
     response.responses.extend(verdicts.into_refused().into_iter().map(refused));
     response

@@ -9,7 +9,10 @@ use dohle_metadata::controller::Refusal;
 use dohle_protocol::ErrorCode;
 use dohle_tls::ServerTls;
 
+use super::audit;
+use crate::config::dynamic_stores::{self, Rotation, StoreChanges};
 use crate::config::{NodeConfig, altered, not_enforced};
+use crate::request_context::RequestContext;
 
 /// A key that is not deleted, and its new value; `None` if the request does not tell the whole of it.
 pub(super) type Change<'a> = (&'a str, Option<&'a str>);
@@ -31,15 +34,95 @@ pub(super) struct Verdicts {
     warnings: BTreeMap<String, Vec<String>>,
     /// The listeners that have read their files again, and why one could not. Each does so once, however often it is named.
     renewed: Vec<(String, Option<Refusal>)>,
+    /// New stores of this node, which are applied if the controller accepts the rest of its resource.
+    rotation: Option<(Resource, Rotation)>,
+}
+
+/// What a request does to the keys of a resource that it does not set.
+#[derive(Clone, Copy)]
+pub(super) enum Deleted<'a> {
+    These(&'a [&'a str]),
+    AllOthers,
 }
 
 impl Verdicts {
+    /// Validates the changes of key stores and trust stores in one resource. False: the resource is refused.
+    pub(super) async fn admit_stores(
+        &mut self,
+        config: &Arc<NodeConfig>,
+        ctx: &RequestContext,
+        resource: Resource,
+        changes: &[Change<'_>],
+        deleted: Deleted<'_>,
+    ) -> bool {
+        if resource.0 != ConfigResource::BROKER {
+            return true;
+        }
+        let mut stores = StoreChanges {
+            via: ctx.connection.listener.name.clone(),
+            ..StoreChanges::default()
+        };
+        let set = changes.iter().filter(|(_, value)| value.is_some());
+        stores
+            .values
+            .extend(set.map(|(key, value)| ((*key).to_owned(), value.map(str::to_owned))));
+        match deleted {
+            Deleted::These(keys) => stores.values.extend(keys.iter().map(|key| ((*key).to_owned(), None))),
+            Deleted::AllOthers => stores.replaces_all = !config.stores.get().is_empty(),
+        }
+        stores.values.retain(|(key, _)| dynamic_stores::is_dynamic(config, key));
+        let prepared = match resource.1.parse::<i32>() {
+            Ok(id) if id != config.node_id && !stores.values.is_empty() => Err(must_ask_itself(config, &stores.values[0].0)),
+            Ok(id) if id != config.node_id || stores.values.is_empty() && !stores.replaces_all => return true,
+            Err(_) => return true,
+            Ok(_) if self.rotation.is_some() => {
+                self.rotation = None;
+                Err(Refusal::new(ErrorCode::InvalidRequest, "Each resource must appear at most once."))
+            }
+            Ok(_) => {
+                let (lock, config) = (Rotation::lock(config).await, Arc::clone(config));
+                blocking(move || Rotation::prepare(&config, &stores, lock).map_err(invalid)).await
+            }
+        };
+        match prepared {
+            Ok(rotation) => self.rotation = Some((resource, rotation)),
+            Err(refusal) => {
+                self.refused.push((resource, refusal));
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The controller has accepted this resource: applies its new stores, if it has any.
+    pub(super) async fn commit_stores(
+        &mut self,
+        config: &Arc<NodeConfig>,
+        ctx: &RequestContext,
+        resource: (i8, &str),
+    ) -> Result<(), Refusal> {
+        let Some((_, rotation)) = self.rotation.take_if(|((kind, name), _)| (*kind, name.as_str()) == resource) else {
+            return Ok(());
+        };
+        let config = Arc::clone(config);
+        let not_stored = |error| {
+            let message = format!("the key stores and trust stores stay as they were, and the other changes are made: {error}");
+            Refusal::new(ErrorCode::KafkaStorageError, message)
+        };
+        for listener in blocking(move || rotation.commit(&config).map_err(not_stored)).await? {
+            let act = format_args!("key store and trust store of the listener {listener} loaded");
+            audit::done(ctx, ErrorCode::None.code(), act);
+        }
+        Ok(())
+    }
+
     /// Whether the controller may be asked for these changes of one resource.
     pub(super) async fn admit(&mut self, config: &NodeConfig, resource_type: i8, name: &str, changes: &[Change<'_>]) -> bool {
         let resource = (resource_type, name.to_owned());
         if resource_type == ConfigResource::BROKER
             && let Err(refusal) = self.check_broker(config, name, changes).await
         {
+            self.rotation.take_if(|(prepared, _)| *prepared == resource);
             self.refused.push((resource, refusal));
             return false;
         }
@@ -82,15 +165,11 @@ impl Verdicts {
                 if not_enforced::is_named(key) {
                     warnings.extend(not_enforced::lines(&[(key, value.unwrap_or_default())], config.values.as_map()));
                 }
-            } else if name.parse() == Ok(config.node_id) {
+            } else if name.parse() != Ok(config.node_id) {
+                return Err(must_ask_itself(config, key));
+            } else if value.is_none() || !dynamic_stores::is_dynamic(config, key) {
                 altered::must_be_in_force(&config.values, key, value, &keys).map_err(invalid)?;
                 of_security.push(key);
-            } else {
-                return Err(invalid(format!(
-                    "{key} is a setting of one broker, which must be named and asked itself; this is node {}. For a new value, set it in \
-                     server.properties and restart the node.",
-                    config.node_id
-                )));
             }
         }
         for (listener, tls) in altered::to_renew(config, &of_security) {
@@ -113,6 +192,19 @@ async fn renew(listener: &str, tls: Arc<ServerTls>) -> Result<(), Refusal> {
         tracing::warn!("{message}");
         invalid(message)
     })
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Refusal> + Send + 'static) -> Result<T, Refusal> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?
+}
+
+fn must_ask_itself(config: &NodeConfig, key: &str) -> Refusal {
+    invalid(format!(
+        "{key} is a setting of one broker, which must be named and asked itself; this is node {}. Or set it in \
+         server.properties and restart the node.",
+        config.node_id
+    ))
 }
 
 fn invalid(message: String) -> Refusal {

@@ -25,11 +25,17 @@ impl Authority {
 
     /// Path of a file with a certificate for this name and the local host, and its key.
     pub(crate) fn sign(&self, name: &str) -> String {
+        self.sign_with(name, name, |_| {})
+    }
+
+    /// The same in `FILE.pem`, after `change` has edited the certificate.
+    pub(crate) fn sign_with(&self, name: &str, file: &str, change: impl FnOnce(&mut CertificateParams)) -> String {
         let mut params = CertificateParams::new(["localhost".to_owned(), "127.0.0.1".to_owned()]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
+        change(&mut params);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap().pem();
-        self.write(&format!("{name}.pem"), &(certificate + &key.serialize_pem()))
+        self.write(&format!("{file}.pem"), &(certificate + &key.serialize_pem()))
     }
 
     /// Path of the file with its own certificate.

@@ -5,6 +5,7 @@ mod configs;
 mod guarded;
 mod guarded_cluster;
 mod hidden;
+mod key_stores;
 mod metadata;
 mod needed_rights;
 mod node;

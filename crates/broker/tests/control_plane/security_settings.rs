@@ -16,7 +16,7 @@ use crate::node::{self, Client};
 const BROKER: i8 = 4;
 const APPEND: i8 = 2;
 
-async fn connect(broker: &Broker, settings: &[(&str, &str)]) -> Result<Admin, ClientError> {
+pub(crate) async fn connect(broker: &Broker, settings: &[(&str, &str)]) -> Result<Admin, ClientError> {
     let mut properties = Properties::default();
     properties.set("bootstrap.servers", node::address(broker).to_string());
     settings.iter().for_each(|(key, value)| properties.set(*key, *value));
@@ -24,7 +24,7 @@ async fn connect(broker: &Broker, settings: &[(&str, &str)]) -> Result<Admin, Cl
 }
 
 /// The subject of the certificate that the second listener shows.
-async fn shown(broker: &Broker) -> String {
+pub(crate) async fn shown(broker: &Broker) -> String {
     let witness = Arc::new(Witness::default());
     let tls = Arc::new(ClientTls::unverified(witness.clone()).unwrap());
     let address = broker.listeners()[1].1.to_string();
@@ -43,7 +43,7 @@ async fn start(dir: &std::path::Path, key_store: &str) -> (Broker, Admin) {
     (broker, admin)
 }
 
-async fn altered_keys(admin: &Admin) -> Vec<String> {
+pub(crate) async fn altered_keys(admin: &Admin) -> Vec<String> {
     let described = admin.describe_configs(&[Resource::Broker(1)], false).await.unwrap();
     let altered = described.into_iter().flatten().filter(|entry| entry.source == ConfigSource::Broker);
     altered.map(|entry| entry.name).collect()
@@ -91,7 +91,7 @@ async fn a_certificate_is_changed_as_in_kafka_by_naming_its_file_again() {
             "{error}"
         );
     };
-    is_refused(name(&other).await.unwrap_err(), "replace the file");
+    is_refused(name(&other).await.unwrap_err(), "ssl.allow.dn.changes");
     std::fs::write(&path, "no certificate").unwrap();
     is_refused(
         name(&path).await.unwrap_err(),
@@ -103,6 +103,7 @@ async fn a_certificate_is_changed_as_in_kafka_by_naming_its_file_again() {
     // What is shown now was read for the alteration.
     std::fs::remove_file(&path).unwrap();
     assert_eq!(shown(&broker).await, "CN=new");
+    assert_eq!(altered_keys(&admin).await, [""; 0]);
     broker.shutdown().await;
 }
 

@@ -8,27 +8,27 @@ use std::path::{Path, PathBuf};
 
 use crate::config::ConfigError;
 
-pub(super) struct Folder(PathBuf);
+pub(in crate::config) struct Folder(PathBuf);
 
 impl Folder {
     /// It is created with its first file.
-    pub(super) fn new(path: PathBuf) -> Folder {
+    pub(in crate::config) fn new(path: PathBuf) -> Folder {
         Folder(path)
     }
 
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(in crate::config) fn path(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(in crate::config) fn has(&self, name: &str) -> bool {
         self.path(name).exists()
     }
 
-    pub(super) fn unusable(&self, name: &str, reason: &dyn Display) -> ConfigError {
+    pub(in crate::config) fn unusable(&self, name: &str, reason: &dyn Display) -> ConfigError {
         ConfigError::Rule(format!("{}: {reason}", self.path(name).display()))
     }
 
-    pub(super) fn read(&self, name: &str) -> Result<Option<String>, ConfigError> {
+    pub(in crate::config) fn read(&self, name: &str) -> Result<Option<String>, ConfigError> {
         let path = self.path(name);
         match fs::read_to_string(&path) {
             Ok(text) => Ok(Some(text)),
@@ -38,7 +38,7 @@ impl Folder {
     }
 
     /// The whole file or nothing, also when the power fails. One that says this already stays as it is.
-    pub(super) fn write(&self, name: &str, text: &str) -> Result<(), ConfigError> {
+    pub(in crate::config) fn write(&self, name: &str, text: &str) -> Result<(), ConfigError> {
         if self.read(name)?.as_deref() == Some(text) {
             return Ok(());
         }

@@ -135,3 +135,22 @@ fn a_setting_is_altered_only_to_what_is_in_force() {
         assert!(!is_of_security(key), "{key}");
     }
 }
+
+#[test]
+fn kafkas_own_classes_and_config_providers_cause_no_warning() {
+    let builder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+    let validator = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+    let (config, warnings) = with(&[
+        ("principal.builder.class", builder),
+        ("sasl.server.callback.handler.class", validator),
+        ("config.providers", "env"),
+        (
+            "config.providers.env.class",
+            "org.apache.kafka.common.config.provider.EnvVarConfigProvider",
+        ),
+    ])
+    .unwrap();
+    assert_eq!((config.not_enforced, warnings), (vec![], vec![]));
+    let (config, _) = with(&[("sasl.server.callback.handler.class", builder)]).unwrap();
+    assert_eq!(config.not_enforced.len(), 1);
+}
