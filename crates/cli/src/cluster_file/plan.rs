@@ -105,25 +105,7 @@ impl Plan {
             let configs = topic.configs.iter();
             rows.extend(configs.map(|(key, given)| row!["create", "topic", name, key, none, given.value, none, given.value, none]));
         }
-        for altered in &self.altered {
-            let (topic, ConfigPreview { before, after, .. }) = (&altered.topic, &altered.preview);
-            let partitions = altered.partitions.iter();
-            rows.extend(partitions.map(|(from, to)| row!["alter", "topic", topic, "partitions", from, to, from, to, none]));
-            let deleted = altered.deleted_records();
-            rows.extend(altered.configs.iter().map(|Difference { config, from, to, .. }| {
-                row![
-                    "alter",
-                    "topic",
-                    topic,
-                    config,
-                    from,
-                    to,
-                    before.get(config),
-                    after.get(config),
-                    deleted
-                ]
-            }));
-        }
+        rows.extend(self.altered.iter().flat_map(Alteration::rows));
         for QuotaChange { entity, rates } in &self.quotas {
             let rates = rates.iter();
             rows.extend(rates.map(|(key, from, to)| row!["alter", "quota", entity.to_string(), key, from, to.value, from, to.value, none]));
@@ -189,6 +171,27 @@ impl Display for Plan {
 }
 
 impl Alteration {
+    fn rows(&self) -> Vec<[serde_json::Value; 9]> {
+        let (topic, ConfigPreview { before, after, .. }) = (&self.topic, &self.preview);
+        let (deleted, none) = (self.deleted_records(), None::<&str>);
+        let partitions = self.partitions.iter();
+        let partitions = partitions.map(|(from, to)| row!["alter", "topic", topic, "partitions", from, to, from, to, none]);
+        let configs = self.configs.iter().map(|Difference { config, from, to, .. }| {
+            row![
+                "alter",
+                "topic",
+                topic,
+                config,
+                from,
+                to,
+                before.get(config),
+                after.get(config),
+                deleted
+            ]
+        });
+        partitions.chain(configs).collect()
+    }
+
     fn deleted_records(&self) -> i64 {
         self.preview.deletion.as_ref().map_or(0, |deletion| deletion.records)
     }
