@@ -54,6 +54,8 @@ def test_names_that_clients_choose_are_escaped_on_a_terminal_only(server: list[s
     ]:
         shown = on_terminal(*command, *server)
         assert "[2J" in shown and "\x1b" not in shown and "\u009b" not in shown, (command, shown)
+    dohle("acls", "--add", "--allow-principal", "User:a\nforged", "--operation", "Read", "--group", "b\nforged", *server)
+    assert "\nforged" not in on_terminal("acls", "--list", *server)
     assert dohle("consumer-groups", "--list", *server).stdout == f"{NAME}\n"
 
 

@@ -131,6 +131,7 @@ impl fmt::Display for Resource {
             name,
             pattern_type,
         } = self;
+        let name = crate::terminal::cell(name);
         write!(
             f,
             "ResourcePattern(resourceType={resource_type}, name={name}, patternType={pattern_type})"
@@ -146,6 +147,7 @@ impl fmt::Display for Entry {
             operation,
             permission,
         } = self;
+        let (principal, host) = (crate::terminal::cell(principal), crate::terminal::cell(host));
         write!(
             f,
             "(principal={principal}, host={host}, operation={operation}, permissionType={permission})"
