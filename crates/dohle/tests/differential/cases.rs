@@ -3,7 +3,8 @@
 mod admin;
 mod data;
 mod groups;
-mod render;
+
+pub(crate) use admin::{create_topic, topic_id};
 
 use crate::peer::Peer;
 use dohle_protocol::ApiKey;

@@ -1,30 +1,70 @@
-//! The same requests to a real Apache Kafka 4.x node and to ours, in every version of each API that both serve; the
-//! decoded answers must be equal.
+//! Sends the same requests to a real Apache Kafka 4.x node and to ours, in every version that both serve, and compares the responses:
+//! first fixed cases, then sequences generated from seeds. Times, ids, addresses and throttling are masked.
 //!
-//! Times, ids, addresses and throttling are masked. Where we differ on purpose, `intended.txt` names the answer and the reason; a line
-//! there that no longer differs fails the test, so that the list can only shrink.
+//! Our node runs with every intended difference switched off. `intended.txt` names the responses that differ without a switch; a line
+//! there that no longer differs fails the test.
+//!
+//! `DOHLE_DIFFERENTIAL=cases,transactions` runs only those suites. `DOHLE_DIFFERENTIAL_SEEDS=7` or `=100..400` chooses the seeds.
 
 mod cases;
 #[path = "../harness/mod.rs"]
 mod harness;
 mod peer;
+mod render;
+mod sequences;
 
-use peer::{Kafka, Peer};
+use peer::{Kafka, Peer, Peers};
+use render::is_same;
 use std::collections::BTreeMap;
 
 const INTENDED: &str = include_str!("intended.txt");
+const FIXED_CASES: &str = "cases";
 
 #[test]
 fn answers_are_those_of_apache_kafka() {
+    let suites = selected_suites();
     let kafka = Kafka::start();
     let ours = peer::start_ours();
-    let served = peer::served_by_both(&mut Peer::open(kafka.port), &mut Peer::open(ours.port()));
+    let peers = Peers {
+        kafka: kafka.port,
+        dohle: ours.port(),
+        served: peer::served_by_both(&mut Peer::open(kafka.port), &mut Peer::open(ours.port())),
+    };
+    let mut differences = Vec::new();
+    if suites.contains(&FIXED_CASES) {
+        differences = compare_cases(&peers);
+    }
+    for suite in sequences::SUITES.iter().filter(|suite| suites.contains(&suite.name)) {
+        differences.extend(suite.compare(&peers));
+    }
+    assert!(
+        differences.is_empty(),
+        "{} differences:\n{}",
+        differences.len(),
+        differences.join("\n")
+    );
+}
+
+fn selected_suites() -> Vec<&'static str> {
+    let mut suites = vec![FIXED_CASES];
+    suites.extend(sequences::SUITES.iter().map(|suite| suite.name));
+    let Ok(selected) = std::env::var("DOHLE_DIFFERENTIAL") else {
+        return suites;
+    };
+    let find = |name| {
+        let suite = suites.iter().find(|suite| **suite == name);
+        *suite.unwrap_or_else(|| panic!("DOHLE_DIFFERENTIAL: `{name}` is none of {suites:?}"))
+    };
+    selected.split(',').map(find).collect()
+}
+
+fn compare_cases(peers: &Peers) -> Vec<String> {
     let mut intended = read_intended();
     let mut differences = Vec::new();
     let (mut requests, mut answers) = (0, 0);
-    for case in cases::all(&served) {
-        let expected = (case.run)(&mut Peer::open(kafka.port), case.version);
-        let answered = (case.run)(&mut Peer::open(ours.port()), case.version);
+    for case in cases::all(&peers.served) {
+        let expected = (case.run)(&mut Peer::open(peers.kafka), case.version);
+        let answered = (case.run)(&mut Peer::open(peers.dohle), case.version);
         requests += 1;
         answers += expected.lines().count();
         for (number, expected, answered) in differing_lines(&expected, &answered) {
@@ -36,17 +76,12 @@ fn answers_are_those_of_apache_kafka() {
         }
     }
     println!(
-        "{requests} cases, {answers} answers compared, {} intended differences",
+        "{requests} cases, {answers} responses compared, {} intended differences",
         intended.len()
     );
-    assert!(
-        differences.is_empty(),
-        "{} answers differ:\n{}",
-        differences.len(),
-        differences.join("\n")
-    );
-    let stale: Vec<_> = intended.iter().filter(|(_, used)| !**used).map(|(name, _)| *name).collect();
-    assert!(stale.is_empty(), "listed as intended, but no longer different: {stale:?}");
+    let stale = intended.iter().filter(|(_, used)| !**used);
+    differences.extend(stale.map(|(name, _)| format!("{name} is listed in intended.txt, but no longer differs")));
+    differences
 }
 
 /// Each line is one answer of a case; they are numbered from 1.
@@ -57,19 +92,6 @@ fn differing_lines<'a>(expected: &'a str, answered: &'a str) -> impl Iterator<It
     pairs
         .filter(|(_, (expected, answered))| !is_same(expected, answered))
         .map(|(index, (expected, answered))| (index + 1, expected, answered))
-}
-
-/// We say in words what is wrong where a real node leaves it at the code; nowhere the other way round.
-fn is_same(expected: &str, answered: &str) -> bool {
-    const FIELD: &str = "error_message: ";
-    let (expected, answered): (Vec<_>, Vec<_>) = (expected.split(FIELD).collect(), answered.split(FIELD).collect());
-    let is_explained = |expected: &str, answered: &str| {
-        let told = answered.strip_prefix("Some(\"_\")");
-        let untold = expected.strip_prefix("None").or(expected.strip_prefix("Some(\"\")"));
-        told.is_some() && told == untold
-    };
-    let mut pairs = expected.iter().zip(&answered);
-    expected.len() == answered.len() && pairs.all(|(expected, answered)| expected == answered || is_explained(expected, answered))
 }
 
 /// Answer ("case#number") to "was seen".

@@ -14,9 +14,17 @@ const SETTINGS: &[&str] = &[
     "offsets.topic.num.partitions=4",
     "group.min.session.timeout.ms=500",
     "group.max.size=4",
+    "transaction.state.log.num.partitions=4",
     // The records of the cases are years old. Kafka would begin to delete them after half a minute.
     "log.initial.task.delay.ms=3600000",
     "log.retention.check.interval.ms=3600000",
+];
+
+/// Kafka's defaults would make the sequences wait for timeouts and metadata changes.
+const KAFKA_SETTINGS: &[&str] = &[
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
+    "controller.quorum.append.linger.ms=0",
+    "group.coordinator.append.linger.ms=0",
 ];
 
 /// The script has the controller listen so many ports above the one for clients.
@@ -24,6 +32,13 @@ const CONTROLLER_PORT: u16 = 101;
 
 /// A connection to either node.
 pub(crate) type Peer = Connection;
+
+/// The ports of both nodes, and the versions that both serve by API key.
+pub(crate) struct Peers {
+    pub(crate) kafka: u16,
+    pub(crate) dohle: u16,
+    pub(crate) served: BTreeMap<i16, RangeInclusive<i16>>,
+}
 
 /// A real Kafka in a directory of its own.
 pub(crate) struct Kafka {
@@ -38,7 +53,7 @@ impl Kafka {
             port: free_ports(CONTROLLER_PORT + 1),
         };
         let port = kafka.port.to_string();
-        kafka.script(&[&["up", kafka.path(), "1", &port], SETTINGS].concat());
+        kafka.script(&[&["up", kafka.path(), "1", &port], SETTINGS, KAFKA_SETTINGS].concat());
         kafka
     }
 
@@ -66,7 +81,7 @@ impl Drop for Kafka {
 
 /// Our node, with the same settings and node id as the real one.
 pub(crate) fn start_ours() -> Node {
-    Node::start(&[&["node.id=1", "group.initial.rebalance.delay.ms=0"], SETTINGS].concat())
+    Node::start(&[&["node.id=1", "transaction.connection.fencing.enable=false"], SETTINGS].concat())
 }
 
 /// API key to the versions that both nodes advertise. Whatever the real node serves of an API that we serve, we must serve as well.

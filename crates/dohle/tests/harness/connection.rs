@@ -57,6 +57,14 @@ impl Connection {
         Some(response)
     }
 
+    /// Whether `receive` would return without waiting for the node.
+    pub(crate) fn has_response(&self) -> bool {
+        self.stream.set_nonblocking(true).expect("a connected stream");
+        let peeked = self.stream.peek(&mut [0]);
+        self.stream.set_nonblocking(false).expect("a connected stream");
+        !peeked.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+    }
+
     /// Sends a request whose answer is not waited for.
     pub(crate) fn send<R: Request>(&mut self, version: i16, request: &R) -> Option<()> {
         self.correlation_id += 1;

@@ -1,8 +1,8 @@
 //! Versions, metadata, topics, configurations, log directories, cluster and quorum.
 
 use super::Definition;
-use super::render::show;
 use crate::peer::Peer;
+use crate::render::show;
 use dohle_protocol::ApiKey;
 use dohle_protocol::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResource, AlterableConfig};
 use dohle_protocol::messages::api_versions::ApiVersionsRequest;
@@ -51,7 +51,7 @@ pub(super) const CASES: &[Definition] = &[
 ];
 
 /// Creates a topic; false if it was there already.
-pub(super) fn create_topic(peer: &mut Peer, name: &str, partitions: i32, configs: &[(&str, &str)]) -> bool {
+pub(crate) fn create_topic(peer: &mut Peer, name: &str, partitions: i32, configs: &[(&str, &str)]) -> bool {
     let configs = configs.iter().map(|(name, value)| CreatableTopicConfig {
         name: (*name).into(),
         value: Some((*value).into()),
@@ -99,7 +99,7 @@ pub(super) fn wait_until_served(peer: &mut Peer, name: &str, partitions: i32) {
     }
 }
 
-pub(super) fn topic_id(peer: &mut Peer, name: &str) -> Option<Uuid> {
+pub(crate) fn topic_id(peer: &mut Peer, name: &str) -> Option<Uuid> {
     let answer = peer.call(12, &metadata_of(&[name])).expect("an answer");
     let topic = &answer.topics[0];
     (topic.error_code == 0 && topic.partitions.iter().all(|partition| partition.error_code == 0)).then_some(topic.topic_id)

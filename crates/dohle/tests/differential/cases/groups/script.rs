@@ -1,8 +1,8 @@
 //! A conversation about one group over several connections, collected as text in which member ids have names.
 
 use super::super::admin::{create_topic, topic_id};
-use super::super::render::show;
 use crate::peer::Peer;
+use crate::render::{MemberIds, show};
 use bytes::Bytes;
 use dohle_protocol::consumer_protocol::ConsumerProtocolSubscription;
 use dohle_protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -19,7 +19,6 @@ use uuid::Uuid;
 /// With three partitions, in every case.
 pub(super) const TOPIC: &str = "group-topic";
 const UNKNOWN_TOPIC_ID: Uuid = Uuid::from_u128(77);
-const UUID_CHARS: usize = 36;
 /// Long enough that nobody's session ends by itself, short enough that a case that went wrong does not stay for long.
 const SESSION_TIMEOUT_MS: i32 = 20_000;
 /// For what is waited for: long enough that a slow node has answered everybody before.
@@ -32,7 +31,7 @@ pub(super) struct Script {
     version: i16,
     /// Nobody else's.
     pub(super) group: String,
-    ids: Vec<String>,
+    ids: MemberIds,
     answers: String,
 }
 
@@ -43,7 +42,7 @@ impl Script {
             key,
             version,
             group: format!("{name}-{version}"),
-            ids: Vec::new(),
+            ids: MemberIds::default(),
             answers: String::new(),
         };
         create_topic(&mut script.peer, TOPIC, 3, &[]);
@@ -107,20 +106,7 @@ impl Script {
 
     /// Replaces the random part of each member id by the number of ids that were seen before it.
     pub(super) fn name_ids(&mut self, text: &str) -> String {
-        let mut named = String::with_capacity(text.len());
-        let mut rest = text;
-        while let Some(position) = position_of_uuid(rest) {
-            let (before, after) = rest.split_at(position);
-            let (id, after) = after.split_at(UUID_CHARS);
-            let number = self.ids.iter().position(|seen| seen == id).unwrap_or_else(|| {
-                self.ids.push(id.to_owned());
-                self.ids.len() - 1
-            });
-            named += before;
-            named += &format!("<{number}>");
-            rest = after;
-        }
-        named + rest
+        self.ids.replace(text)
     }
 
     /// A member that has yet to join, with one protocol.
@@ -250,17 +236,6 @@ impl Script {
         }
         self.tell(&answer);
     }
-}
-
-fn position_of_uuid(text: &str) -> Option<usize> {
-    let is_uuid = |bytes: &[u8]| {
-        let mut places = bytes.iter().enumerate();
-        places.all(|(place, byte)| match place {
-            8 | 13 | 18 | 23 => *byte == b'-',
-            _ => byte.is_ascii_hexdigit(),
-        })
-    };
-    text.as_bytes().windows(UUID_CHARS).position(is_uuid)
 }
 
 /// Each with a subscription to `TOPIC` that has this user data.

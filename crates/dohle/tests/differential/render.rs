@@ -2,6 +2,8 @@
 
 use std::fmt::Debug;
 
+const UUID_CHARS: usize = 36;
+
 /// Fields whose values differ between two nodes that behave alike.
 const MASKED: &[&str] = &[
     "throttle_time_ms",
@@ -13,7 +15,9 @@ const MASKED: &[&str] = &[
     "total_bytes",
     "usable_bytes",
     "producer_id",
+    "v3_and_below_producer_id",
     "last_timestamp",
+    "transaction_start_time_ms",
     "log_append_time_ms",
     "session_id",
     "last_fetch_timestamp",
@@ -22,7 +26,7 @@ const MASKED: &[&str] = &[
 ];
 
 /// The answer as a line; of error messages only whether there is one.
-pub(super) fn show<T: Debug>(answer: &Option<T>) -> String {
+pub(crate) fn show<T: Debug>(answer: &Option<T>) -> String {
     let Some(answer) = answer else { return "closed\n".into() };
     let mut text = format!("{answer:?}");
     for field in MASKED {
@@ -74,4 +78,54 @@ fn end_of_quoted(text: &str) -> usize {
         }
     }
     text.len()
+}
+
+/// The member ids seen so far. Their random parts differ between two nodes; their order of appearance does not.
+#[derive(Default)]
+pub(crate) struct MemberIds {
+    seen: Vec<String>,
+}
+
+impl MemberIds {
+    /// Replaces each UUID in the text by its number.
+    pub(crate) fn replace(&mut self, text: &str) -> String {
+        let mut named = String::with_capacity(text.len());
+        let mut rest = text;
+        while let Some(position) = position_of_uuid(rest) {
+            let (before, after) = rest.split_at(position);
+            let (id, after) = after.split_at(UUID_CHARS);
+            let number = self.seen.iter().position(|seen| seen == id).unwrap_or_else(|| {
+                self.seen.push(id.to_owned());
+                self.seen.len() - 1
+            });
+            named += before;
+            named += &format!("<{number}>");
+            rest = after;
+        }
+        named + rest
+    }
+}
+
+fn position_of_uuid(text: &str) -> Option<usize> {
+    let is_uuid = |bytes: &[u8]| {
+        let mut places = bytes.iter().enumerate();
+        places.all(|(place, byte)| match place {
+            8 | 13 | 18 | 23 => *byte == b'-',
+            _ => byte.is_ascii_hexdigit(),
+        })
+    };
+    text.as_bytes().windows(UUID_CHARS).position(is_uuid)
+}
+
+/// We say in words what is wrong where a real node leaves it at the code; nowhere the other way round.
+pub(crate) fn is_same(expected: &str, answered: &str) -> bool {
+    const FIELD: &str = "error_message: ";
+    let (expected, answered): (Vec<_>, Vec<_>) = (expected.split(FIELD).collect(), answered.split(FIELD).collect());
+    let is_explained = |expected: &str, answered: &str| {
+        let told = answered.strip_prefix("Some(\"_\")");
+        let untold = expected.strip_prefix("None").or(expected.strip_prefix("Some(\"\")"));
+        told.is_some() && told == untold
+    };
+    let mut pairs = expected.iter().zip(&answered);
+    expected.len() == answered.len() && pairs.all(|(expected, answered)| expected == answered || is_explained(expected, answered))
 }
