@@ -1,5 +1,6 @@
 //! One group as it is now: its state, its members, and who is waited for. Who changes it is in the files of this folder.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -8,6 +9,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::consumer_protocol::ConsumerProtocolSubscription;
 use dohle_protocol::coordinator_records::{GroupMetadataValue, GroupRecord};
 use dohle_protocol::messages::join_group::{JoinGroupRequestProtocol, JoinGroupResponseMember};
+use dohle_protocol::placement::java_hash;
 use dohle_protocol::wire::Decoder;
 use dohle_protocol::{Message, coordinator_records};
 
@@ -86,6 +88,8 @@ pub(crate) struct Group {
     pub(crate) unsynced: BTreeSet<String>,
     /// Set in PreparingRebalance, if the group was empty before.
     pub(crate) initial_delay: Option<InitialDelay>,
+    /// The members' subscriptions when the generation began; `None` before the first generation of consumers.
+    generation_subscriptions: Option<Vec<Bytes>>,
     /// What its members cost in memory, as it was counted last.
     pub(crate) counted_bytes: usize,
 }
@@ -105,6 +109,7 @@ impl Group {
             pending: BTreeSet::new(),
             unsynced: BTreeSet::new(),
             initial_delay: None,
+            generation_subscriptions: None,
             counted_bytes: 0,
         }
     }
@@ -126,6 +131,7 @@ impl Group {
         if !group.members.is_empty() {
             group.state = GroupState::Stable;
         }
+        group.generation_subscriptions = group.subscriptions();
         group
     }
 
@@ -235,7 +241,8 @@ impl Group {
                 *votes.entry(choice).or_default() += 1;
             }
         }
-        votes.into_iter().max_by_key(|(_, count)| *count).map(|(name, _)| name.to_owned())
+        let winner = votes.into_iter().max_by_key(|(name, count)| (*count, Reverse(tie_rank(name))));
+        winner.map(|(name, _)| name.to_owned())
     }
 
     /// Sees to it that the leader is somebody who has joined; false if nobody has.
@@ -257,6 +264,7 @@ impl Group {
         }
         self.unsynced.clear();
         self.protocol = self.select_protocol();
+        self.generation_subscriptions = self.subscriptions();
         let state = if self.members.is_empty() {
             GroupState::Empty
         } else {
@@ -309,24 +317,39 @@ impl Group {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// Consumers whose subscriptions we cannot read may be subscribed to anything.
+    /// As in Kafka, a subscription counts from the next generation on. Consumers whose subscriptions we cannot read may be subscribed to
+    /// anything.
     pub(crate) fn may_be_subscribed(&self, topic: &str) -> bool {
-        self.subscribed_topics()
-            .map_or(self.is_of_consumers(), |topics| topics.contains(topic))
+        let topics = self.generation_subscriptions.as_deref().and_then(topics_of_all);
+        topics.map_or(self.is_of_consumers(), |topics| topics.contains(topic))
     }
 
     /// None if that is not known: the members are no consumers, have not chosen a protocol yet, or send what we cannot read.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
+        topics_of_all(&self.subscriptions()?)
+    }
+
+    fn subscriptions(&self) -> Option<Vec<Bytes>> {
         if !self.is_of_consumers() {
             return None;
         }
-        let mut topics = BTreeSet::new();
-        for member in self.members.values() {
-            let subscription = member.metadata(self.protocol.as_deref()?)?;
-            topics.extend(topics_of(subscription)?);
-        }
-        Some(topics)
+        let subscription = |member: &Member| member.metadata(self.protocol.as_deref()?).cloned();
+        self.members.values().map(subscription).collect()
     }
+}
+
+fn topics_of_all(subscriptions: &[Bytes]) -> Option<BTreeSet<String>> {
+    let mut topics = BTreeSet::new();
+    for subscription in subscriptions {
+        topics.extend(topics_of(subscription)?);
+    }
+    Some(topics)
+}
+
+/// Of protocols with equally many votes Kafka takes the first in a Java `HashMap` of 16 buckets.
+fn tie_rank(protocol: &str) -> u32 {
+    let hash = java_hash(protocol).cast_unsigned();
+    (hash ^ (hash >> 16)) % 16
 }
 
 /// Every version begins with the fields of version 0. What follows may be newer than we are, or garbage.

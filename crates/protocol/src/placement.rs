@@ -8,7 +8,7 @@ pub fn partition_of(id: &str, partitions: i32) -> i32 {
 }
 
 /// `String.hashCode` of Java.
-fn java_hash(text: &str) -> i32 {
+pub fn java_hash(text: &str) -> i32 {
     text.encode_utf16()
         .fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }

@@ -19,12 +19,14 @@ impl Turn<'_> {
             Ok(group) => group,
             Err(error) => return self.refuse_join(waiter, &request.member_id, error),
         };
-        match self.try_join(&mut group, caller, waiter, fresh_id, request) {
-            Ok(()) if !self.hard.groups.contains_key(&group.id) => {
-                // Its first record. From here on the group counts, and is found again after a crash.
-                let created = Group::new(&group.id, self.now_ms);
-                self.record(created.to_record());
-            }
+        let outcome = self.try_join(&mut group, caller, waiter, fresh_id, request);
+        // Kafka creates the group before it looks at the protocols.
+        if matches!(outcome, Ok(()) | Err(ErrorCode::InconsistentGroupProtocol)) && !self.hard.groups.contains_key(&group.id) {
+            // Its first record. From here on the group counts, and is found again after a crash.
+            let created = Group::new(&group.id, self.now_ms);
+            self.record(created.to_record());
+        }
+        match outcome {
             Ok(()) => {}
             Err(ErrorCode::GroupMaxSizeReached) => self.refuse_join(waiter, "", ErrorCode::GroupMaxSizeReached),
             Err(error) => self.refuse_join(waiter, &request.member_id, error),

@@ -174,7 +174,7 @@ fn protocols_that_do_not_fit_the_group_are_refused() {
     for request in [nothing, untyped] {
         assert_eq!(world.join_now(9, request).error_code, ErrorCode::InconsistentGroupProtocol.code());
     }
-    assert!(world.log.is_empty(), "a refused join leaves no group behind");
+    assert_eq!(world.state(), "Empty", "a refused join creates the group, as in Kafka");
     world.stable(1);
     let other_type = JoinGroupRequest {
         protocol_type: "connect".to_owned(),
@@ -209,6 +209,22 @@ fn the_protocol_is_one_that_all_support_and_most_prefer() {
     world.gather();
     for token in tokens {
         assert_eq!(world.joined(token).protocol_name.as_deref(), Some("sticky"));
+    }
+}
+
+#[test]
+fn a_tie_between_protocols_ends_as_in_kafka() {
+    let mut world = World::new();
+    let tokens = [["range", "roundrobin"], ["roundrobin", "range"]].map(|names| {
+        let request = JoinGroupRequest {
+            protocols: names.map(|name| protocol(name, &["t"])).to_vec(),
+            ..join("")
+        };
+        world.ask_join(3, request)
+    });
+    world.gather();
+    for token in tokens {
+        assert_eq!(world.joined(token).protocol_name.as_deref(), Some("range"));
     }
 }
 

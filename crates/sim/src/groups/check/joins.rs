@@ -351,6 +351,7 @@ impl Checker {
         live.generation = generation;
         live.leader = Some(of_leader.leader.clone());
         live.protocol = of_leader.protocol_name.clone();
+        live.note_generation_topics();
         live.is_completing = true;
         Ok(())
     }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dohle_protocol::coordinator_records::GroupMetadataValue;
 use dohle_protocol::messages::join_group::JoinGroupRequest;
 
+use crate::groups::assignment;
+
 /// A member whose first JoinGroup was not answered for so long may be dropped.
 pub(super) const NEW_MEMBER_MS: i64 = 5 * 60 * 1000;
 
@@ -37,6 +39,8 @@ pub(super) struct LiveGroup {
     pub(super) leader: Option<String>,
     pub(super) protocol: Option<String>,
     pub(super) members: BTreeMap<String, LiveMember>,
+    /// What the members subscribed to when the generation began.
+    pub(super) generation_topics: BTreeSet<String>,
     /// Ids that were handed out, and when they become invalid.
     pub(super) pending: BTreeMap<String, i64>,
     /// A generation has begun, and nothing has happened since that could end it before its assignment is there.
@@ -145,7 +149,14 @@ impl LiveGroup {
             };
             group.members.insert(member.member_id.clone(), live);
         }
+        group.note_generation_topics();
         group
+    }
+
+    pub(super) fn note_generation_topics(&mut self) {
+        let protocol = self.protocol.as_deref().unwrap_or_default();
+        let subscriptions = self.members.values().filter_map(|member| member.subscription(protocol));
+        self.generation_topics = subscriptions.filter_map(assignment::topics_of).flatten().collect();
     }
 
     pub(super) fn holder(&self, instance: &str) -> Option<(&String, &LiveMember)> {

@@ -170,7 +170,7 @@ impl Checker {
 
     /// A member that is subscribed to the topic, for sure.
     fn reader(&self, now_ms: i64, group: &str, topic: &str) -> Option<&str> {
-        let live = self.groups.get(group)?;
+        let live = self.groups.get(group).filter(|live| live.generation_topics.contains(topic))?;
         let protocol = live.protocol.as_deref()?;
         let mut members = live.members.iter();
         let found = members.find(|(id, member)| {
