@@ -14,7 +14,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let named = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let timeout = controller_client::timeout(request.timeout_ms);
     let outcome = broker.controller.change_for(ctx, request, timeout).await;
-    let response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
+    let mut response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
+    for result in &mut response.topics {
+        // With an error Kafka sends an empty list, not null.
+        result.configs.get_or_insert_default();
+    }
     broker
         .metrics
         .errors(ApiKey::CreateTopics, response.topics.iter().map(|result| result.error_code));

@@ -1,5 +1,7 @@
 //! DescribeConfigs: the keys of topics and brokers with their values, where those come from, and what stands behind them.
 
+mod canonical;
+
 use std::sync::Arc;
 
 use dohle_metadata::config::broker::BrokerView;
@@ -76,7 +78,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
 
 fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, Refusal> {
     let me = BrokerId(broker.config.node_id);
-    let stored = BrokerView::of(image, me, broker.config.values.as_map());
+    // Whichever of the two names the id was given by, or neither: tools read both.
+    let mut at_start = broker.config.values.as_map().clone();
+    at_start.extend(["node.id", "broker.id"].map(|key| (key.to_owned(), me.0.to_string())));
+    let stored = BrokerView::of(image, me, &at_start);
     let view = BrokerView {
         broker: &config::altered::without_security(stored.broker),
         ..stored
@@ -143,14 +148,17 @@ fn to_wire(config: DescribedConfig, include_synonyms: bool, include_documentatio
     let synonyms = config.synonyms.into_iter().filter(|_| include_synonyms);
     DescribeConfigsResourceResult {
         name: config.name.to_string(),
-        value: config.value,
+        value: config.value.map(|value| canonical::value(config.wire_type, value)),
         read_only: config.read_only,
         config_source: config.source.code(),
         is_sensitive: config.sensitive,
         synonyms: synonyms
             .map(|synonym| DescribeConfigsSynonym {
                 name: synonym.name.to_string(),
-                value: synonym.value,
+                value: synonym.value.map(|value| match synonym.source {
+                    ConfigSource::Topic => canonical::value(config.wire_type, value),
+                    _ => value,
+                }),
                 source: synonym.source.code(),
                 ..DescribeConfigsSynonym::default()
             })

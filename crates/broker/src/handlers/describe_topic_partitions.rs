@@ -26,13 +26,17 @@ pub(crate) async fn handle(
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = broker.quorum.image();
-    let asked: BTreeSet<String> = request.topics.into_iter().map(|topic| topic.name).collect_tree();
+    let asked: BTreeSet<String> = request.topics.iter().map(|topic| topic.name.clone()).collect_tree();
     if let Some(cursor) = &request.cursor
         && (cursor.partition_index < 0 || !asked.is_empty() && !asked.contains(&cursor.topic_name))
     {
-        let topics = asked.into_iter().map(|name| failed(name, ErrorCode::InvalidRequest)).collect();
+        let topics = request.topics.into_iter().map(|topic| DescribeTopicPartitionsResponseTopic {
+            error_code: ErrorCode::InvalidRequest.code(),
+            name: Some(topic.name),
+            ..DescribeTopicPartitionsResponseTopic::default()
+        });
         return DescribeTopicPartitionsResponse {
-            topics,
+            topics: topics.collect(),
             ..DescribeTopicPartitionsResponse::default()
         };
     }

@@ -10,6 +10,7 @@ use dohle_protocol::messages::list_offsets::{
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::elsewhere;
+use crate::handlers::asked_once;
 use crate::replica::cell::Cell;
 use crate::replica::partition_view::{Isolation, PartitionView};
 use crate::request_context::RequestContext;
@@ -75,7 +76,8 @@ impl Lookup {
             .map(|topic| {
                 let is_twice = |partition: &ListOffsetsPartition| twice.contains(&(topic.name.clone(), partition.partition_index));
                 let answer = |asked: &ListOffsetsPartition| self.partition(&topic.name, asked, is_twice(asked));
-                let partitions = topic.partitions.iter().map(answer).collect();
+                let once = asked_once::each(topic.partitions, |partition| partition.partition_index);
+                let partitions = once.map(|asked| answer(&asked)).collect();
                 ListOffsetsTopicResponse {
                     partitions,
                     name: topic.name,

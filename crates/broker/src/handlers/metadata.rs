@@ -62,7 +62,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     };
     if request.include_topic_authorized_operations {
         let operations = authorized_operations::of(ResourceType::Topic);
-        for topic in &mut topics {
+        for topic in topics.iter_mut().filter(|topic| topic.name.is_some()) {
             topic.topic_authorized_operations = operations;
         }
     }

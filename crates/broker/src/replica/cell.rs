@@ -469,7 +469,7 @@ impl Cell {
         if replica.write_failure.is_some() || replica.home.directory.is_offline() {
             return Err(ErrorCode::KafkaStorageError);
         }
-        if !replica.log.config().delete {
+        if replica.log.config().compact && !replica.log.config().delete {
             return Err(ErrorCode::PolicyViolation);
         }
         let offset = offset.unwrap_or(high_watermark);

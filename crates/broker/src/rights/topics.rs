@@ -114,6 +114,7 @@ impl Guarded for CreateTopicsRequest {
             name: topic.name,
             error_code: REFUSED.code(),
             error_message: Some(REFUSED.message().to_owned()),
+            configs: Some(Vec::new()),
             ..CreatableTopicResult::default()
         });
         let refused: Vec<CreatableTopicResult> = refused.collect();

@@ -160,8 +160,8 @@ impl Controller {
 
     /// All changes of one resource, or none of them.
     fn alter(&self, draft: &mut Draft, (kind, name): ResourceName, changes: &[Change], replace: bool) -> Result<(), Refusal> {
-        let resource = parse_resource(kind, name)?;
         check_changes(changes)?;
+        let resource = parse_resource(kind, name)?;
         let before = draft.image().configs().of(&resource).clone();
         let mut after = if replace { BTreeMap::new() } else { before.clone() };
         for change in changes {
@@ -225,7 +225,11 @@ impl Controller {
         after: &BTreeMap<String, String>,
     ) -> Result<(), Refusal> {
         match resource {
-            ConfigResource::Topic(_) => {
+            ConfigResource::Topic(name) if name.is_empty() => {
+                Err(Refusal::new(ErrorCode::InvalidRequest, "Default topic resources are not allowed."))
+            }
+            ConfigResource::Topic(name) => {
+                topic_name::validate(name).map_err(|error| Refusal::new(ErrorCode::InvalidTopicException, error.to_string()))?;
                 TopicConfig::validate(after).map_err(|error| Refusal::new(ErrorCode::InvalidConfig, error.to_string()))
             }
             ConfigResource::Broker(id) => {
@@ -277,11 +281,7 @@ fn parse_resource(kind: i8, name: &str) -> Result<ConfigResource, Refusal> {
     let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
     let unsupported = |what: &str| Err(Refusal::new(ErrorCode::UnsupportedVersion, format!("{what} cannot be altered.")));
     match kind {
-        ConfigResource::TOPIC if name.is_empty() => invalid("Default topic resources are not allowed."),
-        ConfigResource::TOPIC => match topic_name::validate(name) {
-            Ok(()) => Ok(ConfigResource::Topic(name.to_owned())),
-            Err(error) => Err(Refusal::new(ErrorCode::InvalidTopicException, error.to_string())),
-        },
+        ConfigResource::TOPIC => Ok(ConfigResource::Topic(name.to_owned())),
         ConfigResource::BROKER if name.is_empty() => Ok(ConfigResource::Broker(None)),
         ConfigResource::BROKER => match name.parse() {
             Ok(id) if id >= 0 => Ok(ConfigResource::Broker(Some(BrokerId(id)))),
@@ -329,7 +329,8 @@ fn check_existence(image: &ClusterImage, resource: &ConfigResource) -> Result<()
 /// Items are added once, and removed wherever they are.
 fn changed_list(current: &str, operation: i8, items: &str) -> String {
     let mut list = split_list(current);
-    let items = split_list(items);
+    // As in Kafka an empty text is one empty item, which most lists refuse.
+    let items: Vec<String> = items.split(',').map(|item| item.trim().to_owned()).collect();
     list.retain(|item| !item.is_empty() && (operation == APPEND || !items.contains(item)));
     if operation == APPEND {
         for item in items {

@@ -232,7 +232,12 @@ pub(super) fn delete_topics(draft: &mut Draft, request: DeleteTopicsRequest) -> 
     let mut named = BTreeSet::new();
     let mut response = DeleteTopicsResponse::default();
     for state in &states {
-        let Some(times) = occurrences.remove(&(state.name.as_deref(), key_of(state))) else {
+        // An entry with both name and id, or neither, gets a result each time.
+        let is_malformed = state.name.is_some() != key_of(state).is_zero();
+        let Some(times) = occurrences
+            .remove(&(state.name.as_deref(), key_of(state)))
+            .or(is_malformed.then_some(1))
+        else {
             continue;
         };
         let outcome = find_topic(draft.image(), state, times).and_then(|found| {

@@ -163,7 +163,8 @@ impl PartitionLog {
             Admission::Duplicate(known) => Ok(AppendInfo {
                 base_offset: known.first_offset(),
                 last_offset: known.last_offset,
-                log_append_time_ms: if stamps { known.timestamp } else { NO_TIMESTAMP },
+                // Also under CreateTime, where it is the batch's largest timestamp, as in Kafka.
+                log_append_time_ms: known.timestamp,
                 duplicate: true,
                 ..info
             }),
