@@ -18,6 +18,7 @@ const SETTINGS: &[&str] = &[
     // The records of the cases are years old. Kafka would begin to delete them after half a minute.
     "log.initial.task.delay.ms=3600000",
     "log.retention.check.interval.ms=3600000",
+    "log.cleaner.backoff.ms=3600000",
 ];
 
 /// Kafka's defaults would make the sequences wait for timeouts and metadata changes.

@@ -1,7 +1,8 @@
-//! An administrator who creates, grows, configures, trims and deletes a few topics, and often gets it wrong.
+//! An administrator who creates, grows, configures, trims and deletes a few topics, manages users, and often gets it wrong.
 
 mod configs;
 mod partitions;
+mod users;
 
 use super::run::{Run, Topic};
 use crate::cases::topic_id;
@@ -26,6 +27,10 @@ pub(super) const APIS: &[ApiKey] = &[
     ApiKey::ElectLeaders,
     ApiKey::AlterPartitionReassignments,
     ApiKey::ListPartitionReassignments,
+    ApiKey::AlterClientQuotas,
+    ApiKey::DescribeClientQuotas,
+    ApiKey::AlterUserScramCredentials,
+    ApiKey::DescribeUserScramCredentials,
 ];
 
 const STEPS: usize = 70;
@@ -38,13 +43,15 @@ pub(super) fn generate(run: &mut Run) {
     };
     run.create_topic("a", 2);
     for _ in 0..STEPS {
-        let step: fn(&mut Run) = match run.below(100) {
+        let step: fn(&mut Run) = match run.below(120) {
             0..14 => create_topics,
             14..18 => delete_topics,
             18..24 => create_partitions,
             24..29 => configs::alter,
             29..42 => configs::alter_incrementally,
             42..45 => partitions::reassign,
+            45..51 => users::alter_quotas,
+            51..56 => users::alter_credentials,
             _ => {
                 read_or_write(run);
                 continue;
@@ -57,7 +64,7 @@ pub(super) fn generate(run: &mut Run) {
 
 /// Steps that leave the metadata as they are.
 fn read_or_write(run: &mut Run) {
-    match run.below(55) {
+    match run.below(64) {
         0..11 => metadata(run),
         11..14 => describe_topic_partitions(run),
         14..24 => configs::describe(run),
@@ -65,7 +72,9 @@ fn read_or_write(run: &mut Run) {
         33..39 => partitions::delete_records(run),
         39..50 => partitions::list_offsets(run),
         50..53 => partitions::elect_leaders(run),
-        _ => partitions::list_reassignments(run),
+        53..55 => partitions::list_reassignments(run),
+        55..61 => users::describe_quotas(run),
+        _ => users::describe_credentials(run),
     }
 }
 

@@ -5,6 +5,7 @@
 
 use super::offsets::{self, Membership, PARTITIONS};
 use super::run::{Run, Topic};
+use super::transactions;
 use crate::peer::Peer;
 use bytes::Bytes;
 use dohle_protocol::consumer_protocol::ConsumerProtocolSubscription;
@@ -125,7 +126,11 @@ impl Sequence<'_, '_> {
             30..35 => self.invalid_sync(),
             35..45 => self.heartbeat(),
             45..56 => self.leave(),
-            56..72 => {
+            56..61 => {
+                let member = self.identity();
+                transactions::commit_as_member(self.run, &self.topics, member);
+            }
+            61..72 => {
                 let member = self.identity();
                 offsets::commit(self.run, &self.topics, member);
             }

@@ -7,6 +7,7 @@ use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteR
 use dohle_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
+use dohle_protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 
 /// Of every topic.
 pub(super) const PARTITIONS: i32 = 2;
@@ -43,7 +44,7 @@ pub(super) fn some_partitions(run: &mut Run, topics: &[Topic]) -> Vec<(Topic, Ve
     topics.into_iter().map(partitions).collect()
 }
 
-pub(super) fn some_metadata(run: &mut Run) -> Option<String> {
+fn some_metadata(run: &mut Run) -> Option<String> {
     let text = run.pick(&[None, Some(""), Some("text")]).map(str::to_owned);
     run.mostly(text, 2, &[Some("x".repeat(4097))])
 }
@@ -67,6 +68,41 @@ pub(super) fn commit(run: &mut Run, topics: &[Topic], member: Membership) {
             ..Default::default()
         };
         request.topics.push(OffsetCommitRequestTopic {
+            name: topic.name,
+            topic_id: topic.id,
+            partitions: indexes.into_iter().map(partition).collect(),
+            ..Default::default()
+        });
+    }
+    run.exchange(version, &request);
+}
+
+pub(super) fn commit_in_transaction(
+    run: &mut Run,
+    version: i16,
+    topics: &[Topic],
+    (producer_id, producer_epoch): (i64, i16),
+    member: Membership,
+) {
+    let mut request = TxnOffsetCommitRequest {
+        transactional_id: run.name.clone(),
+        group_id: run.name.clone(),
+        producer_id,
+        producer_epoch,
+        generation_id_or_member_epoch: member.generation,
+        member_id: member.member_id,
+        group_instance_id: member.instance_id,
+        ..Default::default()
+    };
+    for (topic, indexes) in some_partitions(run, topics) {
+        let partition = |partition_index| TxnOffsetCommitRequestPartition {
+            partition_index,
+            committed_offset: run.below(100) as i64,
+            committed_leader_epoch: run.pick(&[-1, 0]),
+            committed_metadata: some_metadata(run),
+            ..Default::default()
+        };
+        request.topics.push(TxnOffsetCommitRequestTopic {
             name: topic.name,
             topic_id: topic.id,
             partitions: indexes.into_iter().map(partition).collect(),

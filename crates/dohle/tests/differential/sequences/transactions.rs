@@ -16,7 +16,6 @@ use dohle_protocol::messages::api_versions::ApiVersionsRequest;
 use dohle_protocol::messages::end_txn::EndTxnRequest;
 use dohle_protocol::messages::init_producer_id::InitProducerIdRequest;
 use dohle_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use dohle_protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use dohle_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -80,6 +79,48 @@ pub(super) fn set_feature_level(peer: &mut Peer, level: i16) {
     assert_eq!(response.error_code, 0, "{response:?}");
     while current(peer) != level {
         std::thread::yield_now();
+    }
+}
+
+/// A whole transaction of the first protocol that commits offsets in the name of a group member.
+pub(super) fn commit_as_member(run: &mut Run, topics: &[Topic], member: Membership) {
+    run.find_coordinator(1);
+    let request = InitProducerIdRequest {
+        transactional_id: Some(run.name.clone()),
+        transaction_timeout_ms: LONG_TIMEOUT_MS,
+        ..Default::default()
+    };
+    let producer = run.call(4, &request).expect("a response");
+    let identity = (producer.producer_id, producer.producer_epoch);
+    add_offsets(run, identity);
+    let version = run.version_in(ApiKey::TxnOffsetCommit, 3..=4);
+    offsets::commit_in_transaction(run, version, topics, identity, member);
+    let request = end_request(run, identity);
+    run.exchange(4, &request);
+    run.wait_until("the transaction has ended", |run| {
+        reads::transaction(run).transaction_state.starts_with("Complete")
+    });
+}
+
+fn add_offsets(run: &mut Run, (producer_id, producer_epoch): (i64, i16)) {
+    let request = AddOffsetsToTxnRequest {
+        transactional_id: run.name.clone(),
+        producer_id,
+        producer_epoch,
+        group_id: run.name.clone(),
+        ..Default::default()
+    };
+    let version = run.version(ApiKey::AddOffsetsToTxn);
+    run.exchange(version, &request);
+}
+
+fn end_request(run: &mut Run, (producer_id, producer_epoch): (i64, i16)) -> EndTxnRequest {
+    EndTxnRequest {
+        transactional_id: run.name.clone(),
+        producer_id,
+        producer_epoch,
+        committed: run.percent(55),
+        ..Default::default()
     }
 }
 
@@ -325,65 +366,26 @@ impl Sequence<'_, '_> {
 
     fn add_offsets(&mut self) {
         let identity = self.identity();
-        self.add_offsets_as(identity);
-    }
-
-    fn add_offsets_as(&mut self, (producer_id, producer_epoch): (i64, i16)) {
-        let request = AddOffsetsToTxnRequest {
-            transactional_id: self.run.name.clone(),
-            producer_id,
-            producer_epoch,
-            group_id: self.run.name.clone(),
-            ..Default::default()
-        };
-        let version = self.run.version(ApiKey::AddOffsetsToTxn);
-        self.run.exchange(version, &request);
+        add_offsets(self.run, identity);
     }
 
     fn send_offsets(&mut self) {
         let identity = self.identity();
         if !self.is_second_protocol && self.run.percent(80) {
-            self.add_offsets_as(identity);
+            add_offsets(self.run, identity);
         }
         let version = self.version(ApiKey::TxnOffsetCommit, 5);
-        let mut request = TxnOffsetCommitRequest {
-            transactional_id: self.run.name.clone(),
-            group_id: self.run.name.clone(),
-            producer_id: identity.0,
-            producer_epoch: identity.1,
-            ..Default::default()
-        };
+        let mut member = Membership::NONE;
         if version >= 3 && self.run.percent(10) {
-            request.member_id = "unknown".into();
-            request.generation_id_or_member_epoch = self.run.pick(&[-1, 0, 1]);
+            member.member_id = "unknown".into();
+            member.generation = self.run.pick(&[-1, 0, 1]);
         }
-        for (topic, indexes) in offsets::some_partitions(self.run, &self.topics) {
-            let partition = |partition_index| TxnOffsetCommitRequestPartition {
-                partition_index,
-                committed_offset: self.run.below(100) as i64,
-                committed_leader_epoch: self.run.pick(&[-1, 0]),
-                committed_metadata: offsets::some_metadata(self.run),
-                ..Default::default()
-            };
-            request.topics.push(TxnOffsetCommitRequestTopic {
-                name: topic.name,
-                topic_id: topic.id,
-                partitions: indexes.into_iter().map(partition).collect(),
-                ..Default::default()
-            });
-        }
-        self.run.exchange(version, &request);
+        offsets::commit_in_transaction(self.run, version, &self.topics, identity, member);
     }
 
     fn end(&mut self) {
-        let (producer_id, producer_epoch) = self.identity();
-        let request = EndTxnRequest {
-            transactional_id: self.run.name.clone(),
-            producer_id,
-            producer_epoch,
-            committed: self.run.percent(55),
-            ..Default::default()
-        };
+        let identity = self.identity();
+        let request = end_request(self.run, identity);
         let version = self.version(ApiKey::EndTxn, 5);
         let response = self.run.exchange(version, &request);
         if let Some(response) = response.filter(|response| response.error_code == 0 && response.producer_id >= 0) {

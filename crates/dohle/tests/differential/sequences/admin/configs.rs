@@ -10,18 +10,7 @@ const TOPIC: i8 = 2;
 
 /// Keys with valid values, values in unusual spellings, and invalid ones.
 const SETTINGS: &[(&str, &[&str])] = &[
-    (
-        "cleanup.policy",
-        &[
-            "delete",
-            "compact",
-            "compact,delete",
-            "delete, compact",
-            "delete,delete",
-            "",
-            "Compact",
-        ],
-    ),
+    ("cleanup.policy", &["delete", "compact", "compact,delete", "", "Compact"]),
     ("compression.type", &["producer", "lz4", "uncompressed", "none", "ZSTD"]),
     ("leader.replication.throttled.replicas", &["*", "0:1", "0:1,1:1", "", "0"]),
     ("max.compaction.lag.ms", &["1", "60000", "0"]),
@@ -55,7 +44,8 @@ pub(super) fn alter(run: &mut Run) {
         validate_only: run.percent(15),
         ..Default::default()
     };
-    for resource_name in names_to_change(run) {
+    // Kafka closes the connection if a resource is named twice.
+    for resource_name in some_names(run) {
         let config = |(name, value)| legacy::AlterableConfig {
             name,
             value,

@@ -1,6 +1,7 @@
 //! Steps on single partitions: their records, leaders and replicas.
 
 use super::{TIMEOUT_MS, some_brokers, some_names};
+use crate::harness::EARLIEST;
 use crate::sequences::run::Run;
 use dohle_protocol::ApiKey;
 use dohle_protocol::builder::RecordBatchBuilder;
@@ -12,6 +13,7 @@ use dohle_protocol::messages::elect_leaders::{ElectLeadersRequest, TopicPartitio
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use dohle_protocol::messages::list_partition_reassignments::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics};
 
+const MAX_TIMESTAMP: i64 = -3;
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 
 fn some_partition(run: &mut Run) -> (String, i32) {
@@ -61,6 +63,10 @@ pub(super) fn list_offsets(run: &mut Run) {
         timestamp: run.mostly(time, 60, &[-1, -1, -2, -2, -3, -3, -4, -5, -6, -7]),
         ..Default::default()
     };
+    // Kafka may find the largest timestamp in a deleted record.
+    if partition.timestamp == MAX_TIMESTAMP && run.peer.list_offset(&name, partition_index, EARLIEST).offset > 0 {
+        return;
+    }
     let topic = ListOffsetsTopic {
         name,
         partitions: vec![partition; run.mostly(1, 5, &[2])],
