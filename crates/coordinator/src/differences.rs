@@ -14,6 +14,7 @@ pub enum Difference {
     EarlyAbort,
     EarlyAbortJava,
     LibrdkafkaAbort,
+    ScramBothMechanisms,
     StaleInit,
     StreamsLateCommit,
 }
@@ -76,6 +77,15 @@ pub const ROWS: &[Row] = &[
             CUT_OFF,
             "test_librdkafka_goes_on_after_an_abort_that_drops_a_batch_which_was_written",
         ),
+    },
+    Row {
+        difference: Difference::ScramBothMechanisms,
+        name: "scram-both-mechanisms",
+        is_default: true,
+        kafka: "AlterUserScramCredentials with two changes for one user gets DUPLICATE_RESOURCE.",
+        dohle: "One request may change the user's credentials for both SCRAM mechanisms.",
+        reason: "The configs tool sends both in one request, and a new password should replace the old one for both at once.",
+        test: ("tests/clients/test_rights.py", "test_passwords_come_and_go_by_kafkas_tool"),
     },
     Row {
         difference: Difference::StaleInit,

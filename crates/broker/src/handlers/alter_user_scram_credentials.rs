@@ -1,9 +1,10 @@
 //! AlterUserScramCredentials: users get passwords for SCRAM, or lose them; decided by the controller.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dohle_auth::scram::ScramCredential;
+use dohle_coordinator::differences::Difference;
 use dohle_lean::CollectTree;
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal, ScramChanges};
 use dohle_metadata::record::{RemoveScramCredentialRecord, ScramCredentialRecord};
@@ -23,8 +24,11 @@ use crate::state::BrokerState;
 pub(crate) async fn handle(
     broker: &Arc<BrokerState>,
     ctx: &RequestContext,
-    request: AlterUserScramCredentialsRequest,
+    mut request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
+    if !broker.settings.load().differences.has(Difference::ScramBothMechanisms) {
+        allow_one_change_per_user(&mut request);
+    }
     let deleted = request.deletions.iter().map(|deletion| deletion.name.clone());
     let named = deleted
         .chain(request.upsertions.iter().map(|upsertion| upsertion.name.clone()))
@@ -36,6 +40,16 @@ pub(crate) async fn handle(
         response.results.iter().map(|result| result.error_code),
     );
     response
+}
+
+/// Gives every change of a user the mechanism of the first, so that the controller refuses a second change as a duplicate.
+fn allow_one_change_per_user(request: &mut AlterUserScramCredentialsRequest) {
+    let deletions = request.deletions.iter_mut().map(|change| (&change.name, &mut change.mechanism));
+    let upsertions = request.upsertions.iter_mut().map(|change| (&change.name, &mut change.mechanism));
+    let mut first = BTreeMap::new();
+    for (user, mechanism) in deletions.chain(upsertions) {
+        *mechanism = *first.entry(user).or_insert(*mechanism);
+    }
 }
 
 impl ControllerApi for AlterUserScramCredentialsRequest {

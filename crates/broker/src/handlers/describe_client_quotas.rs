@@ -20,7 +20,7 @@ pub(crate) async fn handle(
 ) -> DescribeClientQuotasResponse {
     let mut response = DescribeClientQuotasResponse::default();
     match matching(broker.quorum.image().quotas(), &request) {
-        Ok(entries) => response.entries = Some(entries),
+        Ok(entries) => (response.entries, response.error_message) = (Some(entries), Some(String::new())),
         Err(refusal) => {
             broker.metrics.error(ApiKey::DescribeClientQuotas, refusal.code);
             (response.error_code, response.error_message) = (refusal.code.code(), Some(refusal.message));

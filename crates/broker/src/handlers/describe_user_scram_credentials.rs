@@ -45,6 +45,7 @@ pub(crate) async fn handle(
         .metrics
         .errors(ApiKey::DescribeUserScramCredentials, results.iter().map(|result| result.error_code));
     DescribeUserScramCredentialsResponse {
+        error_message: Some(String::new()),
         results,
         ..DescribeUserScramCredentialsResponse::default()
     }
@@ -58,6 +59,7 @@ fn described(user: String, credentials: &UserCredentials) -> DescribeUserScramCr
     });
     DescribeUserScramCredentialsResult {
         user,
+        error_message: Some(String::new()),
         credential_infos: infos.collect(),
         ..DescribeUserScramCredentialsResult::default()
     }

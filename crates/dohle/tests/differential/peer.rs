@@ -80,9 +80,9 @@ impl Drop for Kafka {
     }
 }
 
-/// Our node, with the same settings and node id as the real one.
+/// Our node, with the same settings and node id as the real one, and no intended difference.
 pub(crate) fn start_ours() -> Node {
-    Node::start(&[&["node.id=1", "transaction.connection.fencing.enable=false"], SETTINGS].concat())
+    Node::start(&[&["node.id=1", "kafka.differences.disable=all"], SETTINGS].concat())
 }
 
 /// API key to the versions that both nodes advertise. Whatever the real node serves of an API that we serve, we must serve as well.

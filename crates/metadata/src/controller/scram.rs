@@ -63,12 +63,12 @@ fn named(change: &MetadataRecord) -> (&str, i8) {
 fn check_all(image: &ClusterImage, changes: &[MetadataRecord]) -> Result<(), Refusal> {
     require_security(image, "passwords of users (SCRAM)")?;
     let mut mechanisms = BTreeSet::new();
-    if !changes.iter().all(|change| mechanisms.insert(named(change).1)) {
-        let message = "A user credential cannot be altered twice in the same request";
-        return Err(Refusal::new(ErrorCode::DuplicateResource, message));
-    }
     for change in changes {
         let (user, mechanism) = named(change);
+        if !mechanisms.insert(mechanism) {
+            let message = "A user credential cannot be altered twice in the same request";
+            return Err(Refusal::new(ErrorCode::DuplicateResource, message));
+        }
         check_user(user)?;
         let Some(mechanism) = ScramMechanism::from_code(mechanism) else {
             return Err(Refusal::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"));

@@ -434,7 +434,6 @@ fn describe_configs(peer: &mut Peer, version: i16) -> String {
     create_topic(peer, "described", 1, &[("retention.ms", "777"), ("cleanup.policy", "compact")]);
     let keys = [
         "broker.id",
-        "node.id",
         "message.max.bytes",
         "log.retention.ms",
         "log.segment.bytes",

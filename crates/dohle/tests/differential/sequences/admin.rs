@@ -159,6 +159,10 @@ fn create_topics(run: &mut Run) {
         for configs in response.topics.iter_mut().flat_map(|topic| &mut topic.configs) {
             configs.retain(|config| configs::is_compared(&config.name));
             configs.sort_by_key(|config| config.name.clone());
+            // Kafka repeats the spaces around a value.
+            for value in configs.iter_mut().flat_map(|config| &mut config.value) {
+                *value = value.trim().to_owned();
+            }
         }
     });
 }

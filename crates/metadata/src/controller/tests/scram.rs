@@ -79,7 +79,7 @@ fn a_wrong_change_of_a_user_changes_nothing_of_that_user() {
         (vec![], vec![set("a", 1, 4095)], UnacceptableCredential),
         (vec![], vec![set("a", 1, 16385)], UnacceptableCredential),
         (vec![], vec![set("a", 1, 4096), set("a", 1, 4096)], DuplicateResource),
-        (vec![delete("a", Sha256)], vec![set("a", 1, 4096)], DuplicateResource),
+        (vec![delete("a", Sha256)], vec![set("a", 1, 4096)], ResourceNotFound),
         (vec![], vec![set("a", 1, 4096), set("a", 3, 4096)], UnsupportedSaslMechanism),
         (vec![delete("a", Sha256)], vec![set("a", 2, 4096)], ResourceNotFound),
         (vec![], vec![without_salt], UnacceptableCredential),
