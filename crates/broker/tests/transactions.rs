@@ -287,8 +287,8 @@ async fn transactional_ids_are_listed_by_state_producer_age_and_pattern() {
     };
     assert_eq!(listed(&client.call(2, &by_producer).await), ["open"]);
     assert_eq!(
-        listed(&client.call(2, &with(|request| request.duration_filter = 3_600_000)).await).len(),
-        0
+        listed(&client.call(2, &with(|request| request.duration_filter = 3_600_000)).await),
+        ["idle"]
     );
     let by_pattern = |pattern: &str| ListTransactionsRequest {
         transactional_id_pattern: Some(pattern.to_owned()),

@@ -188,19 +188,9 @@ impl TransactionGate {
             self.forget(marker);
             return MarkerFate::Write;
         };
-        // With an epoch of its own, a marker that finds the same one here has come before. Without, it has if nothing is open; then it is
-        // written again only to say who the coordinator is.
-        let is_here = if marker.has_own_epoch {
-            marker.epoch <= known.epoch
-        } else {
-            marker.epoch < known.epoch
-                || !known.is_open && marker.epoch == known.epoch && marker.coordinator_epoch == known.coordinator_epoch
-        };
-        if is_here {
-            if !marker.has_own_epoch && marker.epoch == known.epoch {
-                // It may also be the end of a transaction that has written nothing here, and is still being asked about.
-                self.forget(marker);
-            }
+        // With an epoch of its own, a marker that finds the same one here has come before. Without, it may end a transaction that has written
+        // nothing here, so it is written as in Kafka.
+        if marker.epoch < known.epoch || marker.epoch == known.epoch && marker.has_own_epoch {
             return MarkerFate::Done;
         }
         self.forget(marker);

@@ -126,6 +126,7 @@ impl Produce<'_> {
                 patience_ms: patience_ms(request.timeout_ms),
                 verified: None,
                 connection: verification::fenced_connection(broker, ctx, request),
+                starts_at_zero: ctx.api_version >= verification::SECOND_PROTOCOL_FROM,
                 ends_transaction: false,
                 now_ms: clock::now_ms(),
                 now: ctx.begun,

@@ -145,6 +145,8 @@ pub(crate) struct ProduceContext {
     pub(crate) verified: Option<Verified>,
     /// Of a transactional request of v1, if delayed ones are recognized by their connection.
     pub(crate) connection: Option<u64>,
+    /// With transaction protocol v2 every epoch begins at sequence 0, also for a producer that the log does not know.
+    pub(crate) starts_at_zero: bool,
     /// Readers of committed records see what was written before, too.
     pub(crate) ends_transaction: bool,
     pub(crate) now_ms: i64,
@@ -164,6 +166,7 @@ impl ProduceContext {
             patience_ms: 0,
             verified: None,
             connection: None,
+            starts_at_zero: false,
             ends_transaction: false,
             now_ms,
             now: Instant::now(),

@@ -51,7 +51,8 @@ impl Turn<'_> {
         open_for_ms: Option<i64>,
     ) -> Vec<list_transactions::TransactionState> {
         let is_asked_for = |transaction: &Transaction| {
-            let is_old = |least_ms: i64| transaction.started_ms >= 0 && self.now_ms - transaction.started_ms > least_ms;
+            // As in Kafka, an id without a transaction passes any duration: its start time is -1.
+            let is_old = |least_ms: i64| self.now_ms - transaction.started_ms > least_ms;
             (states.is_empty() || states.iter().any(|state| state == transaction.status.name()))
                 && (producer_ids.is_empty() || producer_ids.contains(&transaction.identity.current.id.0))
                 && open_for_ms.is_none_or(is_old)

@@ -74,7 +74,7 @@ fn t2_nor_if_the_transaction_has_written_nothing() {
     let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), earlier) else {
         panic!("not asked")
     };
-    assert_eq!(gate.on_marker(&marker(5, 2, false), earlier), MarkerFate::Done);
+    assert_eq!(gate.on_marker(&marker(5, 2, false), earlier), MarkerFate::Write);
     assert_eq!(
         gate.on_answer(ticket, ProducerEpoch(5), ErrorCode::None, earlier),
         VerifiedFate::Refuse(ErrorCode::TransactionAbortable)
@@ -112,7 +112,7 @@ fn t6_a_marker_that_comes_twice_is_a_success() {
     let fenced = MarkerFate::Refuse(ErrorCode::TransactionCoordinatorFenced);
     // With the epoch of the records.
     assert_eq!(fate(marker(5, 2, false), true), MarkerFate::Write);
-    assert_eq!(fate(marker(5, 2, false), false), MarkerFate::Done);
+    assert_eq!(fate(marker(5, 2, false), false), MarkerFate::Write);
     assert_eq!(fate(marker(5, 3, false), false), MarkerFate::Write);
     assert_eq!(fate(marker(4, 2, false), true), MarkerFate::Done);
     // With an epoch of its own: who has it here is the next transaction.

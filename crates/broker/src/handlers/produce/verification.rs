@@ -18,7 +18,7 @@ use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
 /// From this version on clients of the second protocol do not name their partitions before they write to them.
-const SECOND_PROTOCOL_FROM: i16 = 12;
+pub(super) const SECOND_PROTOCOL_FROM: i16 = 12;
 /// From this version on clients know TRANSACTION_ABORTABLE.
 const ABORTABLE_FROM: i16 = 11;
 

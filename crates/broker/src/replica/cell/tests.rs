@@ -74,6 +74,7 @@ fn append(cell: &Arc<Cell>, now: Instant) -> Result<Offset, ProduceError> {
         patience_ms: 0,
         verified: None,
         connection: None,
+        starts_at_zero: false,
         ends_transaction: false,
         now_ms: 1,
         now,

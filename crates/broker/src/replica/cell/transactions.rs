@@ -8,7 +8,7 @@ use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use dohle_replication::{Acks, BatchFate, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
-use dohle_storage::producer_state::{Admission, OpenTxn, ProducerState};
+use dohle_storage::producer_state::{Admission, OpenTxn, ProducerError, ProducerState};
 use dohle_storage::{AppendInfo, AppendOrigin};
 use tokio::time::Instant;
 
@@ -158,8 +158,7 @@ impl Cell {
         Ok(written)
     }
 
-    /// Lets a client's batch pass if [`Cell::enter`] does. What will not be written passes, too:
-    /// [`PartitionLog::append_as_leader`](dohle_storage::PartitionLog::append_as_leader) says why.
+    /// Lets a client's batch pass if [`Cell::enter`] does. As in Kafka, that comes before its sequence number is checked.
     pub(super) fn admit(
         self: &Arc<Cell>,
         replica: &mut Replica,
@@ -167,17 +166,25 @@ impl Cell {
         records: &mut Bytes,
         context: &ProduceContext,
     ) -> Result<(), ProduceError> {
+        if !batch.has_producer_id() {
+            return Ok(());
+        }
+        let producer = (batch.producer_id, batch.producer_epoch);
+        self.enter(replica, producer, context.verified, records)?;
+        let producers = replica.log.producers();
+        if context.starts_at_zero && batch.base_sequence != 0 && in_log(producers, batch.producer_id).is_none() {
+            let error = ProducerError::OutOfOrder {
+                producer_id: batch.producer_id,
+                expected: 0,
+                received: batch.base_sequence,
+            };
+            return Err(ProduceError::Log(error.into()));
+        }
         // It may have come a second time while the coordinator was asked.
-        let is_new = matches!(
-            replica.log.producers().check(batch, None, AppendOrigin::Client),
-            Ok(Admission::Append)
-        );
-        if is_new && batch.has_producer_id() {
-            let producer = (batch.producer_id, batch.producer_epoch);
-            self.enter(replica, producer, context.verified, records)?;
-            if let Some(connection) = context.connection {
-                replica.gate.accept_batch(producer, connection)?;
-            }
+        if let Some(connection) = context.connection
+            && matches!(producers.check(batch, None, AppendOrigin::Client), Ok(Admission::Append))
+        {
+            replica.gate.accept_batch(producer, connection)?;
         }
         Ok(())
     }

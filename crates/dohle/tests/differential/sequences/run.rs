@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
@@ -25,6 +26,9 @@ const TRANSIENT: [ErrorCode; 4] = [
     ErrorCode::NotCoordinator,
     ErrorCode::ConcurrentTransactions,
 ];
+
+/// Kafka batches the partition verifications of concurrent requests, and picks their error codes by the version of the first.
+static VERIFICATION: Mutex<()> = Mutex::new(());
 
 /// A request and its response, both masked.
 pub(super) struct Step {
@@ -60,6 +64,7 @@ impl Topic {
 
 pub(super) struct Run<'a> {
     peers: &'a Peers,
+    is_kafka: bool,
     random: Xoshiro256PlusPlus,
     member_ids: MemberIds,
     /// Unique to this sequence: the prefix of its topics, groups and transactional ids.
@@ -73,6 +78,7 @@ impl<'a> Run<'a> {
     pub(super) fn new(peers: &'a Peers, port: u16, name: &str, seed: u64, attempt: u32) -> Run<'a> {
         Run {
             peers,
+            is_kafka: port == peers.kafka,
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             member_ids: MemberIds::default(),
             name: name.to_owned(),
@@ -131,7 +137,10 @@ impl<'a> Run<'a> {
     pub(super) fn call<R: Request<Response: Debug>>(&mut self, version: i16, request: &R) -> Option<R::Response> {
         let began = Instant::now();
         loop {
+            let is_verified = self.is_kafka && matches!(R::KEY, ApiKey::Produce | ApiKey::TxnOffsetCommit);
+            let turn = is_verified.then(|| VERIFICATION.lock());
             let response = self.peer.call(version, request);
+            drop(turn);
             if response.is_none() {
                 self.reconnect();
             }

@@ -2,6 +2,7 @@
 //!
 //! After each step the sequence waits until the markers are written. A transaction with a short timeout is left to expire.
 
+mod numbering;
 mod reads;
 
 use super::offsets::{self, Membership, PARTITIONS};
@@ -17,8 +18,8 @@ use dohle_protocol::messages::end_txn::EndTxnRequest;
 use dohle_protocol::messages::init_producer_id::InitProducerIdRequest;
 use dohle_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use dohle_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
-use std::collections::BTreeMap;
-use std::time::Instant;
+use numbering::Numbering;
+use std::time::{Instant, UNIX_EPOCH};
 
 pub(super) const APIS: &[ApiKey] = &[
     ApiKey::InitProducerId,
@@ -38,15 +39,14 @@ const STEPS: usize = 40;
 const LONG_TIMEOUT_MS: i32 = 600_000;
 const SHORT_TIMEOUT_MS: i32 = 700;
 const UNKNOWN_PRODUCER_ID: i64 = 1 << 40;
-const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 
 pub(super) fn in_either_protocol(run: &mut Run) {
     let share = run.pick(&[0, 0, 100, 100, 50]);
-    generate(run, share);
+    generate(run, share, false);
 }
 
 pub(super) fn in_first_protocol(run: &mut Run) {
-    generate(run, 0);
+    generate(run, 0, true);
 }
 
 /// Finalizes `transaction.version`, and waits until the broker has applied it.
@@ -136,15 +136,16 @@ struct Sequence<'a, 'b> {
     /// The share of steps, in percent, that use the second protocol (KIP-890).
     second_protocol_share: usize,
     is_second_protocol: bool,
+    /// Of the feature `transaction.version`.
+    is_level_1: bool,
     /// All but the last have been replaced.
     producers: Vec<Producer>,
     /// Of the producer that takes the current step.
     current: usize,
-    /// The next sequence number by epoch and partition.
-    sequences: BTreeMap<(i16, i32), i32>,
+    partitions: [Numbering; PARTITIONS as usize],
 }
 
-fn generate(run: &mut Run, second_protocol_share: usize) {
+fn generate(run: &mut Run, second_protocol_share: usize, is_level_1: bool) {
     let topics = [run.create_topic("t", PARTITIONS)];
     run.find_group_coordinator();
     run.find_coordinator(1);
@@ -159,9 +160,10 @@ fn generate(run: &mut Run, second_protocol_share: usize) {
         topics,
         second_protocol_share,
         is_second_protocol: false,
+        is_level_1,
         producers: vec![uninitialized],
         current: 0,
-        sequences: BTreeMap::new(),
+        partitions: Default::default(),
     };
     if sequence.run.percent(20) {
         sequence.step();
@@ -217,6 +219,9 @@ impl Sequence<'_, '_> {
             let state = reads::transaction(run).transaction_state;
             !(state.starts_with("Prepare") || is_short && state == "Ongoing")
         });
+        if reads::transaction(self.run).transaction_state != "Ongoing" {
+            self.partitions.iter_mut().for_each(Numbering::on_ended);
+        }
         reads::describe_transaction(self.run);
     }
 
@@ -262,6 +267,10 @@ impl Sequence<'_, '_> {
     }
 
     fn bump_epoch(&mut self) {
+        // After an abort by the coordinator, Dohle responds at every level as Kafka does at level 2.
+        if self.is_level_1 && matches!(&*reads::transaction(self.run).transaction_state, "Ongoing" | "CompleteAbort") {
+            return;
+        }
         let version = self.run.version_in(ApiKey::InitProducerId, 3..=i16::MAX);
         let (id, epoch) = self.identity();
         let identity = self.run.mostly((id, epoch), 4, &[(-1, epoch), (id, -1)]);
@@ -328,14 +337,17 @@ impl Sequence<'_, '_> {
 
     fn produce(&mut self, (id, epoch): (i64, i16), index: i32) {
         let version = self.version(ApiKey::Produce, 12);
-        let next = self.sequences.get(&(epoch, index)).copied().unwrap_or(0);
-        let sequence = self.run.mostly(next, 12, &[(next - 1).max(0), next + 1, 0]);
+        let Some(sequence) = self.partitions[index as usize].choose(self.run, epoch) else {
+            return;
+        };
         let is_transactional = self.run.percent(96);
         let mut batch = RecordBatchBuilder::new().producer(ProducerId(id), ProducerEpoch(epoch), sequence);
         if is_transactional {
             batch = batch.transactional();
         }
-        batch.append(TIMESTAMP_MS, None, Some(b"value"), &[]);
+        // With an old timestamp the marker would begin a new segment, and Kafka fetches from one segment at a time.
+        let now_ms = UNIX_EPOCH.elapsed().expect("a clock that is set").as_millis() as i64;
+        batch.append(now_ms, None, Some(b"value"), &[]);
         let partition = PartitionProduceData {
             index,
             records: Some(batch.build()),
@@ -359,8 +371,10 @@ impl Sequence<'_, '_> {
         let summary =
             format!("partition {index}, known id {is_known}, epoch {epoch}, sequence {sequence}, transactional {is_transactional}");
         self.run.note(ApiKey::Produce, version, &summary, &response);
-        if response.is_some_and(|response| response.responses[0].partition_responses[0].error_code == 0) {
-            self.sequences.insert((epoch, index), next.max(sequence + 1));
+        let is_accepted = response.is_some_and(|response| response.responses[0].partition_responses[0].error_code == 0);
+        // The unknown producer has no effect on the known one.
+        if is_known {
+            self.partitions[index as usize].on_response(epoch, sequence, is_transactional, is_accepted);
         }
     }
 

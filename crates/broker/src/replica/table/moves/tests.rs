@@ -91,6 +91,7 @@ fn append(cell: &Arc<Cell>, count: usize) {
             patience_ms: 0,
             verified: None,
             connection: None,
+            starts_at_zero: false,
             ends_transaction: false,
             now_ms: clock::now_ms(),
             now: Instant::now(),
