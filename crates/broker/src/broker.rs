@@ -144,7 +144,7 @@ impl Broker {
         let peers = NodeLinks::new(config.node_id, config.outgoing.to_controllers.clone());
         let mut is_said = false;
         let quorum = loop {
-            match start_quorum(&config, voting.clone(), cluster_id.clone(), &peers, &metadata_disk).await {
+            match start_quorum(&config, &voting, cluster_id.clone(), &peers, &metadata_disk).await {
                 // A process that is started anew would find no more room.
                 Err(StartError::Quorum(dohle_quorum::StartError::Disk { path, source })) if metadata_disk.report(&source) => {
                     if !std::mem::replace(&mut is_said, true) {
@@ -421,7 +421,7 @@ fn bind(listeners: &[Listener]) -> Result<Vec<BoundListener>, ListenError> {
 
 async fn start_quorum(
     config: &NodeConfig,
-    voting: Voting,
+    voting: &Voting,
     cluster_id: Option<String>,
     peers: &NodeLinks,
     disk: &Arc<dyn Disk>,
@@ -431,13 +431,14 @@ async fn start_quorum(
         role: voting.role,
         cluster_id,
         dir: config.log_dirs[0].join(METADATA_LOG_DIR),
-        voters: voting.voters,
-        bootstrap: voting.bootstrap,
+        voters: voting.voters.clone(),
+        bootstrap: voting.bootstrap.clone(),
         peers: Arc::new(peers.clone()),
         controller: controller(config, &**disk)?,
     };
     let quorum = Quorum::start(quorum, Arc::clone(disk)).await?;
     keep_metadata_private(config, quorum.watch());
+    voting.warn_if_separate(config, &quorum);
     Ok(quorum)
 }
 

@@ -1,11 +1,10 @@
 //! Who votes on the metadata, as far as this node is told when the quorum is formed, and who of them is missing when nothing can be decided.
 
 use std::fmt::Write;
-use std::net::UdpSocket;
 
 use dohle_lean::CollectTree;
 use dohle_quorum::{Quorum, Role};
-use dohle_storage::{Disk, initial_controllers};
+use dohle_storage::{Disk, METADATA_LOG_DIR, initial_controllers};
 
 use crate::cluster::controller_client::ControllerClient;
 use crate::config::{Endpoint, Listener, NodeConfig, Voters, parse_voters};
@@ -34,18 +33,34 @@ impl Voting {
             let role = Role::Observer;
             return Ok(Voting { role, voters, bootstrap });
         }
-        let told = if voters.is_empty() {
-            formatted(config, disk)?
-        } else {
-            Some(voters)
+        let told = match voters.is_empty() {
+            false => Some(voters),
+            true if config.quorum.has_join_token => None,
+            true => formatted(config, disk)?,
         };
         let voters = match told {
             Some(voters) => voters,
-            None if is_told_of_others(config) => Voters::new(),
+            None if is_told_of_others(config) => {
+                check_can_join(config, disk)?;
+                Voters::new()
+            }
             None => Voters::from([(config.quorum_id(), own_address(config, controllers))]),
         };
         let role = Role::Voter;
         Ok(Voting { role, voters, bootstrap })
+    }
+
+    /// Warns if this node is configured to join other controllers, but its metadata log makes it a cluster of its own.
+    pub(crate) fn warn_if_separate(&self, config: &NodeConfig, quorum: &Quorum) {
+        let is_joining = self.role == Role::Voter && self.voters.is_empty();
+        if is_joining && known(quorum).into_keys().eq([config.quorum_id()]) {
+            tracing::warn!(
+                "this node is the only controller of the cluster in {}, and does not join {}. To join that cluster, start with an empty \
+                 data directory",
+                config.log_dirs[0].display(),
+                self.bootstrap.join(", ")
+            );
+        }
     }
 
     /// Nobody else votes.
@@ -80,27 +95,35 @@ fn formatted(config: &NodeConfig, disk: &dyn Disk) -> Result<Option<Voters>, Vot
     Ok(Some(voters))
 }
 
-/// Whether the servers to ask are others than this node.
+/// Whether the bootstrap servers name any other node than this one. Such a node never forms a quorum by itself.
 fn is_told_of_others(config: &NodeConfig) -> bool {
-    let controllers = &config.listeners.controllers;
     match config.quorum.bootstrap.as_slice() {
         [] => false,
-        [only] => {
-            let is_own_port = |listener: &Listener| {
-                let advertised = listener.advertised.as_ref();
-                listener.bind.port == only.port || advertised.is_some_and(|endpoint| endpoint.port == only.port)
-            };
-            let is_this_node = controllers.iter().any(is_own_port) && is_of_this_machine(only);
-            !controllers.is_empty() && !is_this_node
-        }
+        [only] if !config.quorum.has_join_token => !config.listeners.controllers.iter().any(|listener| is_own(listener, only)),
         _ => true,
     }
 }
 
-/// Only an address of this machine can be bound.
-fn is_of_this_machine(endpoint: &Endpoint) -> bool {
-    let addresses = endpoint.socket_addresses().unwrap_or_default();
-    addresses.iter().any(|address| UdpSocket::bind((address.ip(), 0)).is_ok())
+/// Whether `server` is this listener: at its bound address, or at a port of this machine that it advertises in place of the bound one.
+fn is_own(listener: &Listener, server: &Endpoint) -> bool {
+    let forwarded = listener
+        .advertised
+        .as_ref()
+        .filter(|advertised| advertised.port != listener.bind.port);
+    listener.bind.is_reached_at(server) || forwarded.is_some_and(|advertised| advertised.is_reached_at(server))
+}
+
+/// A new controller without a listener would wait forever to be added. One that has a metadata log takes its voters from there.
+fn check_can_join(config: &NodeConfig, disk: &dyn Disk) -> Result<(), VotersError> {
+    let has_log = || disk.list(&config.log_dirs[0].join(METADATA_LOG_DIR)).is_ok();
+    if !config.listeners.controllers.is_empty() || has_log() {
+        return Ok(());
+    }
+    Err(VotersError(format!(
+        "controller.quorum.bootstrap.servers tells this node to join a cluster, but it has the role controller and no {} listener. Set \
+         process.roles=broker, or add that listener. To start a new cluster, remove controller.quorum.bootstrap.servers",
+        config.listeners.controller
+    )))
 }
 
 /// Where other nodes reach the controller of this one; empty if they cannot.

@@ -8,8 +8,10 @@ use dohle_text::properties::{self, Property};
 
 use super::known_keys::{self, Known, UnknownKey};
 use super::registry::broker_key;
-use super::{ConfigError, Overrides, directories, not_enforced};
+use super::{ConfigError, Endpoint, Overrides, directories, listeners, not_enforced};
 use crate::limits::PROPERTIES_LINE_BYTES_MAX;
+
+const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 
 #[derive(Debug, Default)]
 pub(super) struct Given {
@@ -28,11 +30,17 @@ impl Given {
         if let Some(path) = file {
             given.read_file(path)?;
         }
+        let mut file_names_itself = given.bootstraps_from_own_listener();
         for (key, value) in overrides.as_pairs() {
+            file_names_itself &= key != BOOTSTRAP_SERVERS && key != "process.roles";
             if key == "listeners" && overrides.listen.is_some() {
                 given.values.remove("advertised.listeners");
             }
             given.set(key, value, (0, "command line".to_string()));
+        }
+        if file_names_itself && listeners::controller_binds(&given.values).is_empty() {
+            // The command line has removed the listener that the entry refers to.
+            given.values.remove(BOOTSTRAP_SERVERS);
         }
         let as_written = given.values.clone();
         let unresolved = config_providers::resolve(&mut given.values)?;
@@ -42,6 +50,16 @@ impl Given {
         given.check_unresolved(&unresolved)?;
         directories::must_not_move(&as_written, &given.values)?;
         Ok(given)
+    }
+
+    /// Whether the only bootstrap server is this node's own controller listener, as in Kafka's sample `server.properties`.
+    fn bootstraps_from_own_listener(&self) -> bool {
+        let Some(server) = self.values.get(BOOTSTRAP_SERVERS).and_then(|text| Endpoint::parse(text.trim())) else {
+            return false;
+        };
+        listeners::controller_binds(&self.values)
+            .iter()
+            .any(|bind| bind.is_reached_at(&server))
     }
 
     /// What looks like a variable may be meant as it is, where nobody has set up a provider for it; but hardly as the name of a directory, unless

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use thiserror::Error;
 
 use super::Roles;
@@ -59,6 +59,23 @@ impl Endpoint {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
 
+    /// Whether a connection to `target` can only arrive at a listener that is bound to this endpoint.
+    pub(crate) fn is_reached_at(&self, target: &Endpoint) -> bool {
+        let ips = |endpoint: &Endpoint| -> Vec<IpAddr> { endpoint.socket_addresses().iter().flatten().map(SocketAddr::ip).collect() };
+        self.port == target.port && target.is_local() && covers(&ips(self), &ips(target))
+    }
+
+    /// Whether the host resolves to addresses of this machine only. No other address can be bound.
+    pub(crate) fn is_local(&self) -> bool {
+        let can_bind = |address: &SocketAddr| UdpSocket::bind((address.ip(), 0)).is_ok();
+        let addresses = self.socket_addresses().unwrap_or_default();
+        // A name may have an address of a family that this machine lacks.
+        let of_family = |is_ipv4: bool| addresses.iter().filter(move |address| address.is_ipv4() == is_ipv4);
+        [true, false]
+            .into_iter()
+            .any(|family| of_family(family).next().is_some() && of_family(family).all(can_bind))
+    }
+
     /// Kafka lets two listeners share a port if one is IPv4 and the other IPv6.
     fn may_share_port_with(&self, other: &Endpoint) -> bool {
         match (self.host.parse::<IpAddr>(), other.host.parse::<IpAddr>()) {
@@ -66,6 +83,16 @@ impl Endpoint {
             _ => false,
         }
     }
+}
+
+/// Whether sockets bound to `bound` accept every one of the local addresses `targets` that is of their families, and at least one.
+fn covers(bound: &[IpAddr], targets: &[IpAddr]) -> bool {
+    let same_family = |target: &IpAddr| {
+        let is_ipv4 = target.is_ipv4();
+        bound.iter().filter(move |own| own.is_ipv4() == is_ipv4)
+    };
+    let mut comparable = targets.iter().filter(|target| same_family(target).next().is_some()).peekable();
+    comparable.peek().is_some() && comparable.all(|target| same_family(target).any(|own| own.is_unspecified() || own == target))
 }
 
 impl fmt::Display for Endpoint {
@@ -268,6 +295,16 @@ pub(super) fn opened(values: &BTreeMap<String, String>) -> Vec<(&str, SecurityPr
     names.map(|(name, _)| (name, mapped(values, name))).collect()
 }
 
+/// The addresses of the controller listeners in these settings, as far as they can be parsed.
+pub(super) fn controller_binds(values: &BTreeMap<String, String>) -> Vec<Endpoint> {
+    let is_controller = |name: &str| list(text_of(values, "controller.listener.names")).any(|it| it.eq_ignore_ascii_case(name));
+    let all = parse_list("listeners", text_of(values, "listeners")).unwrap_or_default();
+    all.into_iter()
+        .filter(|(name, _)| is_controller(name))
+        .map(|(_, bind)| bind)
+        .collect()
+}
+
 /// Those, and the listeners of other nodes that it connects to.
 pub(super) fn used(values: &BTreeMap<String, String>) -> Vec<(&str, SecurityProtocol)> {
     let mut used = opened(values);
@@ -415,6 +452,30 @@ mod tests {
         let addresses = found.clients[0].bind.socket_addresses().unwrap();
         assert_eq!(addresses, ["127.0.0.1:9092".parse().unwrap(), "[::1]:9092".parse().unwrap()]);
         assert_eq!(found.clients[0].advertised, None);
+    }
+
+    #[test]
+    fn the_same_port_on_another_address_is_another_listener() {
+        let reaches = |bind, target| Endpoint::parse(bind).unwrap().is_reached_at(&Endpoint::parse(target).unwrap());
+        for (bind, target) in [
+            (":1", "localhost:1"),
+            ("0.0.0.0:1", "127.0.0.2:1"),
+            ("127.0.0.1:1", "localhost:1"),
+            ("localhost:1", "127.0.0.1:1"),
+        ] {
+            assert!(reaches(bind, target), "{bind} {target}");
+        }
+        for (bind, target) in [
+            ("127.0.0.2:1", "127.0.0.1:1"),
+            ("127.0.0.2:1", "localhost:1"),
+            ("localhost:1", "127.0.0.2:1"),
+            ("[::1]:1", "127.0.0.1:1"),
+            (":1", "localhost:2"),
+        ] {
+            assert!(!reaches(bind, target), "{bind} {target}");
+        }
+        let (one, two) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([127, 0, 0, 2]));
+        assert!(!covers(&[one], &[one, two]), "a name for several controllers");
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub(crate) struct QuorumKeys {
     pub(crate) bootstrap: Vec<Endpoint>,
     /// `controller.quorum.auto.join.enable`: a controller that is no voter asks those servers to make it one.
     pub(crate) auto_join: bool,
+    /// The bootstrap servers come from a join token, so they are other nodes whatever their addresses look like.
+    pub(crate) has_join_token: bool,
 }
 
 impl Roles {
@@ -76,6 +78,7 @@ impl QuorumKeys {
                     voters,
                     bootstrap,
                     auto_join,
+                    has_join_token: false,
                 });
             }
         };

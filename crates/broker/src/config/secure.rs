@@ -144,6 +144,7 @@ impl Secured {
             settings.push((METRICS_SECURITY, secured.listener.name.clone()));
         }
         let (mut config, warnings) = NodeConfig::load(file, &with(overrides, settings))?;
+        config.quorum.has_join_token = place.knows_others();
         config.welcome = Some(Arc::clone(&secured.welcome));
         Ok((config, warnings, secured))
     }
