@@ -265,6 +265,9 @@ pub(crate) const AUDIT_LINES_MAX: u64 = 100;
 /// Partitions for which a connection remembers its last commit from outside a group.
 pub(crate) const DIRECT_COMMITS_TRACKED_MAX: usize = 20_000;
 
+/// `created-logs` is rewritten when it has this many lines more than twice the number of logs.
+pub(crate) const CREATED_LOGS_STALE_LINES_MAX: usize = 4096;
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

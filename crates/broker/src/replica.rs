@@ -5,6 +5,7 @@ pub(crate) mod cell;
 pub(crate) mod cell_queue;
 pub(crate) mod cleaner;
 pub(crate) mod copy_queue;
+mod created_logs;
 pub(crate) mod fetch_pass;
 pub(crate) mod fetch_wait;
 pub(crate) mod fetch_watch;

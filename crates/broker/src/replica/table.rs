@@ -14,7 +14,7 @@ use dohle_lean::CollectTree;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_quorum::MetadataVersion;
-use dohle_replication::Assignment;
+use dohle_replication::{Assignment, PartitionId};
 use dohle_storage::{Disk, FoundLog, LogIdentity, LogPositions, OpenState, PartitionLog, SharedLog};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use crate::clock;
 use crate::limits;
 use crate::replica::cell::{Cell, CellServices};
+use crate::replica::created_logs::CreatedLogs;
 use crate::replica::left_over;
 use crate::replica::log_directory::LogDirectory;
 use crate::replica::schedule::Task;
@@ -36,6 +37,12 @@ pub(crate) struct TopicAssignment {
     pub(crate) id: TopicId,
     pub(crate) settings: TopicSettings,
     pub(crate) partitions: Vec<(PartitionIndex, Assignment)>,
+}
+
+impl TopicAssignment {
+    fn partition_ids(&self) -> impl Iterator<Item = PartitionId> {
+        self.partitions.iter().map(|(index, _)| (self.id, *index))
+    }
 }
 
 /// The partitions of one topic. Replaced as a whole when partitions are added.
@@ -85,6 +92,7 @@ pub(crate) struct ReplicaTable {
     unopened: Mutex<Vec<Found>>,
     /// Further logs of partitions of which one is in `found`.
     copies: Mutex<Vec<Found>>,
+    created: CreatedLogs,
     moves: Moves,
     topics: RwLock<Topics>,
 }
@@ -130,8 +138,11 @@ impl ReplicaTable {
             .for_each(|directory: &Arc<LogDirectory>| directory.look_after(&services));
         let topics = RwLock::default();
         let moves = Moves::found_in(&online);
+        let first = online.first().expect("a node does not start without its first log directory");
+        let created = CreatedLogs::open(Arc::clone(first.disk()) as _, first.path());
         ReplicaTable {
             services,
+            created,
             directories: online,
             missing_directories,
             found: Mutex::new(found),
@@ -200,13 +211,31 @@ impl ReplicaTable {
                 Err(error) => tracing::warn!(dir = %log.dir.display(), %error, "cannot mark a log for deletion"),
             }
         }
+        self.warn_of_never_created(assignments);
         self.open_all(assignments, true);
+        self.created.reset(assignments.iter().flat_map(TopicAssignment::partition_ids));
         let (found, futures) = (self.found.lock(), self.moves.found.lock());
         let is_unknown = |(log, _): &&Found| self.topic(&log.identity.topic).is_none();
         for (log, _) in found.values().chain(futures.iter().filter(is_unknown)) {
             tracing::warn!(
                 dir = %log.dir.display(),
                 "the metadata do not have this partition, and do not show that it was deleted; its log is kept. Remove the directory if it is not needed"
+            );
+        }
+    }
+
+    /// One line for all assigned partitions whose logs this node has not created yet. A restored backup looks the same.
+    fn warn_of_never_created(&self, assignments: &[TopicAssignment]) {
+        let found = self.found.lock();
+        let all = assignments
+            .iter()
+            .flat_map(|topic| topic.partition_ids().map(move |id| (&topic.name, id)));
+        let mut new = all.filter(|(name, id)| self.created.contains(*id) == Some(false) && !found.contains_key(&(Arc::clone(name), id.1)));
+        if let Some((name, (_, index))) = new.next() {
+            tracing::warn!(
+                "creating empty logs for {} partitions, such as {name}-{index}, that were assigned to this broker while it was down. If its \
+                 data directory was restored from a backup, they are newer than the backup",
+                1 + new.count()
             );
         }
     }
@@ -279,6 +308,7 @@ impl ReplicaTable {
     }
 
     fn remove_topic(&self, id: TopicId) {
+        self.created.remove(id, |_| true);
         let removed = {
             let mut topics = self.topics.write();
             let Some(topic) = topics.by_id.remove(&id) else { return };
@@ -299,6 +329,7 @@ impl ReplicaTable {
 
     /// Partitions have been moved to other brokers. Their logs go as those of deleted topics do. Blocks.
     pub(crate) fn remove_partitions(&self, id: TopicId, partitions: &[PartitionIndex]) {
+        self.created.remove(id, |index| partitions.contains(&index));
         let mut removed = Vec::new();
         let name = {
             let mut topics = self.topics.write();
@@ -471,6 +502,9 @@ impl ReplicaTable {
             work();
         });
         drop(holds);
+        if !at_start {
+            self.created.add(assignments.iter().flat_map(TopicAssignment::partition_ids));
+        }
         let places = opened.into_iter().filter_map(OnceLock::into_inner);
         let mut places = wanted
             .iter()
@@ -526,7 +560,7 @@ impl ReplicaTable {
             let (dir, directory) = self.place_for(assignment, partition, at_start)?;
             let cell = self.open_in((dir, directory), identity, (OpenState::default(), Offset::ZERO), assignment)?;
             if at_start {
-                cell.report_cut_short("its log was not found".to_owned());
+                cell.report_missing_log(self.created.contains((assignment.id, partition)));
                 self.resume_move(&cell, None);
             }
             return Ok(cell);

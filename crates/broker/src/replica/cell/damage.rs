@@ -57,10 +57,32 @@ impl Cell {
     /// The log ends below where it had ended when this broker last wrote that down, or is gone altogether. Whether anybody counted on that, the
     /// metadata will say.
     pub(crate) fn report_cut_short(&self, why: String) {
-        self.note_damage(Damage::CutShort);
+        self.note_cut_short(Some(why));
+    }
+
+    fn note_cut_short(&self, unsaid: Option<String>) {
         let mut replica = self.lock();
-        replica.unsaid = Some(why);
+        replica.unsaid = unsaid;
         self.write_down_loss(&replica, true);
+        drop(replica);
+        // Last: from here on the heartbeat task may settle the report, and remove the mark on the disk.
+        self.note_damage(Damage::CutShort);
+    }
+
+    /// There was no log at the start. `was_created` is whether this node ever had one, if that is known. The controller is told in any case, so
+    /// that safety does not depend on that knowledge.
+    pub(crate) fn report_missing_log(&self, was_created: Option<bool>) {
+        const WHY: &str = "its log was not found";
+        match was_created {
+            Some(true) => {
+                self.raise_alarm(WHY);
+                self.note_cut_short(None);
+            }
+            Some(false) => {
+                self.note_damage(Damage::CutShort);
+            }
+            None => self.report_cut_short(WHY.to_owned()),
+        }
     }
 
     /// After another start nothing else would tell this log from one that never held more.
@@ -90,8 +112,12 @@ impl Cell {
     /// Somebody counted on the records that are gone.
     pub(crate) fn say_what_is_lost(&self) {
         if let Some(why) = self.lock().unsaid.take() {
-            tracing::error!("{}-{}: this replica has lost records: {why}", self.topic, self.partition.0);
+            self.raise_alarm(&why);
         }
+    }
+
+    fn raise_alarm(&self, why: &str) {
+        tracing::error!("{}-{}: this replica has lost records: {why}", self.topic, self.partition.0);
     }
 
     /// For the controller.
@@ -128,6 +154,16 @@ impl Cell {
             (_, Some(Damage::CutShort)) => {
                 replica.damage = None;
                 self.write_down_loss(&replica, false);
+                // A later report must not raise the alarm for a log that nobody counted on.
+                match replica.unsaid.take() {
+                    Some(why) if standing == Standing::Best => self.raise_alarm(&why),
+                    Some(why) => tracing::warn!(
+                        "{}-{}: this replica catches up from the leader: {why}",
+                        self.topic,
+                        self.partition.0
+                    ),
+                    None => {}
+                }
                 return false;
             }
             (Standing::Spare, Some(Damage::Replaceable)) => return true,

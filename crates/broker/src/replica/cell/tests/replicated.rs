@@ -460,6 +460,19 @@ fn a_log_that_was_cut_short_is_added_to_where_it_ends() {
 }
 
 #[test]
+fn a_missing_log_that_nobody_counted_on_raises_no_alarm_later() {
+    let cell = following_cell(FlushPolicy::Os, 5, 0);
+    cell.report_missing_log(None);
+    assert!(cell.lock().unsaid.is_some());
+    assert!(!cell.is_damaged_still(Standing::Spare));
+    assert_eq!(cell.lock().unsaid, None);
+
+    cell.report_missing_log(Some(false));
+    assert_eq!(cell.lock().unsaid, None);
+    assert_eq!(cell.report().condition, CUT_SHORT, "the controller hears of it all the same");
+}
+
+#[test]
 fn use_is_counted_anew_when_the_partition_loses_a_replica() {
     const DAY_MS: i64 = 86_400_000;
     let cell = following_cell(FlushPolicy::Os, 5, 0);

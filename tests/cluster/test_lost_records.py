@@ -1,0 +1,43 @@
+"""The alarm "this replica has lost records" is raised when a log is gone, and not by kills alone."""
+
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+from harness.cluster import DohleCluster
+from harness.node import dohle
+
+ALARM = "this replica has lost records"
+
+
+def test_only_a_log_that_existed_can_be_lost(tmp_path: Path, own: Callable[[DohleCluster], DohleCluster]) -> None:
+    cluster = own(DohleCluster(tmp_path, brokers=2, controllers=1, broker_session_timeout_ms=60_000, min_insync_replicas=1)).start()
+    other, victim = cluster.members.values()
+    for topic, assignment in (("single", [victim.id]), ("replicated", [other.id, victim.id])):
+        cluster.create(topic, assignment=[assignment])
+        cluster.write(topic, b"record")
+
+    # The victim is still unfenced, so it leads the new partitions, or is in their ISR, and dies before it hears of them.
+    victim.pause()
+    for topic, replicas in (("alone", f"{victim.id}"), ("shared", f"{other.id}:{victim.id}")):
+        dohle("topics", "--bootstrap-server", other.address, "--create", "--topic", topic, "--replica-assignment", replicas)
+    victim.kill()
+    cluster.wait("the victim has left the ISR", lambda: cluster.partitions("shared", [other.id])[0].isr == {other.id})
+    # With the last in-sync replica killed, the controller asks every replica how far its log goes.
+    other.kill()
+    cluster.recover()
+    for topic in ("alone", "shared", "single", "replicated"):
+        cluster.wait_in_sync(topic)
+    assert "creating empty logs for 2 partitions" in victim.said()
+    assert ALARM not in victim.said() + other.said()
+
+    # No checkpoint knows of this topic yet.
+    cluster.create("recent", assignment=[[victim.id]])
+    cluster.write("recent", b"record")
+    victim.kill()
+    lost = ("recent-0", "single-0", "replicated-0")
+    for log in lost:
+        shutil.rmtree(victim.data / log)
+    victim.start()
+    assert all(f"{log}: {ALARM}" in victim.said() for log in lost), victim.log()
+    assert victim.said().count(ALARM) == len(lost)
