@@ -1,6 +1,7 @@
 //! What a node is told by its `server.properties` and command line: read once, checked at once, one clear sentence for what is wrong.
 
 pub(crate) mod altered;
+pub(crate) mod connection_limits;
 mod console;
 mod directories;
 pub(crate) mod docs;

@@ -3,6 +3,7 @@
 //! A broker's own keys are registered where they are acted on, in terms of [`key::ConfigKey`].
 
 pub mod broker;
+pub mod connections;
 pub mod described;
 pub mod key;
 pub mod resource;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dohle_lean::CollectTree;
+use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigKey;
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::id::BrokerId;
@@ -15,7 +16,7 @@ use super::listeners::protocol_of;
 use super::security::{after_listener, listener_of, of_listener, without_listener};
 use super::security_keys::SECURITY_KEYS;
 use super::settings::Values;
-use super::{NodeConfig, StaticValues, not_enforced};
+use super::{NodeConfig, StaticValues, connection_limits, not_enforced};
 
 /// Whether it is such a setting. Those that Kafka does not alter either are none: the controller refuses them.
 pub(crate) fn is_of_security(name: &str) -> bool {
@@ -69,7 +70,8 @@ pub(crate) fn without_security(stored: &Values) -> Values {
 
 /// Names in the log what is stored for this node in vain.
 pub(crate) fn warn_of_stored(config: &NodeConfig, image: &ClusterImage) {
-    let mut lines = Vec::new();
+    let view = BrokerView::of(image, BrokerId(config.node_id), config.values.as_map());
+    let mut lines = connection_limits::ignored(view, config.node_id);
     for (name, value) in image.configs().broker(Some(BrokerId(config.node_id))) {
         if is_of_security(name) {
             lines.push(format!(

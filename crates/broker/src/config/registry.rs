@@ -175,6 +175,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
     ),
     key("delete.topic.enable", Boolean, Some("true"), "Whether topics can be deleted."),
     key(
+        "dynamic.connection.limits.enable",
+        Boolean,
+        Some("true"),
+        "Whether connection limits that were altered at run time are in force (not a key of Kafka). Restart with false if they keep the \
+         administrator out.",
+    ),
+    key(
         "fetch.max.bytes",
         ConfigKind::int_from(1024),
         Some("57671680"),
@@ -334,21 +341,23 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "max.connection.creation.rate",
         ConfigKind::int_from(0),
         Some("2147483647"),
-        "Most new connections in a second; further ones wait. With listener.name.NAME. in front, it limits one listener.",
+        "Most new connections in a second; further ones wait. With listener.name.NAME. in front, it limits one listener. \
+         At run time it cannot be set to 0.",
     )
     .dynamic(Dynamic::ClusterWide),
     key(
         "max.connections",
         ConfigKind::int_from(0),
         Some("2147483647"),
-        "Most open connections.",
+        "Most open connections; further ones wait. Controller listeners are not counted, and a separate inter-broker listener is not held \
+         back. At run time it cannot be set to 0.",
     )
     .dynamic(Dynamic::ClusterWide),
     key(
         "max.connections.per.ip",
         ConfigKind::int_from(0),
         Some("2147483647"),
-        "Most open connections from one address.",
+        "Most open connections from one address. A limit of 0 that was set at run time does not apply to the broker's own machine.",
     )
     .dynamic(Dynamic::ClusterWide),
     key(

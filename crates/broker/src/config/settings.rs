@@ -1,22 +1,20 @@
 //! The values of the broker's keys: what file and command line set, and over it what was altered while the broker ran.
 
 use super::ConfigError;
+use super::connection_limits::ConnectionLimits;
 use super::registry::{BROKER_KEYS, broker_key};
-use super::security::{listener_of, without_listener};
 use dohle_coordinator::differences::Differences;
-use dohle_lean::CollectTree;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigValue;
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::id::BrokerId;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::time::Duration;
 
 /// Of any topic.
 const SEGMENT_BYTES_MIN: i32 = 1 << 20;
 
-pub(super) const CONNECTION_RATE: &str = "max.connection.creation.rate";
+pub(super) const CONNECTION_RATE: &str = dohle_metadata::config::connections::CREATION_RATE;
 const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const MOVED_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
@@ -87,14 +85,7 @@ pub(crate) struct Settings {
     pub(crate) request_bytes_max: usize,
     /// `None`: our own default.
     pub(crate) queued_request_bytes_max: Option<usize>,
-    pub(crate) connections_max: usize,
-    /// New connections in a second, of all listeners together; `None`: no limit.
-    pub(crate) connection_rate_max: Option<u32>,
-    /// The same by the upper-case name of a listener.
-    pub(crate) listener_connection_rates_max: BTreeMap<String, u32>,
-    pub(crate) connections_per_ip_max: usize,
-    /// For addresses that have a limit of their own.
-    pub(crate) connections_per_ip_overrides: BTreeMap<IpAddr, usize>,
+    pub(crate) connections: ConnectionLimits,
     /// `None`: for ever.
     pub(crate) connection_idle_max: Option<Duration>,
     pub(crate) producer_id_expiration: Duration,
@@ -186,11 +177,7 @@ impl Settings {
             described_partitions_max: size("max.request.partition.size.limit"),
             request_bytes_max: size("socket.request.max.bytes"),
             queued_request_bytes_max: usize::try_from(number("queued.max.request.bytes")).ok().filter(|bytes| *bytes > 0),
-            connections_max: size("max.connections"),
-            connection_rate_max: view.get(CONNECTION_RATE).and_then(connection_rate),
-            listener_connection_rates_max: listener_connection_rates(view),
-            connections_per_ip_max: size("max.connections.per.ip"),
-            connections_per_ip_overrides: address_limits(view.get("max.connections.per.ip.overrides").unwrap_or_default()),
+            connections: ConnectionLimits::resolve(view),
             connection_idle_max: (number("connections.max.idle.ms") >= 0).then(|| milliseconds("connections.max.idle.ms")),
             producer_id_expiration: milliseconds("producer.id.expiration.ms"),
             retention_check_interval: milliseconds("log.retention.check.interval.ms"),
@@ -253,33 +240,4 @@ fn transaction_settings(number: &dyn Fn(&str) -> i64) -> TransactionSettings {
             min_insync_replicas: Some(number("transaction.state.log.min.isr") as i32),
         },
     }
-}
-
-/// Kafka takes a connection in each second even at 0.
-fn connection_rate(text: &str) -> Option<u32> {
-    let rate: u32 = text.trim().parse().ok()?;
-    (rate < i32::MAX as u32).then_some(rate.max(1))
-}
-
-fn listener_connection_rates(view: BrokerView<'_>) -> BTreeMap<String, u32> {
-    let all = view.file.iter().chain(view.cluster).chain(view.broker);
-    let rates = all.filter(|(key, _)| without_listener(key) == CONNECTION_RATE);
-    let strongest: BTreeMap<_, _> = rates
-        .filter_map(|(key, text)| Some((listener_of(key)?.to_uppercase(), text)))
-        .collect_tree();
-    let limits = strongest
-        .into_iter()
-        .map(|(listener, text)| Some((listener, connection_rate(text)?)));
-    limits.flatten().collect_tree()
-}
-
-/// What is no address does not count.
-fn address_limits(text: &str) -> BTreeMap<IpAddr, usize> {
-    let pairs = text.split(',').filter_map(|pair| pair.trim().rsplit_once(':'));
-    pairs
-        .filter_map(|(address, limit)| {
-            let address = address.trim_matches(['[', ']', ' ']).parse().ok()?;
-            Some((address, limit.trim().parse().ok()?))
-        })
-        .collect_tree()
 }

@@ -223,7 +223,8 @@ fn what_was_altered_wins_over_what_was_given_at_start() {
             cluster: &nothing,
             file
         })
-        .connections_max,
+        .connections
+        .max,
         10
     );
     assert_eq!(
@@ -232,7 +233,8 @@ fn what_was_altered_wins_over_what_was_given_at_start() {
             cluster: &for_all,
             file
         })
-        .connections_max,
+        .connections
+        .max,
         20
     );
     assert_eq!(
@@ -241,7 +243,8 @@ fn what_was_altered_wins_over_what_was_given_at_start() {
             cluster: &for_all,
             file
         })
-        .connections_max,
+        .connections
+        .max,
         30
     );
 }
@@ -476,15 +479,8 @@ fn addresses_have_limits_of_their_own() {
         cluster: &nothing,
         file: config.values.as_map(),
     });
-    let limits: Vec<(String, usize)> = settings
-        .connections_per_ip_overrides
-        .into_iter()
-        .map(|(address, limit)| (address.to_string(), limit))
-        .collect();
-    assert_eq!(
-        limits,
-        [("127.0.0.1".to_string(), 5), ("::1".to_string(), 6), ("::2".to_string(), 7)]
-    );
+    let limits = ["127.0.0.1", "::1", "::2", "::3"].map(|address| settings.connections.of_address(address.parse().unwrap()));
+    assert_eq!(limits, [5, 6, 7, i32::MAX as usize]);
 }
 
 #[test]

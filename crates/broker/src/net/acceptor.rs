@@ -70,11 +70,11 @@ impl<S: Service> Acceptor<S> {
         }
     }
 
-    /// As in Kafka, who comes when `max.connections` are open waits until one is closed.
+    /// As in Kafka, who comes when `max.connections` are open waits until one is closed, except at a listener that is reserved for nodes.
     async fn wait_for_place(&self, peer_addr: SocketAddr) {
         let connections = &self.services.counts;
-        let max = || self.services.settings.load().connections_max;
-        while !self.listener.is_controller && connections.in_all() >= max() {
+        let max = || self.services.settings.load().connections.max;
+        while !self.listener.is_for_nodes && connections.in_all() >= max() {
             self.service.keeps_out();
             let what = "connections wait, for max.connections are open";
             if self.services.complaints.is_news(what) {
@@ -104,8 +104,8 @@ impl<S: Service> Acceptor<S> {
         let (name, quotas) = (&*self.listener.name, &self.services.quotas);
         let wait = {
             let settings = self.services.settings.load();
-            let of_all = settings.connection_rate_max.filter(|_| !self.listener.is_for_nodes);
-            let own = settings.listener_connection_rates_max.get(name);
+            let of_all = settings.connections.rate.filter(|_| !self.listener.is_for_nodes);
+            let own = settings.connections.listener_rates.get(name);
             let of_all = of_all.map(|rate| quotas.connection_at(None, rate));
             of_all.max(own.map(|rate| quotas.connection_at(Some(name), *rate)))
         };
@@ -119,6 +119,21 @@ impl<S: Service> Acceptor<S> {
         }
     }
 
+    fn count(&self, peer: SocketAddr, local: SocketAddr) -> Result<CountedConnection, TooManyConnections> {
+        if self.listener.is_controller {
+            // Neither limited nor counted against clients.
+            return self.services.controller_counts.open(peer.ip(), usize::MAX, usize::MAX);
+        }
+        let settings = self.services.settings.load();
+        let instead = settings.connections.of_banned_own_machine(peer.ip(), local.ip());
+        let what = "NOT ENFORCED: max.connections.per.ip: a limit of 0 that was set at run time does not apply to the broker's own machine";
+        if instead.is_some() && self.services.complaints.is_news(what) {
+            tracing::warn!(%peer, listener = %self.listener.name, "{what}");
+        }
+        let per_ip_max = instead.unwrap_or_else(|| settings.connections.of_address(peer.ip()));
+        self.services.counts.open(peer.ip(), half_of_open_files(), per_ip_max)
+    }
+
     async fn accept(&self, stream: TcpStream, peer_addr: SocketAddr) {
         let turn = match self.listener.is_controller {
             true => ConnectionTurn::Now,
@@ -128,16 +143,11 @@ impl<S: Service> Acceptor<S> {
             return self.refuse_for_rate(stream, peer_addr);
         }
         self.wait_for_rate().await;
-        let settings = self.services.settings.load();
-        // However many clients there are, the nodes hear each other.
-        let (open_files_max, per_ip_max) = match self.listener.is_controller {
-            true => (usize::MAX, usize::MAX),
-            false => {
-                let of_address = settings.connections_per_ip_overrides.get(&peer_addr.ip().to_canonical());
-                (half_of_open_files(), *of_address.unwrap_or(&settings.connections_per_ip_max))
-            }
+        // Gone before we looked at it.
+        let (Ok(local_addr), Ok(())) = (stream.local_addr(), stream.set_nodelay(true)) else {
+            return;
         };
-        let counted = self.services.counts.open(peer_addr.ip(), open_files_max, per_ip_max);
+        let counted = self.count(peer_addr, local_addr);
         let counted = match counted {
             Ok(counted) => counted,
             Err(reason) => {
@@ -151,10 +161,6 @@ impl<S: Service> Acceptor<S> {
                 }
                 return;
             }
-        };
-        // Gone before we looked at it.
-        let (Ok(local_addr), Ok(())) = (stream.local_addr(), stream.set_nodelay(true)) else {
-            return;
         };
         let open = OpenConnection {
             _counted: counted,

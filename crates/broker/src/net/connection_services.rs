@@ -19,6 +19,7 @@ pub(crate) struct ConnectionServices {
     pub(crate) numbers: Arc<ConnectionNumbers>,
     pub(super) settings: Arc<ArcSwap<Settings>>,
     pub(super) counts: Arc<ConnectionCounts>,
+    pub(super) controller_counts: Arc<ConnectionCounts>,
     pub(super) newcomers: Arc<Newcomers>,
     /// Bytes of long tokens of those who log in.
     pub(super) token_memory: Arc<Semaphore>,
@@ -46,6 +47,7 @@ impl ConnectionServices {
             numbers,
             settings,
             counts: Arc::default(),
+            controller_counts: Arc::default(),
             newcomers: Arc::default(),
             token_memory: Arc::new(Semaphore::new(limits::TOKEN_BYTES)),
             complaints: Arc::default(),
@@ -58,7 +60,7 @@ impl ConnectionServices {
 
     /// How many may wait to show who they are: a quarter of all connections at most, so that others find room.
     pub(super) fn newcomers_max(&self) -> usize {
-        let all = self.settings.load().connections_max.min(half_of_open_files());
+        let all = self.settings.load().connections.max.min(half_of_open_files());
         (all / 4).clamp(1, limits::NEWCOMERS_MAX)
     }
 }

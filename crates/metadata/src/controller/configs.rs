@@ -11,6 +11,7 @@ use dohle_protocol::messages::{alter_configs as whole, incremental_alter_configs
 use super::Controller;
 use super::draft::Draft;
 use super::refusal::{Refusal, wire_error};
+use crate::config::connections;
 use crate::config::key::{ConfigKey, Dynamic, split_list};
 use crate::config::resource::ConfigResource;
 use crate::config::topic::{broker_keys, topic_key};
@@ -30,10 +31,6 @@ struct Change<'a> {
 
 /// Leaders and controllers must agree on it: it decides who may lead.
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
-
-/// Without exceptions, a limit of 0 would keep out even those who could alter it again.
-const CONNECTIONS_PER_IP: &str = "max.connections.per.ip";
-const CONNECTIONS_PER_IP_OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 /// The kind and the name, as the client wrote them.
 type ResourceName<'a> = (i8, &'a str);
@@ -235,12 +232,7 @@ impl Controller {
             ConfigResource::Broker(id) => {
                 let mut new = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
                 new.try_for_each(|(name, value)| self.check_broker_value(id.is_some(), name, value))?;
-                if after.get(CONNECTIONS_PER_IP).is_some_and(|limit| limit == "0") && !after.contains_key(CONNECTIONS_PER_IP_OVERRIDES) {
-                    let message =
-                        format!("{CONNECTIONS_PER_IP} can be set to zero only if {CONNECTIONS_PER_IP_OVERRIDES} property is set.");
-                    return Err(Refusal::new(ErrorCode::InvalidRequest, message));
-                }
-                Ok(())
+                connections::check_change(before, after).map_err(|message| Refusal::new(ErrorCode::InvalidRequest, message))
             }
         }
     }
