@@ -89,10 +89,10 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
     match kind {
         ConfigResource::TOPIC => {
             topic_name::validate(name).map_err(|error| (ErrorCode::InvalidTopicException, error.to_string()))?;
-            image
+            let topic = image
                 .topic(name)
                 .ok_or_else(|| (ErrorCode::UnknownTopicOrPartition, format!("there is no topic {name}")))?;
-            Ok(describe_topic(image.topic_config(name), view))
+            Ok(describe_topic(image.topic_config(name), view, topic.is_replicated()))
         }
         ConfigResource::BROKER if name.is_empty() => {
             let configs = describe_broker(&config::shown_keys(view), view).into_iter();

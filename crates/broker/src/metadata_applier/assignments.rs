@@ -80,9 +80,13 @@ impl<'a> Assignments<'a> {
         }
     }
 
-    /// As it is configured; see [`ReplicationSettings`] for what it means to partitions with several replicas.
+    /// The policy that an acknowledgement guarantees in every partition of the topic.
     pub(crate) fn flush_policy(&self, topic: &str) -> topic_config::FlushPolicy {
-        TopicConfig::resolve(self.image.topic_config(topic), self.view).flush_policy
+        let config = TopicConfig::resolve(self.image.topic_config(topic), self.view);
+        match self.image.topic(topic).is_some_and(|topic| topic.is_replicated()) {
+            true => config.flush_policy_replicated,
+            false => config.flush_policy,
+        }
     }
 
     pub(crate) fn min_insync_replicas(&self, topic: &str) -> usize {
@@ -101,16 +105,14 @@ impl<'a> Assignments<'a> {
         let config = TopicConfig::resolve(overrides, self.view);
         TopicSettings {
             log: Arc::new(self.log_config(&config)),
-            replication: self.replication(&config, overrides),
+            replication: self.replication(&config),
         }
     }
 
-    fn replication(&self, config: &TopicConfig, overrides: &BTreeMap<String, String>) -> ReplicationSettings {
-        let flush = flush_policy(config);
-        let is_asked_for = overrides.contains_key("flush.policy") || self.view.get("log.flush.policy").is_some();
+    fn replication(&self, config: &TopicConfig) -> ReplicationSettings {
         ReplicationSettings {
-            flush_alone: flush,
-            flush_replicated: if is_asked_for { flush } else { FlushPolicy::Os },
+            flush_alone: flush_policy(config.flush_policy, config),
+            flush_replicated: flush_policy(config.flush_policy_replicated, config),
             min_insync_replicas: usize::try_from(config.min_insync_replicas).unwrap_or(1),
             replica_lag_time_ms_max: self.replica_lag_time_ms_max,
         }
@@ -147,8 +149,8 @@ impl<'a> Assignments<'a> {
     }
 }
 
-fn flush_policy(config: &TopicConfig) -> FlushPolicy {
-    match config.flush_policy {
+fn flush_policy(policy: topic_config::FlushPolicy, config: &TopicConfig) -> FlushPolicy {
+    match policy {
         topic_config::FlushPolicy::Commit => FlushPolicy::Commit,
         topic_config::FlushPolicy::Os => FlushPolicy::Os,
         topic_config::FlushPolicy::Interval => {

@@ -6,6 +6,7 @@ use super::broker::BrokerView;
 use super::key::ConfigKey;
 use super::source::ConfigSource;
 use super::topic::{TOPIC_KEYS, TopicKey};
+use super::topic_config::FlushPolicy;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct DescribedConfig {
@@ -29,12 +30,16 @@ pub struct DescribedSynonym {
     pub source: ConfigSource,
 }
 
-/// All keys of a topic, in the order of their names.
-pub fn describe_topic(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> Vec<DescribedConfig> {
-    TOPIC_KEYS
-        .iter()
-        .map(|topic_key| describe_topic_key(topic_key, overrides, broker))
-        .collect()
+/// All keys of a topic, in the order of their names. The default of `flush.policy` depends on whether the topic is replicated.
+pub fn describe_topic(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>, is_replicated: bool) -> Vec<DescribedConfig> {
+    let describe = |topic_key: &TopicKey| {
+        let mut topic_key = *topic_key;
+        if is_replicated && topic_key.key.name == "flush.policy" {
+            topic_key.key.default = Some(FlushPolicy::REPLICATED_DEFAULT.name());
+        }
+        describe_topic_key(&topic_key, overrides, broker)
+    };
+    TOPIC_KEYS.iter().map(describe).collect()
 }
 
 fn describe_topic_key(topic_key: &TopicKey, overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> DescribedConfig {

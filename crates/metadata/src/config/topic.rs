@@ -78,7 +78,7 @@ topic_keys! {
     "flush.ms", NOT_NEGATIVE_LONG, "1000", ["log.flush.interval.ms", "log.flush.scheduler.interval.ms"], Support::ActedOn,
     "With `flush.policy=interval`: the log is synced to disk at the latest this long after a record was written; at most a day. Kafka's default is never.";
     "flush.policy", ConfigKind::Enum(&["commit", "interval", "os"]), "commit", ["log.flush.policy"], Support::ActedOn,
-    "What an acknowledgement means on one machine (not a key of Kafka). `commit`: the records are synced to disk and survive a power cut. With several replicas that holds only where the policy is set; otherwise all in-sync replicas have the records in memory. `interval`: a sync begins within `flush.ms`, or earlier after `flush.messages`. `os`: the operating system decides when to sync, as in Kafka.";
+    "What an acknowledgement means on one machine (not a key of Kafka). `commit`: the records are synced to disk and survive a power cut. `interval`: a sync begins within `flush.ms`, or earlier after `flush.messages`. `os`: the operating system decides when to sync, as in Kafka. The default is `commit` for a topic with one replica, and `os` for a replicated topic.";
     "follower.replication.throttled.replicas", ConfigKind::List, "", [], Support::ActedOn,
     "Replicas that are throttled on the follower while they catch up: `partition:broker` pairs, or `*`.";
     "index.interval.bytes", ConfigKind::int_from(0), "65536", ["log.index.interval.bytes"], Support::ActedOn,

@@ -13,7 +13,7 @@ use crate::limits::CONFIG_VALUE_BYTES_MAX;
 /// What an acknowledged write is worth on the machine that acknowledged it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum FlushPolicy {
-    /// Synced to disk. With several replicas only if somebody has set it: otherwise in the memory of all replicas in sync.
+    /// Synced to disk.
     #[default]
     Commit,
     /// Synced some time later, see `flush.ms` and `flush.messages`.
@@ -23,6 +23,9 @@ pub enum FlushPolicy {
 }
 
 impl FlushPolicy {
+    /// The default of a replicated topic: the other replicas take the place of the sync, as in Kafka.
+    pub const REPLICATED_DEFAULT: FlushPolicy = FlushPolicy::Os;
+
     pub fn name(self) -> &'static str {
         match self {
             FlushPolicy::Commit => "commit",
@@ -51,7 +54,10 @@ pub struct TopicConfig {
     pub file_delete_delay_ms: i64,
     pub flush_messages: i64,
     pub flush_ms: i64,
+    /// Of a partition with one replica, or with one in sync.
     pub flush_policy: FlushPolicy,
+    /// Of a partition with several in-sync replicas: [`FlushPolicy::Os`] unless the topic or the broker sets a policy.
+    pub flush_policy_replicated: FlushPolicy,
     pub index_interval_bytes: i32,
     pub max_compaction_lag_ms: i64,
     pub max_message_bytes: i32,
@@ -104,6 +110,10 @@ impl TopicConfig {
             flush_messages: values.long("flush.messages"),
             flush_ms: values.long("flush.ms"),
             flush_policy: values.flush_policy(),
+            flush_policy_replicated: match overrides.contains_key("flush.policy") || broker.get("log.flush.policy").is_some() {
+                true => values.flush_policy(),
+                false => FlushPolicy::REPLICATED_DEFAULT,
+            },
             index_interval_bytes: values.int("index.interval.bytes"),
             max_compaction_lag_ms: values.long("max.compaction.lag.ms"),
             max_message_bytes: values.int("max.message.bytes"),

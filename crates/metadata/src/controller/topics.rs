@@ -87,7 +87,7 @@ impl Controller {
             topic_id: id.0,
             num_partitions,
             replication_factor,
-            configs: Some(self.effective_configs(draft.image(), &configs)),
+            configs: Some(self.effective_configs(draft.image(), &configs, replication_factor > 1)),
             ..Default::default()
         })
     }
@@ -128,7 +128,7 @@ impl Controller {
             .unwrap_or(1)
     }
 
-    fn effective_configs(&self, image: &ClusterImage, own: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
+    fn effective_configs(&self, image: &ClusterImage, own: &BTreeMap<String, String>, is_replicated: bool) -> Vec<CreatableTopicConfigs> {
         let to_wire = |config: DescribedConfig| CreatableTopicConfigs {
             name: config.name.to_owned(),
             value: config.value,
@@ -137,7 +137,10 @@ impl Controller {
             is_sensitive: config.sensitive,
             ..Default::default()
         };
-        describe_topic(own, self.view(image)).into_iter().map(to_wire).collect()
+        describe_topic(own, self.view(image), is_replicated)
+            .into_iter()
+            .map(to_wire)
+            .collect()
     }
 }
 

@@ -50,6 +50,11 @@ pub struct PartitionImage {
 }
 
 impl TopicImage {
+    /// Whether any partition has more than one replica.
+    pub fn is_replicated(&self) -> bool {
+        self.partitions.values().any(|partition| partition.replicas.len() > 1)
+    }
+
     /// Of a reassignment that goes on, the number at its end.
     pub fn replication_factor(&self) -> usize {
         let first = self.partitions.values().next();

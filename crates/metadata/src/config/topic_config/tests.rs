@@ -34,7 +34,7 @@ impl Layers {
 }
 
 fn describe(overrides: &[(&str, &str)], layers: &Layers, name: &str) -> DescribedConfig {
-    let all = describe_topic(&map(overrides), layers.view());
+    let all = describe_topic(&map(overrides), layers.view(), false);
     all.into_iter().find(|config| config.name == name).unwrap()
 }
 
@@ -183,4 +183,22 @@ fn a_password_is_never_shown() {
         (None, true, ConfigSource::StaticBroker)
     );
     assert_eq!(described.synonyms[0].value, None);
+}
+
+#[test]
+fn a_replicated_topic_is_described_with_the_flush_policy_in_force() {
+    let commit = [("flush.policy", "commit")];
+    for (overrides, file, expected) in [
+        (&[][..], &[][..], "os"),
+        (&commit[..], &[][..], "commit"),
+        (&[][..], &[("log.flush.policy", "commit")][..], "commit"),
+        (&[][..], &[("log.flush.policy", "interval")][..], "interval"),
+    ] {
+        let (overrides, layers) = (map(overrides), Layers::of_file(file));
+        let in_force = TopicConfig::resolve(&overrides, layers.view()).flush_policy_replicated;
+        let all = describe_topic(&overrides, layers.view(), true);
+        let shown = all.iter().find(|config| config.name == "flush.policy").unwrap();
+        assert_eq!((in_force.name(), shown.value.as_deref()), (expected, Some(expected)));
+        assert_eq!(shown.synonyms[0].value, shown.value);
+    }
 }
