@@ -497,6 +497,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
         replicas: Arc::new(Late::new()),
         services,
         fetch_sessions: Arc::new(fetch_sessions),
+        leader_throttle: Arc::default(),
         metrics,
     });
     let connection_services = ConnectionServices::new(Arc::clone(&node.settings), Arc::clone(&node.metrics), connections, &quotas);

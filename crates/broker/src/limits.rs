@@ -268,6 +268,15 @@ pub(crate) const DIRECT_COMMITS_TRACKED_MAX: usize = 20_000;
 /// `created-logs` is rewritten when it has this many lines more than twice the number of logs.
 pub(crate) const CREATED_LOGS_STALE_LINES_MAX: usize = 4096;
 
+/// An unused replication throttle adds up for this long.
+pub(crate) const REPLICATION_THROTTLE_BURST: Duration = Duration::from_secs(1);
+
+/// A throttled replica is checked again after this long at the latest.
+pub(crate) const REPLICATION_THROTTLE_RECHECK: Duration = Duration::from_millis(500);
+
+/// Traffic of in-sync followers holds back throttled ones for this long at most; Kafka's default window.
+pub(crate) const REPLICATION_THROTTLE_WINDOW: Duration = Duration::from_secs(11);
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

@@ -27,6 +27,7 @@ pub(crate) mod replica_reports;
 pub(crate) mod schedule;
 pub(crate) mod table;
 mod tail_cache;
+pub(crate) mod throttle;
 pub(crate) mod topic_settings;
 pub(crate) mod turned_away;
 pub(crate) mod volumes;

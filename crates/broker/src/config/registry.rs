@@ -255,8 +255,8 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "leader.replication.throttled.rate",
         ConfigKind::long_from(0),
         Some("9223372036854775807"),
-        "Most bytes per second of throttled replicas that this broker sends as a leader. *Accepted and shown, not acted on: followers are \
-         slowed down.*",
+        "Most bytes per second that this broker sends to followers of the partitions that leader.replication.throttled.replicas names. \
+         In-sync followers count, but are never held back.",
     )
     .dynamic(Dynamic::PerBroker),
     key(

@@ -16,6 +16,7 @@ const SEGMENT_BYTES_MIN: i32 = 1 << 20;
 
 pub(super) const CONNECTION_RATE: &str = dohle_metadata::config::connections::CREATION_RATE;
 const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+const LEADER_RATE: &str = "leader.replication.throttled.rate";
 const MOVED_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
 /// Values by key, all checked.
@@ -93,6 +94,7 @@ pub(crate) struct Settings {
     pub(crate) checkpoint_interval: Duration,
     /// Of throttled replicas; `None`: no limit.
     pub(crate) follower_bytes_per_second_max: Option<u64>,
+    pub(crate) leader_bytes_per_second_max: Option<u64>,
     /// From directory to directory; `None`: no limit.
     pub(crate) moved_bytes_per_second_max: Option<u64>,
     pub(crate) groups: GroupSettings,
@@ -183,6 +185,7 @@ impl Settings {
             retention_check_interval: milliseconds("log.retention.check.interval.ms"),
             checkpoint_interval: milliseconds("log.flush.offset.checkpoint.interval.ms"),
             follower_bytes_per_second_max: rate(FOLLOWER_RATE),
+            leader_bytes_per_second_max: rate(LEADER_RATE),
             moved_bytes_per_second_max: rate(MOVED_RATE),
             cleaner: CleanerSettings {
                 enabled: boolean("log.cleaner.enable"),

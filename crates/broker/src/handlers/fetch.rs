@@ -91,8 +91,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         }
         pass.drop_records();
         drop(held);
-        // An error means that time is up: one last look.
-        let _ = tokio::time::timeout_at(deadline, wait_for_more(&mut pass, bytes_min)).await;
+        let until = pass.withheld_until().map_or(deadline, |released| released.min(deadline));
+        // An error means that time is up: one more look.
+        let _ = tokio::time::timeout_at(until, wait_for_more(&mut pass, bytes_min)).await;
         pass.add_changed();
     };
     if let Some(meter) = meter {

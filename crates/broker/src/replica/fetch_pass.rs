@@ -9,6 +9,7 @@ use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::fetch::{AbortedTransaction, EpochEndOffset, PartitionData};
 use dohle_replication::{EpochEnd, FetchPartition, FetchPlan, FollowerAnswer, FollowerFetch, Reader, TopicRef};
 use dohle_storage::{PartitionLog, ReadError, ReadRequest, StoredBatches};
+use tokio::time::Instant;
 
 use crate::cluster::elsewhere;
 use crate::limits;
@@ -19,6 +20,7 @@ use crate::replica::fetch_watch::FetchWatch;
 use crate::replica::partition_view::{Isolation, PartitionView};
 use crate::replica::replica_node::ReplicaNode;
 use crate::replica::tail_cache::ReadLimits;
+use crate::replica::throttle::LeaderThrottle;
 use crate::stored_records::StoredRecords;
 
 #[derive(Debug, Clone, Copy)]
@@ -75,6 +77,8 @@ pub(crate) struct FetchPass {
     near: Vec<BrokerId>,
     /// Whether the client may read a topic; `None`: it may read all.
     may_read: Option<MayRead>,
+    /// Set if a follower asks and this broker has a `leader.replication.throttled.rate`.
+    throttle: Option<LeaderThrottle>,
 }
 
 /// Says whether a client may read a topic.
@@ -102,6 +106,8 @@ struct Answered {
     is_rest_left: bool,
     /// There is nothing, and the watch of the session has a ticket there.
     is_parked: bool,
+    /// There are records, and the leader's throttle withholds them until then.
+    withheld_until: Option<Instant>,
 }
 
 impl Answered {
@@ -121,6 +127,7 @@ impl From<PartitionData> for Answered {
             stored: None,
             is_rest_left: false,
             is_parked: false,
+            withheld_until: None,
         }
     }
 }
@@ -133,6 +140,7 @@ struct Looked {
     has_more: bool,
     /// The watch of the session has a ticket there, and has heard of no change since.
     is_parked: bool,
+    withheld_until: Option<Instant>,
 }
 
 /// Records as they were found, and where to go on reading.
@@ -152,6 +160,7 @@ impl FetchPass {
             Asker::Consumer | Asker::LeadersConsumer => 0,
         };
         FetchPass {
+            throttle: leader_throttle(broker, limits.asker),
             broker: Arc::clone(broker),
             looked: Vec::with_capacity(plan.partitions.len()),
             plan,
@@ -203,6 +212,12 @@ impl FetchPass {
     /// Whether there is nothing to wait for.
     pub(crate) fn is_final(&self) -> bool {
         self.is_urgent || self.is_full || self.plan.is_about_nothing()
+    }
+
+    /// When the throttle may release records that it withholds. No append announces that.
+    pub(crate) fn withheld_until(&self) -> Option<Instant> {
+        self.throttle.as_ref()?;
+        self.looked.iter().filter_map(|looked| looked.withheld_until).min()
     }
 
     /// Bytes of records that the answer could hold if there were as many as anyone likes: to wait for more than that is in vain.
@@ -259,6 +274,9 @@ impl FetchPass {
     /// Parks at every partition; false if one has more to read by now.
     pub(crate) fn park(&self, parked: &mut ParkedPlaces) -> bool {
         self.plan.partitions.iter().zip(&self.looked).all(|(wanted, looked)| {
+            if looked.withheld_until.is_some() {
+                return true;
+            }
             let Some(cell) = &looked.cell else { return false };
             let (reader, seen) = seen(self.limits.asker, wanted, &looked.answer);
             let key = cell.park_fetch(reader, seen, parked.ticket());
@@ -280,7 +298,7 @@ impl FetchPass {
                 let (reader, seen) = seen(self.limits.asker, wanted, &looked.answer);
                 looked.is_parked = looked.cell.as_ref().is_some_and(|cell| watch.park(&wanted.key, cell, reader, seen));
             }
-            is_quiet &= looked.is_parked;
+            is_quiet &= looked.is_parked || looked.withheld_until.is_some();
         }
         is_quiet
     }
@@ -331,8 +349,13 @@ impl FetchPass {
             stored,
             is_rest_left,
             is_parked,
+            withheld_until,
         } = answered;
         let in_memory = answer.records.as_ref().map_or(0, Bytes::len);
+        if let (Some(throttle), Some(cell)) = (&self.throttle, &cell) {
+            // A pass that finds records for a follower is its last, so nothing is counted twice.
+            throttle.record(cell, in_memory + answer.records_absent);
+        }
         self.memory += in_memory;
         self.bytes += in_memory + answer.records_absent;
         self.stored.extend(stored.map(|stored| *stored));
@@ -340,7 +363,8 @@ impl FetchPass {
         let is_urgent = answer.error_code != 0 || answer.diverging_epoch.epoch >= 0 || answer.preferred_read_replica >= 0;
         self.is_urgent |= is_urgent;
         self.looked.push(Looked {
-            has_more: is_urgent || is_rest_left || in_memory + answer.records_absent > 0,
+            withheld_until,
+            has_more: is_urgent || is_rest_left || withheld_until.is_some() || in_memory + answer.records_absent > 0,
             answer,
             cell,
             is_parked,
@@ -443,7 +467,16 @@ impl FetchPass {
             None => cell.look(&question, None)?,
         };
         let bounds = || bounds(wanted, &view, isolation);
+        let throttle = self
+            .throttle
+            .as_ref()
+            .filter(|_| matches!(found, Found::Records(_) | Found::InFiles));
+        let withheld_until = throttle.and_then(|throttle| throttle.withholds_until(&cell));
         let answered: Answered = match found {
+            _ if withheld_until.is_some() => Answered {
+                withheld_until,
+                ..Answered::new(&cell, bounds())
+            },
             Found::Parting(end) if keeps.is_some() => parts_at(refused(wanted, ErrorCode::None), end).into(),
             Found::Parting(end) => parts_at(bounds(), end).into(),
             Found::Nearer(nearer) => Answered::from(PartitionData {
@@ -557,6 +590,17 @@ impl FetchPass {
             ..Answered::new(cell, answer)
         }
     }
+}
+
+fn leader_throttle(broker: &ReplicaNode, asker: Asker) -> Option<LeaderThrottle> {
+    let Asker::Follower(follower) = asker else { return None };
+    Some(LeaderThrottle {
+        bytes_per_second: broker.settings.load().leader_bytes_per_second_max?,
+        throttle: Arc::clone(&broker.leader_throttle),
+        image: broker.quorum.image(),
+        leader: broker.services.me,
+        follower: follower.id,
+    })
 }
 
 /// Whether records are missing or damaged that the log should hold.

@@ -3,7 +3,6 @@
 //! What the logs do with the answers is in `cell/following.rs`, and why in docs/replication.md.
 
 mod request;
-mod throttle;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -24,8 +23,7 @@ use crate::limits;
 use crate::replica::cell::{Cell, FollowStep, NextFetch};
 use crate::replica::followed::LeaderQueue;
 use crate::replica::replica_node::ReplicaNode;
-
-use throttle::Throttle;
+use crate::replica::throttle::{self, Throttle};
 
 /// Follows whoever leads, until `stop`.
 pub(crate) async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
@@ -142,9 +140,15 @@ impl Fetcher {
                 self.ready.insert(key(&cell), cell);
             }
             let now = Instant::now();
-            for (_, cell) in self.paused.extract_if(.., |(due, _)| *due <= now) {
-                // Another one may have taken its place.
-                self.ready.entry(key(&cell)).or_insert(cell);
+            let due: Vec<_> = self.paused.extract_if(.., |(due, _)| *due <= now).collect();
+            for (_, cell) in due {
+                match self.slowed_down_until(&cell, 0, now) {
+                    Some(later) => self.paused.push((later, cell)),
+                    // Another one may have taken its place.
+                    None => {
+                        self.ready.entry(key(&cell)).or_insert(cell);
+                    }
+                }
             }
             if now >= self.syncing_until {
                 self.syncing.clear();
@@ -282,7 +286,9 @@ impl Fetcher {
     /// Does what an answer says. Returns the partition if its log was cut.
     fn act(&mut self, question: Question, answer: FetchAnswer, records: Bytes, now: Instant) -> Option<Arc<Cell>> {
         let cell = question.asker;
-        let slowed_down = self.slowed_down_until(&cell, records.len(), now);
+        let slowed_down = (!records.is_empty())
+            .then(|| self.slowed_down_until(&cell, records.len(), now))
+            .flatten();
         match (cell.on_fetch_answer(question.position.token, answer, records, now), slowed_down) {
             (FollowStep::Cut, _) => return Some(cell),
             (FollowStep::GoOn, Some(due)) => self.paused.push((due, cell)),
@@ -291,11 +297,14 @@ impl Fetcher {
         None
     }
 
-    /// When the partition may be asked about again, if an operator wants it to take its time.
+    /// Counts `bytes` against the follower's throttle if it applies to the partition. Returns when to check again if it is exceeded.
     fn slowed_down_until(&self, cell: &Cell, bytes: usize, now: Instant) -> Option<Instant> {
-        let bytes_per_second = self.broker.settings.load().follower_bytes_per_second_max.filter(|_| bytes > 0)?;
-        let is_named = throttle::names(&self.broker.quorum.image(), cell, self.broker.services.me);
-        is_named.then(|| self.throttle.count(bytes, bytes_per_second, now))
+        let bytes_per_second = self.broker.settings.load().follower_bytes_per_second_max?;
+        if !throttle::applies_to_follower(&self.broker.quorum.image(), cell, self.broker.services.me) {
+            return None;
+        }
+        self.throttle.record(bytes, bytes_per_second, now);
+        self.throttle.exceeded_until(bytes_per_second, now)
     }
 
     /// The leader's log does not hold what was asked for. What does it hold?

@@ -16,6 +16,7 @@ use crate::metrics::Metrics;
 use crate::replica::cell::CellServices;
 use crate::replica::fetch_watch::FetchWatch;
 use crate::replica::table::ReplicaTable;
+use crate::replica::throttle::Throttle;
 use crate::replica::volumes::Volumes;
 
 /// One node, from the point of view of whoever looks after its partitions.
@@ -30,5 +31,6 @@ pub(crate) struct ReplicaNode {
     pub(crate) replicas: Arc<Late<ReplicaTable>>,
     pub(crate) services: Arc<CellServices>,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,
+    pub(crate) leader_throttle: Arc<Throttle>,
     pub(crate) metrics: Arc<Metrics>,
 }

@@ -38,7 +38,6 @@ const WEEK_MS: &str = "604800000";
 /// A topic may be told to keep nothing; all topics at once may not, as in Kafka.
 const RETENTION_MS: &str = "retention.ms";
 
-const FOLLOWERS_ARE_SLOWED: Support = Support::Accepted("followers are slowed down");
 const NO_REMOTE_STORAGE: Support = Support::Accepted("there is no remote storage; switching it on is refused");
 
 macro_rules! topic_keys {
@@ -83,8 +82,8 @@ topic_keys! {
     "Replicas that are throttled on the follower while they catch up: `partition:broker` pairs, or `*`.";
     "index.interval.bytes", ConfigKind::int_from(0), "65536", ["log.index.interval.bytes"], Support::ActedOn,
     "The offset index has one entry for about this many bytes of the log. (Kafka's default is 4096.)";
-    "leader.replication.throttled.replicas", ConfigKind::List, "", [], FOLLOWERS_ARE_SLOWED,
-    "Replicas that are throttled on the leader while they catch up: `partition:broker` pairs, or `*`.";
+    "leader.replication.throttled.replicas", ConfigKind::List, "", [], Support::ActedOn,
+    "Replicas that, while they lead, throttle the followers that catch up: `partition:broker` pairs, or `*`.";
     "local.retention.bytes", ConfigKind::long_from(-2), "-2", ["log.local.retention.bytes"], NO_REMOTE_STORAGE,
     "With remote storage: how much of a partition stays on the broker's disk; -2 takes `retention.bytes`.";
     "local.retention.ms", ConfigKind::long_from(-2), "-2", ["log.local.retention.ms"], NO_REMOTE_STORAGE,
