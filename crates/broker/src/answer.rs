@@ -1,5 +1,7 @@
 //! What becomes of a request: what its handler returns, and the bytes that leave for it.
 
+mod unsupported;
+
 use std::pin::Pin;
 
 use dohle_protocol::header::HeaderError;
@@ -9,6 +11,8 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::login::SessionOver;
 use crate::stored_records::StoredRecords;
+
+pub(crate) use unsupported::UnsupportedRequest;
 
 /// What a handler returns; most simply return the response, which is then sent.
 #[derive(Debug)]
@@ -77,8 +81,8 @@ pub(crate) enum RefusedRequest {
     Header(#[from] HeaderError),
     #[error("{0}")]
     SessionOver(SessionOver),
-    #[error("version {version} of {api} is not served")]
-    Version { api: ApiKey, version: i16 },
+    #[error(transparent)]
+    Unsupported(UnsupportedRequest),
     #[error("malformed {api} request of version {version}: {reason}")]
     Body { api: ApiKey, version: i16, reason: DecodeError },
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dohle_protocol::header::RequestHeader;
+use dohle_protocol::header::{HeaderError, RequestHeader};
 use dohle_protocol::wire::{DecodeError, Decoder};
 use dohle_protocol::{ApiKey, Message, Request, frame, messages};
 use tokio::time::Instant;
 
-use crate::answer::{Answer, RefusedRequest, Reply, ReplyFuture};
+use crate::answer::{Answer, RefusedRequest, Reply, ReplyFuture, UnsupportedRequest};
 use crate::cluster::{active_controller, peers, succession};
 use crate::config::Listener;
 use crate::handlers;
@@ -268,7 +268,7 @@ fn begin(
 ) -> Result<(ApiKey, ReplyFuture), RefusedRequest> {
     let request_bytes = request.len();
     let mut decoder = Decoder::of_request(request);
-    let (key, header) = RequestHeader::read(&mut decoder)?;
+    let (key, header) = read_header(&connection.listener, &mut decoder)?;
     if let Some(over) = connection.login.as_ref().and_then(|login| login.refuses(key)) {
         return Err(RefusedRequest::SessionOver(over));
     }
@@ -294,7 +294,7 @@ fn begin(
             let reply = reply_with::<messages::api_versions::ApiVersionsRequest>(answer, 0, header.correlation_id);
             return Ok((key, Box::pin(std::future::ready(reply))));
         }
-        return Err(RefusedRequest::Version { api: key, version });
+        return Err(unsupported(&connection.listener, key.code(), version, ctx.client_id));
     };
     if broker.quotas.are_set() {
         ctx.meter = meter(broker, &ctx).map(Arc::new);
@@ -307,6 +307,27 @@ fn begin(
         }
     };
     Ok((key, future.map_err(|reason| RefusedRequest::Body { api: key, version, reason })?))
+}
+
+fn read_header(listener: &Listener, decoder: &mut Decoder) -> Result<(ApiKey, RequestHeader), RefusedRequest> {
+    RequestHeader::read(decoder).map_err(|error| match error {
+        // The client id is in the same place in every version of the header.
+        HeaderError::UnknownApiKey(key) => match RequestHeader::decode(decoder, 1) {
+            Ok(header) => unsupported(listener, key, header.request_api_version, header.client_id),
+            Err(_) => error.into(),
+        },
+        HeaderError::Malformed(_) => error.into(),
+    })
+}
+
+fn unsupported(listener: &Listener, api_key: i16, version: i16, client_id: Option<String>) -> RefusedRequest {
+    RefusedRequest::Unsupported(UnsupportedRequest {
+        api_key,
+        version,
+        client_id,
+        is_api_served: served_by(listener).keys.iter().any(|key| key.code() == api_key),
+        is_controller_listener: listener.is_controller,
+    })
 }
 
 /// Finds the quotas that apply to a request. A Produce is charged here, before the next request of its connection is begun.

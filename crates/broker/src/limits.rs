@@ -277,6 +277,9 @@ pub(crate) const REPLICATION_THROTTLE_RECHECK: Duration = Duration::from_millis(
 /// Traffic of in-sync followers holds back throttled ones for this long at most; Kafka's default window.
 pub(crate) const REPLICATION_THROTTLE_WINDOW: Duration = Duration::from_secs(11);
 
+/// A client id is cut to this length in the log line about an unsupported request.
+pub(crate) const LOGGED_CLIENT_ID_CHARS_MAX: usize = 200;
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

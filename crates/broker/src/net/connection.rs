@@ -99,6 +99,7 @@ impl Ended {
     /// What went wrong, if a person may want to know.
     fn complaint(&self) -> Option<&'static str> {
         match self {
+            Ended::Refused(RefusedRequest::Unsupported(_)) => Some("connection closed for an unsupported API version"),
             Ended::Frame(_) | Ended::Refused(_) => Some("connection closed for a request that is none"),
             Ended::Handler(_) => Some("connection closed for an error that cannot be answered"),
             Ended::Tls(_) => Some("connection closed for an error of TLS"),
