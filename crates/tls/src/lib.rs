@@ -6,6 +6,7 @@
 mod authority;
 mod ber;
 mod certificate;
+mod certified_hosts;
 mod client;
 mod der;
 mod failure;

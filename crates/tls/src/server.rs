@@ -1,6 +1,7 @@
 //! The side that accepts connections.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,6 +13,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::TlsAcceptor;
 
+use crate::certified_hosts::CertifiedHosts;
 use crate::handshake::Handshake;
 use crate::path::TrustAnchors;
 use crate::principal_rules::UnmappedSubject;
@@ -32,6 +34,7 @@ pub(crate) struct Current {
     config: Arc<ServerConfig>,
     /// When the certificate ends.
     ends: SystemTime,
+    hosts: CertifiedHosts,
 }
 
 impl ServerTls {
@@ -54,6 +57,12 @@ impl ServerTls {
     /// When the certificate that clients are shown ends.
     pub fn certificate_ends(&self) -> SystemTime {
         self.current.get().ends
+    }
+
+    /// The name under which a client that has connected to `address` can verify this server: `host`, its fully qualified form, or `localhost`.
+    /// `None` if the certificate is valid for the address itself, or for none of these names.
+    pub fn name_for(&self, address: IpAddr, host: &str) -> Option<String> {
+        self.current.get().hosts.name_for(address, host)
     }
 
     /// Whether clients are asked for certificates.
@@ -96,6 +105,7 @@ fn make(settings: &TlsSettings) -> Result<Current, TlsError> {
         identity.ok_or_else(|| TlsError("ssl.keystore.location is not set: it names the server's certificate and key".to_owned()))?;
     let certified = certified(identity, &provider).map_err(|reason| settings.wrong_key_store(&reason))?;
     let leaf = certified.cert.first().and_then(certificate::parse);
+    let hosts = leaf.as_ref().map(CertifiedHosts::of).unwrap_or_default();
     let ends = leaf.map_or(0, |leaf| leaf.validity().not_after.timestamp());
     let trusted = (settings.client_auth != ClientAuth::None).then(|| settings.trusted()).transpose()?;
     let credentials = Credentials {
@@ -116,6 +126,7 @@ fn make(settings: &TlsSettings) -> Result<Current, TlsError> {
     Ok(Current {
         credentials,
         config: Arc::new(config),
+        hosts,
         ends: UNIX_EPOCH + Duration::from_secs(u64::try_from(ends).unwrap_or_default()),
     })
 }

@@ -20,12 +20,14 @@ pub(crate) fn reached_by(broker: &BrokerImage, connection: &ConnectionInfo) -> O
     })
 }
 
-/// The address of this node that a client has dialled.
+/// The address of this node that a client has dialled; its name instead if the listener's certificate is valid only for that.
 pub(crate) fn dialled(connection: &ConnectionInfo) -> Endpoint {
-    let address = connection.local_addr;
+    let (listener, address) = (&connection.listener, connection.local_addr.ip().to_canonical());
+    let tls = listener.security.tls.as_ref();
+    let name = tls.and_then(|tls| tls.name_for(address, &listener.reachable().host));
     Endpoint {
-        host: address.ip().to_canonical().to_string(),
-        port: address.port(),
+        host: name.unwrap_or_else(|| address.to_string()),
+        port: connection.local_addr.port(),
     }
 }
 

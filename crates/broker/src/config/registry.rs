@@ -20,7 +20,7 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         List,
         None,
         "NAME://HOST:PORT for each listener: the address that clients connect to. If it is not set, each client gets the address that it \
-         dialled.",
+         dialled, or the listener's host name if its TLS certificate is valid for that name and not for the address.",
     ),
     key(
         "agent.config",
