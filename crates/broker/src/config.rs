@@ -6,6 +6,7 @@ mod console;
 mod directories;
 pub(crate) mod docs;
 pub(crate) mod dynamic_stores;
+mod environment;
 mod given;
 mod http_ports;
 mod kafka_keys;

@@ -111,7 +111,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
     let (config, warnings, secured) = load(&arguments)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
     tracing::info!("{}", first_line(&config));
-    for warning in warnings {
+    for warning in warnings.into_iter().chain(config.ignored_variables(std::env::vars_os())) {
         tracing::warn!("{warning}");
     }
     raise_open_files_limit();

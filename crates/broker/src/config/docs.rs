@@ -24,6 +24,8 @@ Dohle does not act on are named in one warning at the start; they are listed at 
 The file is a Java properties file in UTF-8, UTF-16 or Latin-1, with any line ends. `config.providers` and `config.providers.NAME.class` switch on
 variables, as in Kafka: `${env:NAME}` (`EnvVarConfigProvider`), `${file:/path:key}` (`FileConfigProvider`) and `${directory:/path:file}`
 (`DirectoryConfigProvider`). `param.allowlist.pattern` and `param.allowed.paths` limit them. A variable without a value ends the start.
+
+Environment variables such as `KAFKA_NODE_ID`, which configure Kafka's container images, are not applied. A warning at the start names them.
 ";
 
 const ANY_TEXT: &str = "a string takes any text";
