@@ -17,3 +17,17 @@ def test_a_broker_that_returns_is_one_line_and_not_one_for_each_partition(tmp_pa
     cluster.wait("the log says it", lambda: all(line in witness.said()[before:] for line in lines))
     said = witness.said()[before:]
     assert len(said.splitlines()) < PARTITIONS // 3, said
+
+
+def test_the_node_that_is_left_warns_of_the_lost_majority(tmp_path, own):
+    cluster = own(DohleCluster(tmp_path)).start()
+    left, *others = cluster.members.values()
+    for member in others:
+        member.kill()
+
+    def warnings():
+        return [line for line in left.said().splitlines() if "WARN" in line and "reaches no majority" in line]
+
+    assert "Of 3 controllers 1 can be reached" in cluster.wait("the log warns", warnings)[-1]
+    others[0].start(wait=False)
+    cluster.wait("the log says that it is over", lambda: "has a majority again" in left.said())

@@ -24,6 +24,7 @@ use crate::cluster::auto_join;
 use crate::cluster::controller_client::ControllerClient;
 use crate::cluster::identity::{self, ClusterIdMismatch};
 use crate::cluster::initial_users::{self, InitialUsersError};
+use crate::cluster::majority;
 use crate::cluster::peers::NodeLinks;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::cluster::voters::{self, VotersError, Voting};
@@ -261,6 +262,7 @@ impl Broker {
             self.background.spawn(|stop| Arc::new(markers).run(stop));
             member.lead().await?;
         }
+        self.background.spawn(|stop| majority::watch(Arc::clone(&state.controller), stop));
         Ok(member)
     }
 

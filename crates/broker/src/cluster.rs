@@ -15,6 +15,7 @@ pub(crate) mod endpoints;
 pub(crate) mod identity;
 pub(crate) mod initial_users;
 mod leaderless;
+pub(crate) mod majority;
 mod mutations;
 pub(crate) mod older_nodes;
 pub(crate) mod operator_log;

@@ -280,6 +280,10 @@ pub(crate) const REPLICATION_THROTTLE_WINDOW: Duration = Duration::from_secs(11)
 /// A client id is cut to this length in the log line about an unsupported request.
 pub(crate) const LOGGED_CLIENT_ID_CHARS_MAX: usize = 200;
 
+/// How often a node checks that the metadata quorum has a majority, and how often it repeats the warning that it has none.
+pub(crate) const MAJORITY_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+pub(crate) const MAJORITY_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use dohle_lean::boxed;
-use dohle_protocol::messages::describe_quorum::{DescribeQuorumRequest, PartitionData, RequestPartitionData, RequestTopicData};
-use dohle_quorum::METADATA_TOPIC;
 use dohle_storage::MetaProperties;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
@@ -12,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::controller_client::ControllerClient;
+use crate::cluster::majority::reaches_majority;
 use crate::limits::{HEALTH_KEPT, HEALTH_PATIENCE};
 use crate::replica::replica_node::ReplicaNode;
 
@@ -87,60 +86,4 @@ fn problem_of_disks(node: &ReplicaNode) -> Option<&'static str> {
         return Some("a log directory is gone, and still in use");
     }
     (!directories.iter().any(|directory| directory.takes_records())).then_some("no log directory takes records")
-}
-
-/// Only the leader knows: a voter goes on naming its last leader, itself included, when all others are gone.
-async fn reaches_majority(controller: &ControllerClient) -> bool {
-    let metadata = RequestTopicData {
-        topic_name: METADATA_TOPIC.to_owned(),
-        partitions: vec![RequestPartitionData::default()],
-        ..Default::default()
-    };
-    let request = DescribeQuorumRequest {
-        topics: vec![metadata],
-        ..Default::default()
-    };
-    let Ok(Ok((response, _))) = timeout(HEALTH_PATIENCE, Box::pin(controller.ask(request, HEALTH_PATIENCE))).await else {
-        return false;
-    };
-    response.topics.iter().flat_map(|topic| &topic.partitions).any(has_majority)
-}
-
-/// All times are of the leader's clock.
-fn has_majority(quorum: &PartitionData) -> bool {
-    let voters = &quorum.current_voters;
-    let Some(leader) = voters
-        .iter()
-        .find(|voter| voter.replica_id == quorum.leader_id && voter.last_fetch_timestamp >= 0)
-    else {
-        return false;
-    };
-    let since_ms = leader.last_fetch_timestamp - HEALTH_PATIENCE.as_millis() as i64;
-    2 * voters.iter().filter(|voter| voter.last_fetch_timestamp >= since_ms).count() > voters.len()
-}
-
-#[cfg(test)]
-mod tests {
-    use dohle_protocol::messages::describe_quorum::ReplicaState;
-
-    use super::*;
-
-    #[test]
-    fn a_leader_must_have_heard_of_most_voters_lately() {
-        let holds = |leader_id, heard_ms: &[i64]| {
-            let voter = |(replica_id, heard_ms): (i32, &i64)| ReplicaState {
-                replica_id,
-                last_fetch_timestamp: *heard_ms,
-                ..Default::default()
-            };
-            has_majority(&PartitionData {
-                leader_id,
-                current_voters: (0..).zip(heard_ms).map(voter).collect(),
-                ..Default::default()
-            })
-        };
-        assert!(holds(0, &[60_000]) && holds(0, &[60_000, 59_500, -1]));
-        assert!(!holds(0, &[60_000, 50_000, -1]) && !holds(0, &[60_000, 60_000, -1, -1]));
-        assert!(!holds(-1, &[60_000]) && !holds(1, &[60_000, -1, -1]));
-    }
 }
