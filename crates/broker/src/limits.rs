@@ -103,6 +103,10 @@ pub(crate) const ZOOKEEPER_READS_AT_ONCE: usize = 256;
 /// One line of a properties file, continuations included.
 pub(crate) const PROPERTIES_LINE_BYTES_MAX: usize = 1 << 20;
 
+/// A disk with less free space than both of these gets new partitions only if no other disk has more.
+pub(crate) const NEARLY_FULL_FREE_PERCENT: u64 = 5;
+pub(crate) const NEARLY_FULL_FREE_BYTES: u64 = 10 << 30;
+
 /// Recent batches kept in memory, of all partitions together.
 pub(crate) const TAIL_CACHE_BYTES: usize = 64 << 20;
 

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::limits;
 use crate::replica::cell::CellServices;
 use crate::replica::schedule::Task;
+use crate::replica::volumes::{Fullness, Volume};
 
 #[derive(Debug)]
 pub(crate) struct LogDirectory {
@@ -144,6 +145,14 @@ impl LogDirectory {
 
     pub(crate) fn begin_look(&self) {
         self.look_planned.store(false, Ordering::Release);
+    }
+
+    /// Asks the file system: a directory refuses records only after a write has failed there. Blocks.
+    pub(crate) fn fullness(&self) -> Fullness {
+        if self.disk().refuses_records() {
+            return Fullness::Full;
+        }
+        Volume::of(self.path()).map_or(Fullness::Ample, Volume::fullness)
     }
 
     pub(crate) fn partitions(&self) -> usize {

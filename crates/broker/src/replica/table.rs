@@ -651,10 +651,12 @@ impl ReplicaTable {
         Ok(None)
     }
 
+    /// The directory with the fewest partitions, among those with the most headroom.
     fn least_loaded(&self) -> Option<Arc<LogDirectory>> {
         let working = self.directories.iter().filter(|directory| !directory.is_offline());
+        let has_choice = self.directories.len() > 1;
         working
-            .min_by_key(|directory| (directory.disk().refuses_records(), directory.partitions()))
+            .min_by_key(|directory| (has_choice.then(|| directory.fullness()), directory.partitions()))
             .cloned()
     }
 }

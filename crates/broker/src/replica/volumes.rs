@@ -17,7 +17,26 @@ pub(crate) struct Volume {
     pub(crate) usable_bytes: u64,
 }
 
+/// How suitable a disk is for a new partition, the best first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Fullness {
+    Ample,
+    NearlyFull,
+    Full,
+}
+
 impl Volume {
+    pub(super) fn fullness(self) -> Fullness {
+        let low = (self.total_bytes / 100 * limits::NEARLY_FULL_FREE_PERCENT).min(limits::NEARLY_FULL_FREE_BYTES);
+        match self.usable_bytes {
+            // Some network and FUSE file systems report no sizes.
+            _ if self.total_bytes == 0 => Fullness::Ample,
+            free if free < dohle_storage::limits::ROOM_BYTES_MIN => Fullness::Full,
+            free if free < low => Fullness::NearlyFull,
+            _ => Fullness::Ample,
+        }
+    }
+
     /// Blocks as long as the disk does. `None` if it is not known.
     pub(super) fn of(path: &Path) -> Option<Volume> {
         let volume = rustix::fs::statvfs(path).ok()?;
@@ -56,6 +75,26 @@ impl Volumes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_is_nearly_full_when_little_is_free_both_in_bytes_and_as_a_share() {
+        for (total_mib, free_mib, expected) in [
+            (64, 0, Fullness::Full),
+            (64, 3, Fullness::Full),
+            (64, 50, Fullness::Ample),
+            (10_000, 400, Fullness::NearlyFull),
+            (10_000, 600, Fullness::Ample),
+            (10_000_000, 9_000, Fullness::NearlyFull),
+            (10_000_000, 100_000, Fullness::Ample),
+            (0, 0, Fullness::Ample),
+        ] {
+            let volume = Volume {
+                total_bytes: total_mib << 20,
+                usable_bytes: free_mib << 20,
+            };
+            assert_eq!(volume.fullness(), expected, "{volume:?}");
+        }
+    }
 
     #[tokio::test]
     async fn a_disk_that_hangs_is_left_out_and_not_asked_again_until_it_answers() {
