@@ -72,6 +72,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.group }} falls behind in {{ $labels.topic }}."
+      - alert: DamagedRecords
+        expr: dohle_damaged_partitions > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged records that are not repaired. Its log names the file, the offsets and what to do."
+      - alert: DiskChangesData
+        expr: rate(dohle_repaired_ranges_total[1d]) + rate(dohle_replaced_replicas_total[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Damaged records on {{ $labels.instance }} were repaired from another replica. Check its disks."
       - alert: CompactionStopped
         expr: dohle_cleaner_uncleanable_partitions > 0
         labels: {severity: warning}

@@ -77,7 +77,7 @@ pub(crate) fn power_cut(binary: &Path, long: bool) -> Result<()> {
 /// `options` are pytest's: how many `--rounds`, which tests. The figures of each test are shown (`-s`): docs/reliability.md is made from
 /// them.
 pub(crate) fn clusters(binary: &Path, time_max: Duration, options: &[&str]) -> Result<()> {
-    let suites = ["processes", "copies", "network", "disks", "room"].map(|name| format!("tests/faults/test_cluster_{name}.py"));
+    let suites = ["processes", "copies", "network", "disks", "room", "bit_rot"].map(|name| format!("tests/faults/test_cluster_{name}.py"));
     let mut arguments: Vec<&str> = suites.iter().map(String::as_str).collect();
     arguments.push("tests/faults/test_transactions.py");
     arguments.extend(["-s", "-v"]);

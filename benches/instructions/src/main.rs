@@ -135,7 +135,7 @@ fn append(times: usize, batch: &Bytes) -> Result<()> {
     Ok(())
 }
 
-/// Six batches of some 100 KB with one read, as a consumer does that lags behind.
+/// Six batches of some 100 KB with one read, as a consumer does that is just behind the end of the log.
 fn read_on(times: usize) -> Result<()> {
     const BATCHES: usize = 6;
     let folder = tempfile::tempdir()?;
@@ -150,7 +150,7 @@ fn read_on(times: usize) -> Result<()> {
         max_bytes: BATCHES * batch.len(),
         min_one_batch: true,
     };
-    let view = log.read_view();
+    let view = log.read_view_at(NOW_MS);
     let offset = view.read(request(Offset(0)))?.next_offset;
     let (mut done, mut missed) = (0, 0);
     while done < times {

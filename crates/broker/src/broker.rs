@@ -15,7 +15,7 @@ use dohle_storage::limits::TROUBLE_LOOK_PAUSE;
 use dohle_storage::{Disk, LogDirError, METADATA_LOG_DIR, RealDisk};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -40,7 +40,7 @@ use crate::coordinator::transaction_questions::TransactionQuestions;
 use crate::http;
 use crate::late::Late;
 use crate::limits;
-use crate::log_directories::{LockedDirectories, LogDirectories, keep_metadata_private};
+use crate::log_directories::{self, Footprint, LockedDirectories, LogDirectories, keep_metadata_private};
 use crate::membership::{Introduction, Member, RegistrationError};
 use crate::metadata_applier::MetadataApplier;
 use crate::metrics::Metrics;
@@ -59,9 +59,11 @@ use crate::replica::isr_proposals::IsrProposals;
 use crate::replica::isr_sender;
 use crate::replica::log_directory::LogDirectory;
 use crate::replica::mover;
+use crate::replica::repairer;
 use crate::replica::replica_node::ReplicaNode;
 use crate::replica::replica_reports::ReplicaReports;
 use crate::replica::schedule::Schedule;
+use crate::replica::scrubber;
 use crate::replica::table::ReplicaTable;
 use crate::replica::turned_away::TurnedAway;
 use crate::replica::volumes::Volumes;
@@ -119,7 +121,15 @@ impl Broker {
 
     /// The same on a disk of the caller's choice, which may be one that fails.
     pub fn start_on(disk: Arc<dyn Disk>, config: NodeConfig) -> BoxFuture<'static, Result<Broker, StartError>> {
-        Box::pin(Broker::begin(disk, config))
+        Box::pin(async move {
+            let footprint = Footprint::of(&config, &*disk);
+            let started = Broker::begin(Arc::clone(&disk), config).await;
+            // What is in a locked directory belongs to the other process.
+            if !matches!(started, Ok(_) | Err(StartError::LogDir(LogDirError::Locked { .. }))) {
+                footprint.remove(&*disk);
+            }
+            started
+        })
     }
 
     async fn begin(disk: Arc<dyn Disk>, config: NodeConfig) -> Result<Broker, StartError> {
@@ -129,18 +139,20 @@ impl Broker {
         let http_listener = http::bind(&config).await?;
         let known_id = identity::cluster_id(&*disk, &config.log_dirs)?;
         let is_new = known_id.is_none();
-        let locked = LockedDirectories::lock(&config, &disk)?;
         let voting = Voting::of(&config, &*disk, &controllers)?;
+        check_directories(&config, &*disk, known_id.as_deref(), &voting)?;
         if voting.is_alone() {
             // No other could answer.
             clients.iter().try_for_each(BoundListener::listen)?;
         }
         // Who is alone need not wait for a name that all agree on.
         let cluster_id = known_id.or_else(|| voting.is_alone().then(identity::new_cluster_id));
+        let locked = LockedDirectories::lock(&config, &disk)?;
         let metadata_disk = locked.metadata_disk();
         let directories = match &cluster_id {
-            Some(cluster_id) => Directories::Open(locked.open(&config, cluster_id)?),
-            None => Directories::Locked(locked),
+            // The name of a new cluster is in the directories before it is in the metadata log.
+            Some(cluster_id) if is_new => Directories::Open(locked.open(&config, cluster_id)?),
+            _ => Directories::Locked(locked),
         };
         let peers = NodeLinks::new(config.node_id, config.outgoing.to_controllers.clone());
         let mut is_said = false;
@@ -167,10 +179,7 @@ impl Broker {
         if is_new {
             tracing::info!("this node belongs to cluster {} now", state.cluster_id());
         }
-        node.background
-            .spawn(|stop| housekeeping::run(Arc::clone(&state.replica_node), stop));
-        node.background.spawn(|stop| cleaner::run(Arc::clone(&state.replica_node), stop));
-        node.background.spawn(|stop| mover::run(Arc::clone(&state.replica_node), stop));
+        node.maintain_logs();
         node.background.spawn(|stop| {
             let (transactions, groups) = (Arc::clone(&state.transactions), Arc::clone(&state.groups));
             hanging_transactions::run(transactions, groups, state.peers.clone(), stop)
@@ -191,6 +200,16 @@ impl Broker {
             node.connections.accept(listener, &state)?;
         }
         Ok(node)
+    }
+
+    /// Starts the tasks that look after the logs.
+    fn maintain_logs(&self) {
+        let node = || Arc::clone(&self.state.replica_node);
+        self.background.spawn(|stop| housekeeping::run(node(), stop));
+        self.background.spawn(|stop| cleaner::run(node(), stop));
+        self.background.spawn(|stop| mover::run(node(), stop));
+        self.background.spawn(|stop| scrubber::run(node(), stop));
+        self.background.spawn(|stop| repairer::run(node(), stop));
     }
 
     /// Other nodes are answered before this one knows what the cluster is: without that several could never agree.
@@ -229,6 +248,7 @@ impl Broker {
         } else {
             None
         };
+        log_directories::activate(state.replicas.directories().iter().map(|directory| directory.files()))?;
         let subscription = state.quorum.subscribe();
         let settings = Settings::of(&subscription.start.image, state.services.me, &state.config.values);
         state.settings.store(Arc::new(settings));
@@ -417,6 +437,16 @@ enum Directories {
     Open(LogDirectories),
 }
 
+/// The reasons to refuse a start that can be found by reading alone.
+fn check_directories(config: &NodeConfig, disk: &dyn Disk, cluster_id: Option<&str>, voting: &Voting) -> Result<(), StartError> {
+    log_directories::check(config, disk, cluster_id, voting.is_alone())?;
+    if config.roles.controller {
+        dohle_quorum::refuse_kafkas(disk, &config.log_dirs[0].join(METADATA_LOG_DIR))?;
+    }
+    controller(config, disk)?;
+    Ok(())
+}
+
 fn bind(listeners: &[Listener]) -> Result<Vec<BoundListener>, ListenError> {
     listeners.iter().map(BoundListener::bind).collect()
 }
@@ -472,6 +502,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
         schedule: Schedule::default(),
         cleaner: CellQueue::default(),
         long_transactions: CellQueue::default(),
+        repairs: CellQueue::default(),
         copies: CopyQueue::default(),
         followed: Followed::default(),
         isr_proposals: IsrProposals::default(),
@@ -492,6 +523,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
     let node = Arc::new(ReplicaNode {
         config,
         settings: Arc::new(ArcSwap::from_pointee(settings)),
+        settings_changed: Notify::new(),
         quorum,
         epoch: Arc::default(),
         suspicion: Arc::default(),

@@ -181,6 +181,7 @@ fn gauges(shown: &Shown, rooms: Vec<Room>) -> Gauges {
             cell.traffic.add_news_to(&mut news);
             gauges.cleaner.dirty_ratio_max = gauges.cleaner.dirty_ratio_max.max(cell.dirty_ratio());
             gauges.cleaner.uncleanable_partitions += usize::from(cell.is_uncleanable());
+            gauges.damaged_partitions += usize::from(cell.has_damage());
             add_oldest_transaction(&mut gauges.open_transactions, cell);
         }
         gauges.topics.push(TopicGauges {

@@ -107,6 +107,23 @@ pub(crate) const PROPERTIES_LINE_BYTES_MAX: usize = 1 << 20;
 pub(crate) const NEARLY_FULL_FREE_PERCENT: u64 = 5;
 pub(crate) const NEARLY_FULL_FREE_BYTES: u64 = 10 << 30;
 
+/// The first pass of the scrub begins no later than this after the start, and no pass sooner than this after the one before.
+pub(crate) const FIRST_SCRUB_DELAY_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const SCRUB_INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// What a step of the scrub counts at least against its rate: many small logs cost seeks, not bytes.
+pub(crate) const SCRUB_STEP_COST_BYTES_MIN: u64 = 64 << 10;
+
+/// Bytes that the repair of a replica fetches at a time.
+pub(crate) const REPAIR_FETCH_BYTES_MAX: i32 = 1 << 20;
+
+/// How long a repair waits for records that the leader has and does not send.
+pub(crate) const REPAIR_THROTTLE_WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// Wait after a failed repair: at first, and at most.
+pub(crate) const REPAIR_BACKOFF_MIN: Duration = Duration::from_secs(1);
+pub(crate) const REPAIR_BACKOFF_MAX: Duration = Duration::from_secs(300);
+
 /// Recent batches kept in memory, of all partitions together.
 pub(crate) const TAIL_CACHE_BYTES: usize = 64 << 20;
 

@@ -10,7 +10,7 @@ use dohle_lean::boxed;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::MetadataVersion;
 use dohle_storage::meta_properties::MetaPropertiesError;
-use dohle_storage::{Disk, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR};
+use dohle_storage::{Disk, LOCK, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR, RESERVE};
 use tokio::sync::watch;
 
 use crate::config::NodeConfig;
@@ -27,6 +27,62 @@ pub(crate) struct LogDirectories {
     pub(crate) working: Vec<LogDir>,
     /// Those that cannot be used. Their partitions are offline.
     pub(crate) missing: Vec<PathBuf>,
+}
+
+/// Refuses directories that are in use or belong to somebody else, before anything is written to any of them.
+pub(crate) fn check(config: &NodeConfig, disk: &dyn Disk, cluster_id: Option<&str>, is_alone: bool) -> Result<(), LogDirError> {
+    // A node that has not yet heard the name of its cluster may have a metadata log without an identity.
+    let may_be_joining = cluster_id.is_none() && !is_alone;
+    for (at, path) in config.log_dirs.iter().enumerate() {
+        LogDir::try_lock(disk, path)?;
+        match LogDir::check(disk, path, cluster_id, BrokerId(config.node_id), may_be_joining) {
+            Err(error) if at == 0 || !is_broken(&error) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// What taking the directories into use creates, so that a start that is refused later can remove it again.
+#[derive(Debug)]
+pub(crate) struct Footprint {
+    new_dirs: Vec<PathBuf>,
+    new_reserves: Vec<PathBuf>,
+}
+
+impl Footprint {
+    /// Before the directories are locked.
+    pub(crate) fn of(config: &NodeConfig, disk: &dyn Disk) -> Footprint {
+        let is_absent = |path: &PathBuf| matches!(disk.len(path), Ok(None));
+        Footprint {
+            new_dirs: config.log_dirs.iter().cloned().filter(is_absent).collect(),
+            new_reserves: config.log_dirs.iter().map(|dir| dir.join(RESERVE)).filter(is_absent).collect(),
+        }
+    }
+
+    /// What cannot be removed does no harm.
+    pub(crate) fn remove(self, disk: &dyn Disk) {
+        for reserve in self.new_reserves {
+            let _ = disk.remove_file(&reserve);
+        }
+        for dir in self.new_dirs {
+            if disk.list(&dir).is_ok_and(|entries| entries.iter().all(|entry| entry.name == LOCK)) {
+                let _ = disk.remove_dir(&dir);
+            }
+        }
+    }
+}
+
+/// Nothing can refuse the start any more: see [`LogDir::activate`]. A directory other than the first that cannot be written goes offline.
+pub(crate) fn activate<'a>(dirs: impl Iterator<Item = &'a LogDir>) -> Result<(), LogDirError> {
+    for (at, dir) in dirs.enumerate() {
+        match dir.activate() {
+            Err(error) if at == 0 => return Err(error),
+            Err(error) => dir.disk().fail(&error),
+            Ok(()) => {}
+        }
+    }
+    Ok(())
 }
 
 impl LockedDirectories {

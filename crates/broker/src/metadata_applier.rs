@@ -104,6 +104,7 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
     let settings_changed = delta.broker_configs.iter().any(|altered| altered.is_none_or(|id| id == me));
     if settings_changed {
         node.settings.store(Arc::new(Settings::of(image, me, &node.config.values)));
+        node.settings_changed.notify_one();
     }
     let assignments = Assignments::new(image, &node.config);
     node.replicas.remove(delta.topics_deleted.iter().map(|topic| topic.id));

@@ -5,6 +5,7 @@
 
 pub(crate) mod cleaner;
 pub(crate) mod groups;
+pub(crate) mod integrity;
 pub(crate) mod node;
 pub(crate) mod open_transactions;
 pub(crate) mod process;
@@ -28,6 +29,7 @@ use std::time::Duration;
 
 use cleaner::{CleanerGauges, CleanerMetrics};
 use groups::{GroupGauges, GroupMetrics};
+use integrity::IntegrityMetrics;
 use node::{NodeGauges, NodeMetrics};
 use open_transactions::{OpenTransactionGauges, OpenTransactionMetrics};
 use process::Process;
@@ -79,6 +81,7 @@ pub(crate) struct Gauges {
     pub(crate) groups: GroupGauges,
     pub(crate) transactions: TransactionGauges,
     pub(crate) cleaner: CleanerGauges,
+    pub(crate) damaged_partitions: usize,
     pub(crate) replication: ReplicationGauges,
     pub(crate) open_transactions: OpenTransactionGauges,
 }
@@ -89,6 +92,7 @@ pub(crate) struct Metrics {
     pub(crate) groups: GroupMetrics,
     pub(crate) transactions: TransactionMetrics,
     pub(crate) cleaner: CleanerMetrics,
+    pub(crate) integrity: IntegrityMetrics,
     pub(crate) quotas: QuotaMetrics,
     pub(crate) process: Process,
     pub(crate) senders: Senders,
@@ -121,6 +125,7 @@ impl Metrics {
             groups: GroupMetrics::default(),
             transactions: TransactionMetrics::default(),
             cleaner: CleanerMetrics::default(),
+            integrity: IntegrityMetrics::default(),
             quotas: QuotaMetrics::default(),
             process: Process::new(),
             senders: Senders::default(),
@@ -191,6 +196,7 @@ impl Metrics {
         self.groups.register(&mut registry);
         self.transactions.register(&mut registry);
         self.cleaner.register(&mut registry);
+        self.integrity.register(&mut registry);
         self.quotas.register(&mut registry);
         self.replication.register(&mut registry);
         self.open_transactions.register(&mut registry);
@@ -278,6 +284,7 @@ impl Metrics {
         self.groups.set(&gauges.groups);
         self.transactions.set(&gauges.transactions);
         self.cleaner.set(&gauges.cleaner);
+        self.integrity.set_damaged_partitions(gauges.damaged_partitions);
         self.replication.set(&gauges.replication);
         self.open_transactions.set(&gauges.open_transactions);
         let mut text = String::new();

@@ -19,7 +19,7 @@ mod submit_error;
 pub use dohle_raft::{GroupId, Leader, NoPeers, NodeId, PeerError, Peers, QuorumStatus, ReplicaStatus, Role, VoterChangeError, runtime};
 pub use publisher::{MetadataChange, MetadataVersion, Subscription};
 pub use quorum::{Quorum, QuorumConfig};
-pub use start_error::StartError;
+pub use start_error::{StartError, refuse_kafkas};
 pub use submit_error::SubmitError;
 
 /// The group of the metadata.

@@ -44,7 +44,7 @@ impl From<dohle_raft::StartError> for StartError {
 }
 
 /// Refuses a directory of Apache Kafka. Its file with the vote has the same name as ours, and holds JSON.
-pub(crate) fn refuse_kafkas(disk: &dyn Disk, dir: &Path) -> Result<(), StartError> {
+pub fn refuse_kafkas(disk: &dyn Disk, dir: &Path) -> Result<(), StartError> {
     let path = dir.join(VOTE_FILE);
     // If the file cannot be read, opening the log gives a better error.
     let content = match disk.len(&path) {

@@ -64,6 +64,14 @@ impl EntryLog {
                 durable_end,
             });
         }
+        let vote_term = durable.vote.map_or(0, |vote| vote.leader_id.term);
+        if intact.last_term > vote_term {
+            return Err(StartError::VoteOlderThanLog {
+                dir: dir.to_owned(),
+                vote_term,
+                log_term: intact.last_term,
+            });
+        }
         let identity = LogIdentity {
             topic: group.name.into(),
             partition: PartitionIndex(0),
@@ -82,15 +90,7 @@ impl EntryLog {
         log.last = log.entry_before_end().map_err(unreadable)?;
         // What recovery has kept of the unsynced end is now taken for durable, so it has to be.
         log.partition.sync().map_err(|error| unreadable(error.source))?;
-        let vote_term = durable.vote.map_or(0, |vote| vote.leader_id.term);
-        match log.last {
-            Some(last) if last.leader_id.term > vote_term => Err(StartError::VoteOlderThanLog {
-                dir: dir.to_owned(),
-                vote_term,
-                log_term: last.leader_id.term,
-            }),
-            _ => Ok(log),
-        }
+        Ok(log)
     }
 
     /// Index of the entry to come.

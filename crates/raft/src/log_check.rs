@@ -17,6 +17,8 @@ pub(crate) struct Intact {
     /// Index of an entry that is whole behind one that is damaged or missing. A crash leaves the beginning of what was not synced, as a rule:
     /// most likely entries that were durable have been lost. Whoever cannot tell must not vote as if it had lost nothing.
     pub(crate) beyond_damage: Option<u64>,
+    /// Term of the entry before `end`; 0 if there is none from the start on.
+    pub(crate) last_term: u64,
 }
 
 /// Looks at the entries from `start` on.
@@ -32,6 +34,7 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
     let mut found = Intact {
         end: start,
         beyond_damage: None,
+        last_term: 0,
     };
     for base in segments.into_iter().skip(first) {
         let path = dir.join(format!("{base:020}{SUFFIX}"));
@@ -43,7 +46,10 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
                 found.beyond_damage = Some(base);
                 return Ok(found);
             }
-            found.end = found.end.max(after);
+            if after > found.end {
+                found.end = after;
+                found.last_term = u64::try_from(batch.header.partition_leader_epoch.0).unwrap_or(0);
+            }
             rest = rest.slice(batch.bytes.len()..);
         }
         if let Some(batch) = (1..rest.len()).find_map(|at| whole_batch(&rest.slice(at..))) {

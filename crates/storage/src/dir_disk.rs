@@ -20,7 +20,8 @@ use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::limits;
 use crate::trouble::Trouble;
 
-const RESERVE: &str = ".reserve";
+/// Name of the reserve in a log directory.
+pub const RESERVE: &str = ".reserve";
 
 const WORKS: u8 = 0;
 const REFUSES: u8 = 1;

@@ -92,6 +92,14 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         self.read_at(position, length_max).map(Some)
     }
 
+    /// The same from the disk itself, where the file system allows that: the page cache is neither used nor filled.
+    fn read_uncached(&self, position: u64, length_max: usize) -> io::Result<Bytes> {
+        self.read_at(position, length_max)
+    }
+
+    /// The current path, for messages.
+    fn path(&self) -> PathBuf;
+
     /// Writes all of `data` at `position`. After an error any part of it may have been written.
     fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()>;
 

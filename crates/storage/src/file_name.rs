@@ -19,6 +19,9 @@ pub(crate) const CLEANED: &str = ".cleaned";
 /// Written by the cleaner, complete, and about to take the place of what it was made from.
 pub(crate) const SWAP: &str = ".swap";
 
+/// Left the log with its torn end although it has valid checksums. Stays until an operator removes it.
+pub(crate) const CUT: &str = ".cut";
+
 /// What a segment consists of, the log itself last: what has a log is a segment.
 pub(crate) const SEGMENT: [&str; 4] = [OFFSET_INDEX, TIME_INDEX, TXN_INDEX, LOG];
 

@@ -121,11 +121,9 @@ impl<E: IndexEntry> IndexFile<E> {
         Ok(low)
     }
 
-    /// The last entry whose key is no greater than `key`, and the one after it.
-    pub(crate) fn floor(&mut self, key: i64) -> io::Result<(Option<E>, Option<E>)> {
-        let above = self.partition_point(|entry| entry.key() <= key)?;
-        let floor = if above == 0 { None } else { self.get(above - 1)? };
-        Ok((floor, self.get(above)?))
+    /// The last entry whose key is no greater than `key`.
+    pub(crate) fn floor(&mut self, key: i64) -> io::Result<Option<E>> {
+        self.last_where(|entry| entry.key() <= key)
     }
 
     /// The last of the entries that are `before`, which come before all others.

@@ -6,12 +6,14 @@
 //!
 //! Start with [`PartitionLog`]. It consists of a `segment_list`, `producers`, leader epochs (`epoch_cache`) and `durability`, each with what it keeps in
 //! memory and on disk, and puts them together: `partition_log/recovery` opens a log, `append` writes, `retention` and `truncate` remove.
-//! `read_view` reads without the log's lock, and `cleaner` compacts.
+//! `read_view` reads without the log's lock, and `cleaner` compacts. `checker` tells damage from intact batches, for recovery, [`Scrub`] and
+//! `partition_log/repair`.
 //!
 //! [`LogDir`] finds the logs of a directory and keeps its checkpoints, [`Committer`] makes what was written durable, [`disk`] is the file
 //! system as a trait, with an implementation that loses unsynced data for tests.
 
 pub mod batch_validator;
+mod checker;
 pub mod checkpoint;
 pub mod cleaner;
 pub mod committer;
@@ -29,6 +31,7 @@ mod log_config;
 pub mod log_dir;
 pub mod meta_properties;
 mod offset_index;
+mod old_format;
 mod partition_dir;
 pub mod partition_log;
 pub mod producer_snapshot;
@@ -38,6 +41,7 @@ mod read_ends;
 pub mod read_view;
 mod remembered_metadata;
 mod scan;
+mod scrub;
 mod segment;
 mod segment_list;
 mod stored_batches;
@@ -49,16 +53,19 @@ mod txn_file;
 pub mod txn_index;
 
 pub use batch_validator::NewBatch;
+pub use checker::Damage;
 pub use cleaner::{CleanError, CleanerControl, CleanerLimits, CleanerStats, Cleaning, Dirtiness, SharedLog};
 pub use committer::{Committer, SyncState, Syncable};
-pub use dir_disk::DirDisk;
+pub use dir_disk::{DirDisk, RESERVE};
 pub use disk::{Disk, FaultyDisk, RealDisk};
 pub use log_config::{CompressionSetting, LogConfig};
-pub use log_dir::{FoundLog, LockedDir, LogDir, LogDirError, LogPositions, METADATA_LOG_DIR, SECURITY_DIR};
+pub use log_dir::{FoundLog, LOCK, LockedDir, LogDir, LogDirError, LogPositions, METADATA_LOG_DIR, SECURITY_DIR};
 pub use meta_properties::MetaProperties;
 pub use partition_log::{AppendContext, AppendError, AppendInfo, AppendOrigin, LogError, LogIdentity, OpenError, OpenState, PartitionLog};
+pub use partition_log::{DamagedRange, PatchError, RepairNeed};
 pub use read_view::{Found, ReadError, ReadRequest, ReadResult, ReadView};
 pub use remembered_metadata::RememberedMetadata;
+pub use scrub::{Scrub, ScrubStep};
 pub use segment_list::RemovableFiles;
 pub use stored_batches::{StoredBatches, StoredBatchesError};
 pub use sync_target::{SyncError, SyncTarget};

@@ -72,3 +72,20 @@ pub const READ_BUFFER_BYTES: usize = READ_BYTES_MAX + (64 << 10);
 
 /// Buffers that the pool keeps when nobody reads.
 pub const FREE_READ_BUFFERS_MAX: usize = 4;
+
+/// Bytes read in one piece where checksums are verified.
+pub const CHECK_CHUNK_BYTES: usize = 256 << 10;
+
+/// Places that look like a header and are tried in the search for the next intact batch behind damage.
+pub const RESYNC_CANDIDATES_MAX: usize = 1000;
+
+/// Bytes after which a step of the scrub ends.
+pub const SCRUB_STEP_BYTES: u64 = 2 << 20;
+
+/// A log is repaired in place if it has at most so many damaged ranges, and none of them is larger than this.
+pub const PATCHES_MAX: usize = 1000;
+pub const PATCH_BYTES_MAX: u64 = 32 << 20;
+
+/// A batch is recent, and read without verifying its checksum, if it was written no longer ago and lies no further from the end of the log.
+pub const RECENT_MS_MAX: i64 = 10_000;
+pub const RECENT_BYTES_MAX: u64 = 2 << 20;

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use dohle_protocol::id::{BrokerId, Offset, PartitionIndex, TopicId, uuid_to_base64};
 use parking_lot::Mutex;
@@ -16,7 +17,8 @@ use crate::meta_properties::{MetaProperties, MetaPropertiesError};
 use crate::partition_log::{LogIdentity, OpenState};
 use crate::remembered_metadata::{self, RememberedMetadata};
 
-const LOCK: &str = ".lock";
+/// Whoever uses a log directory holds the lock of this file.
+pub const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 const BROKER_EPOCH: &str = "brokerEpoch";
 const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -40,9 +42,13 @@ pub struct LogDir {
     disk: Arc<DirDisk>,
     path: PathBuf,
     meta: MetaProperties,
+    /// The identity is not in the directory yet.
+    is_meta_new: AtomicBool,
     ended_epoch: Option<i64>,
     logs: Vec<FoundLog>,
     futures: Vec<FoundLog>,
+    /// Directories that were marked for deletion when it was opened.
+    deleted: Vec<PathBuf>,
     /// Links to the directories of logs, which may be on other file systems.
     linked: Vec<PathBuf>,
     /// What the cleaner's checkpoint holds, as far as it is known: it changes seldom, and is written only then.
@@ -129,7 +135,64 @@ pub enum LogDirError {
 impl LogDir {
     /// Takes a directory into use, see [`LockedDir::open`].
     pub fn open(disk: Arc<dyn Disk>, path: &Path, cluster_id: &str, node_id: BrokerId) -> Result<LogDir, LogDirError> {
-        LogDir::lock(disk, path)?.open(cluster_id, node_id)
+        let dir = LogDir::lock(disk, path)?.open(cluster_id, node_id)?;
+        dir.activate()?;
+        Ok(dir)
+    }
+
+    /// Takes the lock of a directory that may be in use, until the guard is dropped. Creates nothing: without its lock file, nobody uses it.
+    pub fn try_lock(disk: &dyn Disk, path: &Path) -> Result<Option<Box<dyn Send + Sync>>, LogDirError> {
+        let lock = path.join(LOCK);
+        // Any other error is reported by `LogDir::lock`.
+        match matches!(disk.len(&lock), Ok(Some(_))).then(|| disk.lock(&lock)) {
+            Some(Ok(None)) => Err(LogDirError::Locked { path: path.to_owned() }),
+            Some(Ok(guard)) => Ok(guard),
+            Some(Err(_)) | None => Ok(None),
+        }
+    }
+
+    /// Says whether the directory would be refused to this node, without changing it. `cluster_id` is `None` while that is not known. The metadata
+    /// log counts as one that needs an owner unless `may_be_joining`: see [`LockedDir::open_as_agreed`].
+    pub fn check(
+        disk: &dyn Disk,
+        path: &Path,
+        cluster_id: Option<&str>,
+        node_id: BrokerId,
+        may_be_joining: bool,
+    ) -> Result<(), LogDirError> {
+        // One that is not there is created, and one that cannot be read is reported when it is locked.
+        let Ok(entries) = disk.list(path) else { return Ok(()) };
+        let not_counted = if may_be_joining { METADATA_LOG_DIR } else { "" };
+        read_identity(disk, path, holds_logs(&entries, not_counted), cluster_id, node_id).map(drop)
+    }
+
+    /// To be called when nothing can refuse the start any more, before a log is opened. Removes the marker of a clean shutdown, durably: it
+    /// must not survive into the next crash. Removes the directories that are marked for deletion.
+    pub fn activate(&self) -> Result<(), LogDirError> {
+        self.store_identity()?;
+        if self.clean_shutdown() {
+            let removed = self.disk.remove_file(&self.path.join(CLEAN_SHUTDOWN));
+            removed
+                .and_then(|()| self.disk.sync_dir(&self.path))
+                .map_err(|source| LogDirError::Io {
+                    path: self.path.clone(),
+                    source,
+                })?;
+        }
+        for dir in &self.deleted {
+            match self.disk.remove_dir(dir) {
+                Ok(()) => tracing::info!(dir = %dir.display(), "removed a log that was marked for deletion"),
+                Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot remove a log that is marked for deletion"),
+            }
+        }
+        Ok(())
+    }
+
+    fn store_identity(&self) -> Result<(), LogDirError> {
+        if self.is_meta_new.swap(false, Ordering::Relaxed) {
+            self.meta.write(&*self.disk, &self.path)?;
+        }
+        Ok(())
     }
 
     /// Creates the directory if need be, and locks it.
@@ -163,7 +226,7 @@ impl LogDir {
         &self.meta
     }
 
-    /// Whether the last user of the directory closed all logs. The marker that said so is gone: it holds for this start only.
+    /// Whether the last user of the directory closed all logs. The marker that said so holds for this start only.
     pub fn clean_shutdown(&self) -> bool {
         self.ended_epoch.is_some()
     }
@@ -276,13 +339,15 @@ impl LockedDir {
         &self.disk
     }
 
-    /// Compares the directory's identity or gives it one, and finds its logs. Directories marked for deletion are removed; what is none of
-    /// ours stays untouched.
+    /// Compares the directory's identity or gives it one, and finds its logs. Changes nothing else: see [`LogDir::activate`].
     pub fn open(self, cluster_id: &str, node_id: BrokerId) -> Result<LogDir, LogDirError> {
-        self.open_beside(cluster_id, node_id, "")
+        let dir = self.open_beside(cluster_id, node_id, "")?;
+        dir.store_identity()?;
+        Ok(dir)
     }
 
-    /// The same, after the quorum has agreed on the cluster id: its own log may be there already.
+    /// The same, after the quorum has agreed on the cluster id: its own log may be there already. A new identity is not stored before
+    /// [`LogDir::activate`].
     pub fn open_as_agreed(self, cluster_id: &str, node_id: BrokerId) -> Result<LogDir, LogDirError> {
         self.open_beside(cluster_id, node_id, METADATA_LOG_DIR)
     }
@@ -294,12 +359,21 @@ impl LockedDir {
             source,
         };
         let entries = disk.list(&path).map_err(failed)?;
-        let is_log = |entry: &&DirEntry| is_directory(entry) && parse_log_dir(&entry.name).is_some();
-        let holds_logs = entries.iter().filter(is_log).any(|entry| entry.name != not_counted);
-        let meta = identify(&*disk, &path, holds_logs, cluster_id, node_id)?;
-        let ended_epoch = take_clean_shutdown_marker(&*disk, &path).map_err(failed)?;
+        let found = read_identity(&*disk, &path, holds_logs(&entries, not_counted), Some(cluster_id), node_id)?;
+        let directory_id = found.and_then(|found| found.directory_id);
+        let meta = MetaProperties {
+            cluster_id: cluster_id.to_owned(),
+            node_id,
+            directory_id: directory_id.or_else(|| Some(new_directory_id())),
+        };
+        let ended_epoch = read_clean_shutdown_marker(&*disk, &path).map_err(failed)?;
+        let deleted = entries
+            .iter()
+            .filter(|entry| is_deleted(entry))
+            .map(|entry| path.join(&entry.name))
+            .collect();
         let linked = entries.iter().filter(|entry| entry.kind == EntryKind::LinkToDirectory);
-        let linked: Vec<PathBuf> = linked.filter(is_log).map(|entry| path.join(&entry.name)).collect();
+        let linked: Vec<PathBuf> = linked.filter(|entry| is_log(entry)).map(|entry| path.join(&entry.name)).collect();
         for dir in &linked {
             disk.watch_file_system(dir).map_err(failed)?;
         }
@@ -309,9 +383,11 @@ impl LockedDir {
             disk,
             path,
             meta,
+            is_meta_new: AtomicBool::new(directory_id.is_none()),
             ended_epoch,
             logs,
             futures,
+            deleted,
             linked,
             cleaned: Mutex::default(),
             remembered: Mutex::new(remembered),
@@ -348,25 +424,26 @@ fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The identity in the directory must be the expected one; an empty directory is given it.
-fn identify(disk: &dyn Disk, path: &Path, holds_logs: bool, cluster_id: &str, node_id: BrokerId) -> Result<MetaProperties, LogDirError> {
-    let Some(mut found) = MetaProperties::read(disk, path)? else {
-        if holds_logs {
-            return Err(LogDirError::MetaMissing { path: path.to_owned() });
-        }
-        let meta = MetaProperties {
-            cluster_id: cluster_id.to_owned(),
-            node_id,
-            directory_id: Some(new_directory_id()),
+/// The identity in the directory, which must be the expected one. `None` if it has none, and no logs either.
+fn read_identity(
+    disk: &dyn Disk,
+    path: &Path,
+    holds_logs: bool,
+    cluster_id: Option<&str>,
+    node_id: BrokerId,
+) -> Result<Option<MetaProperties>, LogDirError> {
+    let Some(found) = MetaProperties::read(disk, path)? else {
+        return if holds_logs {
+            Err(LogDirError::MetaMissing { path: path.to_owned() })
+        } else {
+            Ok(None)
         };
-        meta.write(disk, path)?;
-        return Ok(meta);
     };
-    if found.cluster_id != cluster_id {
+    if let Some(expected) = cluster_id.filter(|expected| found.cluster_id != *expected) {
         return Err(LogDirError::ClusterId {
             path: path.to_owned(),
             found: found.cluster_id,
-            expected: cluster_id.to_owned(),
+            expected: expected.to_owned(),
         });
     }
     if found.node_id != node_id {
@@ -376,11 +453,19 @@ fn identify(disk: &dyn Disk, path: &Path, holds_logs: bool, cluster_id: &str, no
             expected: node_id,
         });
     }
-    if found.directory_id.is_none() {
-        found.directory_id = Some(new_directory_id());
-        found.write(disk, path)?;
-    }
-    Ok(found)
+    Ok(Some(found))
+}
+
+fn holds_logs(entries: &[DirEntry], not_counted: &str) -> bool {
+    entries.iter().any(|entry| is_log(entry) && entry.name != not_counted)
+}
+
+fn is_log(entry: &DirEntry) -> bool {
+    is_directory(entry) && parse_log_dir(&entry.name).is_some()
+}
+
+fn is_deleted(entry: &DirEntry) -> bool {
+    is_directory(entry) && entry.name.ends_with(DELETE_SUFFIX) && parse_renamed(&entry.name)
 }
 
 /// Random; never one of the small numbers that Kafka reserves, and never one whose text begins with a dash.
@@ -393,17 +478,13 @@ fn new_directory_id() -> Uuid {
     }
 }
 
-/// The marker is removed, durably, before anything in the directory changes: it must not survive into the next crash.
-fn take_clean_shutdown_marker(disk: &dyn Disk, path: &Path) -> io::Result<Option<i64>> {
-    let marker = path.join(CLEAN_SHUTDOWN);
-    let text = match disk.read(&marker) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    disk.remove_file(&marker)?;
-    disk.sync_dir(path)?;
-    Ok(Some(marked_epoch(&String::from_utf8_lossy(&text)).unwrap_or(-1)))
+/// The broker epoch in the marker, if there is a marker.
+fn read_clean_shutdown_marker(disk: &dyn Disk, path: &Path) -> io::Result<Option<i64>> {
+    match disk.read(&path.join(CLEAN_SHUTDOWN)) {
+        Ok(text) => Ok(Some(marked_epoch(&String::from_utf8_lossy(&text)).unwrap_or(-1))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Of the JSON in the marker, the one value that counts; older releases leave the file empty.
@@ -422,14 +503,7 @@ fn find_logs(disk: &dyn Disk, path: &Path, entries: Vec<DirEntry>, clean_shutdow
     let (mut logs, mut futures) = (Vec::new(), Vec::new());
     for entry in entries {
         let dir = path.join(&entry.name);
-        if entry.kind == EntryKind::File || [METADATA_LOG_DIR, SECURITY_DIR].contains(&entry.name.as_str()) {
-            continue;
-        }
-        if is_directory(&entry) && entry.name.ends_with(DELETE_SUFFIX) && parse_renamed(&entry.name) {
-            match disk.remove_dir(&dir) {
-                Ok(()) => tracing::info!(dir = %dir.display(), "removed a log that was marked for deletion"),
-                Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot remove a log that is marked for deletion"),
-            }
+        if entry.kind == EntryKind::File || is_deleted(&entry) || [METADATA_LOG_DIR, SECURITY_DIR].contains(&entry.name.as_str()) {
             continue;
         }
         let future = future_of(&entry.name);

@@ -7,7 +7,9 @@ mod append;
 mod cleaning;
 mod moving;
 mod recovery;
+mod repair;
 mod retention;
+mod segment_recovery;
 mod truncate;
 
 use std::io;
@@ -21,6 +23,7 @@ use dohle_protocol::id::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::durability::Durability;
 use crate::epoch_cache::{EpochCache, EpochEnd};
 use crate::file_name;
+use crate::limits;
 use crate::log_config::LogConfig;
 use crate::log_dir;
 use crate::partition_dir::PartitionDir;
@@ -35,6 +38,7 @@ use cleaning::CleaningState;
 
 pub use append::{AppendContext, AppendError, AppendInfo, AppendOrigin};
 pub use recovery::{OpenError, OpenState};
+pub use repair::{DamagedRange, PatchError, RepairNeed};
 
 /// Which partition a log belongs to; written to `partition.metadata` and used in messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +92,8 @@ pub struct PartitionLog {
     torn: bool,
     /// See [`PartitionLog::take_cut`].
     cut_at: Option<Offset>,
+    /// The batches from this offset on were written at this time or later.
+    recent: Option<(Offset, i64)>,
 }
 
 impl PartitionLog {
@@ -176,7 +182,24 @@ impl PartitionLog {
             segments: self.segments.shared(),
             log_start: self.log_start,
             log_end: self.log_end,
+            recent_from: Offset(i64::MAX),
         }
+    }
+
+    /// The same for readers that may be at the end of the log: what has just been written is not verified for them.
+    #[inline]
+    pub fn read_view_at(&self, now_ms: i64) -> ReadView {
+        let mut view = self.read_view();
+        if let Some(from) = self.recent_from(now_ms) {
+            view.recent_from = from.max(self.segments.active().base_offset());
+        }
+        view
+    }
+
+    #[inline]
+    fn recent_from(&self, now_ms: i64) -> Option<Offset> {
+        let (from, since_ms) = self.recent?;
+        (now_ms.abs_diff(since_ms) <= limits::RECENT_MS_MAX as u64).then_some(from)
     }
 
     /// What to sync so that everything done so far, appends and truncations, is durable; `None` if it is.

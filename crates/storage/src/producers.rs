@@ -203,17 +203,22 @@ impl Producers {
                     Ok(Some((_, batch))) => batch,
                     Ok(None) => break,
                     Err(ScanError::Io(error)) => return Err(error),
-                    Err(error) => {
+                    Err(error @ ScanError::Invalid { position, .. }) => {
+                        let behind = segment.position_behind_damage(position)?;
                         tracing::error!(dir = %replay.dir.path().display(), %error,
-                            "a segment is damaged; its producers are not known from there on");
-                        break;
+                            "a segment is damaged; the producers of the damaged batches are not known");
+                        scan = Scan::new(&**segment.log(), behind, segment.size(), segment.base_offset());
+                        continue;
                     }
                 };
                 if batch.header.base_offset < from || !batch.header.has_producer_id() {
                     continue;
                 }
                 // A damaged marker ends nothing; who reads it is told.
-                let marker = EndTxnMarker::from_batch(&batch).ok().flatten();
+                let marker = EndTxnMarker::from_batch(&batch)
+                    .ok()
+                    .flatten()
+                    .filter(|_| batch.verify_crc().is_ok());
                 if let Some(aborted) = self.apply(&batch.header, marker.as_ref(), replay.now_ms)
                     && fill_index
                 {

@@ -30,6 +30,8 @@ struct State {
     /// The number of each truncation and where it cut, without those that a later one went below: both rise.
     cuts: Vec<(u64, u64)>,
     is_damaged: bool,
+    /// Where the last known damage ends.
+    damage_end: Option<Offset>,
 }
 
 impl ReadEnds {
@@ -85,6 +87,23 @@ impl ReadEnds {
     /// A batch was found that does not match its checksum.
     pub(crate) fn note_damage(&self) {
         self.state.lock().is_damaged = true;
+    }
+
+    /// The same if it is known where the damage ends.
+    pub(crate) fn note_damage_until(&self, end: Offset) {
+        let mut state = self.state.lock();
+        state.is_damaged = true;
+        state.damage_end = state.damage_end.max(Some(end));
+    }
+
+    pub(crate) fn damage_end(&self) -> Option<Offset> {
+        self.state.lock().damage_end
+    }
+
+    /// The whole segment has been verified.
+    pub(crate) fn forget_damage(&self) {
+        let mut state = self.state.lock();
+        (state.is_damaged, state.damage_end) = (false, None);
     }
 
     pub(crate) fn is_damaged(&self) -> bool {

@@ -10,7 +10,9 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{BatchError, BatchHeader, HEADER_BYTES, verify_crc};
 use dohle_protocol::id::Offset;
 
+use crate::checker::{Checked, Checker};
 use crate::limits;
+use crate::old_format::OldFormat;
 use crate::read_ends::ReadEnd;
 use crate::scan::{InvalidBatch, ScanError};
 use crate::segment::{Gap, Segment};
@@ -26,6 +28,8 @@ pub struct ReadView {
     pub(crate) segments: Arc<Vec<Arc<Segment>>>,
     pub(crate) log_start: Offset,
     pub(crate) log_end: Offset,
+    /// Batches from here on have just been written, and are in the last segment.
+    pub(crate) recent_from: Offset,
 }
 
 /// What to read.
@@ -73,6 +77,7 @@ impl ReadError {
         match self {
             ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             ReadError::Corrupt { .. } => ErrorCode::CorruptMessage,
+            ReadError::Io(error) if OldFormat::is_cause_of(error) => ErrorCode::UnsupportedForMessageFormat,
             ReadError::Missing { .. } | ReadError::Io(_) => ErrorCode::KafkaStorageError,
         }
     }
@@ -98,11 +103,11 @@ impl ReadView {
         self.log_end
     }
 
-    /// Reads from one segment at most. What was in the files when they were opened is checked against its checksums: a batch that the disk has
-    /// changed is an error, never data; what lies behind it can still be read. What this process has written itself was checked then.
+    /// Reads from one segment at most. Batches are verified, unless they are recent ([`crate::PartitionLog::read_view_at`]): one that the disk has
+    /// changed is an error, never data; what lies behind it can still be read.
     pub fn read(&self, request: ReadRequest) -> Result<ReadResult, ReadError> {
         let read = self.look(request, |segment, request| {
-            find_anew(segment, request, usize::MAX)?.collect(request)
+            find_anew(segment, request, usize::MAX)?.collect(request, self.is_recent(request))
         })?;
         Ok(read.unwrap_or(ReadResult {
             records: Bytes::new(),
@@ -125,19 +130,64 @@ impl ReadView {
         if offset >= request.upper_bound {
             return Ok(None);
         }
-        for segment in &self.segments[self.segment_of(offset)..] {
+        for (at, segment) in self.segments.iter().enumerate().skip(self.segment_of(offset)) {
             if segment.base_offset() > offset {
                 pass_gap(segment, request)?;
             }
-            match look(segment, request) {
+            let end = self.end_of(at);
+            let upper_bound = request.upper_bound.min(end);
+            match look(segment, ReadRequest { upper_bound, ..request }) {
                 Ok(Piece::Batches(result)) => return Ok(Some(result)),
+                // Any batch of the segment would have done, so this one claims offsets beyond its end.
+                Ok(Piece::Refused) if request.min_one_batch && upper_bound == end => {
+                    return self.damage_at(at, offset).map_or(Ok(None), Err);
+                }
                 Ok(Piece::Refused) => return Ok(None),
                 // The segment ends below the offset: its last batches have been compacted away.
                 Ok(Piece::End) => {}
-                Err(error) => return Err(ReadError::from_scan(error, offset)),
+                Err(error) => return Err(self.explain(error, at, offset)),
             }
         }
         Ok(None)
+    }
+
+    /// A read of the segment at `at` has failed. Finds out what is damaged, and notes it for the repair.
+    #[cold]
+    fn explain(&self, error: ScanError, at: usize, offset: Offset) -> ReadError {
+        if matches!(error, ScanError::Invalid { .. })
+            && let Some(found) = self.damage_at(at, offset)
+        {
+            return found;
+        }
+        let error = ReadError::from_scan(error, offset);
+        if matches!(error, ReadError::Corrupt { .. } | ReadError::Missing { .. }) {
+            self.segments[at].note_damage(self.end_of(at));
+        }
+        error
+    }
+
+    /// Verifies the batch with `offset`, or the first one of the segment at `at` if that begins later.
+    #[cold]
+    fn damage_at(&self, at: usize, offset: Offset) -> Option<ReadError> {
+        let segment = &self.segments[at];
+        match Checker::seek(segment, offset.max(segment.base_offset()), Some(self.end_of(at))) {
+            Ok(Some(Checked::Damaged(damage))) => {
+                segment.note_damage(damage.offsets.end);
+                let reason = damage.to_string();
+                Some(ReadError::Corrupt { offset, reason })
+            }
+            Err(error) if OldFormat::is_cause_of(&error) => Some(ReadError::Io(error)),
+            _ => None,
+        }
+    }
+
+    /// Where the offsets of the segment at `at` end.
+    pub(crate) fn end_of(&self, at: usize) -> Offset {
+        self.segments.get(at + 1).map_or(self.log_end, |next| next.base_offset())
+    }
+
+    fn is_recent(&self, request: ReadRequest) -> bool {
+        request.offset >= self.recent_from
     }
 
     /// Reads on where an earlier read of the same segment ended, if that needs no waiting for the disk, and no more than `memory_max` bytes. `None`
@@ -159,7 +209,7 @@ impl ReadView {
         if window.bytes.len() < window.first?.size_in_bytes() {
             return None;
         }
-        match window.collect(request) {
+        match window.collect(request, self.is_recent(request)) {
             Ok(Piece::Batches(result)) => Some(result),
             _ => None,
         }
@@ -188,26 +238,24 @@ impl ReadView {
         found
     }
 
-    /// Where to go on reading behind a damaged batch at `offset`: behind it if its header still says where it ends, else where the index
-    /// next leads to, or in the next segment.
+    /// Where to go on reading behind the damage at `offset`: at the next intact batch, or in the next segment.
     pub fn offset_behind_damage(&self, offset: Offset) -> Offset {
-        let at = self.segment_of(offset);
-        let next_segment = self.segments.get(at + 1).map_or(self.log_end, |next| next.base_offset());
-        let request = ReadRequest {
-            offset,
-            upper_bound: self.log_end,
-            max_bytes: HEADER_BYTES,
-            min_one_batch: true,
-        };
-        let segment = &self.segments[at];
-        let behind = match find(segment, request, usize::MAX) {
-            Ok(Window { first: Some(header), .. }) if header.base_offset <= offset => Some(header.next_offset()),
-            _ => segment.lookup(offset).ok().and_then(|lookup| lookup.next_offset),
-        };
-        behind
-            .filter(|behind| *behind > offset && *behind <= next_segment)
-            .unwrap_or(next_segment)
-            .max(offset + 1)
+        let mut at = self.segment_of(offset);
+        loop {
+            let end = self.end_of(at);
+            let behind = match Checker::seek(&self.segments[at], offset.max(self.segments[at].base_offset()), Some(end)) {
+                Ok(Some(Checked::Damaged(damage))) => damage.offsets.end,
+                Ok(Some(Checked::Intact(_, header))) if header.base_offset > offset => header.base_offset,
+                Ok(Some(Checked::Intact(_, header))) => header.next_offset(),
+                // The offset was compacted away, and the damage is in a later segment.
+                Ok(None) if self.segments.get(at + 1).is_some_and(|next| !next.is_behind_missing(offset)) => {
+                    at += 1;
+                    continue;
+                }
+                Ok(None) | Err(_) => end,
+            };
+            return behind.min(end).max(offset + 1);
+        }
     }
 
     /// Whether a read from the one offset to the other has passed a gap between two segments of which nothing is known. Returns where it ends.
@@ -239,6 +287,12 @@ fn pass_gap(segment: &Segment, request: ReadRequest) -> Result<(), ReadError> {
     }
 }
 
+/// Whether a batch that does not begin at `expected` fits between there and the batch with which `rest` begins.
+#[cold]
+fn may_follow_gap(header: &BatchHeader, expected: Offset, rest: &[u8]) -> bool {
+    header.base_offset > expected && BatchHeader::parse(rest).is_ok_and(|next| next.base_offset >= header.next_offset())
+}
+
 enum Piece<T> {
     Batches(T),
     /// The next batch is beyond the bound or too large.
@@ -249,10 +303,26 @@ enum Piece<T> {
 
 /// Finds the first batch that reaches the wanted offset. An index that leads astray is rebuilt, and looked at once more.
 fn find_anew(segment: &Segment, request: ReadRequest, read_max: usize) -> Result<Window<'_>, ScanError> {
-    match find(segment, request, read_max) {
+    let found = match find(segment, request, read_max) {
         Err(ScanError::Invalid { .. }) if segment.distrust_indexes()? => find(segment, request, read_max),
         found => found,
+    };
+    match found {
+        Err(error @ ScanError::Invalid { .. }) => find_behind_damage(segment, request.offset)?.ok_or(error),
+        found => found,
     }
+}
+
+/// There is damage on the way from the index entry to the wanted batch. `None` if that batch is damaged itself.
+#[cold]
+fn find_behind_damage(segment: &Segment, offset: Offset) -> io::Result<Option<Window<'_>>> {
+    let mut window = Window::at(0, segment, segment.read_ends().truncations());
+    match Checker::seek(segment, offset.max(segment.base_offset()), None)? {
+        Some(Checked::Damaged(_)) => return Ok(None),
+        Some(Checked::Intact(position, header)) => (window.position, window.size, window.first) = (position, segment.size(), Some(header)),
+        None => {}
+    }
+    Ok(Some(window))
 }
 
 /// The bytes of a segment from some batch on that may hold the wanted offset.
@@ -328,17 +398,21 @@ fn find(segment: &Segment, request: ReadRequest, read_max: usize) -> Result<Wind
     let mut window = Window::at(0, segment, segment.read_ends().truncations());
     let lookup = segment.lookup(request.offset)?;
     window.position = lookup.position;
+    let (mut expected, mut skipped) = (segment.base_offset(), None);
     while window.position < window.size {
         if window.bytes.len() < HEADER_BYTES {
             window.fill(limits::APPROACH_BYTES)?;
         }
         let header = window.header()?;
         let misled = window.position == lookup.position && header.base_offset > lookup.offset_max;
-        if misled || header.base_offset < segment.base_offset() {
+        // The header has not been verified, and no checksum covers its base offset: wrong offsets show in an overlap with a neighbour.
+        let is_unconfirmed = header.last_offset() >= request.offset && (header.base_offset != expected || expected != request.offset);
+        let is_moved = header.base_offset < expected || (is_unconfirmed && window.overlaps_next(&header)?);
+        if misled || is_moved {
             let reason = InvalidBatch::Offsets {
                 base: header.base_offset,
                 last: header.last_offset(),
-                expected: segment.base_offset(),
+                expected,
             };
             return Err(ScanError::Invalid {
                 position: window.position,
@@ -349,7 +423,21 @@ fn find(segment: &Segment, request: ReadRequest, read_max: usize) -> Result<Wind
             window.first = Some(header);
             break;
         }
+        expected = header.next_offset();
+        skipped = Some((window.position, header.size_in_bytes()));
         window.skip(header.size_in_bytes());
+    }
+    // The offset seems to have been compacted away. That is so only if the batch before really ends where it says.
+    if let Some((position, size)) = skipped.filter(|_| window.first.is_none_or(|first| first.base_offset > request.offset)) {
+        let mut before = Checker::new(segment, None)
+            .within(position + size as u64)
+            .resume(position, segment.base_offset());
+        let header = before.verify_next()?;
+        if position > 0 && position == lookup.position && header.last_offset() != lookup.offset_max {
+            let (base, last, expected) = (header.base_offset, header.last_offset(), lookup.offset_max);
+            let reason = InvalidBatch::Offsets { base, last, expected };
+            return Err(ScanError::Invalid { position, reason });
+        }
     }
     Ok(window)
 }
@@ -374,6 +462,22 @@ impl Window<'_> {
         Ok(header)
     }
 
+    /// Whether the batch behind the one at the current position, which has `header`, begins before this one ends.
+    fn overlaps_next(&self, header: &BatchHeader) -> io::Result<bool> {
+        let size = header.size_in_bytes();
+        let next = match self.bytes.get(size..size + HEADER_BYTES) {
+            Some(bytes) => BatchHeader::parse(bytes),
+            None if self.position + (size + HEADER_BYTES) as u64 > self.size => return Ok(false),
+            None => BatchHeader::parse(&self.segment.log().read_at(self.position + size as u64, HEADER_BYTES)?),
+        };
+        Ok(next.is_ok_and(|next| next.base_offset < header.next_offset()))
+    }
+
+    /// Whether a read from here on need not be verified, if its first batch has just been written.
+    fn is_near_end(&self) -> bool {
+        self.size - self.position <= limits::RECENT_BYTES_MAX
+    }
+
     fn invalid(&self, reason: BatchError) -> ScanError {
         ScanError::Invalid {
             position: self.position,
@@ -387,7 +491,7 @@ impl Window<'_> {
     }
 
     /// Takes as many whole batches as the request allows.
-    fn collect(mut self, request: ReadRequest) -> Result<Piece<ReadResult>, ScanError> {
+    fn collect(mut self, request: ReadRequest, is_recent: bool) -> Result<Piece<ReadResult>, ScanError> {
         let Some(first) = self.first else { return Ok(Piece::End) };
         let first_size = first.size_in_bytes();
         if first.last_offset() >= request.upper_bound || (first_size > request.max_bytes && !request.min_one_batch) {
@@ -401,6 +505,7 @@ impl Window<'_> {
         }
         let mut records = std::mem::take(&mut self.bytes);
         let bytes_max = records.len().min(request.max_bytes.max(first_size));
+        let verifies = !(is_recent && self.is_near_end());
         let mut taken = 0;
         let mut next_offset = request.offset;
         while let Some(header) = &next {
@@ -408,9 +513,11 @@ impl Window<'_> {
             if end > bytes_max || header.last_offset() >= request.upper_bound {
                 break;
             }
-            if self.position + (taken as u64) < self.segment.found_size()
-                && let Err(reason) = verify_crc(&records[taken..end])
-            {
+            if verifies && taken > 0 && header.base_offset != next_offset && !may_follow_gap(header, next_offset, &records[end..]) {
+                // The read that begins with it looks at its neighbours.
+                break;
+            }
+            if verifies && let Err(reason) = verify_crc(&records[taken..end]) {
                 self.segment.read_ends().note_damage();
                 if taken > 0 {
                     break;

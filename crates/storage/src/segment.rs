@@ -9,6 +9,7 @@ use dohle_protocol::batch::{BatchHeader, HEADER_BYTES, NO_TIMESTAMP};
 use dohle_protocol::id::Offset;
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::checker::{Checked, Checker};
 use crate::disk::{Disk, DiskFile};
 use crate::file_name;
 use crate::index_file::IndexFile;
@@ -27,8 +28,6 @@ pub(crate) struct Segment {
     log: Arc<dyn DiskFile>,
     /// Bytes of intact batches in the log file. Published after they are written.
     size: AtomicU64,
-    /// What lies behind this position was checked when this process wrote it; what lies before it was found here.
-    found_size: AtomicU64,
     read_ends: ReadEnds,
     gap_before: AtomicI64,
     indexes: Mutex<Indexes>,
@@ -82,7 +81,6 @@ impl Segment {
             index_interval_bytes,
             log: file(file_name::LOG),
             size: AtomicU64::new(0),
-            found_size: AtomicU64::new(0),
             read_ends: ReadEnds::default(),
             gap_before: AtomicI64::new(UNEXPLAINED),
             indexes: Mutex::new(Indexes {
@@ -105,7 +103,6 @@ impl Segment {
             index_interval_bytes,
             log: file(file_name::LOG),
             size: AtomicU64::new(size),
-            found_size: AtomicU64::new(size),
             read_ends: ReadEnds::default(),
             gap_before: AtomicI64::new(UNEXPLAINED),
             indexes: Mutex::new(Indexes {
@@ -132,9 +129,25 @@ impl Segment {
         &self.log
     }
 
-    /// Bytes that were in the log file when it was opened: the disk may have changed them since they were written.
-    pub(crate) fn found_size(&self) -> u64 {
-        self.found_size.load(Ordering::Relaxed)
+    /// Records below `end` were found damaged or unreadable.
+    pub(crate) fn note_damage(&self, end: Offset) {
+        self.read_ends.note_damage_until(end);
+    }
+
+    pub(crate) fn is_damaged_above(&self, log_start: Offset) -> bool {
+        self.read_ends.damage_end().is_some_and(|end| end > log_start)
+    }
+
+    /// Whether the segment before this one is missing, and has not been deleted since.
+    pub(crate) fn is_behind_missing(&self, log_start: Offset) -> bool {
+        matches!(self.gap_before(), Gap::From(_)) && self.base_offset > log_start
+    }
+
+    /// Where intact batches continue behind the invalid one at `position`.
+    pub(crate) fn position_behind_damage(&self, position: u64) -> io::Result<u64> {
+        let mut checker = Checker::new(self, None).resume(position, self.base_offset);
+        checker.next()?;
+        Ok(checker.progress().0)
     }
 
     /// Between the segment before and this one.
@@ -262,7 +275,6 @@ impl Segment {
         let position = indexes
             .offsets
             .floor(i64::from(entry.relative_offset))?
-            .0
             .map_or(0, |floor| floor.position.max(0) as u64);
         let last_offset = self.base_offset + i64::from(entry.relative_offset);
         let mut scan = Scan::new(&*self.log, position, self.size(), self.base_offset);
@@ -281,37 +293,24 @@ impl Segment {
         self.indexes().map(drop)
     }
 
-    /// Reads the indexes off the log, up to the first batch that has no valid header.
+    /// Reads the indexes off the intact batches of the log. If the log cannot be read, they stay as they are.
     fn rebuild(&self, indexes: &mut Indexes) -> io::Result<()> {
-        self.reset(indexes);
-        let mut scan = self.scan();
-        loop {
-            match scan.next_header() {
-                Ok(Some((position, header))) => self.note(indexes, position, &header)?,
-                Ok(None) => break,
-                Err(ScanError::Io(error)) => return Err(error),
-                Err(error) => {
-                    tracing::error!(base_offset = self.base_offset.0, %error, "a segment is damaged; what follows is not indexed");
-                    break;
-                }
+        let mut rebuilt = indexes.emptied();
+        let mut checker = Checker::new(self, None);
+        while let Some(checked) = checker.next()? {
+            if let Checked::Intact(position, header) = checked {
+                self.note(&mut rebuilt, position, &header)?;
             }
         }
+        *indexes = rebuilt;
         indexes.note_newest()?;
         indexes.flush()
     }
 
-    fn reset(&self, indexes: &mut Indexes) {
-        indexes.offsets = IndexFile::empty(Arc::clone(indexes.offsets.file()));
-        indexes.times = IndexFile::empty(Arc::clone(indexes.times.file()));
-        indexes.newest = None;
-        indexes.first_timestamp = None;
-        indexes.loaded = true;
-        indexes.rebuilt = true;
-    }
-
     /// Forgets the indexes; [`Segment::note_recovered`] then builds them anew.
     pub(crate) fn reset_indexes(&self) {
-        self.reset(&mut self.indexes.lock());
+        let mut indexes = self.indexes.lock();
+        *indexes = indexes.emptied();
     }
 
     pub(crate) fn note_recovered(&self, position: u64, header: &BatchHeader) -> io::Result<()> {
@@ -332,14 +331,12 @@ impl Segment {
         Ok(true)
     }
 
-    /// Where to begin looking for the batch with `offset`, the offset that the batch there must not begin above, and in which batch the next
-    /// index entry points.
+    /// Where to begin looking for the batch with `offset`, and the offset that the batch there must not begin above.
     pub(crate) fn lookup(&self, offset: Offset) -> io::Result<Lookup> {
-        let (floor, next) = self.indexes()?.offsets.floor(offset - self.base_offset)?;
+        let floor = self.indexes()?.offsets.floor(offset - self.base_offset)?;
         Ok(Lookup {
             position: floor.map_or(0, |entry| entry.position.max(0) as u64),
             offset_max: self.base_offset + floor.map_or(i64::from(i32::MAX), |entry| i64::from(entry.relative_offset)),
-            next_offset: next.map(|entry| self.base_offset + i64::from(entry.relative_offset)),
         })
     }
 
@@ -362,7 +359,7 @@ impl Segment {
     pub(crate) fn lookup_time(&self, timestamp: i64) -> io::Result<Offset> {
         let mut indexes = self.indexes()?;
         for _ in 0..2 {
-            match indexes.times.floor(timestamp)?.0 {
+            match indexes.times.floor(timestamp)? {
                 None => break,
                 Some(entry) if self.describes_batch(&mut indexes, entry)? => return Ok(self.base_offset + i64::from(entry.relative_offset)),
                 Some(_) if indexes.rebuilt => break,
@@ -473,7 +470,6 @@ impl Segment {
         let mut indexes = self.indexes()?;
         // Readers first: they must not look for what is being removed.
         self.size.store(position, Ordering::Release);
-        self.found_size.fetch_min(position, Ordering::Relaxed);
         self.read_ends.forget(position);
         self.log.set_len(position)?;
         indexes.offsets.truncate(|entry| u64::from(entry.position as u32) < position)?;
@@ -547,8 +543,6 @@ impl Segment {
 pub(crate) struct Lookup {
     pub(crate) position: u64,
     pub(crate) offset_max: Offset,
-    /// In the batch of the next index entry; `None` if no index entry follows.
-    pub(crate) next_offset: Option<Offset>,
 }
 
 /// Why nothing was appended.
@@ -561,6 +555,18 @@ pub(crate) enum AppendFailure {
 }
 
 impl Indexes {
+    /// Indexes without an entry that will take the place of these in their files.
+    fn emptied(&self) -> Indexes {
+        Indexes {
+            offsets: IndexFile::empty(Arc::clone(self.offsets.file())),
+            times: IndexFile::empty(Arc::clone(self.times.file())),
+            loaded: true,
+            rebuilt: true,
+            newest: None,
+            first_timestamp: None,
+        }
+    }
+
     /// Looks at the ends of the index files. An error of kind `InvalidData` or `NotFound` asks for a rebuild.
     fn load(&mut self, log_size: u64, index_interval_bytes: u32) -> io::Result<()> {
         let invalid = |what: &str| Err(io::Error::new(io::ErrorKind::InvalidData, what));

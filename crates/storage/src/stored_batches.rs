@@ -4,7 +4,8 @@ use std::io;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use dohle_protocol::batch::{BatchError, ChecksumWalk, HEADER_BYTES};
+use dohle_protocol::batch::{BatchError, BatchHeader, ChecksumWalk, HEADER_BYTES};
+use dohle_protocol::id::Offset;
 
 use crate::disk::DiskFile;
 use crate::limits;
@@ -19,7 +20,11 @@ pub struct StoredBatches {
     end: u64,
     /// Of the segment, before the batches were looked up.
     truncations: u64,
+    /// False for batches that have just been written.
+    verifies: bool,
     checksums: ChecksumWalk,
+    /// Position of the next header, and the offset that it must not begin below.
+    next_batch: (u64, Offset),
 }
 
 /// Why the rest of the batches cannot be had any more.
@@ -31,19 +36,23 @@ pub enum StoredBatchesError {
     Truncated,
     #[error("the log is damaged near byte {position} of the segment: {reason}")]
     Damaged { position: u64, reason: BatchError },
+    #[error("the log is damaged: offsets {base} to {last} do not follow {expected}")]
+    Overlap { base: Offset, last: Offset, expected: Offset },
     #[error("reading the log: {0}")]
     Io(#[from] io::Error),
 }
 
 impl StoredBatches {
     /// `truncations` was noted before anything else about the segment.
-    pub(crate) fn new(segment: &Arc<Segment>, position: u64, end: u64, truncations: u64) -> StoredBatches {
+    pub(crate) fn new(segment: &Arc<Segment>, position: u64, end: u64, truncations: u64, verifies: bool) -> StoredBatches {
         StoredBatches {
             segment: Arc::downgrade(segment),
             position,
             end,
             truncations,
+            verifies,
             checksums: ChecksumWalk::default(),
+            next_batch: (position, segment.base_offset()),
         }
     }
 
@@ -85,34 +94,37 @@ impl StoredBatches {
         if piece.len() < length {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
-        let length = self.compare(&segment, &piece)?;
+        let length = match self.verifies {
+            true => self.verify(&piece).inspect_err(|_| segment.read_ends().note_damage())?,
+            false => length,
+        };
         self.position += length as u64;
         Ok(Some(piece.slice(..length)))
     }
 
-    /// What was in the file when it was opened has to match its checksums before the last byte of a batch is given away. Returns how much of the
-    /// piece that is said of.
-    fn compare(&mut self, segment: &Segment, piece: &[u8]) -> Result<usize, StoredBatchesError> {
-        let found = segment.found_size().saturating_sub(self.position).min(piece.len() as u64) as usize;
-        if found == 0 {
-            return Ok(piece.len());
-        }
-        let is_last = found == self.len();
-        let reason = match self.checksums.follow(&piece[..found]) {
-            // A header that is cut begins the next piece.
-            Ok(followed) if followed < found && followed > 0 && found == piece.len() && !is_last => return Ok(followed),
-            Ok(followed) if followed == found && (!is_last || self.checksums.is_at_end_of_batch()) => return Ok(piece.len()),
-            Ok(followed) => BatchError::Cut {
+    /// A batch has to match its checksum before its last byte is given away. Returns how much of the piece can be sent.
+    fn verify(&mut self, piece: &[u8]) -> Result<usize, StoredBatchesError> {
+        let position = self.position;
+        let damaged = |reason| StoredBatchesError::Damaged { position, reason };
+        let followed = self.checksums.follow(piece).map_err(damaged)?;
+        // A header that is cut begins the next piece, if there is one.
+        let is_last = piece.len() == self.len();
+        if followed == 0 || is_last && (followed < piece.len() || !self.checksums.is_at_end_of_batch()) {
+            return Err(damaged(BatchError::Cut {
                 needed: HEADER_BYTES,
-                have: found - followed,
-            },
-            Err(reason) => reason,
-        };
-        segment.read_ends().note_damage();
-        Err(StoredBatchesError::Damaged {
-            position: self.position,
-            reason,
-        })
+                have: piece.len() - followed,
+            }));
+        }
+        while self.next_batch.0 < position + followed as u64 {
+            let (start, expected) = self.next_batch;
+            let header = BatchHeader::parse(&piece[(start - position) as usize..]).map_err(damaged)?;
+            let (base, last) = (header.base_offset, header.last_offset());
+            if base < expected {
+                return Err(StoredBatchesError::Overlap { base, last, expected });
+            }
+            self.next_batch = (start + header.size_in_bytes() as u64, header.next_offset());
+        }
+        Ok(followed)
     }
 
     /// Reads them all in vain, to see whether that is possible. Blocks.

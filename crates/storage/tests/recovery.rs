@@ -172,18 +172,6 @@ fn d2_a_tail_that_is_cut_or_zero_goes() {
 }
 
 #[test]
-fn d2_segments_behind_a_damaged_one_go() {
-    let disk = closed_log();
-    let names = files(&disk, ".log");
-    let base: i64 = names[1][..20].parse().unwrap();
-    disk.tamper(&path(&names[1]), |bytes| bytes[300] ^= 1);
-    let log = reopen_crashed(&disk, small(), Offset(0));
-    assert!((base..base + 9).contains(&log.log_end_offset().0));
-    assert_eq!(files(&disk, ".log").len(), 2);
-    assert_eq!(read_offsets(&log.read_view(), 0).len() as i64, log.log_end_offset().0);
-}
-
-#[test]
 fn d3_a_flipped_bit_is_never_served_and_the_rest_stays_readable() {
     for byte in [21, 40, 61, 80, 124] {
         let disk = closed_log();

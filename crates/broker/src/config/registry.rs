@@ -323,7 +323,7 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "log.dirs",
         List,
         None,
-        "Directories for the logs; new partitions go to the one that holds fewest. The first also holds the metadata.",
+        "Directories for the logs; new partitions go to the one that holds fewest and is not nearly full. The first also holds the metadata.",
     ),
     key(
         "log.flush.offset.checkpoint.interval.ms",
@@ -337,6 +337,20 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Some("300000"),
         "How often logs are checked for segments past their retention.",
     ),
+    key(
+        "log.scrub.interval.ms",
+        ConfigKind::long_from(-1),
+        Some("604800000"),
+        "How often all logs are read from the disk to verify their checksums; first within an hour of the start. 0 or -1: never.",
+    )
+    .dynamic(Dynamic::ClusterWide),
+    key(
+        "log.scrub.io.max.bytes.per.second",
+        ConfigKind::long_from(1024),
+        Some("8388608"),
+        "Most bytes per second that the scrub reads, from all log directories together.",
+    )
+    .dynamic(Dynamic::ClusterWide),
     key(
         "max.connection.creation.rate",
         ConfigKind::int_from(0),

@@ -92,6 +92,9 @@ pub(crate) struct Settings {
     pub(crate) producer_id_expiration: Duration,
     pub(crate) retention_check_interval: Duration,
     pub(crate) checkpoint_interval: Duration,
+    /// `None`: no scrub.
+    pub(crate) scrub_interval: Option<Duration>,
+    pub(crate) scrub_bytes_per_second_max: usize,
     /// Of throttled replicas; `None`: no limit.
     pub(crate) follower_bytes_per_second_max: Option<u64>,
     pub(crate) leader_bytes_per_second_max: Option<u64>,
@@ -184,6 +187,8 @@ impl Settings {
             producer_id_expiration: milliseconds("producer.id.expiration.ms"),
             retention_check_interval: milliseconds("log.retention.check.interval.ms"),
             checkpoint_interval: milliseconds("log.flush.offset.checkpoint.interval.ms"),
+            scrub_interval: Some(milliseconds("log.scrub.interval.ms")).filter(|interval| !interval.is_zero()),
+            scrub_bytes_per_second_max: size("log.scrub.io.max.bytes.per.second"),
             follower_bytes_per_second_max: rate(FOLLOWER_RATE),
             leader_bytes_per_second_max: rate(LEADER_RATE),
             moved_bytes_per_second_max: rate(MOVED_RATE),

@@ -1,7 +1,7 @@
 //! Reads a shard's log from its start to its end, and replays it.
 //!
 //! What cannot be read or understood is skipped, said in the log of this process with shard and offset, and counted: one damaged record
-//! does not cost anybody else's offsets.
+//! does not cost anybody else's offsets. Damage on the disk is skipped only if no other replica is in sync.
 
 use bytes::Bytes;
 use dohle_coordinator::{LogRecord, Machine, Origin, Producer};
@@ -99,6 +99,11 @@ impl<M: Machine, R: Replay<M>> Loader<'_, M, R> {
                 Ok(Some(read.next_offset))
             }
             Err(ReadError::Corrupt { offset, reason }) => {
+                self.cell.report_damage(&reason);
+                // Another replica takes over and loads everything. Without one, the next attempt skips.
+                if self.cell.has_others_in_sync() {
+                    return Err(ReadError::Corrupt { offset, reason }.into());
+                }
                 let next = log.offset_behind_damage(offset);
                 self.skip(offset, &format!("{reason}; going on at offset {next}"));
                 Ok(Some(next))

@@ -9,6 +9,7 @@ mod damage;
 mod following;
 mod leading;
 mod reading;
+mod repair;
 mod transactions;
 
 use std::io;
@@ -50,6 +51,7 @@ pub(crate) use copying::{CopySource, Finish, LeftLog};
 use damage::Damage;
 pub(crate) use following::{FollowStep, NextFetch};
 pub(crate) use reading::{FetchQuestion, Found, Watcher};
+pub(crate) use repair::RepairSource;
 pub(crate) use transactions::{Committer, MarkerError, Question, TransactionEnd, Verified};
 
 type Effect = dohle_replication::Effect<AckTicket, FetchTicket>;
@@ -64,6 +66,8 @@ pub(crate) struct CellServices {
     pub(crate) cleaner: CellQueue,
     /// Partitions that this broker leads and in which a transaction has been open for long.
     pub(crate) long_transactions: CellQueue,
+    /// Damaged replicas that are out of the ISR, and can be repaired from their leader.
+    pub(crate) repairs: CellQueue,
     pub(crate) copies: CopyQueue,
     pub(crate) followed: Followed,
     pub(crate) isr_proposals: IsrProposals,

@@ -223,7 +223,7 @@ fn clean_with(broker: &ReplicaNode, pace: &Pace, cell: &Cell, cleaning: Cleaning
         }
         Err(CleanError::Stopped) => Next::Look(settings.backoff),
         Err(error) if error.is_lasting() => {
-            tracing::error!(%topic, partition, "the log will not be cleaned until the next start: {error}");
+            tracing::error!(%topic, partition, "the log will not be cleaned until the next start or its repair: {error}");
             cell.on_uncleanable(&error);
             Next::Rest
         }

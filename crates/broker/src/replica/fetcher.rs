@@ -2,7 +2,7 @@
 //!
 //! What the logs do with the answers is in `cell/following.rs`, and why in docs/replication.md.
 
-mod request;
+pub(super) mod request;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -309,12 +309,12 @@ impl Fetcher {
 
     /// The leader's log does not hold what was asked for. What does it hold?
     async fn bounds(&mut self, question: &Question) -> FetchAnswer {
-        let me = self.broker.services.me;
+        let (me, cell, epoch) = (self.broker.services.me, &question.asker, question.position.current_leader_epoch);
         let Ok(connection) = self.connect().await else {
             return FetchAnswer::Failed;
         };
-        let start = request::offset_at(connection, me, question, request::EARLIEST).await;
-        let end = request::offset_at(connection, me, question, request::LATEST).await;
+        let start = request::offset_at(connection, me, cell, epoch, request::EARLIEST).await;
+        let end = request::offset_at(connection, me, cell, epoch, request::LATEST).await;
         match (start, end) {
             (Some(log_start), Some(log_end)) => FetchAnswer::OutOfRange { log_start, log_end },
             _ => FetchAnswer::Failed,

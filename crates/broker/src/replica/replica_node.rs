@@ -6,6 +6,7 @@ use arc_swap::ArcSwap;
 use dohle_quorum::Quorum;
 use dohle_replication::FetchSessionCache;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::cluster::broker_epoch::BrokerEpoch;
 use crate::cluster::suspicion::Suspicion;
@@ -24,6 +25,8 @@ pub(crate) struct ReplicaNode {
     pub(crate) config: Arc<NodeConfig>,
     /// The values of configuration keys at the moment.
     pub(crate) settings: Arc<ArcSwap<Settings>>,
+    /// Wakes the scrub, which sleeps for days, when the settings have been replaced.
+    pub(crate) settings_changed: Notify,
     pub(crate) quorum: Arc<Quorum>,
     pub(crate) epoch: Arc<BrokerEpoch>,
     pub(crate) suspicion: Arc<Suspicion>,

@@ -580,6 +580,8 @@ impl ReplicaTable {
                         missing.start,
                         missing.end - 1
                     ));
+                } else if cell.inspect(PartitionLog::has_damage) {
+                    cell.report_damage(&"recovery has found damaged batches within its log");
                 }
                 let (end, had_ended) = (cell.inspect(PartitionLog::log_end_offset), found.open_state.recovery_point);
                 if cell.inspect(PartitionLog::has_noted_loss).unwrap_or(false) {

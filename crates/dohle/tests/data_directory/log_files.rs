@@ -3,6 +3,7 @@
 use crate::content::{BATCHES, Content, End, RECORDS, RECORDS_PER_BATCH, files, one_record, read_all, records, rewrite, value};
 use crate::harness::{Connection, Node};
 use dohle_protocol::batch::batches;
+use std::os::unix::fs::FileExt;
 
 const CORRUPT_MESSAGE: i16 = 2;
 
@@ -77,6 +78,26 @@ fn d3_a_flipped_bit_in_a_sealed_segment_is_never_served_and_the_rest_is() {
         node.start_again();
         assert_damaged_batch(&mut node.connect(), second.base_offset.0);
     }
+}
+
+#[test]
+fn d3_a_bit_that_flips_while_the_node_runs_is_never_served_and_the_scrub_names_it() {
+    let mut node = Node::start(&["log.scrub.interval.ms=100", "log.scrub.io.max.bytes.per.second=1000000000"]);
+    Content::write(&mut node.connect(), "t");
+    let sealed = files(&node, "t", "log").swap_remove(0);
+    let file = std::fs::OpenOptions::new().write(true).open(&sealed).unwrap();
+    // In the second batch.
+    file.write_all_at(b"rot", 300_000).unwrap();
+    let is_told =
+        |line: &str| line.contains("the scrub has found") && line.contains(sealed.to_str().unwrap()) && line.contains("offsets 20 to 39");
+    node.wait_until("the scrub finds the damage", |node| node.log().lines().any(is_told));
+    node.wait_until("the remedy is named", |node| node.log().contains("dohle delete-records"));
+    assert_damaged_batch(&mut node.connect(), RECORDS_PER_BATCH);
+    // Recovery reads the damaged segment if it knows no recovery point.
+    node.kill();
+    let _ = std::fs::remove_file(node.data().join("recovery-point-offset-checkpoint"));
+    node.start_again();
+    assert_damaged_batch(&mut node.connect(), RECORDS_PER_BATCH);
 }
 
 #[test]

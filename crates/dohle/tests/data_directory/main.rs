@@ -10,5 +10,6 @@ mod indexes;
 mod log_files;
 mod metadata_log;
 mod producers;
+mod refusals;
 mod restarts;
 mod strangers;

@@ -65,10 +65,11 @@ impl Node {
         self.starts += 1;
         let log = File::create(self.log_path()).unwrap();
         let mut command = Command::new(BINARY);
+        command.arg("start");
+        if !self.settings.iter().any(|setting| setting.starts_with("log.dirs=")) {
+            command.arg("--data-dir").arg(self.data());
+        }
         command
-            .arg("start")
-            .arg("--data-dir")
-            .arg(self.data())
             .args(["--listen", &self.address()])
             // The first member of a group need not wait for others here, unless a test sets it.
             .args(["--set", "group.initial.rebalance.delay.ms=0"]);

@@ -124,6 +124,10 @@ struct CutFile {
 }
 
 impl DiskFile for CutFile {
+    fn path(&self) -> PathBuf {
+        self.inner.path()
+    }
+
     fn read_at(&self, position: u64, length_max: usize) -> io::Result<Bytes> {
         self.disk.read()?;
         self.inner.read_at(position, length_max)

@@ -15,6 +15,7 @@ use super::cleaned_txns::CleanedTxns;
 use super::keys::Keys;
 use super::record_offsets::RecordOffsets;
 use super::{CleanError, CleanerControl, CleanerLimits, Dirtiness, SharedLog, swap};
+use crate::checker::{Checked, Checker};
 use crate::file_name;
 use crate::limits;
 use crate::log_config::LogConfig;
@@ -361,19 +362,40 @@ impl Cleaning {
         segment: &Segment,
         meter: &Meter<'_, C>,
     ) -> Result<Option<(u64, RecordBatch)>, CleanError> {
-        let damaged = |reason: String| CleanError::Damaged {
-            segment: segment.base_offset(),
-            reason,
-        };
         let found = scan.next_batch().map_err(|error| match error {
             ScanError::Io(source) => self.io("reading", source),
-            invalid => damaged(invalid.to_string()),
+            ScanError::Invalid { reason, .. } => self.damaged(segment, &reason),
         })?;
         if let Some((_, batch)) = &found {
-            batch.verify_crc().map_err(|reason| damaged(reason.to_string()))?;
+            batch.verify_crc().map_err(|reason| self.damaged(segment, &reason))?;
             meter.spend(batch.bytes.len() as u64, 0)?;
         }
         Ok(found)
+    }
+
+    /// A batch of the segment is invalid: finds out where, and whether that is damage at all.
+    fn damaged(&self, segment: &Segment, reason: &dyn std::fmt::Display) -> CleanError {
+        let end = self
+            .segments
+            .iter()
+            .find(|(other, _)| other.base_offset() == segment.base_offset())
+            .map(|(_, end)| *end);
+        let mut checker = Checker::new(segment, end);
+        let (reason, damage_end) = loop {
+            match checker.next() {
+                Ok(Some(Checked::Intact(..))) => {}
+                Ok(Some(Checked::Damaged(damage))) => break (damage.to_string(), damage.offsets.end),
+                Ok(None) => break (reason.to_string(), checker.progress().1),
+                Err(source) => return self.io("reading", source),
+            }
+        };
+        // A truncation meanwhile looks like damage.
+        if self.is_stopped() {
+            return CleanError::Stopped;
+        }
+        segment.note_damage(damage_end);
+        let segment = segment.base_offset();
+        CleanError::Damaged { segment, reason }
     }
 
     /// The error of a step outside the lock of the log.

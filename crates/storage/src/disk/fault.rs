@@ -514,6 +514,10 @@ impl FaultyFile {
 }
 
 impl DiskFile for FaultyFile {
+    fn path(&self) -> PathBuf {
+        self.state.lock().0.clone()
+    }
+
     fn read_at(&self, position: u64, length_max: usize) -> io::Result<Bytes> {
         let content = self.begin(Operation::Read)?;
         let content = content.lock();

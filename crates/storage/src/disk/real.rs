@@ -391,6 +391,22 @@ impl DiskFile for RealFile {
         Ok(Some(Bytes::from_owner(buffer).slice(..length)))
     }
 
+    fn read_uncached(&self, position: u64, length_max: usize) -> io::Result<Bytes> {
+        // Descriptors of its own: an idle log keeps none open.
+        let open = |flags| open_regular(&self.state.lock().path, OFlags::RDONLY | flags);
+        match open(OFlags::DIRECT).and_then(|fd| read_direct(&fd, position, length_max)) {
+            // The file system has no direct I/O, or wants another alignment.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                read_exactly(&open(OFlags::empty())?, position, length_max).map(Bytes::from)
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn path(&self) -> PathBuf {
+        self.state.lock().path.clone()
+    }
+
     fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()> {
         write_fully(&*self.for_writing()?, position, data)
     }
@@ -488,6 +504,30 @@ fn read_exactly(fd: &OwnedFd, position: u64, length_max: usize) -> io::Result<Ve
     }
     data.truncate(length_max);
     Ok(data)
+}
+
+/// Direct I/O wants position, length and memory aligned to the blocks of the device.
+fn read_direct(fd: &OwnedFd, position: u64, length_max: usize) -> io::Result<Bytes> {
+    const ALIGNMENT: usize = 4096;
+    let skipped = (position % ALIGNMENT as u64) as usize;
+    let wanted = (skipped + length_max).next_multiple_of(ALIGNMENT);
+    let mut memory = vec![0; wanted + ALIGNMENT];
+    let start = memory.as_ptr().addr().next_multiple_of(ALIGNMENT) - memory.as_ptr().addr();
+    let mut length = 0;
+    // A part of a block is the end of the file.
+    while length < wanted && length.is_multiple_of(ALIGNMENT) {
+        match rustix::io::pread(
+            fd,
+            &mut memory[start + length..start + wanted],
+            position - skipped as u64 + length as u64,
+        ) {
+            Ok(0) => break,
+            Ok(count) => length += count,
+            Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(Bytes::from(memory).slice(start + skipped.min(length)..start + length.min(skipped + length_max)))
 }
 
 fn write_fully(fd: &OwnedFd, mut position: u64, mut data: &[u8]) -> io::Result<()> {

@@ -248,6 +248,9 @@ impl PartitionLog {
             AppendFailure::Refused(source) => self.error("appending to", source),
             AppendFailure::Torn(source) => self.torn_by("appending to", source),
         })?;
+        if self.recent_from(now_ms).is_none() {
+            self.recent = Some((self.log_end, now_ms));
+        }
         for (batch, marker) in batches {
             self.log_end = batch.header.next_offset();
             let has_epoch_begun = self.epochs.assign(batch.header.partition_leader_epoch, batch.header.base_offset);

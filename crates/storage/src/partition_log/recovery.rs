@@ -8,6 +8,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 
 use super::{CleaningState, LogIdentity, PartitionLog};
+use crate::checker::{Checked, Checker};
 use crate::cleaner;
 use crate::disk::{self, Disk, EntryKind};
 use crate::durability::Durability;
@@ -16,8 +17,6 @@ use crate::file_name;
 use crate::log_config::LogConfig;
 use crate::partition_dir::PartitionDir;
 use crate::producers::{Producers, Replay};
-use crate::scan::{InvalidBatch, ScanError};
-use crate::segment::{Gap, Segment};
 use crate::segment_list::{self, SegmentList};
 
 /// What is known about a log before it is opened.
@@ -50,7 +49,7 @@ impl OpenError {
 impl PartitionLog {
     /// Opens the log in `dir`, which is made if it does not exist.
     ///
-    /// After a crash, what was not synced is checked batch by batch, and the log ends before the first that is damaged. What is left is
+    /// After a crash, what was not synced is checked batch by batch, and a torn end is cut off (`segment_recovery`). What is left is
     /// readable, but not known to be durable: [`PartitionLog::recovery_point`] may be below the end until the next sync, which the caller
     /// should ask for.
     pub fn open(
@@ -140,37 +139,6 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Checks every batch of the segments from `first` on, rebuilds their indexes, and ends the log before the first damaged batch.
-    /// Returns the base offset of the first segment checked.
-    fn recover_segments(&mut self, first: usize, state: OpenState) -> io::Result<Offset> {
-        let reset_from = self.segments[first].base_offset();
-        for at in first..self.segments.len() {
-            let segment = Arc::clone(&self.segments[at]);
-            let (end, damage) = recover_segment(&segment, &mut self.epochs)?;
-            self.log_end = end;
-            segment.write_indexes()?;
-            let next = self.segments.get(at + 1).map(|next| next.base_offset());
-            // A gap means that the end of this segment was lost, and an overlap that the next one should not be there: neither was synced.
-            // Only compaction leaves gaps on purpose, also in a topic that is not compacted any more, and what was synced is no lost end.
-            let may_part = self.config.compact || state.was_cleaned || end < state.recovery_point;
-            let joins = next.is_none_or(|next| next == end || next > end && may_part);
-            if next.is_some_and(|next| next > end) && joins && !self.config.compact && !state.was_cleaned {
-                // What was synced is gone: others may have it.
-                self.segments[at + 1].explain_gap_before(Gap::From(end));
-            }
-            if damage.is_none() && joins {
-                continue;
-            }
-            let reason = damage.map_or_else(|| "the next segment does not begin there".to_owned(), |damage| damage.to_string());
-            tracing::warn!(dir = %self.dir.path().display(), segment = segment.base_offset().0, log_end = end.0, reason,
-                segments_removed = self.segments.len() - at - 1, "cut a log after its last intact batch");
-            self.remove_segments(at + 1..self.segments.len(), i64::MIN)
-                .map_err(|error| error.source)?;
-            break;
-        }
-        Ok(reset_from)
-    }
-
     fn set_log_start(&mut self, checkpointed: Option<Offset>) {
         let first = self.segments.first_offset();
         self.log_start = match checkpointed {
@@ -225,12 +193,10 @@ impl PartitionLog {
     fn scan_epochs(&self) -> io::Result<EpochCache> {
         let mut epochs = EpochCache::default();
         for segment in self.segments.iter() {
-            let mut scan = segment.scan();
-            loop {
-                match scan.next_header() {
-                    Ok(Some((_, header))) => drop(epochs.assign(header.partition_leader_epoch, header.base_offset)),
-                    Ok(None) | Err(ScanError::Invalid { .. }) => break,
-                    Err(ScanError::Io(error)) => return Err(error),
+            let mut checker = Checker::new(segment, None);
+            while let Some(checked) = checker.next()? {
+                if let Checked::Intact(_, header) = checked {
+                    epochs.assign(header.partition_leader_epoch, header.base_offset);
                 }
             }
         }
@@ -312,47 +278,8 @@ fn unread(dir: PartitionDir, segments: SegmentList, identity: LogIdentity, confi
         cleaning: CleaningState::default(),
         torn: false,
         cut_at: None,
+        recent: None,
     }
-}
-
-/// Checks the batches of one segment and rebuilds its indexes. Returns the offset after the last intact batch, and what is wrong with the
-/// one after it, which has been cut off with all that follows.
-fn recover_segment(segment: &Segment, epochs: &mut EpochCache) -> io::Result<(Offset, Option<ScanError>)> {
-    segment.reset_indexes();
-    let mut scan = segment.scan();
-    let mut end = segment.base_offset();
-    let damage = loop {
-        match scan.next_batch() {
-            Ok(Some((position, batch))) => {
-                let header = &batch.header;
-                if let Err(reason) = batch.verify_crc() {
-                    break ScanError::Invalid {
-                        position,
-                        reason: reason.into(),
-                    };
-                }
-                if !segment.can_hold(header.last_offset()) {
-                    let reason = InvalidBatch::Offsets {
-                        base: header.base_offset,
-                        last: header.last_offset(),
-                        expected: end,
-                    };
-                    break ScanError::Invalid { position, reason };
-                }
-                segment.note_recovered(position, header)?;
-                epochs.assign(header.partition_leader_epoch, header.base_offset);
-                end = header.next_offset();
-            }
-            Ok(None) => return Ok((end, None)),
-            Err(ScanError::Io(error)) => return Err(error),
-            Err(damage) => break damage,
-        }
-    };
-    let ScanError::Invalid { position, .. } = &damage else {
-        return Ok((end, None));
-    };
-    segment.cut(*position, end)?;
-    Ok((end, Some(damage)))
 }
 
 /// The files of a log, by kind, offsets rising.

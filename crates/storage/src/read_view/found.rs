@@ -9,7 +9,7 @@ use dohle_protocol::id::Offset;
 use super::{Piece, ReadError, ReadRequest, ReadView, Window, find_anew};
 use crate::limits;
 use crate::read_ends::ReadEnd;
-use crate::scan::ScanError;
+use crate::scan::{InvalidBatch, ScanError};
 use crate::segment::Segment;
 use crate::stored_batches::{StoredBatches, StoredBatchesError};
 
@@ -27,7 +27,9 @@ pub struct Found {
 impl ReadView {
     /// Like [`ReadView::read`], but no more than `memory_max` bytes are read, and the request may ask for as many as it likes. Blocks.
     pub fn find(&self, request: ReadRequest, memory_max: usize) -> Result<Found, ReadError> {
-        let found = self.look(request, |segment, request| find_in(segment, request, memory_max))?;
+        let found = self.look(request, |segment, request| {
+            find_in(segment, request, memory_max, self.is_recent(request))
+        })?;
         Ok(found.unwrap_or(Found {
             records: Bytes::new(),
             stored: None,
@@ -36,7 +38,7 @@ impl ReadView {
     }
 }
 
-fn find_in(segment: &Arc<Segment>, request: ReadRequest, memory_max: usize) -> Result<Piece<Found>, ScanError> {
+fn find_in(segment: &Arc<Segment>, request: ReadRequest, memory_max: usize, is_recent: bool) -> Result<Piece<Found>, ScanError> {
     let in_memory = ReadRequest {
         max_bytes: request.max_bytes.min(memory_max),
         ..request
@@ -51,10 +53,10 @@ fn find_in(segment: &Arc<Segment>, request: ReadRequest, memory_max: usize) -> R
     if first.last_offset() >= request.upper_bound || (first_bytes > request.max_bytes && !request.min_one_batch) {
         return Ok(Piece::Refused);
     }
-    let truncations = window.truncations;
+    let (truncations, is_recent) = (window.truncations, is_recent && window.is_near_end());
     let (mut position, mut records, mut next_offset) = (window.position, Bytes::new(), request.offset);
     if first_bytes <= memory_max {
-        match window.collect(in_memory)? {
+        match window.collect(in_memory, is_recent)? {
             Piece::Batches(read) => (records, next_offset) = (read.records, read.next_offset),
             Piece::Refused => return Ok(Piece::Refused),
             Piece::End => return Ok(Piece::End),
@@ -77,7 +79,7 @@ fn find_in(segment: &Arc<Segment>, request: ReadRequest, memory_max: usize) -> R
     let end = walk.pass(position.saturating_add(bytes_max as u64), request.upper_bound, next_offset)?;
     let mut stored = None;
     if end.position > position {
-        let batches = StoredBatches::new(segment, position, end.position, truncations);
+        let batches = StoredBatches::new(segment, position, end.position, truncations, !is_recent);
         if is_damaged && !is_readable(&batches, position)? {
             return Ok(Piece::Refused);
         }
@@ -98,6 +100,10 @@ fn is_readable(batches: &StoredBatches, position: u64) -> Result<bool, ScanError
         Ok(()) => Ok(true),
         Err(StoredBatchesError::Deleted | StoredBatchesError::Truncated) => Ok(false),
         Err(StoredBatchesError::Io(error)) => Err(ScanError::Io(error)),
+        Err(StoredBatchesError::Overlap { base, last, expected }) => Err(ScanError::Invalid {
+            position,
+            reason: InvalidBatch::Offsets { base, last, expected },
+        }),
         Err(StoredBatchesError::Damaged { reason, .. }) => Err(ScanError::Invalid {
             position,
             reason: reason.into(),
@@ -113,17 +119,25 @@ impl Window<'_> {
             self.follow_index(limit, upper_bound, &mut offset)?;
         }
         let mut batch_bytes = None;
+        // Where the last batch began, if there was a gap before it.
+        let mut after_gap = None;
         while self.position < limit.min(self.size) {
             if self.bytes.len() < HEADER_BYTES {
                 self.fill(limits::APPROACH_BYTES)?;
             }
             // What is damaged ends the batches before it; whoever begins there is told.
             let Ok(header) = self.header() else { break };
+            if let Some(before) = after_gap.filter(|_| header.base_offset < offset) {
+                // Its base offset is wrong, or that of this one.
+                (self.position, offset) = before;
+                break;
+            }
             let bytes = header.size_in_bytes();
             if self.position + bytes as u64 > limit || header.last_offset() >= upper_bound {
                 batch_bytes = Some(bytes);
                 break;
             }
+            after_gap = (header.base_offset > offset).then_some((self.position, offset));
             offset = header.next_offset();
             self.skip(bytes);
         }

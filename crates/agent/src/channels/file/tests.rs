@@ -57,6 +57,25 @@ async fn what_is_not_delivered_comes_again_after_a_restart_with_the_same_ids() {
 }
 
 #[tokio::test]
+async fn a_damaged_batch_costs_only_its_own_events_at_a_restart() {
+    // In the length of the first batch, and in its record.
+    for byte in [10, 66] {
+        let folder = tempfile::tempdir().unwrap();
+        let first = channel(folder.path());
+        for body in 0..3 {
+            put(&first, body..body + 1).await;
+        }
+        drop(first);
+        let segment = folder.path().join("dohle/events-0/00000000000000000000.log");
+        let mut bytes = std::fs::read(&segment).unwrap();
+        bytes[byte] ^= 1;
+        std::fs::write(&segment, bytes).unwrap();
+        let second = channel(folder.path());
+        assert_eq!(bodies(&second.taker().take(10).await.unwrap()), ["1", "2"]);
+    }
+}
+
+#[tokio::test]
 async fn two_sinks_share_the_events_and_delivered_files_go() {
     let folder = tempfile::tempdir().unwrap();
     let channel = channel(folder.path());

@@ -58,6 +58,7 @@ fn cell() -> Arc<Cell> {
         long_transaction: Duration::from_secs(60),
         cleaner: CellQueue::default(),
         long_transactions: CellQueue::default(),
+        repairs: CellQueue::default(),
         copies: CopyQueue::default(),
         followed: Followed::default(),
         isr_proposals: IsrProposals::default(),

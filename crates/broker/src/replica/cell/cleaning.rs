@@ -63,6 +63,9 @@ impl Cell {
     /// Cleaning has failed, and would again.
     pub(crate) fn on_uncleanable(&self, error: &CleanError) {
         self.mark_uncleanable();
+        if matches!(error, CleanError::Damaged { .. }) {
+            self.report_damage(error);
+        }
         let CleanError::Log(reason) = error else { return };
         // Half exchanged files are put right by the next start alone, even if what tore them passes: until then others have to lead.
         self.directory().disk().fail(reason);
@@ -76,6 +79,13 @@ impl Cell {
 
     pub(crate) fn mark_uncleanable(&self) {
         self.cleaning.uncleanable.store(true, Ordering::Relaxed);
+    }
+
+    /// The damage at which the cleaner may have stopped has been repaired.
+    pub(super) fn retry_cleaning(&self) {
+        if self.cleaning.uncleanable.swap(false, Ordering::Relaxed) {
+            self.services.cleaner.add(self.this.clone());
+        }
     }
 
     pub(crate) fn is_uncleanable(&self) -> bool {

@@ -1,4 +1,5 @@
-//! A replica that has lost records which were acknowledged: the controller is told, and then its copy is the leader's.
+//! A replica that has lost records which were acknowledged: the controller is told, and then it is repaired from the leader
+//! (`replica/repairer.rs`).
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -18,16 +19,22 @@ pub(super) enum Damage {
     Within,
     /// The same, and the metadata do not count on this replica any more: whoever leads has the records.
     Replaceable,
+    /// The same, it cannot be repaired in place, and the leader of this epoch has shown that all its records are intact.
+    Redundant(LeaderEpoch),
 }
 
 impl Cell {
     /// Records that were acknowledged are missing in this log, or cannot be read, though it goes on behind them. While another replica may have
-    /// them, this one leaves the replicas in sync and leads nothing; then its copy is taken from the leader anew. Where it is the only replica, or
+    /// them, this one leaves the replicas in sync and leads nothing; then it is repaired from the leader. Where it is the only replica, or
     /// the best, it goes on serving what is whole. To be called as soon as that is known, at the start or later, and as often as it is noticed.
     pub(crate) fn report_damage(&self, why: &dyn Display) {
         let (topic, partition) = (&self.topic, self.partition.0);
         if self.note_damage(Damage::Within) {
-            tracing::error!("{topic}-{partition}: this replica has lost records; a replica that may have them takes over: {why}");
+            tracing::error!(
+                "{topic}-{partition}: this replica has lost records: {why}. If another replica has them, it takes over and this one is repaired. \
+                 If not, consumers stop there: restore the file from a backup while the node is stopped, move the consumers past these offsets \
+                 (`dohle consumer-groups --reset-offsets --to-offset`), or delete all records up to there (`dohle delete-records`)"
+            );
         }
     }
 
@@ -86,7 +93,7 @@ impl Cell {
     }
 
     /// After another start nothing else would tell this log from one that never held more.
-    fn write_down_loss(&self, replica: &Replica, has_lost: bool) {
+    pub(super) fn write_down_loss(&self, replica: &Replica, has_lost: bool) {
         if let Err(error) = replica.log.note_loss(has_lost) {
             tracing::warn!("{}-{}: cannot write down what is lost: {error}", self.topic, self.partition.0);
         }
@@ -131,7 +138,7 @@ impl Cell {
             condition: match replica.damage {
                 None => INTACT,
                 Some(Damage::CutShort) => CUT_SHORT,
-                Some(Damage::Within | Damage::Replaceable) => DAMAGED_WITHIN,
+                Some(Damage::Within | Damage::Replaceable | Damage::Redundant(_)) => DAMAGED_WITHIN,
             },
             last_epoch: replica.log.epochs().latest().map_or(LeaderEpoch::NONE, |latest| latest.epoch).0,
             log_end: replica.log.log_end_offset().0,
@@ -145,7 +152,7 @@ impl Cell {
         match (standing, replica.damage) {
             (_, None) => return false,
             (Standing::CountedOn | Standing::Unled, Some(Damage::CutShort)) => return true,
-            (Standing::CountedOn | Standing::Unled | Standing::Best, Some(Damage::Within | Damage::Replaceable)) => {
+            (Standing::CountedOn | Standing::Unled | Standing::Best, Some(Damage::Within | Damage::Replaceable | Damage::Redundant(_))) => {
                 // It may have led in the meantime, and hold what nobody else has.
                 replica.damage = Some(Damage::Within);
                 return true;
@@ -166,7 +173,7 @@ impl Cell {
                 }
                 return false;
             }
-            (Standing::Spare, Some(Damage::Replaceable)) => return true,
+            (Standing::Spare, Some(Damage::Replaceable | Damage::Redundant(_))) => return true,
             (Standing::Spare, Some(Damage::Within)) => replica.damage = Some(Damage::Replaceable),
         }
         drop(replica);
@@ -177,7 +184,7 @@ impl Cell {
     /// Drops the log, for the fetcher that is connected to `leader`. The leader's bounds are asked for next, and its records taken from its start on.
     pub(crate) fn begin_anew(self: &Arc<Cell>, leader: BrokerId) -> FollowStep {
         let mut replica = self.lock();
-        if replica.role.leader_id() != leader || replica.damage != Some(Damage::Replaceable) {
+        if replica.role.leader_id() != leader || replica.damage != Some(Damage::Redundant(replica.role.leader_epoch())) {
             return FollowStep::Leave;
         }
         tracing::warn!(
@@ -191,6 +198,8 @@ impl Cell {
         let dropped = replica.log.truncate_fully_and_start_at(Offset::ZERO);
         if dropped.is_ok() {
             replica.damage = None;
+            self.services.metrics.integrity.replaced();
+            self.retry_cleaning();
         }
         self.after_cut(&mut replica, dropped)
     }

@@ -66,14 +66,17 @@ impl Cell {
         if replica.role.leader_id() != leader || leader.is_none() || leader == self.services.me || self.check_writable(&replica).is_err() {
             return NextFetch::Nothing;
         }
-        if let Some(damage @ (Damage::Within | Damage::Replaceable)) = replica.damage {
+        if let Some(damage) = replica.damage.filter(|damage| *damage >= Damage::Within) {
             // What was asked before is withdrawn, and not waited for.
             replica.role.forget_fetch();
-            return if damage == Damage::Within {
-                NextFetch::NotYet
-            } else {
-                NextFetch::BeginAnew
-            };
+            if damage == Damage::Redundant(replica.role.leader_epoch()) {
+                return NextFetch::BeginAnew;
+            }
+            if damage != Damage::Within {
+                replica.damage = Some(Damage::Replaceable);
+                self.services.repairs.add(self.this.clone());
+            }
+            return NextFetch::NotYet;
         }
         let last_epoch = replica.log.last_record_epoch();
         // A client may be told that the records below are deleted, for good.

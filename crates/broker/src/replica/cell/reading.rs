@@ -220,7 +220,7 @@ impl Replica {
             Err(error) => return Err(error),
         };
         Ok(PartitionView {
-            log: self.log.read_view(),
+            log: self.log.read_view_at(clock::now_ms()),
             leader_epoch: self.role.leader_epoch(),
             log_start_offset: self.log.log_start_offset(),
             last_stable_offset: self.log.last_stable_offset(high_watermark),

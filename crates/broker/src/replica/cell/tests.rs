@@ -50,6 +50,7 @@ fn cell_on(disk: &FaultyDisk, settings: ReplicationSettings) -> Arc<Cell> {
         schedule: Schedule::default(),
         cleaner: CellQueue::default(),
         long_transactions: CellQueue::default(),
+        repairs: CellQueue::default(),
         copies: CopyQueue::default(),
         followed: Followed::default(),
         isr_proposals: IsrProposals::default(),

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use dohle_client::{Connection, ConnectionConfig};
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::{BrokerId, Offset};
+use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchRequest, ReplicaState};
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-use super::Question;
 use crate::limits;
+use crate::replica::cell::Cell;
 use crate::replica::replica_node::ReplicaNode;
 
 /// Topics by id, the epoch of the process that asks, and where logs part.
-pub(super) const FETCH_VERSION: i16 = 17;
+pub(crate) const FETCH_VERSION: i16 = 17;
 
 /// Special timestamps of ListOffsets.
-pub(super) const LATEST: i64 = -1;
-pub(super) const EARLIEST: i64 = -2;
+pub(crate) const LATEST: i64 = -1;
+pub(crate) const EARLIEST: i64 = -2;
 
-pub(super) fn connection_config(broker: &ReplicaNode) -> ConnectionConfig {
+pub(crate) fn connection_config(broker: &ReplicaNode) -> ConnectionConfig {
     ConnectionConfig {
         client_id: format!("broker-{}-fetcher", broker.config.node_id),
         connect_timeout: limits::REPLICA_CONNECT_TIMEOUT,
@@ -29,7 +29,7 @@ pub(super) fn connection_config(broker: &ReplicaNode) -> ConnectionConfig {
 }
 
 /// `about` says about which partitions.
-pub(super) fn fetch(broker: &ReplicaNode, about: FetchRequest, wait_max: Duration) -> FetchRequest {
+pub(crate) fn fetch(broker: &ReplicaNode, about: FetchRequest, wait_max: Duration) -> FetchRequest {
     FetchRequest {
         replica_state: ReplicaState {
             replica_id: broker.config.node_id,
@@ -44,10 +44,10 @@ pub(super) fn fetch(broker: &ReplicaNode, about: FetchRequest, wait_max: Duratio
 }
 
 /// One end of a leader's log.
-pub(super) async fn offset_at(connection: &Connection, me: BrokerId, question: &Question, timestamp: i64) -> Option<Offset> {
+pub(crate) async fn offset_at(connection: &Connection, me: BrokerId, cell: &Cell, epoch: LeaderEpoch, timestamp: i64) -> Option<Offset> {
     let partition = ListOffsetsPartition {
-        partition_index: question.asker.partition.0,
-        current_leader_epoch: question.position.current_leader_epoch.0,
+        partition_index: cell.partition.0,
+        current_leader_epoch: epoch.0,
         timestamp,
         ..ListOffsetsPartition::default()
     };
@@ -55,7 +55,7 @@ pub(super) async fn offset_at(connection: &Connection, me: BrokerId, question: &
         // As a follower: the end of the log, not of what consumers may read.
         replica_id: me.0,
         topics: vec![ListOffsetsTopic {
-            name: question.asker.topic.to_string(),
+            name: cell.topic.to_string(),
             partitions: vec![partition],
             ..ListOffsetsTopic::default()
         }],

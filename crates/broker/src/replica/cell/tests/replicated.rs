@@ -426,12 +426,24 @@ fn what_has_lost_records_says_so_and_is_taken_from_the_leader_anew() {
     // Its leader does not answer and is gone before the copy is dropped; this one leads, and is counted on later.
     for counted_on in [Standing::Unled, Standing::Best, Standing::CountedOn] {
         assert!(cell.is_damaged_still(Standing::Spare));
+        assert!(
+            matches!(cell.next_fetch(OTHER), NextFetch::NotYet),
+            "the leader may be damaged, too"
+        );
+        assert_eq!((cell.begin_anew(OTHER), end(&cell)), (FollowStep::Leave, 3));
+        cell.allow_replacement(cell.repair_source().unwrap().epoch);
         assert!(matches!(cell.next_fetch(OTHER), NextFetch::BeginAnew));
         assert!(cell.is_damaged_still(counted_on));
         assert!(matches!(cell.next_fetch(OTHER), NextFetch::NotYet), "{counted_on:?}");
         assert_eq!((cell.begin_anew(OTHER), end(&cell)), (FollowStep::Leave, 3));
     }
     assert!(cell.is_damaged_still(Standing::Spare));
+    cell.allow_replacement(LeaderEpoch(4));
+    assert!(
+        matches!(cell.next_fetch(OTHER), NextFetch::NotYet),
+        "an earlier leader was verified"
+    );
+    cell.allow_replacement(cell.repair_source().unwrap().epoch);
     assert_eq!((cell.begin_anew(BrokerId(9)), end(&cell)), (FollowStep::Leave, 3), "another leads");
     assert_eq!((cell.begin_anew(OTHER), end(&cell)), (FollowStep::Cut, 0));
     assert!(!cell.is_damaged_still(Standing::Spare));

@@ -32,6 +32,7 @@ fn services() -> Arc<CellServices> {
         schedule: Schedule::default(),
         cleaner: CellQueue::default(),
         long_transactions: CellQueue::default(),
+        repairs: CellQueue::default(),
         copies: CopyQueue::default(),
         followed: Followed::default(),
         isr_proposals: IsrProposals::default(),

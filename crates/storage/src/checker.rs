@@ -1,0 +1,351 @@
+//! Verifies a segment batch by batch, and finds where intact batches continue behind damage.
+//!
+//! A batch is intact if it matches its checksum and its offsets fit between those of its neighbours: the checksum does not cover the base
+//! offset. An intact message of format 0 or 1 ends the walk with an error ([`OldFormat`]); it is never reported as damage.
+
+use std::fmt;
+use std::io;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use dohle_protocol::batch::{BatchError, BatchHeader, ChecksumWalk, HEADER_BYTES, LOG_OVERHEAD_BYTES};
+use dohle_protocol::id::Offset;
+
+use crate::limits;
+use crate::old_format::{self, MessageHeader, OldFormat};
+use crate::scan::{InvalidBatch, ScanError};
+use crate::segment::Segment;
+
+/// The smallest unit that a disk writes.
+const SECTOR_BYTES: u64 = 512;
+/// Fewer zeros than this are found at the start of most intact batches.
+const BASE_OFFSET_BYTES: u64 = 8;
+
+/// The bytes between two intact batches that are no intact batch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Damage {
+    pub path: PathBuf,
+    pub bytes: Range<u64>,
+    /// The records that may have been there.
+    pub offsets: Range<Offset>,
+    pub reason: String,
+    /// The first batch matches its checksum: only its offsets are wrong.
+    pub(crate) has_valid_checksum: bool,
+    /// The file ends within the first batch.
+    pub(crate) is_short: bool,
+}
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (path, Damage { bytes, offsets, .. }) = (self.path.display(), self);
+        write!(f, "{path} is damaged between bytes {} and {}", bytes.start, bytes.end)?;
+        if !offsets.is_empty() {
+            write!(f, ", which held the offsets {} to {}", offsets.start, offsets.end - 1)?;
+        }
+        write!(f, ": {}", self.reason)
+    }
+}
+
+/// What comes next in a segment.
+#[derive(Debug)]
+pub(crate) enum Checked {
+    /// With its position.
+    Intact(u64, BatchHeader),
+    Damaged(Damage),
+}
+
+/// Walks over a segment, with a bounded amount of it in memory whatever its length fields say.
+pub(crate) struct Checker<'a> {
+    segment: &'a Segment,
+    size: u64,
+    /// Where the offsets of the segment end; the largest offset if that is not known.
+    end_offset: Offset,
+    position: u64,
+    next_offset: Offset,
+    bypasses_cache: bool,
+    buffer: Bytes,
+    buffer_position: u64,
+}
+
+impl<'a> Checker<'a> {
+    pub(crate) fn new(segment: &'a Segment, end_offset: Option<Offset>) -> Checker<'a> {
+        Checker {
+            segment,
+            size: segment.size(),
+            end_offset: end_offset.unwrap_or(Offset(i64::MAX)),
+            position: 0,
+            next_offset: segment.base_offset(),
+            bypasses_cache: false,
+            buffer: Bytes::new(),
+            buffer_position: 0,
+        }
+    }
+
+    /// Starts with the batch at `position`, which must not begin below `next_offset`.
+    pub(crate) fn resume(mut self, position: u64, next_offset: Offset) -> Checker<'a> {
+        (self.position, self.next_offset) = (position, next_offset);
+        self
+    }
+
+    /// Looks at nothing from this position on.
+    pub(crate) fn within(mut self, end: u64) -> Checker<'a> {
+        self.size = self.size.min(end);
+        self
+    }
+
+    /// Fails unless the next batch is intact.
+    pub(crate) fn verify_next(&mut self) -> Result<BatchHeader, ScanError> {
+        let position = self.position;
+        self.batch_at(position)?.map_err(|reason| ScanError::Invalid { position, reason })
+    }
+
+    /// Reads from the disk itself, not from the page cache.
+    pub(crate) fn bypass_cache(mut self, bypasses_cache: bool) -> Checker<'a> {
+        self.bypasses_cache = bypasses_cache;
+        self
+    }
+
+    /// What [`Checker::resume`] needs to continue from here.
+    pub(crate) fn progress(&self) -> (u64, Offset) {
+        (self.position, self.next_offset)
+    }
+
+    /// The first intact batch or damage that reaches `offset`, found with the help of the index.
+    pub(crate) fn seek(segment: &Segment, offset: Offset, end_offset: Option<Offset>) -> io::Result<Option<Checked>> {
+        let mut checker = Checker::new(segment, end_offset);
+        // From an intact batch, so that it is known with which offset the damage begins.
+        let mut below = offset;
+        while below >= segment.base_offset() {
+            let lookup = segment.lookup(below)?;
+            let is_start = |header: BatchHeader| header.base_offset <= lookup.offset_max;
+            if lookup.position == 0 || checker.batch_at(lookup.position)?.is_ok_and(is_start) {
+                checker.position = lookup.position;
+                break;
+            }
+            below = below.min(lookup.offset_max) - 1;
+        }
+        loop {
+            let checked = checker.next()?;
+            if checked.is_none() || checker.next_offset > offset {
+                return Ok(checked);
+            }
+        }
+    }
+
+    pub(crate) fn next(&mut self) -> io::Result<Option<Checked>> {
+        let position = self.position;
+        if position >= self.size {
+            return Ok(None);
+        }
+        let reason = match self.batch_at(position)? {
+            Ok(header) => {
+                self.position += header.size_in_bytes() as u64;
+                self.next_offset = header.next_offset();
+                return Ok(Some(Checked::Intact(position, header)));
+            }
+            Err(reason) => reason,
+        };
+        self.refuse_old_format(position)?;
+        let (end, end_offset) = self.next_intact(position)?.unwrap_or((self.size, self.end_offset));
+        let damage = Damage {
+            path: self.segment.log().path(),
+            bytes: position..end,
+            offsets: self.next_offset..end_offset.max(self.next_offset),
+            reason: reason.to_string(),
+            has_valid_checksum: matches!(reason, InvalidBatch::Offsets { .. }),
+            is_short: end == self.size && matches!(reason, InvalidBatch::Format(BatchError::Cut { .. })),
+        };
+        (self.position, self.next_offset) = (end, damage.offsets.end);
+        Ok(Some(Checked::Damaged(damage)))
+    }
+
+    /// Whether the damage is what a power cut leaves of a write that was not synced: a file that ends too early or in zeros, or sectors of zeros.
+    pub(crate) fn is_lost_write(&mut self, damage: &Damage) -> io::Result<bool> {
+        // Most intact batches end in one zero.
+        if damage.is_short || damage.bytes.end == self.size && self.is_zeroed(self.size.saturating_sub(2)..self.size)? {
+            return Ok(true);
+        }
+        let mut start = damage.bytes.start;
+        loop {
+            let end = (start + 1).next_multiple_of(SECTOR_BYTES);
+            if end > damage.bytes.end {
+                return Ok(false);
+            }
+            if end - start >= BASE_OFFSET_BYTES && self.is_zeroed(start..end)? {
+                return Ok(true);
+            }
+            start = end;
+        }
+    }
+
+    fn is_zeroed(&mut self, range: Range<u64>) -> io::Result<bool> {
+        let mut is_zeroed = true;
+        self.for_each_piece(range, |piece| is_zeroed &= piece.iter().all(|byte| *byte == 0))?;
+        Ok(is_zeroed)
+    }
+
+    /// The header of the batch at `position`, or why that batch is not intact.
+    fn batch_at(&mut self, position: u64) -> io::Result<Result<BatchHeader, InvalidBatch>> {
+        let header = match BatchHeader::parse(&self.read(position, HEADER_BYTES)?) {
+            Ok(header) => header,
+            Err(reason) => return Ok(Err(reason.into())),
+        };
+        if let Err(reason) = self.verify(position, header)? {
+            return Ok(Err(reason.into()));
+        }
+        let (base, last, expected) = (header.base_offset, header.last_offset(), self.next_offset);
+        let mut fits = self.may_be_next(&header);
+        if fits && base > expected {
+            // Compaction leaves gaps. A base offset that was moved up leaves one too, and makes the batch overlap what follows.
+            let following = BatchHeader::parse(&self.read(position + header.size_in_bytes() as u64, HEADER_BYTES)?);
+            fits = !following.is_ok_and(|following| (expected..=last).contains(&following.base_offset))
+                && !(expected < self.end_offset && last >= self.end_offset);
+        }
+        Ok(if fits {
+            Ok(header)
+        } else {
+            Err(InvalidBatch::Offsets { base, last, expected })
+        })
+    }
+
+    fn may_be_next(&self, header: &BatchHeader) -> bool {
+        let (base, last) = (header.base_offset, header.last_offset());
+        base >= self.next_offset && last >= base && last.0 < i64::MAX && self.segment.can_hold(last)
+    }
+
+    /// Compares the bytes behind the header at `position` with `header`.
+    fn verify(&mut self, position: u64, header: BatchHeader) -> io::Result<Result<(), BatchError>> {
+        let (needed, have) = (header.size_in_bytes(), (self.size - position) as usize);
+        if needed > have {
+            return Ok(Err(BatchError::Cut { needed, have }));
+        }
+        let mut walk = ChecksumWalk::default();
+        let mut outcome = walk.follow(&header.to_bytes());
+        let is_whole = self.for_each_piece(position + HEADER_BYTES as u64..position + needed as u64, |piece| {
+            outcome = outcome.and_then(|_| walk.follow(piece));
+        })?;
+        Ok(if is_whole {
+            outcome.map(drop)
+        } else {
+            Err(BatchError::Cut { needed, have })
+        })
+    }
+
+    /// Fails if an intact message of format 0 or 1 is at `position`.
+    fn refuse_old_format(&mut self, position: u64) -> io::Result<()> {
+        let header = MessageHeader::parse(&self.read(position, HEADER_BYTES)?);
+        let Some(header) = header.filter(|header| header.size <= self.size - position) else {
+            return Ok(());
+        };
+        let mut crc = flate2::Crc::new();
+        let covered = position + old_format::MAGIC_AT as u64..position + header.size;
+        if !self.for_each_piece(covered, |piece| crc.update(piece))? || crc.sum() != header.crc {
+            return Ok(());
+        }
+        let found = OldFormat {
+            path: self.segment.log().path(),
+            position,
+            offset: header.offset,
+            magic: header.magic,
+        };
+        Err(io::Error::new(io::ErrorKind::Unsupported, found))
+    }
+
+    /// Position and base offset of the first intact batch behind the damaged one at `damaged`.
+    fn next_intact(&mut self, damaged: u64) -> io::Result<Option<(u64, Offset)>> {
+        let header = BatchHeader::parse(&self.read(damaged, HEADER_BYTES)?).ok();
+        let declared_end = header.map_or(damaged, |header| damaged + header.size_in_bytes() as u64);
+        // Most damage is within the records, and the length is right.
+        if (damaged + 1..self.size).contains(&declared_end)
+            && let Ok(next) = self.batch_at(declared_end)?
+            && next.base_offset <= self.next_offset + header.map_or(0, |header| i64::from(header.last_offset_delta)) + 1
+        {
+            return Ok(Some((declared_end, next.base_offset)));
+        }
+        let mut position = damaged;
+        for _ in 0..limits::RESYNC_CANDIDATES_MAX {
+            let Some(candidate) = self.next_candidate(position + 1)? else {
+                break;
+            };
+            position = candidate;
+            // The value of a record may be a batch itself. Within the damaged batch another one begins only if the length is what is wrong.
+            if let Some(header) = header.filter(|_| position < declared_end) {
+                let batch_length = (position - damaged) as i32 - LOG_OVERHEAD_BYTES as i32;
+                if position - damaged < HEADER_BYTES as u64 || self.verify(damaged, BatchHeader { batch_length, ..header })?.is_err() {
+                    continue;
+                }
+            }
+            self.refuse_old_format(position)?;
+            if let Ok(next) = self.batch_at(position)? {
+                return Ok(Some((position, next.base_offset)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The next position, from `position` on, with something that looks like the header of a batch or message of this segment.
+    fn next_candidate(&mut self, mut position: u64) -> io::Result<Option<u64>> {
+        loop {
+            let bytes = self.read(position, HEADER_BYTES)?;
+            if bytes.is_empty() {
+                return Ok(None);
+            }
+            // A header that the buffer cuts is looked at with the next one.
+            let starts = if bytes.len() < HEADER_BYTES {
+                bytes.len()
+            } else {
+                bytes.len() - HEADER_BYTES + 1
+            };
+            let is_candidate = |at: &usize| {
+                let (rest, left) = (&bytes[*at..], self.size - position - *at as u64);
+                match rest.get(old_format::MAGIC_AT) {
+                    Some(0 | 1) => MessageHeader::parse(rest).is_some_and(|header| {
+                        header.size <= left && header.offset >= self.next_offset && self.segment.can_hold(header.offset)
+                    }),
+                    Some(2) => {
+                        BatchHeader::parse(rest).is_ok_and(|header| header.size_in_bytes() as u64 <= left && self.may_be_next(&header))
+                    }
+                    _ => false,
+                }
+            };
+            if let Some(at) = (0..starts).find(is_candidate) {
+                return Ok(Some(position + at as u64));
+            }
+            position += starts as u64;
+        }
+    }
+
+    /// False if the file ends before the range does.
+    fn for_each_piece(&mut self, mut range: Range<u64>, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+        while !range.is_empty() {
+            let piece = self.read(range.start, 1)?;
+            if piece.is_empty() {
+                return Ok(false);
+            }
+            let length = piece.len().min((range.end - range.start) as usize);
+            take(&piece[..length]);
+            range.start += length as u64;
+        }
+        Ok(true)
+    }
+
+    /// At least `length` bytes from `position` on, unless the segment ends before.
+    fn read(&mut self, position: u64, length: usize) -> io::Result<Bytes> {
+        let remaining = self.size.saturating_sub(position) as usize;
+        if remaining == 0 {
+            return Ok(Bytes::new());
+        }
+        let buffer_end = self.buffer_position + self.buffer.len() as u64;
+        if position < self.buffer_position || position + length.min(remaining) as u64 > buffer_end {
+            let (file, length) = (self.segment.log(), remaining.min(limits::CHECK_CHUNK_BYTES));
+            self.buffer = if self.bypasses_cache {
+                file.read_uncached(position, length)?
+            } else {
+                file.read_at(position, length)?
+            };
+            self.buffer_position = position;
+        }
+        Ok(self.buffer.slice((position - self.buffer_position) as usize..))
+    }
+}

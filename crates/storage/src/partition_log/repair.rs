@@ -1,0 +1,148 @@
+//! Repair in place: damaged bytes are overwritten with the same batches from another replica. Nothing intact is touched, so an interrupted
+//! repair leaves the log no worse than it was.
+
+use std::io;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use dohle_protocol::batch::{self, HEADER_BYTES};
+
+use super::{LogError, PartitionLog};
+use crate::checker::{Checked, Checker, Damage};
+use crate::disk::DiskFile;
+use crate::limits;
+use crate::read_view::ReadView;
+use crate::scrub::is_sign_of_damage;
+use crate::segment::Segment;
+
+/// Damage that [`PartitionLog::patch`] can be asked to overwrite.
+#[derive(Debug, Clone)]
+pub struct DamagedRange {
+    pub damage: Damage,
+    segment: Weak<Segment>,
+    truncations: u64,
+}
+
+/// What a log needs to be whole again.
+#[derive(Debug)]
+pub enum RepairNeed {
+    /// These ranges, in the order of their offsets. None: the log is whole.
+    Ranges(Vec<DamagedRange>),
+    /// A new copy: a segment is missing or unreadable, or too much of it is damaged.
+    Copy,
+}
+
+/// Why nothing was repaired.
+#[derive(Debug, thiserror::Error)]
+pub enum PatchError {
+    #[error("the log has changed since the damage was found")]
+    Outdated,
+    /// The other replica has been compacted differently, or has other records there.
+    #[error("the batches of the other replica do not fit in the place of the damaged ones")]
+    Mismatch,
+    #[error(transparent)]
+    Log(#[from] LogError),
+}
+
+impl ReadView {
+    /// Verifies the segments in which damage has been noticed, and forgets it for those that are whole. Blocks.
+    pub fn repair_need(&self) -> io::Result<RepairNeed> {
+        let mut ranges = Vec::new();
+        for (at, segment) in self.segments.iter().enumerate() {
+            if segment.is_behind_missing(self.log_start) {
+                return Ok(RepairNeed::Copy);
+            }
+            if !segment.is_damaged_above(self.log_start) {
+                continue;
+            }
+            let before = ranges.len();
+            // Either may be wrong while the other is right: the page cache, and the disk.
+            for bypasses_cache in [false, true] {
+                if ranges.len() == before {
+                    match self.add_ranges(at, bypasses_cache, &mut ranges) {
+                        Err(error) if is_sign_of_damage(&error) => return Ok(RepairNeed::Copy),
+                        outcome => outcome?,
+                    }
+                }
+            }
+            if ranges.len() == before {
+                segment.read_ends().forget_damage();
+            }
+        }
+        let is_large = |range: &DamagedRange| range.damage.bytes.end - range.damage.bytes.start > limits::PATCH_BYTES_MAX;
+        if ranges.len() > limits::PATCHES_MAX || ranges.iter().any(is_large) {
+            return Ok(RepairNeed::Copy);
+        }
+        Ok(RepairNeed::Ranges(ranges))
+    }
+
+    fn add_ranges(&self, at: usize, bypasses_cache: bool, ranges: &mut Vec<DamagedRange>) -> io::Result<()> {
+        let segment = &self.segments[at];
+        let truncations = segment.read_ends().truncations();
+        let mut checker = Checker::new(segment, Some(self.end_of(at))).bypass_cache(bypasses_cache);
+        while let Some(checked) = checker.next()?.filter(|_| ranges.len() <= limits::PATCHES_MAX) {
+            if let Checked::Damaged(damage) = checked
+                && damage.offsets.end > self.log_start
+            {
+                ranges.push(DamagedRange {
+                    damage,
+                    segment: Arc::downgrade(segment),
+                    truncations,
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PartitionLog {
+    /// Whether records that have not been deleted are known to be damaged or missing.
+    pub fn has_damage(&self) -> bool {
+        let is_damaged = |segment: &Arc<Segment>| segment.is_damaged_above(self.log_start) || segment.is_behind_missing(self.log_start);
+        self.segments.iter().any(is_damaged)
+    }
+
+    /// Writes `batches` over the damage, if they are what was there. Returns the file, which the caller syncs without the lock of the log.
+    pub fn patch(&mut self, range: &DamagedRange, batches: &Bytes) -> Result<Arc<dyn DiskFile>, PatchError> {
+        let is_meant = |segment: &&Arc<Segment>| {
+            range.segment.ptr_eq(&Arc::downgrade(segment)) && segment.read_ends().truncations() == range.truncations
+        };
+        let segment = self.segments.iter().find(is_meant).ok_or(PatchError::Outdated)?;
+        let failed = |source| self.error("repairing", source);
+        let damage = &range.damage;
+        if batches.len() as u64 != damage.bytes.end - damage.bytes.start {
+            return Err(PatchError::Mismatch);
+        }
+        let stored = segment.log().read_at(damage.bytes.start, batches.len()).map_err(failed)?;
+        if !self.fits(damage, &stored, batches) {
+            return Err(PatchError::Mismatch);
+        }
+        segment.log().write_at(damage.bytes.start, batches).map_err(failed)?;
+        Ok(Arc::clone(segment.log()))
+    }
+
+    /// An offset and a leader epoch identify a record on all replicas.
+    fn fits(&self, damage: &Damage, stored: &[u8], batches: &Bytes) -> bool {
+        let (mut position, mut next_offset) = (0, damage.offsets.start);
+        let (mut is_transactional, mut are_headers_intact) = (false, true);
+        for batch in batch::batches(batches.clone()) {
+            let Some(batch) = batch.ok().filter(|batch| batch.verify_crc().is_ok()) else {
+                return false;
+            };
+            let header = batch.header;
+            if header.base_offset < next_offset
+                || !(header.base_offset..damage.offsets.end).contains(&header.last_offset())
+                || self.epochs.epoch_at(header.base_offset.max(self.log_start)) != Some(header.partition_leader_epoch)
+            {
+                return false;
+            }
+            is_transactional |= header.is_transactional();
+            are_headers_intact &=
+                !header.is_control() && stored.get(position..position + HEADER_BYTES) == Some(&batch.bytes[..HEADER_BYTES]);
+            position += batch.bytes.len();
+            next_offset = header.next_offset();
+        }
+        // A start may have rebuilt the state of transactions from the damaged headers and markers. Only a new copy corrects that.
+        are_headers_intact || !is_transactional
+    }
+}

@@ -1,0 +1,143 @@
+//! Recovery of the segments that may not have been synced: tells the torn end of a log, which is cut, from damage within it, which stays.
+//!
+//! Bytes with a valid checksum are never destroyed. What has to leave the log with a torn end is kept in a file beside it.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use dohle_protocol::id::Offset;
+
+use super::{OpenState, PartitionLog};
+use crate::checker::{Checked, Checker, Damage};
+use crate::file_name;
+use crate::limits;
+use crate::segment::{Gap, Segment};
+
+impl PartitionLog {
+    /// Checks every batch of the segments from `first` on, rebuilds their indexes, and cuts off a torn end. Returns the base offset of the
+    /// first segment checked.
+    pub(super) fn recover_segments(&mut self, first: usize, state: OpenState) -> io::Result<Offset> {
+        let reset_from = self.segments[first].base_offset();
+        for at in first..self.segments.len() {
+            let segment = Arc::clone(&self.segments[at]);
+            let torn = self.check_segment(at, state.recovery_point)?;
+            let (end, next) = (self.log_end, self.segments.get(at + 1).map(|next| next.base_offset()));
+            // A gap means that the end of this segment was lost, and an overlap that the next one should not be there: neither was synced.
+            // Only compaction leaves gaps on purpose, also in a topic that is not compacted any more, and what was synced is no lost end.
+            let is_compacted = self.config.compact || state.was_cleaned;
+            let may_part = torn.is_none() && (is_compacted || end < state.recovery_point);
+            let joins = next.is_none_or(|next| next == end || next > end && may_part);
+            if next.is_some_and(|next| next > end) && joins && !is_compacted {
+                // What was synced is gone: others may have it.
+                self.segments[at + 1].explain_gap_before(Gap::From(end));
+            }
+            let removed = if joins { 0 } else { self.segments.len() - at - 1 };
+            let mut kept = if joins { Vec::new() } else { self.set_segments_aside(at + 1)? };
+            if let Some(torn) = &torn {
+                if torn.has_valid_checksum || torn.bytes.end < segment.size() {
+                    kept.push(self.set_tail_aside(&segment, torn.bytes.start)?);
+                }
+                segment.cut(torn.bytes.start, end)?;
+            }
+            segment.write_indexes()?;
+            if torn.is_some() || !joins {
+                let reason = torn.map_or_else(
+                    || "the next segment does not begin there".to_owned(),
+                    |torn| format!("invalid batch at byte {}: {}", torn.bytes.start, torn.reason),
+                );
+                tracing::warn!(dir = %self.dir.path().display(), segment = segment.base_offset().0, log_end = end.0, reason,
+                    segments_removed = removed, "cut a log after its last intact batch");
+            }
+            for path in kept {
+                tracing::warn!(path = %path.display(),
+                    "batches that followed a lost write are out of the log, and kept in this file. Remove it if they are not needed");
+            }
+            if !joins {
+                break;
+            }
+        }
+        Ok(reset_from)
+    }
+
+    /// Takes the batches of one segment into its indexes, the epochs and the end of the log. Returns where it has to be cut. Changes no file.
+    fn check_segment(&mut self, at: usize, recovery_point: Offset) -> io::Result<Option<Damage>> {
+        let segment = Arc::clone(&self.segments[at]);
+        let next = self.segments.get(at + 1).map(|next| next.base_offset());
+        let has_later_batches = self.segments[at + 1..].iter().any(|later| later.size() > 0);
+        segment.reset_indexes();
+        self.log_end = segment.base_offset();
+        let mut checker = Checker::new(&segment, next.filter(|next| *next <= recovery_point));
+        loop {
+            let mut damage = match checker.next()? {
+                None => return Ok(None),
+                Some(Checked::Damaged(damage)) => damage,
+                Some(Checked::Intact(position, header)) => {
+                    segment.note_recovered(position, &header)?;
+                    self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                    self.log_end = header.next_offset();
+                    continue;
+                }
+            };
+            let is_last = damage.bytes.end == segment.size();
+            if is_last {
+                match next.filter(|next| *next > self.log_end) {
+                    Some(next) => damage.offsets.end = next,
+                    None => return Ok(Some(damage)),
+                }
+            }
+            // The recovery point is written now and then, so records above it may have been synced and acknowledged as well.
+            let was_synced = damage.offsets.start < recovery_point;
+            if !was_synced && (is_last && !has_later_batches || checker.is_lost_write(&damage)?) {
+                return Ok(Some(damage));
+            }
+            tracing::error!("{damage}. The batches behind it are kept");
+            segment.note_damage(damage.offsets.end);
+            self.log_end = damage.offsets.end;
+        }
+    }
+
+    /// Takes the segments from `first` on out of the log. Returns the new names of those that are not empty.
+    fn set_segments_aside(&mut self, first: usize) -> io::Result<Vec<PathBuf>> {
+        let mut kept = Vec::new();
+        // From the end, so that a crash leaves no hole.
+        for at in (first..self.segments.len()).rev() {
+            let base_offset = self.segments[at].base_offset();
+            if self.segments[at].size() > 0 {
+                let path = self.unused_path(base_offset)?;
+                self.dir.disk().rename(&self.dir.file(base_offset, file_name::LOG), &path)?;
+                kept.push(path);
+            }
+            self.remove_segments(at..at + 1, i64::MIN).map_err(|error| error.source)?;
+        }
+        Ok(kept)
+    }
+
+    /// Copies a segment from `start` on into a new file, durably.
+    fn set_tail_aside(&self, segment: &Segment, start: u64) -> io::Result<PathBuf> {
+        let path = self.unused_path(segment.base_offset())?;
+        self.dir.disk().create_file(&path)?;
+        let file = self.dir.disk().file(path.clone());
+        let copy = |position| file.write_at(position - start, &segment.log().read_at(position, limits::SCAN_CHUNK_BYTES_MAX)?);
+        let copied = (start..segment.size()).step_by(limits::SCAN_CHUNK_BYTES_MAX).try_for_each(copy);
+        if let Err(error) = copied.and_then(|()| file.sync_data()).and_then(|()| self.dir.sync()) {
+            // The segment is not cut, and the next start tries again.
+            crate::disk::remove_unneeded(&**self.dir.disk(), &path);
+            return Err(error);
+        }
+        Ok(path)
+    }
+
+    fn unused_path(&self, base_offset: Offset) -> io::Result<PathBuf> {
+        let mut number = 1;
+        loop {
+            let path = self
+                .dir
+                .file_as(base_offset, file_name::LOG, &format!(".{number}{}", file_name::CUT));
+            if self.dir.disk().len(&path)?.is_none() {
+                return Ok(path);
+            }
+            number += 1;
+        }
+    }
+}
