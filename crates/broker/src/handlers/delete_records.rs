@@ -120,7 +120,7 @@ fn delete(broker: &BrokerState, topic: &str, partition: i32, offset: Option<Offs
         return Err(ErrorCode::InvalidTopicException);
     }
     let found = broker.replicas.cell(topic, partition);
-    let cell = found.map_err(|error| elsewhere::correct_error_by_name(&broker.quorum, broker.services.me, topic, partition, error))?;
+    let cell = found.map_err(|error| elsewhere::correct_error_by_name(&broker.quorum, topic, partition, error))?;
     let log_start = cell.delete_records(offset)?;
     Ok((cell, log_start))
 }

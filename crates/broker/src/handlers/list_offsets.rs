@@ -134,9 +134,7 @@ impl Lookup {
             return Err(ErrorCode::UnsupportedVersion);
         }
         let found = self.broker.replicas.cell(topic, asked.partition_index);
-        let cell = found.map_err(|error| {
-            elsewhere::correct_error_by_name(&self.broker.quorum, self.broker.services.me, topic, asked.partition_index, error)
-        })?;
+        let cell = found.map_err(|error| elsewhere::correct_error_by_name(&self.broker.quorum, topic, asked.partition_index, error))?;
         let view = cell.view(LeaderEpoch(asked.current_leader_epoch))?;
         let end = if self.is_consumer {
             view.upper_bound(self.isolation)

@@ -35,8 +35,7 @@ pub(crate) async fn handle(
 fn end_of_epoch(broker: &BrokerState, topic: &str, asked: &OffsetForLeaderPartition) -> EpochEndOffset {
     let find = || -> Result<_, ErrorCode> {
         let found = broker.replicas.cell(topic, asked.partition);
-        let cell =
-            found.map_err(|error| elsewhere::correct_error_by_name(&broker.quorum, broker.services.me, topic, asked.partition, error))?;
+        let cell = found.map_err(|error| elsewhere::correct_error_by_name(&broker.quorum, topic, asked.partition, error))?;
         cell.end_offset_for_epoch(LeaderEpoch(asked.current_leader_epoch), LeaderEpoch(asked.leader_epoch))
     };
     let answer = EpochEndOffset {

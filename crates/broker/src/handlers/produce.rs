@@ -216,7 +216,7 @@ impl Produce<'_> {
                 refused(index, ErrorCode::RequestTimedOut, String::new())
             }
             Err(ProduceError::Refused(error)) => {
-                let error = elsewhere::correct_error(&self.broker.quorum, self.broker.services.me, &named(), index, error);
+                let error = elsewhere::correct_error(&self.broker.quorum, &named(), index, error);
                 let error = self.transaction.told(error);
                 refused(index, error, error.message().to_string())
             }

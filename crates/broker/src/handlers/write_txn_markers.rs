@@ -40,7 +40,7 @@ pub(crate) async fn handle(
     let mut outcomes = outcomes.into_iter();
     let mut outcome_of = |topic: &str, partition_index: i32| {
         let error = outcomes.next().unwrap_or(ErrorCode::UnknownServerError);
-        let error = elsewhere::correct_error_by_name(&broker.quorum, broker.services.me, topic, partition_index, error);
+        let error = elsewhere::correct_error_by_name(&broker.quorum, topic, partition_index, error);
         WritableTxnMarkerPartitionResult {
             partition_index,
             error_code: error.code(),

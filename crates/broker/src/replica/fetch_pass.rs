@@ -374,7 +374,7 @@ impl FetchPass {
     fn cell(&self, wanted: &FetchPartition) -> Result<Arc<Cell>, ErrorCode> {
         let key = &wanted.key;
         self.find_cell(wanted)
-            .map_err(|error| elsewhere::correct_error(&self.broker.quorum, self.broker.services.me, &key.topic, key.partition, error))
+            .map_err(|error| elsewhere::correct_error(&self.broker.quorum, &key.topic, key.partition, error))
     }
 
     fn find_cell(&self, wanted: &FetchPartition) -> Result<Arc<Cell>, ErrorCode> {
