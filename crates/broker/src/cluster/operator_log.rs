@@ -40,8 +40,14 @@ impl Asked {
                 let resources = request.resources.iter().map(|resource| {
                     let name = resource_name(resource.resource_type, &resource.resource_name);
                     let keys = resource.configs.iter().map(|key| {
-                        let operation = ["=", " deleted", "+=", "-="].get(usize::try_from(key.config_operation).unwrap_or(0));
-                        (&*key.name, *operation.unwrap_or(&"="), key.value.as_deref())
+                        let value = key.value.as_deref();
+                        match key.config_operation {
+                            // MirrorMaker sends a value with it.
+                            1 => (&*key.name, " deleted", Some("")),
+                            2 => (&*key.name, "+=", value),
+                            3 => (&*key.name, "-=", value),
+                            _ => (&*key.name, "=", value),
+                        }
                     });
                     (name, described(resource.resource_type, keys))
                 });
