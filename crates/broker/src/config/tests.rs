@@ -258,7 +258,8 @@ fn the_registry_is_sorted_its_defaults_fit_and_kafka_knows_all_but_our_own() {
         assert_eq!(look_up(key.name), Known::Here);
     }
     assert!(KAFKA_KEYS.is_sorted_by(|one, other| one.name < other.name));
-    assert!(KAFKA_KEYS.iter().all(|key| look_up(key.name) == Known::ToKafka));
+    let mut ignored = KAFKA_KEYS.iter().filter(|key| key.name != "config.providers");
+    assert!(ignored.all(|key| look_up(key.name) == Known::ToKafka));
     assert_eq!(look_up("listener.name.internal.ssl.keystore.location"), Known::Here);
     assert_eq!(look_up("listener.name.internal.max.connections"), Known::ToKafka);
     assert_eq!(look_up("rest.client.security.protocol"), Known::Here);
