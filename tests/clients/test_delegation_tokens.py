@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
+from confluent_kafka import Producer
 
 from harness import kafka as apache
 from harness.cluster import IS_CONTROL
@@ -17,6 +18,7 @@ from harness.load import eventually
 from harness.node import ROOT, Node, dohle
 from harness.ports import free_port
 from harness.program import java
+from released import content
 
 MODULES = "org.apache.kafka.common.security"
 SECRET_KEY = "the-key-of-the-cluster"
@@ -197,3 +199,25 @@ def test_errors_name_the_remedy_and_another_key_invalidates_all_tokens(server: S
         assert not server.accepts(token)
     for action in (create, ("--describe",), ("--expire", "--expiry-time-period", "-1", "--hmac", token["hmac"])):
         assert "Set delegation.token.secret.key" in server.tokens(*action, check=False).stderr
+
+
+def test_level_3_enables_tokens_and_ends_what_cluster_action_grants_to_older_nodes(server: Server) -> None:
+    content.unpack("1", "stopped", server.node.folder)
+    server.node.settings |= content.SETTINGS | {"transaction.state.log.num.partitions": 1}
+    server.node.start()
+    as_root = ("--bootstrap-server", server.node.address)
+    dohle("features", "upgrade", *as_root, "--feature", "dohle.metadata=2")
+    dohle("acls", *as_root, "--add", "--allow-principal", "User:bob", "--cluster", "--operation", "ClusterAction")
+    Producer({"bootstrap.servers": server.node.address, "transactional.id": "hidden"}).init_transactions(60)
+
+    def lists_transactions(client_id: str) -> bool:
+        flags = server.as_user("bob")
+        with open(flags[-1], "a") as settings:
+            settings.write(f"client.id={client_id}\n")
+        return "hidden" in dohle("transactions", *flags, "list").stdout
+
+    assert lists_transactions("node-2") and not lists_transactions("tool")
+    assert "dohle.metadata=3" in server.tokens("--create", "--max-life-time-period", "-1", check=False).stderr
+    dohle("features", "upgrade", *as_root, "--feature", "dohle.metadata=3")
+    assert server.accepts(server.create())
+    assert not lists_transactions("node-2")

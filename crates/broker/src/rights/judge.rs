@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dohle_auth::acl::{Asker, Operations};
+use dohle_metadata::controller::{DELEGATION_TOKEN_LEVEL, METADATA_FEATURE};
 use dohle_protocol::acl::{CLUSTER_NAME, Operation, ResourceType};
 use dohle_protocol::id::TopicId;
 use dohle_protocol::{ApiKey, ErrorCode};
@@ -65,10 +66,14 @@ impl Judge<'_> {
 
     /// Whether this is a node: it has `ClusterAction` and the client id of a node. Nodes send a few requests that Kafka's brokers do not, and
     /// need no ACL for them. To every other client `ClusterAction` grants what it grants in Kafka.
-    ///
-    /// Nodes of all releases have such ids. They must be recognized: one that got a filtered list of transactions would abort live ones.
     pub(super) fn is_node(&self) -> bool {
         is_client_id_of_node(self.client_id) && self.sees_cluster(Operation::ClusterAction)
+    }
+
+    /// Whether this may be a node of release 0.2, which lists and describes transactions to find hanging ones. If it got a filtered list, it
+    /// would abort live transactions. Once the cluster has the next level of the metadata, no such node is left.
+    pub(super) fn may_be_older_node(&self) -> bool {
+        self.is_node() && self.guard.image().features().level(METADATA_FEATURE) < DELEGATION_TOKEN_LEVEL
     }
 
     /// What the client may do with the cluster, as a response says it; nothing if it may not know of it.

@@ -147,7 +147,7 @@ impl Guarded for WriteTxnMarkersRequest {
 /// Brokers of release 0.2.0 ask each other this way about transactions that hang.
 impl Guarded for DescribeTransactionsRequest {
     fn judge(&mut self, judge: &Judge<'_>) -> Verdict<DescribeTransactionsResponse> {
-        if judge.is_node() {
+        if judge.may_be_older_node() {
             return Verdict::Allowed;
         }
         let may_not = |id: &mut String| !judge.may(Operation::Describe, ResourceType::TransactionalId, id);
@@ -173,7 +173,7 @@ impl Guarded for DescribeTransactionsRequest {
 
 impl Guarded for ListTransactionsRequest {
     fn judge(&mut self, judge: &Judge<'_>) -> Verdict<ListTransactionsResponse> {
-        if judge.is_node() {
+        if judge.may_be_older_node() {
             return Verdict::Allowed;
         }
         Verdict::Partly(Box::new(|judge, response| {

@@ -99,13 +99,13 @@ async fn lists_leave_out_what_a_client_may_not_describe() {
     node.shutdown().await;
 }
 
-/// `ClusterAction` shows a client what it shows in Kafka. A node of any release, known by its client id, needs nothing else.
+/// `ClusterAction` shows a client what it shows in Kafka. A node, known by its client id, also lists the offsets of its leaders.
 async fn assert_only_nodes_see_more(node: &mut GuardedNode) {
     let mut privileged = node.user(node.clients, &[Right::cluster(ClusterAction)], &[]).await;
     let mut unprivileged = node.user(node.clients, &[], &[]).await;
     for id in ["test", "node-2", "broker-2-fetcher"] {
         (privileged.id, unprivileged.id) = (id, id);
-        assert_eq!(sees_as_node(&mut privileged).await, [id != "test"; 3], "{id}");
+        assert_eq!(sees_as_node(&mut privileged).await, [false, false, id != "test"], "{id}");
         assert_eq!(sees_as_node(&mut unprivileged).await, [false; 3], "{id}");
     }
 }
