@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dohle_auth::scram::{ScramCredential, ScramMechanism, ScramShape};
-use dohle_auth::{Token, TokenError};
+use dohle_auth::{ClientExchange, ClientLogin, Delegation, Token, TokenError, jaas};
 
 use super::*;
 
@@ -20,6 +20,15 @@ impl Users for Nobody {
 
     fn shapes(&self, _mechanism: ScramMechanism) -> Vec<ScramShape> {
         Vec::new()
+    }
+
+    /// Every token is Alice's, and expires in a minute.
+    fn delegation(&self, token_id: &str, mechanism: ScramMechanism) -> Result<Delegation, &'static str> {
+        Ok(Delegation {
+            owner: "alice".to_owned(),
+            expiry_ms: now_ms() + 60_000,
+            credential: ScramCredential::of_password(mechanism, "hmac", token_id.into(), 4096),
+        })
     }
 
     fn token(&self, _token: &str) -> Result<Token, TokenError> {
@@ -93,4 +102,20 @@ fn a_session_that_is_over_can_be_renewed_by_the_same_user_alone() {
     other.choose("PLAIN", false).unwrap();
     other.take(b"\0alice\0secret", &Nobody).unwrap();
     assert!(other.choose("SCRAM-SHA-256", false).is_err(), "it had another mechanism");
+}
+
+#[test]
+fn a_delegation_token_authenticates_its_owner_until_it_expires() {
+    let modules = jaas::LoginModule::parse_all("ScramLoginModule required username=id password=hmac tokenauth=TRUE;").unwrap();
+    let token = ClientLogin::from_module(Mechanism::Scram(ScramMechanism::Sha256), &modules[0]).unwrap();
+    let (mut client, first) = ClientExchange::begin(&token, "nonce");
+    let login = login(None);
+    login.choose("SCRAM-SHA-256", false).unwrap();
+    let proof = client.take(&login.take(&first, &Nobody).unwrap().token).unwrap().unwrap();
+    let session = login.take(&proof, &Nobody).unwrap().session;
+    assert!(!session.is_zero() && session <= Duration::from_secs(60), "{session:?}");
+    assert_eq!(
+        (login.standing(), login.is_delegated()),
+        (Standing::Proved("alice".to_owned()), true)
+    );
 }

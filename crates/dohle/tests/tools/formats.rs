@@ -1,6 +1,6 @@
 //! `--format json|table`: every tool that lists something has it, and both forms hold the same.
 
-use crate::harness::Node;
+use crate::harness::{Node, free_port};
 use crate::tool::{Finished, at, at_with_input, finish, run, start};
 use crate::transactions::begin;
 use serde_json::{Value, json};
@@ -8,6 +8,9 @@ use std::io::{BufRead, BufReader};
 
 /// Tools whose reports have a form of their own.
 const REPORTS: [&str; 3] = ["status", "waste --sample 0s", "security report"];
+
+/// Needs a client that authenticates.
+const TOKENS: &str = "delegation-tokens --describe";
 
 /// Flags and the beginnings of actions that list something.
 const LISTING_FLAGS: [&str; 2] = ["--list", "--describe"];
@@ -65,7 +68,14 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_tool_that_lists_has_the_flag_and_is_tried_here() {
     let listings = listings();
-    let tried: Vec<&str> = listings.as_object().unwrap().keys().map(String::as_str).chain(REPORTS).collect();
+    let tried: Vec<&str> = listings
+        .as_object()
+        .unwrap()
+        .keys()
+        .map(String::as_str)
+        .chain(REPORTS)
+        .chain([TOKENS])
+        .collect();
     let help = |command: &str| run(&command.split(' ').chain(["--help"]).collect::<Vec<_>>()).text();
     let mut listing = Vec::new();
     for tool in names(&run(&["help"]).text()) {
@@ -125,6 +135,25 @@ fn json_and_table_hold_the_same_rows() {
         assert!(finished.bytes.is_empty() && !finished.errors.is_empty(), "{finished:?}");
         finished.failed();
     }
+}
+
+#[test]
+fn delegation_tokens_are_listed_in_both_forms() {
+    let (mut node, sasl) = (Node::prepare(&[]), format!("127.0.0.1:{}", free_port()));
+    let login = "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=a password=b user_a=b;";
+    node.set(&format!("listeners=PLAINTEXT://{},SASL_PLAINTEXT://{sasl}", node.address()));
+    for setting in [login, "sasl.enabled.mechanisms=PLAIN", "delegation.token.secret.key=key"] {
+        node.set(setting);
+    }
+    node.start_again();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n{login}\n")).unwrap();
+    let flags = ["--bootstrap-server", &sasl, "--command-config", file.path().to_str().unwrap()];
+    let tokens = |line: &str| run(&line.split(' ').chain(flags).collect::<Vec<_>>()).quiet();
+    let created = tokens("delegation-tokens --create --max-life-time-period -1 --format json");
+    assert_eq!(serde_json::from_str::<Value>(&created).unwrap()[0]["owner"], "User:a");
+    assert_eq!(tokens(&format!("{TOKENS} --format json")), created);
+    assert_eq!(tokens(&format!("{TOKENS} --format table")).lines().count(), 2);
 }
 
 #[test]
