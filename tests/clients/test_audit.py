@@ -129,6 +129,14 @@ def test_offset_resets_have_lines_and_consumers_do_not_flood_the_log(make_node: 
     assert lines == [("g", "0", "rdkafka"), ("g", "7", "rdkafka"), ("g", "2", "operator")]
 
 
+def test_taking_over_a_transactional_id_has_a_line_but_a_new_id_has_none(make_node: Callable[..., Node]) -> None:
+    node = make_node(transaction_state_log_num_partitions=1).start()
+    for client, transactional_id in [("job", "x"), ("job", "y"), ("job", "x"), ("job", "x"), ("operator", "x")]:
+        Producer({"bootstrap.servers": node.address, "client.id": client, "transactional.id": transactional_id}).init_transactions(30)
+    lines = re.findall(r"earlier producers of transactional id (\w+) fenced: producer \d+ has epoch (\d+) now, by client (\w+)", node.log())
+    assert lines == [("x", "1", "job"), ("x", "3", "operator")]
+
+
 def test_who_silences_the_log_or_ends_its_silence_is_in_it(make_node, tmp_path):
     node = make_node().start()
     loggers = ("configs", *as_operator(node, tmp_path), "--alter", "--entity-type", "broker-loggers", "--entity-name", "1")

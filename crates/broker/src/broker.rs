@@ -35,6 +35,7 @@ use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::hanging_transactions;
 use crate::coordinator::lost_clients::LostClients;
 use crate::coordinator::marker_sender::MarkerSender;
+use crate::coordinator::takeovers::Takeovers;
 use crate::coordinator::transaction_coordinator::TransactionCoordinator;
 use crate::coordinator::transaction_questions::TransactionQuestions;
 use crate::http;
@@ -553,6 +554,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
         epoch: Arc::clone(&node.epoch),
         replicas: Arc::clone(&node.replicas),
         services: Arc::clone(&node.services),
+        takeovers: Takeovers::default(),
         turned_away: TurnedAway::default(),
         fetch_sessions: Arc::clone(&node.fetch_sessions),
         connection_services: Arc::new(connection_services),

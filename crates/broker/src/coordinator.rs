@@ -28,6 +28,7 @@ mod shard_runtime;
 mod shard_services;
 pub(crate) mod shard_table;
 mod shard_timer;
+pub(crate) mod takeovers;
 pub(crate) mod transaction_coordinator;
 pub(crate) mod transaction_markers;
 mod transaction_outcomes;

@@ -305,6 +305,10 @@ pub(crate) const LOGGED_CLIENT_ID_CHARS_MAX: usize = 200;
 pub(crate) const MAJORITY_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const MAJORITY_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
+/// A client that takes over the same transactional id again within this time gets no further audit line, for so many ids at most.
+pub(crate) const TAKEOVER_REPEAT_INTERVAL: Duration = Duration::from_secs(3600);
+pub(crate) const TAKEOVERS_TRACKED_MAX: usize = 100_000;
+
 /// While there is no controller, it is looked for this often.
 pub(crate) const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

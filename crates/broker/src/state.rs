@@ -17,6 +17,7 @@ use crate::config::NodeConfig;
 use crate::config::settings::Settings;
 use crate::coordinator::group_coordinator::GroupCoordinator;
 use crate::coordinator::lost_clients::LostClients;
+use crate::coordinator::takeovers::Takeovers;
 use crate::coordinator::transaction_coordinator::TransactionCoordinator;
 use crate::coordinator::transaction_questions::TransactionQuestions;
 use crate::late::Late;
@@ -57,6 +58,7 @@ pub(crate) struct BrokerState {
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) transaction_questions: TransactionQuestions,
     pub(crate) clients: Arc<LostClients>,
+    pub(crate) takeovers: Takeovers,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,
     pub(crate) connection_services: Arc<ConnectionServices>,
     /// Bytes of records in answers that may be in memory.

@@ -11,7 +11,7 @@ use dohle_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProd
 use dohle_protocol::{ApiKey, ErrorCode};
 
 use crate::answer::Answer;
-use crate::handlers::transaction_errors;
+use crate::handlers::{audit, transaction_errors};
 use crate::request_context::RequestContext;
 use crate::state::BrokerState;
 
@@ -68,8 +68,15 @@ async fn give(broker: &BrokerState, ctx: &RequestContext, request: InitProducerI
         known,
         connection: ctx.connection.number,
     };
-    match broker.transactions.ask(&id, request).await? {
-        TxnResponse::InitProducerId(given) => given,
+    let given = match broker.transactions.ask(&id, request).await? {
+        TxnResponse::InitProducerId(given) => given?,
         other => unreachable!("the response to InitProducerId is not {other:?}"),
+    };
+    // A new id begins at epoch 0, and a producer that names its epoch only continues its own work.
+    if known.is_none() && given.epoch.0 > 0 && broker.takeovers.is_new(&id, &ctx.client(), ctx.begun) {
+        let (producer, epoch) = (given.id.0, given.epoch.0);
+        let act = format_args!("earlier producers of transactional id {id} fenced: producer {producer} has epoch {epoch} now");
+        audit::done_limited(broker, ctx, "producers fenced", act);
     }
+    Ok(given)
 }
