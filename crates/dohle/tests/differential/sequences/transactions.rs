@@ -289,8 +289,13 @@ impl Sequence<'_, '_> {
 
     fn add_some_partitions(&mut self) {
         let identity = self.identity();
-        let partitions = offsets::some_partitions(self.run, &self.topics);
+        let mut partitions = offsets::some_partitions(self.run, &self.topics);
         let version = self.run.version(ApiKey::AddPartitionsToTxn);
+        if version >= 4 {
+            // Brokers get another error for the partitions beside an unknown one.
+            partitions.retain(|(topic, _)| topic.id == self.topics[0].id);
+            partitions[0].1.retain(|index| (0..PARTITIONS).contains(index));
+        }
         self.add_partitions(version, identity, partitions);
     }
 
@@ -340,7 +345,8 @@ impl Sequence<'_, '_> {
         let Some(sequence) = self.partitions[index as usize].choose(self.run, epoch) else {
             return;
         };
-        let is_transactional = self.run.percent(96);
+        // Nothing verifies a plain batch, so one with a future epoch would take the epoch of the next marker.
+        let is_transactional = self.run.percent(96) || epoch > self.producers[self.current].epoch;
         let mut batch = RecordBatchBuilder::new().producer(ProducerId(id), ProducerEpoch(epoch), sequence);
         if is_transactional {
             batch = batch.transactional();
