@@ -516,9 +516,8 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeLinks) -> Arc<BrokerS
     let fetch_sessions = Mutex::new(FetchSessionCache::new(settings.fetch_sessions_max));
     let (config, quorum) = (Arc::new(config), Arc::new(quorum));
     let rights = Arc::new(Rights::new(&config, &quorum, &metrics));
-    let (known_config, known_quorum) = (Arc::clone(&config), Arc::clone(&quorum));
     let quotas = Arc::new(Quotas::new(&config, &metrics));
-    let controller = ControllerClient::new(known_config, known_quorum, peers, Arc::clone(&rights), Arc::clone(&quotas));
+    let controller = ControllerClient::new(Arc::clone(&config), Arc::clone(&quorum), peers, rights.clone(), quotas.clone());
     let controller = Arc::new(controller);
     let peers = NodeLinks::new(config.node_id, config.outgoing.to_brokers.clone());
     let node = Arc::new(ReplicaNode {

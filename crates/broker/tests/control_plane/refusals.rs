@@ -370,7 +370,8 @@ fn about_transactions(t_id: Uuid) -> Vec<Row> {
         AddOffsetsToTxnRequest { transactional_id: "x".into(), group_id: "g".into() } in .. => |it| it.error_code, [x(Write), g(Read)];
         TxnOffsetCommitRequest { transactional_id: "x".into(), group_id: "g".into(), topics: vec![committed] } in ..
             => |it| it.topics[0].partitions[0].error_code, [x(Write), g(Read), t(Read)];
-        EndTxnRequest { transactional_id: "x".into() } in .. => |it| it.error_code, [x(Write)];
+        // Of an unknown producer: the real one would be disconnected for using an older connection than before.
+        EndTxnRequest { transactional_id: "x".into(), producer_id: 999 } in .. => |it| it.error_code, [x(Write)];
         DescribeTransactionsRequest { transactional_ids: vec!["x".into()] } in .. => |it| it.transaction_states[0].error_code,
             [x(Describe)];
         WriteTxnMarkersRequest { markers: vec![marker] } in .. => |it| it.markers[0].topics[0].partitions[0].error_code,
