@@ -15,7 +15,9 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, (usize, u32)> {
     let mut found = BTreeMap::new();
     for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
         let content = fs::read(&path).unwrap_or_default();
-        found.extend(path.is_dir().then(|| tree(&path)).unwrap_or_default());
+        if path.is_dir() {
+            found.extend(tree(&path));
+        }
         found.insert(path, (content.len(), dohle_protocol::batch::crc32c(&content)));
     }
     found
