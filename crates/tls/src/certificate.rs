@@ -39,6 +39,11 @@ pub(crate) fn alternative_names<'a>(certificate: &'a X509Certificate<'_>) -> &'a
     extension.map_or(&[], |extension| &extension.value.general_names)
 }
 
+/// The most specific one, which is the only one that can name a host.
+pub(crate) fn common_name<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a str> {
+    certificate.subject().iter_common_name().last()?.as_str().ok()
+}
+
 /// As in Java, the common name counts only if there is no alternative DNS name, and never for an IP address.
 pub(crate) fn check_host(certificate: &X509Certificate<'_>, expected: &ServerName<'_>) -> Result<(), Error> {
     let (mut hosts, mut addresses) = (Vec::new(), Vec::new());
@@ -56,7 +61,7 @@ pub(crate) fn check_host(certificate: &X509Certificate<'_>, expected: &ServerNam
         }
     }
     if hosts.is_empty() {
-        hosts.extend(certificate.subject().iter_common_name().filter_map(|name| name.as_str().ok()));
+        hosts.extend(common_name(certificate));
     }
     let is_named = match expected {
         ServerName::DnsName(host) => hosts.iter().any(|name| names_host(name, host.as_ref())),

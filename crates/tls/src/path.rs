@@ -173,9 +173,9 @@ fn validate(path: &[&Node<'_>], anchor: &Node<'_>, purpose: Purpose, now: UnixTi
         }
         if is_leaf || !node.is_self_issued() {
             for issuer in &extensions[index + 1..] {
-                name_constraints::check(own, issuer, is_leaf)?;
+                name_constraints::check(own, issuer, is_leaf.then_some(purpose))?;
             }
-            name_constraints::check(own, &of_anchor, is_leaf && purpose == Purpose::Server)?;
+            name_constraints::check(own, &of_anchor, (is_leaf && purpose == Purpose::Server).then_some(purpose))?;
         }
     }
     policies::check(path, &extensions)

@@ -250,3 +250,14 @@ fn secrets_are_not_shown() {
     let server = ServerTls::new(read(&settings).unwrap()).unwrap();
     assert!(!format!("{server:?}").contains("KEY"));
 }
+
+#[test]
+fn a_client_keeps_trusting_the_authority_of_its_own_certificate() {
+    let (own, other) = (Authority::new("own"), Authority::new("other"));
+    let certificate = own.sign("broker", &[]);
+    let trusting = |pem: &str| client(pem, Some(&certificate), &[]);
+    let both = trusting(&format!("{}{}", own.pem, other.pem));
+    assert_eq!(both.check_replacement(&trusting(&own.pem)), Ok(()));
+    let error = both.check_replacement(&trusting(&other.pem)).unwrap_err();
+    assert!(error.to_string().contains("would be rejected"), "{error}");
+}

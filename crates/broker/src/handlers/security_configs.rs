@@ -104,7 +104,7 @@ impl Verdicts {
         let Some((_, rotation)) = self.rotation.take_if(|((kind, name), _)| (*kind, name.as_str()) == resource) else {
             return Ok(());
         };
-        let config = Arc::clone(config);
+        let (stores, config) = (&config.stores, Arc::clone(config));
         let not_stored = |error| {
             let message = format!("the key stores and trust stores stay as they were, and the other changes are made: {error}");
             Refusal::new(ErrorCode::KafkaStorageError, message)
@@ -112,6 +112,9 @@ impl Verdicts {
         for listener in blocking(move || rotation.commit(&config).map_err(not_stored)).await? {
             let act = format_args!("key store and trust store of the listener {listener} loaded");
             audit::done(ctx, ErrorCode::None.code(), act);
+        }
+        if !stores.get().is_empty() {
+            tracing::warn!("stores that were set at run time are kept in the first log directory only: set them in server.properties too");
         }
         Ok(())
     }

@@ -1,17 +1,20 @@
 //! Name constraints (RFC 5280, 4.2.1.10): which names an authority may certify.
 
 use std::mem::discriminant;
+use std::net::IpAddr;
 
 use rustls::Error;
 use x509_parser::extensions::GeneralName;
 
+use super::Purpose;
 use super::extensions::Extensions;
+use crate::certificate;
 use crate::limits::NAME_COMPARISONS_MAX;
 use crate::subject::{self, CanonicalName};
 
-/// Checks the names of one certificate against the constraints of an authority above it. With `common_name_is_host`, the common name
-/// counts as a DNS name if there is no other, as it does when a host name is verified.
-pub(super) fn check(own: &Extensions<'_>, authority: &Extensions<'_>, common_name_is_host: bool) -> Result<(), Error> {
+/// Checks the names of one certificate against the constraints of an authority above it. With a `purpose`, the common name counts as a host
+/// name or address if it is one and there is no other.
+pub(super) fn check(own: &Extensions<'_>, authority: &Extensions<'_>, purpose: Option<Purpose>) -> Result<(), Error> {
     let Some(constraints) = authority.name_constraints else {
         return Ok(());
     };
@@ -21,7 +24,20 @@ pub(super) fn check(own: &Extensions<'_>, authority: &Extensions<'_>, common_nam
     );
     let permitted = constraints.permitted_subtrees.as_deref().unwrap_or_default();
     let excluded = constraints.excluded_subtrees.as_deref().unwrap_or_default();
-    let names = names(own, common_name_is_host);
+    let common_name = purpose.and(certificate::common_name(own.certificate));
+    let address = common_name
+        .and_then(|name| name.parse::<IpAddr>().ok())
+        .map(|address| match address {
+            IpAddr::V4(address) => address.octets().to_vec(),
+            IpAddr::V6(address) => address.octets().to_vec(),
+        });
+    // Host name verification also matches these in a server's common name.
+    let signs: &[u8] = if purpose == Some(Purpose::Server) { b"-._*" } else { b"-." };
+    let host = common_name.filter(|name| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || signs.contains(&byte)));
+    let names = names(
+        own,
+        address.as_deref().map(GeneralName::IPAddress).or(host.map(GeneralName::DNSName)),
+    );
     own.require(own.alternative_names.is_some(), "has malformed alternative names")?;
     own.require(
         names.len() * (permitted.len() + excluded.len()) <= NAME_COMPARISONS_MAX,
@@ -45,7 +61,7 @@ pub(super) fn check(own: &Extensions<'_>, authority: &Extensions<'_>, common_nam
     Ok(())
 }
 
-fn names<'a>(own: &Extensions<'a>, common_name_is_host: bool) -> Vec<GeneralName<'a>> {
+fn names<'a>(own: &Extensions<'a>, common_name: Option<GeneralName<'a>>) -> Vec<GeneralName<'a>> {
     let subject = own.certificate.subject();
     let mut names = own.alternative_names.unwrap_or_default().to_vec();
     if names.is_empty() {
@@ -56,11 +72,8 @@ fn names<'a>(own: &Extensions<'a>, common_name_is_host: bool) -> Vec<GeneralName
                 .map(GeneralName::RFC822Name),
         );
     }
-    if common_name_is_host && !names.iter().any(|name| matches!(name, GeneralName::DNSName(_))) {
-        let is_host = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._*".contains(&byte));
-        let common = subject.iter_common_name().filter_map(|name| name.as_str().ok());
-        names.extend(common.filter(is_host).map(GeneralName::DNSName));
-    }
+    let common_name = common_name.filter(|common| names.iter().all(|name| discriminant(name) != discriminant(common)));
+    names.extend(common_name);
     if subject.iter().next().is_some() {
         names.push(GeneralName::DirectoryName(subject.clone()));
     }
@@ -104,5 +117,5 @@ fn is_host_within(host: &str, base: &str) -> bool {
 
 /// `*.example.com` is valid for the excluded `secret.example.com`.
 fn wildcard_covers(name: &GeneralName<'_>, base: &GeneralName<'_>) -> bool {
-    matches!((name, base), (GeneralName::DNSName(name), GeneralName::DNSName(base)) if crate::certificate::names_host(name, base))
+    matches!((name, base), (GeneralName::DNSName(name), GeneralName::DNSName(base)) if certificate::names_host(name, base))
 }
