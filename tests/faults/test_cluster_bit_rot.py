@@ -137,6 +137,18 @@ def test_f16_a_coordinator_does_not_skip_offsets_that_another_replica_has(tmp_pa
         consumer.close()
 
 
+def test_a_node_with_a_new_first_disk_starts_again_after_an_interrupted_start(tmp_path: pathlib.Path, own: Own) -> None:
+    cluster = own(DohleCluster(tmp_path / "cluster"))
+    member = cluster.members[1]
+    cluster.write_properties(member, **{"log.dirs": f"{member.data},{tmp_path / 'second'}"})
+    cluster.start().kill()
+    shutil.rmtree(member.data)
+    member.start(wait=False)
+    cluster.wait("it waits for a quorum", (member.data / "__cluster_metadata-0" / "quorum-state").exists)
+    member.kill()
+    cluster.recover()
+
+
 @pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("unshare"), reason="mounts a file system")
 def test_f11_new_partitions_avoid_a_full_disk_before_a_write_has_failed_there(tmp_path: pathlib.Path, own: Own) -> None:
     cluster = own(DohleCluster(tmp_path / "cluster", brokers=1))

@@ -12,7 +12,7 @@ use dohle_protocol::id::BrokerId;
 use dohle_quorum::{Quorum, QuorumConfig};
 use dohle_replication::FetchSessionCache;
 use dohle_storage::limits::TROUBLE_LOOK_PAUSE;
-use dohle_storage::{Disk, LogDirError, METADATA_LOG_DIR, RealDisk};
+use dohle_storage::{Disk, LogDir, LogDirError, METADATA_LOG_DIR, MetaProperties, RealDisk};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
@@ -151,8 +151,7 @@ impl Broker {
         let locked = LockedDirectories::lock(&config, &disk)?;
         let metadata_disk = locked.metadata_disk();
         let directories = match &cluster_id {
-            // The name of a new cluster is in the directories before it is in the metadata log.
-            Some(cluster_id) if is_new => Directories::Open(locked.open(&config, cluster_id)?),
+            Some(cluster_id) if needs_identity_first(&config, &*disk) => Directories::Open(locked.open(&config, cluster_id)?),
             _ => Directories::Locked(locked),
         };
         let peers = NodeLinks::new(config.node_id, config.outgoing.to_controllers.clone());
@@ -162,6 +161,7 @@ impl Broker {
                 // A process that is started anew would find no more room.
                 Err(StartError::Quorum(dohle_quorum::StartError::Disk { path, source })) if metadata_disk.report(&source) => {
                     if !std::mem::replace(&mut is_said, true) {
+                        LogDir::remove_deleted(&*metadata_disk, &config.log_dirs[0]);
                         tracing::warn!("waiting until {} can be written: {source}", path.display());
                     }
                     tokio::time::sleep(TROUBLE_LOOK_PAUSE).await;
@@ -436,6 +436,11 @@ enum Directories {
     /// Locked, until the nodes have agreed to which cluster they belong.
     Locked(LockedDirectories),
     Open(LogDirectories),
+}
+
+/// Whether a metadata log is about to be created in a directory without an identity. The next start would refuse such a directory.
+fn needs_identity_first(config: &NodeConfig, disk: &dyn Disk) -> bool {
+    config.roles.controller && matches!(MetaProperties::read(disk, &config.log_dirs[0]), Ok(None))
 }
 
 /// The reasons to refuse a start that can be found by reading alone.

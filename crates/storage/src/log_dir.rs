@@ -47,8 +47,6 @@ pub struct LogDir {
     ended_epoch: Option<i64>,
     logs: Vec<FoundLog>,
     futures: Vec<FoundLog>,
-    /// Directories that were marked for deletion when it was opened.
-    deleted: Vec<PathBuf>,
     /// Links to the directories of logs, which may be on other file systems.
     linked: Vec<PathBuf>,
     /// What the cleaner's checkpoint holds, as far as it is known: it changes seldom, and is written only then.
@@ -179,13 +177,19 @@ impl LogDir {
                     source,
                 })?;
         }
-        for dir in &self.deleted {
-            match self.disk.remove_dir(dir) {
+        LogDir::remove_deleted(&*self.disk, &self.path);
+        Ok(())
+    }
+
+    /// Removes the logs that are marked for deletion in a directory that the caller has locked.
+    pub fn remove_deleted(disk: &dyn Disk, path: &Path) {
+        let entries = disk.list(path).unwrap_or_default();
+        for dir in entries.iter().filter(|entry| is_deleted(entry)).map(|entry| path.join(&entry.name)) {
+            match disk.remove_dir(&dir) {
                 Ok(()) => tracing::info!(dir = %dir.display(), "removed a log that was marked for deletion"),
                 Err(error) => tracing::warn!(dir = %dir.display(), %error, "cannot remove a log that is marked for deletion"),
             }
         }
-        Ok(())
     }
 
     fn store_identity(&self) -> Result<(), LogDirError> {
@@ -367,11 +371,6 @@ impl LockedDir {
             directory_id: directory_id.or_else(|| Some(new_directory_id())),
         };
         let ended_epoch = read_clean_shutdown_marker(&*disk, &path).map_err(failed)?;
-        let deleted = entries
-            .iter()
-            .filter(|entry| is_deleted(entry))
-            .map(|entry| path.join(&entry.name))
-            .collect();
         let linked = entries.iter().filter(|entry| entry.kind == EntryKind::LinkToDirectory);
         let linked: Vec<PathBuf> = linked.filter(|entry| is_log(entry)).map(|entry| path.join(&entry.name)).collect();
         for dir in &linked {
@@ -387,7 +386,6 @@ impl LockedDir {
             ended_epoch,
             logs,
             futures,
-            deleted,
             linked,
             cleaned: Mutex::default(),
             remembered: Mutex::new(remembered),
