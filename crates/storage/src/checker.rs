@@ -30,8 +30,8 @@ pub struct Damage {
     /// The records that may have been there.
     pub offsets: Range<Offset>,
     pub reason: String,
-    /// The first batch matches its checksum: only its offsets are wrong.
-    pub(crate) has_valid_checksum: bool,
+    /// A valid checksum may be among these bytes: of a batch with wrong offsets, or of one that may be the value of a record.
+    pub(crate) may_hold_batches: bool,
     /// The file ends within the first batch.
     pub(crate) is_short: bool,
 }
@@ -147,13 +147,16 @@ impl<'a> Checker<'a> {
             Err(reason) => reason,
         };
         self.refuse_old_format(position)?;
-        let (end, end_offset) = self.next_intact(position)?.unwrap_or((self.size, self.end_offset));
+        let mut has_candidates = false;
+        let (end, end_offset) = self
+            .next_intact(position, &mut has_candidates)?
+            .unwrap_or((self.size, self.end_offset));
         let damage = Damage {
             path: self.segment.log().path(),
             bytes: position..end,
             offsets: self.next_offset..end_offset.max(self.next_offset),
             reason: reason.to_string(),
-            has_valid_checksum: matches!(reason, InvalidBatch::Offsets { .. }),
+            may_hold_batches: has_candidates || matches!(reason, InvalidBatch::Offsets { .. }),
             is_short: end == self.size && matches!(reason, InvalidBatch::Format(BatchError::Cut { .. })),
         };
         (self.position, self.next_offset) = (end, damage.offsets.end);
@@ -253,7 +256,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Position and base offset of the first intact batch behind the damaged one at `damaged`.
-    fn next_intact(&mut self, damaged: u64) -> io::Result<Option<(u64, Offset)>> {
+    fn next_intact(&mut self, damaged: u64, has_candidates: &mut bool) -> io::Result<Option<(u64, Offset)>> {
         let header = BatchHeader::parse(&self.read(damaged, HEADER_BYTES)?).ok();
         let declared_end = header.map_or(damaged, |header| damaged + header.size_in_bytes() as u64);
         // Most damage is within the records, and the length is right.
@@ -268,7 +271,7 @@ impl<'a> Checker<'a> {
             let Some(candidate) = self.next_candidate(position + 1)? else {
                 break;
             };
-            position = candidate;
+            (position, *has_candidates) = (candidate, true);
             // The value of a record may be a batch itself. Within the damaged batch another one begins only if the length is what is wrong.
             if let Some(header) = header.filter(|_| position < declared_end) {
                 let batch_length = (position - damaged) as i32 - LOG_OVERHEAD_BYTES as i32;

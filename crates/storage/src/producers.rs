@@ -5,7 +5,7 @@ use std::io;
 
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::control_record::EndTxnMarker;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset, ProducerId};
 
 use crate::file_name;
 use crate::partition_dir::PartitionDir;
@@ -13,8 +13,12 @@ use crate::partition_log::{AppendContext, AppendError};
 use crate::producer_snapshot;
 use crate::producer_state::{Admission, ProducerState};
 use crate::scan::{Scan, ScanError};
+use crate::segment::Segment;
 use crate::segment_list::{self, SegmentList};
 use crate::txn_index::AbortedTxn;
+
+/// Size of a batch with a transaction marker.
+const MARKER_BYTES: usize = 78;
 
 #[derive(Debug, Default)]
 pub(crate) struct Producers {
@@ -198,6 +202,8 @@ impl Producers {
             };
             let mut scan = Scan::new(&**segment.log(), position, segment.size(), segment.base_offset());
             let fill_index = replay.txn_index_from.is_some_and(|from| segment.base_offset() >= from);
+            let outcomes = segment.aborted().take_outcomes();
+            let mut aborts = outcomes.as_deref().unwrap_or_default();
             loop {
                 let batch = match scan.next_batch() {
                     Ok(Some((_, batch))) => batch,
@@ -211,6 +217,16 @@ impl Producers {
                         continue;
                     }
                 };
+                if outcomes.is_some() {
+                    let (header, is_damaged) = (&batch.header, batch.verify_crc().is_err());
+                    let passed = aborts.partition_point(|txn| txn.last_offset < header.base_offset + i64::from(is_damaged));
+                    self.restore_aborts(segment, &aborts[..passed], replay.now_ms)?;
+                    aborts = &aborts[passed..];
+                    // The index names every abort.
+                    if is_damaged && header.is_control() && header.size_in_bytes() == MARKER_BYTES {
+                        self.end_transaction(header.producer_id, header.base_offset, true, replay.now_ms);
+                    }
+                }
                 if batch.header.base_offset < from || !batch.header.has_producer_id() {
                     continue;
                 }
@@ -225,8 +241,35 @@ impl Producers {
                     segment.aborted().append(aborted)?;
                 }
             }
+            let in_damage = aborts.partition_point(|txn| segment.is_damaged_above(txn.last_offset));
+            self.restore_aborts(segment, &aborts[..in_damage], replay.now_ms)?;
         }
         Ok(())
+    }
+
+    /// Aborts those of the transactions that are still open, because their markers were damaged.
+    fn restore_aborts(&mut self, segment: &Segment, aborts: &[AbortedTxn], now_ms: i64) -> io::Result<()> {
+        for txn in aborts {
+            let first_offset = self.state.get(txn.producer_id).and_then(|entry| entry.txn_first_offset);
+            if first_offset.is_some_and(|first| first < txn.last_offset)
+                && let Some(aborted) = self.end_transaction(txn.producer_id, txn.last_offset, false, now_ms)
+            {
+                segment.aborted().append(aborted)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the marker that was at `offset`, if the producer has an open transaction.
+    fn end_transaction(&mut self, producer_id: ProducerId, offset: Offset, committed: bool, now_ms: i64) -> Option<AbortedTxn> {
+        let entry = self.state.get(producer_id).filter(|entry| entry.txn_first_offset.is_some())?;
+        let marker = EndTxnMarker {
+            committed,
+            coordinator_epoch: entry.coordinator_epoch,
+        };
+        let mut header = BatchHeader::parse(&marker.to_batch(now_ms, producer_id, entry.epoch, LeaderEpoch::NONE)).ok()?;
+        header.base_offset = offset;
+        self.apply(&header, Some(&marker), now_ms)
     }
 }
 

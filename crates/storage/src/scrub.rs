@@ -82,7 +82,7 @@ impl Scrub {
                 bytes: position..segment.size(),
                 offsets: next_offset..end_offset,
                 reason: format!("the file cannot be read: {error}"),
-                has_valid_checksum: false,
+                may_hold_batches: false,
                 is_short: false,
             }),
             Err(error) if is_retry => step.skipped = Some(error),

@@ -12,12 +12,18 @@ use crate::txn_index::{self, AbortedTxn, ENTRY_BYTES};
 pub(crate) struct TxnFile {
     file: Arc<dyn DiskFile>,
     entries: Vec<AbortedTxn>,
+    /// See [`TxnFile::remember_outcomes`].
+    previous: Option<Vec<AbortedTxn>>,
 }
 
 impl TxnFile {
     /// No aborted transaction. The file does not exist before the first.
     pub(crate) fn empty(file: Arc<dyn DiskFile>) -> TxnFile {
-        TxnFile { file, entries: Vec::new() }
+        TxnFile {
+            file,
+            entries: Vec::new(),
+            previous: None,
+        }
     }
 
     pub(crate) fn file(&self) -> &Arc<dyn DiskFile> {
@@ -49,6 +55,20 @@ impl TxnFile {
             self.entries.truncate(kept);
         }
         Ok(())
+    }
+
+    /// Before the index of a damaged segment is rebuilt: it is the only other record of what the damaged markers said.
+    pub(crate) fn remember_outcomes(&mut self, segment_base: Offset, has_file: bool) -> io::Result<()> {
+        match if has_file { self.load(segment_base) } else { Ok(()) } {
+            Ok(()) => self.previous = Some(std::mem::take(&mut self.entries)),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn take_outcomes(&mut self) -> Option<Vec<AbortedTxn>> {
+        self.previous.take()
     }
 
     /// Forgets everything, also what an unreadable file holds.

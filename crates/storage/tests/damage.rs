@@ -282,6 +282,45 @@ fn d2_what_follows_a_lost_write_leaves_the_log_and_stays_on_the_disk() {
 }
 
 #[test]
+fn a_transaction_keeps_its_outcome_when_its_marker_is_damaged() {
+    // Magic, producer id, the type of the marker. Only an abort is known without its header.
+    for (committed, byte) in [(false, 16), (false, 50), (false, 69), (true, 69)] {
+        let disk = FaultyDisk::new();
+        let mut log = new_log(&disk, small());
+        append(&mut log, transactional_batch(1, 0, 3));
+        let marker_at = log.size_in_bytes() as usize;
+        append_marker(&mut log, 1, committed);
+        append(&mut log, transactional_batch(1, 3, 3));
+        append_marker(&mut log, 1, !committed);
+        let aborted = log.read_view().aborted_transactions(Offset(0), Offset(8));
+        drop(log);
+        disk.tamper(&path("00000000000000000000.log"), |bytes| bytes[marker_at + byte] ^= 1);
+        for _ in 0..2 {
+            let log = reopen_crashed(&disk, small(), Offset(0));
+            assert_eq!(
+                log.read_view().aborted_transactions(Offset(0), Offset(8)),
+                aborted,
+                "{committed}, {byte}"
+            );
+        }
+    }
+}
+
+#[test]
+fn batches_that_a_damaged_length_hides_stay_on_the_disk() {
+    let disk = FaultyDisk::new();
+    filled(&disk).close_clean().unwrap();
+    let (name, _) = third_batch(&disk, 3);
+    let start = 2 * batch_bytes();
+    disk.tamper(&path(&name), |bytes| {
+        [8, 100].into_iter().for_each(|byte| bytes[start + byte] ^= 0x40)
+    });
+    let before = contents(&disk, ".log");
+    reopen_crashed(&disk, small(), Offset(END));
+    assert_eq!(contents(&disk, ".cut")[&format!("{name}.1.cut")], before[&name][start..]);
+}
+
+#[test]
 fn a_batch_in_the_value_of_a_torn_record_is_not_taken_into_the_log() {
     let disk = FaultyDisk::new();
     let mut log = new_log(&disk, small());

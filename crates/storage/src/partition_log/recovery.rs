@@ -208,7 +208,11 @@ impl PartitionLog {
     fn load_txn_indexes(&mut self, files: &Files, mut reset_from: Option<Offset>) -> io::Result<Option<Offset>> {
         for segment in self.segments.iter() {
             let base_offset = segment.base_offset();
-            if files.txn_indexes.binary_search(&base_offset).is_err() {
+            let has_file = files.txn_indexes.binary_search(&base_offset).is_ok();
+            if reset_from.is_some_and(|from| base_offset >= from) && segment.is_damaged_above(base_offset) {
+                segment.aborted().remember_outcomes(base_offset, has_file)?;
+            }
+            if !has_file {
                 continue;
             }
             let mut aborted = segment.aborted();

@@ -35,7 +35,7 @@ impl PartitionLog {
             let removed = if joins { 0 } else { self.segments.len() - at - 1 };
             let mut kept = if joins { Vec::new() } else { self.set_segments_aside(at + 1)? };
             if let Some(torn) = &torn {
-                if torn.has_valid_checksum || torn.bytes.end < segment.size() {
+                if torn.may_hold_batches || torn.bytes.end < segment.size() {
                     kept.push(self.set_tail_aside(&segment, torn.bytes.start)?);
                 }
                 segment.cut(torn.bytes.start, end)?;
