@@ -109,10 +109,11 @@ impl ClientTls {
                 "the new trust store has no authority in common with the one in use".to_owned(),
             ));
         }
-        let accepted = old
-            .accepts(old, Purpose::Client)
-            .map_or(Ok(()), |()| old.accepts(new, Purpose::Client));
-        accepted.map_err(|error| TlsError(format!("the new key store would be rejected: {}", reason_for(&error))))
+        if old.accepts(old, Purpose::Client).is_err() {
+            return Ok(());
+        }
+        let accepted = old.accepts(new, Purpose::Client).and_then(|()| new.accepts(new, Purpose::Client));
+        accepted.map_err(|error| TlsError(format!("this node's certificate would be rejected: {}", reason_for(&error))))
     }
 }
 
