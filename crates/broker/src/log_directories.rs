@@ -55,7 +55,7 @@ impl Footprint {
     pub(crate) fn of(config: &NodeConfig, disk: &dyn Disk) -> Footprint {
         let is_absent = |path: &PathBuf| matches!(disk.len(path), Ok(None));
         Footprint {
-            new_dirs: config.log_dirs.iter().cloned().filter(is_absent).collect(),
+            new_dirs: config.log_dirs.iter().filter(|dir| is_absent(dir)).cloned().collect(),
             new_reserves: config.log_dirs.iter().map(|dir| dir.join(RESERVE)).filter(is_absent).collect(),
         }
     }

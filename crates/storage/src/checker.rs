@@ -202,8 +202,9 @@ impl<'a> Checker<'a> {
         if fits && base > expected {
             // Compaction leaves gaps. A base offset that was moved up leaves one too, and makes the batch overlap what follows.
             let following = BatchHeader::parse(&self.read(position + header.size_in_bytes() as u64, HEADER_BYTES)?);
-            fits = !following.is_ok_and(|following| (expected..=last).contains(&following.base_offset))
-                && !(expected < self.end_offset && last >= self.end_offset);
+            let overlaps_next = following.is_ok_and(|following| (expected..=last).contains(&following.base_offset));
+            let overlaps_end = expected < self.end_offset && last >= self.end_offset;
+            fits = !overlaps_next && !overlaps_end;
         }
         Ok(if fits {
             Ok(header)
