@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::limits;
 use crate::replica::cell::CellServices;
 use crate::replica::schedule::Task;
-use crate::replica::volumes::{Fullness, Volume};
+use crate::replica::volumes::{Fullness, FullnessProbe};
 
 #[derive(Debug)]
 pub(crate) struct LogDirectory {
@@ -28,6 +28,7 @@ pub(crate) struct LogDirectory {
     /// Held while the checkpoints are written: housekeeping and clients may ask for it at the same time.
     writing_checkpoints: Mutex<()>,
     look_planned: AtomicBool,
+    fullness_probe: FullnessProbe,
     /// When records that other brokers could take were refused last.
     refused_replicated: Mutex<Option<Instant>>,
     futures: Mutex<Vec<FoundLog>>,
@@ -58,6 +59,7 @@ impl LogDirectory {
             checkpoint_wrong: AtomicBool::new(false),
             writing_checkpoints: Mutex::default(),
             look_planned: AtomicBool::new(false),
+            fullness_probe: FullnessProbe::default(),
             refused_replicated: Mutex::default(),
             futures,
         };
@@ -152,7 +154,7 @@ impl LogDirectory {
         if self.disk().refuses_records() {
             return Fullness::Full;
         }
-        Volume::of(self.path()).map_or(Fullness::Ample, Volume::fullness)
+        self.fullness_probe.fullness(self.path())
     }
 
     pub(crate) fn partitions(&self) -> usize {

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -44,6 +45,42 @@ impl Volume {
             total_bytes: volume.f_blocks.saturating_mul(volume.f_frsize),
             usable_bytes: volume.f_bavail.saturating_mul(volume.f_frsize),
         })
+    }
+}
+
+/// Asks one disk for a caller that blocks, such as the metadata applier.
+#[derive(Debug, Default)]
+pub(super) struct FullnessProbe {
+    /// Logs are opened by several threads, which must not take each other's probe for one that hangs.
+    turn: Mutex<()>,
+    is_pending: Arc<AtomicBool>,
+}
+
+impl FullnessProbe {
+    /// A disk that does not respond in time counts as full, and is not waited for again until it has responded.
+    pub(super) fn fullness(&self, path: &Path) -> Fullness {
+        let path = path.to_owned();
+        self.ask(limits::ROOM_WAIT_MAX, move || {
+            Volume::of(&path).map_or(Fullness::Ample, Volume::fullness)
+        })
+    }
+
+    fn ask(&self, wait: Duration, read: impl FnOnce() -> Fullness + Send + 'static) -> Fullness {
+        let _turn = self.turn.lock();
+        if self.is_pending.swap(true, Ordering::AcqRel) {
+            return Fullness::Full;
+        }
+        let (is_pending, (sender, receiver)) = (Arc::clone(&self.is_pending), std::sync::mpsc::channel());
+        let spawned = std::thread::Builder::new().name("disk-probe".to_owned()).spawn(move || {
+            let fullness = read();
+            is_pending.store(false, Ordering::Release);
+            let _ = sender.send(fullness);
+        });
+        if spawned.is_err() {
+            self.is_pending.store(false, Ordering::Release);
+            return Fullness::Ample;
+        }
+        receiver.recv_timeout(wait).unwrap_or(Fullness::Full)
     }
 }
 
@@ -93,6 +130,21 @@ mod tests {
                 usable_bytes: free_mib << 20,
             };
             assert_eq!(volume.fullness(), expected, "{volume:?}");
+        }
+    }
+
+    #[test]
+    fn a_disk_that_hangs_gets_no_partition_and_holds_up_no_other() {
+        let (probe, long) = (FullnessProbe::default(), Duration::from_secs(600));
+        let (release, released) = std::sync::mpsc::channel();
+        assert_eq!(
+            probe.ask(Duration::from_millis(10), move || released.recv().unwrap()),
+            Fullness::Full
+        );
+        assert_eq!(probe.ask(long, || Fullness::Ample), Fullness::Full);
+        release.send(Fullness::Ample).unwrap();
+        while probe.ask(long, || Fullness::Ample) != Fullness::Ample {
+            std::thread::yield_now();
         }
     }
 
