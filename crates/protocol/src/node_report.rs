@@ -42,6 +42,9 @@ pub struct NodeReport {
     pub has_more_senders: bool,
     /// Of a controller alone; a broker tells them in Kafka's own fields.
     pub directories: Vec<DirectoryRoom>,
+    /// Replicas with damaged or missing records that have not been repaired.
+    #[field(tag = 0)]
+    pub damaged_replicas: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -23,6 +23,9 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
         report = of_process(broker);
         watch.tell(&mut report);
     }
+    for topic in broker.replicas.topics() {
+        report.damaged_replicas += topic.cells().filter(|cell| cell.has_damage()).count() as i32;
+    }
     if question.with_use {
         let topics = broker.replicas.topics().into_iter().map(|topic| TopicUse {
             name: topic.name.to_string(),

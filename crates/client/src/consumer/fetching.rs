@@ -153,12 +153,16 @@ impl Consumer {
         };
         let error = ErrorCode::from_code(data.error_code);
         let follower_failed = error != ErrorCode::None && progress.leave_follower(node);
+        // Asking again does not help. It is reported once the records before it have been delivered.
+        let is_damaged = error == ErrorCode::CorruptMessage && !follower_failed && progress.fetched == 0;
         match error {
             ErrorCode::None => {}
             // The leader may have what the follower has not.
             ErrorCode::OffsetOutOfRange if follower_failed => return Ok(false),
             ErrorCode::OffsetOutOfRange => return self.reset_position(&tp, asked),
-            code if code.is_retriable() || matches!(code, ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownServerError) => {
+            code if !is_damaged
+                && (code.is_retriable() || matches!(code, ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownServerError)) =>
+            {
                 progress.back_off(&self.config.client.backoff());
                 return Ok(true);
             }

@@ -27,6 +27,30 @@ fn json(finished: &Finished) -> Value {
 }
 
 #[test]
+fn a_damaged_record_fails_the_consumer_and_is_not_well() {
+    let mut node = Node::start(&[]);
+    for line in ["before\n", "rotten\n", "behind\n"] {
+        at_with_input(&node, &["console-producer", "--topic", "t"], line.as_bytes()).quiet();
+    }
+    assert!(node.stop().success());
+    let segment = node.data().join("t-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let at_byte = bytes.windows(6).position(|window| window == b"rotten").unwrap();
+    bytes[at_byte] = b'#';
+    std::fs::write(segment, bytes).unwrap();
+    node.start_again();
+    let consumed = at(&node, &["console-consumer", "--topic", "t", "--from-beginning"]);
+    assert_eq!((consumed.code, &consumed.bytes[..]), (1, &b"before\n"[..]), "{consumed:?}");
+    assert!(
+        consumed.errors.contains("t-0") && consumed.errors.contains("checksum"),
+        "{consumed:?}"
+    );
+    let status = at(&node, &["status", "--timeout", "30000", "--format", "json"]);
+    assert_eq!(status.code, 1, "{status:?}");
+    assert!(json(&status)["findings"].to_string().contains("records_damaged"), "{status:?}");
+}
+
+#[test]
 fn a_single_node_is_well() {
     let node = Node::start(&["broker.rack=r\u{1b}[1m"]);
     at_with_input(&node, &["console-producer", "--topic", "t"], b"a\nb\n").quiet();

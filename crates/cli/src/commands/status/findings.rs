@@ -69,6 +69,11 @@ pub(super) static DIRECTORY_OFFLINE: Kind = trouble(
     "Log directories that are offline",
     "see \"Replace a dead disk\" in docs/howto.md",
 );
+pub(super) static RECORDS_DAMAGED: Kind = trouble(
+    "records_damaged",
+    "Nodes with damaged records",
+    "the node's log names the files and offsets. If no other replica repairs them, see \"Repair\" in docs/durability.md",
+);
 pub(super) static DISK_SILENT: Kind = trouble(
     "disk_silent",
     "Log directories whose disk does not answer",

@@ -8,7 +8,7 @@ use dohle_lean::CollectTree;
 
 use crate::commands::status::facts::Facts;
 use crate::commands::status::findings::{
-    DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, NODE_AWAY, NODE_FENCED, NODE_SILENT,
+    DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, NODE_AWAY, NODE_FENCED, NODE_SILENT, RECORDS_DAMAGED,
 };
 use crate::commands::status::report::{LogDir, Node, NodeState, Process, Quorum, Voter, VoterState};
 
@@ -102,6 +102,9 @@ fn find_trouble(facts: &Facts, node: &Node, findings: &mut Findings) {
         // A full disk is reported below.
         NodeState::Fenced if !facts.has_full_disk(node.id) => findings.add(&NODE_FENCED, || (name(), "responds, and is fenced".to_owned())),
         NodeState::Away | NodeState::Fenced | NodeState::InService => {}
+    }
+    if let Some(damaged @ 1..) = facts.reports.get(&node.id).map(|report| report.damaged_replicas) {
+        findings.add(&RECORDS_DAMAGED, || (name(), format!("in {damaged} of its replicas")));
     }
     for dir in &node.log_dirs {
         let name = || format!("node {}, {}", node.id, dir.path);
