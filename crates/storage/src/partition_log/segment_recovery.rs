@@ -35,7 +35,8 @@ impl PartitionLog {
             let removed = if joins { 0 } else { self.segments.len() - at - 1 };
             let mut kept = if joins { Vec::new() } else { self.set_segments_aside(at + 1)? };
             if let Some(torn) = &torn {
-                if torn.may_hold_batches || torn.bytes.end < segment.size() {
+                let was_synced = torn.offsets.start < state.recovery_point;
+                if was_synced || torn.may_hold_batches || torn.bytes.end < segment.size() {
                     kept.push(self.set_tail_aside(&segment, torn.bytes.start)?);
                 }
                 segment.cut(torn.bytes.start, end)?;
@@ -51,7 +52,7 @@ impl PartitionLog {
             }
             for path in kept {
                 tracing::warn!(path = %path.display(),
-                    "batches that followed a lost write are out of the log, and kept in this file. Remove it if they are not needed");
+                    "what was cut from the log is kept in this file. Remove it if it is not needed");
             }
             if !joins {
                 break;
