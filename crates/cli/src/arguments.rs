@@ -69,6 +69,9 @@ pub(crate) fn run_tool_reporting<T: Parser>(
     };
     let parsed = match parsed {
         Ok(parsed) => parsed,
+        Err(error) if is_stray_word(&error) && may_hold_secret(&command, arguments) => {
+            return fail_with("error: unexpected argument, [hidden] because it may be a secret. Is a flag or a pair of quotes missing?");
+        }
         Err(error) => return end_with(&error),
     };
     match tool(&parsed) {
@@ -84,6 +87,18 @@ pub(crate) fn run_tool_reporting<T: Parser>(
             }
         },
     }
+}
+
+/// An argument that is neither a flag nor the value of one.
+fn is_stray_word(error: &clap::Error) -> bool {
+    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    error.kind() == ErrorKind::UnknownArgument && argument.is_some_and(|argument| !argument.starts_with('-'))
+}
+
+/// A stray word may be the rest of a password that the shell has split, or an HMAC without its flag.
+fn may_hold_secret(command: &clap::Command, arguments: &[OsString]) -> bool {
+    command.get_arguments().any(|flag| flag.get_long() == Some("hmac"))
+        || arguments.iter().any(|argument| secret_start(argument.as_encoded_bytes()).is_some())
 }
 
 /// Help and version go to stdout and succeed; all else goes to stderr with the usage.

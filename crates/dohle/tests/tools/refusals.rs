@@ -172,6 +172,7 @@ fn no_error_repeats_a_secret() {
         &["--add-config", jaas][..],
         &[jaas],
         &["--add-config", "ssl.key.password=a,hush!=b"],
+        &["--add-config", "ssl.key.password=a", "hush"],
     ] {
         let told = at(&node, &[&["configs", "--alter", "--broker", "1"], rest].concat()).failed();
         assert!(told.contains("[hidden]") && !told.contains("hush"), "{told}");
