@@ -78,7 +78,8 @@ impl<S: Service> Acceptor<S> {
             self.service.keeps_out();
             let what = "connections wait, for max.connections are open";
             if self.services.complaints.is_news(what) {
-                tracing::warn!(peer = %peer_addr, listener = %self.listener.name, "{what}");
+                tracing::warn!(peer = %peer_addr, listener = %self.listener.name,
+                    "{what}. If a limit set at run time locks you out, restart with dynamic.connection.limits.enable=false");
             }
             let _ = tokio::time::timeout(limits::CONNECTIONS_MAX_LOOK, connections.one_closed()).await;
         }
