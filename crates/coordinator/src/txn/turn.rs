@@ -138,6 +138,10 @@ impl<'a> Turn<'a> {
     pub(crate) fn close(&mut self, entry: Entry<'a>) {
         let Entry { id, transaction, mut live } = entry;
         let is_known = transaction.is_some();
+        if transaction.as_deref().is_some_and(|transaction| !transaction.is_unfinished()) {
+            // Millions of ids may be idle, and the queue would be the largest part of each.
+            live.parked.shrink_to_fit();
+        }
         if let Some(Cow::Owned(changed)) = transaction {
             self.arm_timeout(&id, &changed);
             self.changed.insert(id.clone(), changed);
