@@ -49,7 +49,7 @@ pub enum TransactionError {
     /// To abort the transaction, and to do its work again in the next one. What it has written will never count.
     #[error("The transaction must be aborted: {reason}")]
     MustAbort { reason: String },
-    /// Nothing: another producer has taken over the transactional id.
+    /// A new producer: another one has taken over the transactional id, or with protocol v1 the transaction has timed out.
     #[error("Another producer with the same transactional.id has taken over.")]
     Fenced,
     /// The same call again if the error is retriable: it goes on where it was. Otherwise the cluster or the configuration has to be changed
