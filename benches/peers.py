@@ -12,6 +12,9 @@ from harness.node import BINARY, Node, answers, free_port
 
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 RELEASE = pathlib.Path(BINARY).parent
+# By default Kafka removes the files of a deleted topic a minute later, in the middle of another measurement.
+KAFKA_DELETES_AT_ONCE = {"log_segment_delete_delay_ms": 500, "log_initial_task_delay_ms": 1000}
+DELETION_WAIT_S = 5
 
 
 def load(*arguments, **settings):
@@ -40,6 +43,23 @@ def open_files(pid):
     return len(os.listdir(f"/proc/{pid}/fd"))
 
 
+def evict(folder):
+    """Writes the log files in a partition's folder to disk, and drops them from the page cache."""
+    paths = list(folder.glob("*.log"))
+    assert paths, f"no log in {folder}"
+    for path in paths:
+        with open(path, "rb") as file:
+            os.fdatasync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def wait_until_deleted(folders, topic):
+    """Unlinking takes processor time, which must not count for the next measurement. A broker that is slow at it is not waited for."""
+    deadline = time.monotonic() + DELETION_WAIT_S
+    while any(any(folder.glob(f"{topic}-*")) for folder in folders) and time.monotonic() < deadline:
+        time.sleep(0.05)
+
+
 class Peer:
     """`folder` holds all that it writes."""
 
@@ -64,13 +84,13 @@ class Peer:
 
 
 class Floor(Peer):
-    """The least that a broker can do; as a `sink` it does not even write."""
+    """The least that a broker can do; `mode` says how it writes, and as a `sink` it does not."""
 
     name = "floor"
 
-    def __init__(self, folder, sink=False):
+    def __init__(self, folder, mode=None):
         self.folder = pathlib.Path(folder)
-        self.word = ["sink"] if sink else []
+        self.word = [mode] if mode else []
         self.process = None
 
     def start(self):
@@ -78,7 +98,7 @@ class Floor(Peer):
         port = free_port()
         self.address = f"127.0.0.1:{port}"
         self.process = subprocess.Popen([RELEASE / "dohle-floor", self.address, self.folder / "log", *self.word])
-        deadline = time.monotonic() + 10
+        deadline = time.monotonic() + 60
         while not answers(port):
             assert self.process.poll() is None and time.monotonic() < deadline
             time.sleep(0.01)
@@ -138,8 +158,8 @@ class ApacheKafka(Peer):
 
     name = "kafka"
 
-    def __init__(self, folder):
-        self.kafka = Kafka(folder)
+    def __init__(self, folder, **settings):
+        self.kafka = Kafka(folder, **settings)
         self.folder = self.kafka.folder
 
     def start(self):
@@ -153,6 +173,10 @@ class ApacheKafka(Peer):
     @property
     def pid(self):
         return int((self.folder / "node1/pid").read_text())
+
+    @property
+    def runs(self):
+        return os.path.exists(f"/proc/{self.pid}/cwd")
 
     @property
     def data(self):

@@ -4,12 +4,17 @@ import os
 import time
 
 from peers import TICKS_PER_S, cpu_s, load
+from plan import HEADLINE_ROUNDS
 
 __all__ = ["load"]
 QUICK = os.environ.get("DOHLE_BENCH_QUICK") == "1"
-ROUNDS = int(os.environ.get("DOHLE_BENCH_ROUNDS", "1" if QUICK else "5"))
-# Of what takes long.
-DEAR_ROUNDS = min(ROUNDS, 3)
+# The run for the manual's page has half an hour, and spends it on the main rows.
+FOR_PAGE = os.environ.get("DOHLE_BENCH_FOR_PAGE") == "1"
+ROUNDS = int(os.environ.get("DOHLE_BENCH_ROUNDS", "1" if QUICK else str(HEADLINE_ROUNDS) if FOR_PAGE else "5"))
+# Of the tests in plan.MAIN that take long.
+MAIN_ROUNDS = min(ROUNDS, HEADLINE_ROUNDS)
+# Of other tests that take long.
+DEAR_ROUNDS = 1 if FOR_PAGE else min(ROUNDS, 3)
 # What compares two runs of one broker is the median of so many short pairs: the speed of a shared machine changes within seconds.
 PAIRS = 3 if QUICK else 9
 # Processor time of others, as a share of the machine, above which a measurement counts for nothing.
@@ -19,6 +24,9 @@ ATTEMPTS = 3
 AGAIN_MAX = 0 if QUICK else 40
 CORES = os.cpu_count()
 KERNEL_THREADS = 2
+# A process is quiet when it takes less processor time in a second.
+QUIET_CPU_S = 0.1
+QUIET_WAIT_S = 3 if QUICK else 15
 
 
 class Disturbances:
@@ -43,6 +51,15 @@ def pids(peer):
     return getattr(peer, "pids", None) or [peer.pid]
 
 
+def wait_until_quiet(peer):
+    """A JVM goes on compiling after its warm-up. One that never rests is measured as it is."""
+    for _ in range(QUIET_WAIT_S):
+        before = broker_s(peer)
+        time.sleep(1)
+        if broker_s(peer) - before < QUIET_CPU_S * len(pids(peer)):
+            return
+
+
 def known_s(peer):
     """Processor time so far of the broker, of this program and all that it has started, and of the kernel's own threads."""
     parents, taken = {}, {}
@@ -65,9 +82,9 @@ def known_s(peer):
     return total + ended.children_user + ended.children_system
 
 
-def measured(peer, work):
+def measured(peer, work, attempts=ATTEMPTS):
     """What `work` reports, with the processor time of the broker."""
-    for attempt in range(ATTEMPTS):
+    for attempt in range(attempts):
         broker, known, busy, begin = broker_s(peer), known_s(peer), busy_s(), time.monotonic()
         report = work()
         report["broker_cpu_s"] = broker_s(peer) - broker
@@ -77,12 +94,29 @@ def measured(peer, work):
         if report["foreign"] <= FOREIGN_SHARE_MAX:
             return report
         print(f"{peer.name}: others took {report['foreign']:.0%} of the machine", flush=True)
-        if attempt + 1 < ATTEMPTS and Disturbances.voided < AGAIN_MAX:
+        if attempt + 1 < attempts and Disturbances.voided < AGAIN_MAX:
             Disturbances.voided += 1
         else:
             break
     Disturbances.kept += 1
     return report
+
+
+def measured_to_disk(peer, work):
+    """As `measured`, and the processor time of the whole machine but the client until all that was written is on disk."""
+
+    def machine_s():
+        ended = os.times()
+        return busy_s() - ended.children_user - ended.children_system
+
+    def counted():
+        before = machine_s()
+        return {**work(), "machine_before_s": before}
+
+    os.sync()
+    report = measured(peer, counted)
+    os.sync()
+    return {**report, "machine_cpu_s": machine_s() - report["machine_before_s"]}
 
 
 def per_gb(report, key="broker_cpu_s"):

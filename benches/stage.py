@@ -3,16 +3,17 @@
 import contextlib
 import itertools
 
-from peers import ApacheKafka, Dohle, Floor
-from rounds import QUICK, ROUNDS, load, warm_page_cache
+from peers import KAFKA_DELETES_AT_ONCE, ApacheKafka, Dohle, Floor, wait_until_deleted
+from rounds import QUICK, ROUNDS, load, wait_until_quiet, warm_page_cache
 
 KIB = 1024
 # Records of a bulk measurement, by size: some half a gigabyte.
 RECORDS = {KIB: 200_000, 100: 1_500_000} if QUICK else {KIB: 500_000, 100: 4_000_000}
+FLOOR_MODES = ("sink", "buffered", "direct", "preallocated", "recycled")
 # What is measured: whether it is Kafka, how the topic is set, and (below) how the broker is made.
 TOPICS = {
     "floor": {},
-    "sink": {},
+    **{mode: {} for mode in FLOOR_MODES},
     "dohle": {"flush_policy": "os"},
     "lazy": {"flush_policy": "os", "strict_validation": "false"},
     "synced": {"flush_policy": "commit"},
@@ -37,26 +38,59 @@ def consume(peer, topic, size, *arguments, records=None, **settings):
     )  # fmt: skip
 
 
+def latency(peer, topic, rate, seconds=5):
+    """Single records of 1 KiB at a fixed rate, with a consumer that follows."""
+    arguments = ["--topic", topic, "--rate", rate, "--seconds", seconds, "--warm-up-seconds", 1]
+    return load("latency", "--bootstrap-server", peer.address, *arguments)
+
+
 def warm_kafka(folder):
-    """Everything that will be measured, once."""
-    peer = ApacheKafka(folder).start()
-    for size in RECORDS:
-        topic = next(names)
-        # What is deleted is to leave the disk at once.
-        peer.create(topic, file_delete_delay_ms=1000)
-        for _ in range(2):
-            produce(peer, topic, size)
-            consume(peer, topic, size)
-        # Many small batches, which is what Apache's own tools send.
-        produce(peer, topic, size, batch_size=16 * KIB)
-        for depth in (1, 8):
-            load("requests", "--bootstrap-server", peer.address, "--topic", topic, "--depth", depth, "--seconds", 3)
-        load("latency", "--bootstrap-server", peer.address, "--topic", topic, "--rate", 5000, "--seconds", 4)
-        produce(peer, topic, size, "--text", records=RECORDS[size] // 2, compression_codec="lz4")
-        produce(peer, topic, size, "--text", records=RECORDS[size] // 2, compression_codec="zstd")
-        load("transactions", "--bootstrap-server", peer.address, "--topic", topic, "--producers", 32, "--seconds", 4)
-        peer.delete(topic)
+    """Everything that will be measured, twice; a quick run makes do with once."""
+    peer = ApacheKafka(folder, **KAFKA_DELETES_AT_ONCE).start()
+    try:
+        for size in [KIB] if QUICK else RECORDS:
+            warm(peer, next(names), size)
+        wait_until_quiet(peer)
+    except BaseException:
+        peer.discard()
+        raise
     return peer
+
+
+def warm(peer, topic, size):
+    peer.create(topic)
+    for _ in range(2):
+        produce(peer, topic, size)
+        consume(peer, topic, size)
+    # Many small batches, which is what Apache's own tools send.
+    produce(peer, topic, size, batch_size=16 * KIB)
+    for depth in (1, 8):
+        load("requests", "--bootstrap-server", peer.address, "--topic", topic, "--depth", depth, "--seconds", 3)
+    latency(peer, topic, 5000)
+    produce(peer, topic, size, "--text", records=RECORDS[size] // 2, compression_codec="lz4")
+    produce(peer, topic, size, "--text", records=RECORDS[size] // 2, compression_codec="zstd")
+    load("transactions", "--bootstrap-server", peer.address, "--topic", topic, "--producers", 32, "--seconds", 4)
+    peer.delete(topic)
+    wait_until_deleted([peer.data], topic)
+
+
+@contextlib.contextmanager
+def more_topics(peer, count):
+    """Further topics on a peer of the stage. They are deleted together, after what is measured."""
+    topics = [next(names) for _ in range(count)]
+    for topic in topics:
+        peer.create(topic)
+    try:
+        yield topics
+    finally:
+        if peer.name == "kafka":
+            for topic in topics:
+                peer.delete(topic)
+
+
+def against_kafka(values, kind):
+    """The columns of a row that compares a kind of Dohle with Kafka's defaults."""
+    return {"dohle": values[kind], "kafka": values["kafka"]}
 
 
 class Stage:
@@ -71,9 +105,9 @@ class Stage:
         """A peer of a kind with a topic of its own. `settings` are those of the node."""
         topic, config = next(names), TOPICS[kind]
         if kind.startswith("kafka"):
-            peer, config = self.kafka(), {**config, "file_delete_delay_ms": 1000}
-        elif kind in ("floor", "sink"):
-            peer = Floor(self.folder / str(next(self.numbers)), sink=kind == "sink").start()
+            peer = self.kafka()
+        elif kind == "floor" or kind in FLOOR_MODES:
+            peer = Floor(self.folder / str(next(self.numbers)), None if kind == "floor" else kind).start()
         else:
             peer = Dohle(self.folder / str(next(self.numbers)), config["flush_policy"], **settings).start()
         try:
@@ -84,14 +118,15 @@ class Stage:
         finally:
             if kind.startswith("kafka"):
                 peer.delete(topic)
+                wait_until_deleted([peer.data], topic)
             else:
                 peer.discard()
 
-    def turns(self, kinds, work, rounds=ROUNDS):
+    def turns(self, kinds, work, rounds=ROUNDS, warm=True):
         """What `work` reports of each kind, round after round."""
         reports = {kind: [] for kind in kinds}
         for _ in range(rounds):
             for kind in kinds:
-                with self.on(kind) as (peer, topic):
+                with self.on(kind, warm=warm) as (peer, topic):
                     reports[kind].append(work(peer, topic))
         return reports

@@ -1,120 +1,132 @@
-"""What was measured, as tables: medians with minimum and maximum, ratios, and whether the goals are met."""
+"""Measured values as rows and tables, and the goals that the developers have set for them."""
 
+import dataclasses
 import re
+import statistics
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
-from plot import ratios
+COLUMNS = {"dohle": "Dohle", "kafka": "Kafka", "zookeeper": "ZooKeeper", "flume": "Flume", "flume file": "Flume, file channel"}
+COLUMNS |= {"rsyslog": "rsyslog", "floor": "Floor", "base": "Baseline"}
+# Numbers the tests and their goals. It means nothing to a reader of the page.
+GOAL_NUMBER = re.compile(r"^P\d+b? | \(P\d+\)")
 
-COLUMNS = {"floor": "floor", "base": "base", "dohle": "Dohle", "kafka": "Kafka 4", "zookeeper": "ZooKeeper 3.9"}
-COLUMNS |= {"flume": "Flume", "flume file": "Flume, file channel", "rsyslog": "rsyslog"}
-OTHERS = [name for name in COLUMNS if name != "dohle"]
-
-
-def median(values):
-    return sorted(values)[len(values) // 2]
+median = statistics.median
 
 
+@dataclasses.dataclass(frozen=True)
 class Goal:
     """A limit for Dohle: so many times what another column shows (and `plus` more), or, without a column, a number."""
 
-    def __init__(self, limit, of=None, plus=0):
-        self.limit, self.of, self.plus = limit, of, plus
+    limit: float
+    of: str | None = None
+    plus: float = 0
 
-    def text(self, sign, unit):
+    def text(self, unit: str) -> str:
         if not self.of:
-            return f"{sign} {self.limit:,g} {unit}".strip()
-        shown = COLUMNS[self.of].removesuffix(" 4")
-        if self.plus:
-            return f"{sign} {shown} + {self.plus} {unit}"
-        return f"{sign} {self.limit}x {shown}"
+            return f"{self.limit:,g} {unit}".strip()
+        return f"{COLUMNS[self.of]} + {self.plus} {unit}" if self.plus else f"{self.limit}x {COLUMNS[self.of]}"
 
-    def share(self, values, more_is_better):
-        """How much of what is allowed is taken; the goal is met up to 1. None if something was not measured."""
-        if not values.get("dohle") or (self.of and not values.get(self.of)):
+    def is_met(self, values: Mapping[str, list[float]], more_is_better: bool) -> bool | None:
+        """None if something was not measured."""
+        if "dohle" not in values or (self.of and self.of not in values):
             return None
         allowed = self.limit * median(values[self.of]) + self.plus if self.of else self.limit
-        own = median(values["dohle"])
-        taken, allowed = (allowed, own) if more_is_better else (own, allowed)
-        if allowed == 0:
-            return 0.0 if taken == 0 else 1.0 + taken
-        return taken / allowed
+        return median(values["dohle"]) >= allowed if more_is_better else median(values["dohle"]) <= allowed
 
 
+@dataclasses.dataclass
 class Row:
-    """`values` are lists, by the names of COLUMNS; a goal that is only text is shown and not judged."""
+    """`values` has one value per round, by the names of COLUMNS. A goal that is only text is not judged. Headlines find a row by `key`."""
 
-    def __init__(self, measure, unit, values, goals, more_is_better):
-        self.measure, self.unit, self.values = measure, unit, {name: list(values[name]) for name in COLUMNS if values.get(name)}
-        self.more_is_better = more_is_better
-        self.words = [goal for goal in goals if isinstance(goal, str)]
-        self.goals = [goal for goal in goals if not isinstance(goal, str)]
-        self.shares = [goal.share(self.values, more_is_better) for goal in self.goals]
+    measure: str
+    unit: str
+    values: dict[str, list[float]]
+    goals: list[Goal | str]
+    more_is_better: bool
+    key: str | None
 
-    def ratio(self, name):
+    @staticmethod
+    def from_raw(raw: Mapping[str, Any]) -> "Row":
+        return Row(**{**raw, "goals": [goal if isinstance(goal, str) else Goal(**goal) for goal in raw["goals"]]})
+
+    def ratio(self, name: str) -> float | None:
         other = median(self.values[name]) if name in self.values else 0
-        return median(self.values["dohle"]) / other if other and "dohle" in self.values else None
+        return median(self.values["dohle"]) / other if other > 0 and "dohle" in self.values else None
 
-    def goal_text(self):
-        sign = "≥" if self.more_is_better else "≤"
-        return "; ".join([goal.text(sign, self.unit) for goal in self.goals] + self.words)
-
-    def verdict(self):
-        if not self.goals:
-            return ""
-        if None in self.shares:
-            return "not measured"
-        return "met" if max(self.shares) <= 1 else "**not met**"
-
-    def cell(self, name):
+    def cell(self, name: str) -> str:
         taken = sorted(self.values.get(name, []))
         if not taken:
             return ""
-        spread = f" [{number(taken[0])}-{number(taken[-1])}]" if len(taken) > 1 else ""
+        spread = f" [{number(taken[0])} to {number(taken[-1])}]" if len(taken) > 1 else ""
         return f"{number(median(taken))}{spread}"
 
-    def raw(self):
-        return {
-            "measure": self.measure, "unit": self.unit, "more_is_better": self.more_is_better, "values": self.values,
-            "goal": self.goal_text(), "met": self.verdict(), "shares": self.shares,
-        }  # fmt: skip
+    def rounds(self) -> str:
+        counts = sorted(map(len, self.values.values()))
+        return str(counts[0]) if counts[0] == counts[-1] else f"{counts[0]} to {counts[-1]}"
+
+    def goal_text(self) -> str:
+        sign = "≥" if self.more_is_better else "≤"
+        return "; ".join(goal if isinstance(goal, str) else f"{sign} {goal.text(self.unit)}" for goal in self.goals)
+
+    def verdict(self) -> str:
+        met = [goal.is_met(self.values, self.more_is_better) for goal in self.goals if isinstance(goal, Goal)]
+        if not met:
+            return ""
+        return "not measured" if None in met else "met" if all(met) else "NOT MET"
+
+    def line(self) -> str:
+        """For the terminal."""
+        cells = ", ".join(f"{name} {self.cell(name)}" for name in self.values)
+        ratios = "".join(f"; {factor(ratio)}x {name}" for name in self.values if name != "dohle" and (ratio := self.ratio(name)))
+        goals = f"; goal {self.goal_text()} {self.verdict()}" if self.goals else ""
+        return f"{self.measure}: {cells} {self.unit}{ratios}{goals}"
 
 
-def number(value):
-    return f"{value:,.0f}" if abs(value) >= 1000 else f"{value:.3g}"
+def number(value: float) -> str:
+    return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
 
 
-def factor(value):
+def factor(value: float | None) -> str:
     return "" if value is None else f"{value:.2f}" if value >= 0.1 else f"{value:.2g}"
 
 
+def markdown_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return "\n".join([f"| {' | '.join(head)} |", "|---" * len(head) + "|", *(f"| {' | '.join(cells)} |" for cells in rows)])
+
+
 class Table:
-    def __init__(self, name, title, text):
-        self.name, self.title, self.text = name, title, text
-        self.rows = []
+    def __init__(self, title: str, text: str) -> None:
+        self.title, self.text = title, text
+        self.rows: list[Row] = []
 
-    def add(self, measure, unit, values, goals=(), more_is_better=False):
-        row = Row(measure, unit, values, goals, more_is_better)
-        print(f"{measure}: {({name: row.cell(name) for name in row.values})} {unit}; {row.goal_text()} {row.verdict()}", flush=True)
-        self.rows.append(row)
+    def add(
+        self,
+        measure: str,
+        unit: str,
+        values: Mapping[str, Iterable[float]],
+        goals: Iterable[Goal | str] = (),
+        more_is_better: bool = False,
+        key: str | None = None,
+    ) -> None:
+        """`measure` may end with "; base: WHAT", which says what the column `base` is. A row without values is left out."""
+        measure = GOAL_NUMBER.sub("", measure)
+        taken = {name: [float(f"{value:.6g}") for value in values[name]] for name in COLUMNS if values.get(name)}
+        if taken:
+            self.rows.append(Row(measure, unit, taken, list(goals), more_is_better, key))
+            print(self.rows[-1].line(), flush=True)
 
-    def in_order(self):
-        """By the number of the measure, P2 before P10; what has none comes last."""
-        return sorted(self.rows, key=lambda row: int((re.match(r"P(\d+)", row.measure) or [0, 99])[1]))
-
-    def markdown(self):
+    def markdown(self, with_goals: bool = False) -> str:
         columns = [name for name in COLUMNS if any(name in row.values for row in self.rows)]
-        others = [name for name in OTHERS if name in columns]
-        head = ["measure", "unit", *(COLUMNS[name] for name in columns), *(f"Dohle / {COLUMNS[name]}" for name in others), "goal", "met"]
-        lines = ["| " + " | ".join(head) + " |", "|---" * len(head) + "|"]
-        for row in self.in_order():
-            measured = [row.cell(name) for name in columns]
-            compared = [factor(row.ratio(name)) for name in others]
-            more = " (more is better)" if row.more_is_better else ""
-            cells = [row.measure + more, row.unit, *measured, *compared, row.goal_text(), row.verdict()]
-            lines.append("| " + " | ".join(cells) + " |")
-        picture = f"![{self.title}](benchmarks-{self.name}.svg)"
-        return "\n".join([f"## {self.title}", "", self.text, "", picture, "", *lines, ""])
+        others = [name for name in columns if name != "dohle"]
+        head = ["Measure", "Unit", *(COLUMNS[name] for name in columns), *(f"Dohle / {COLUMNS[name]}" for name in others), "Rounds"]
 
-    def plot(self):
-        """One bar for each row with goals: the goal that is met least."""
-        bars = [(row.measure, max(row.shares)) for row in self.in_order() if row.goals and None not in row.shares]
-        return ratios(f"{self.title}: share of what the goal allows", bars)
+        def cells(row: Row) -> list[str]:
+            what, _, base = row.measure.partition("; base: ")
+            what = what[0].upper() + what[1:] + (" (higher is better)" if row.more_is_better else "")
+            measure = f"{what}. Baseline: {base}" if base else what
+            shown = [measure, row.unit, *map(row.cell, columns), *(factor(row.ratio(name)) for name in others), row.rounds()]
+            return [*shown, row.goal_text(), row.verdict()] if with_goals else shown
+
+        table = markdown_table([*head, "Goal", "Verdict"] if with_goals else head, map(cells, self.rows))
+        return f"## {self.title}\n\n{self.text}\n\n{table}\n"

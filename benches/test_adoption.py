@@ -58,5 +58,5 @@ def test_p10_adoption(page: Page, tmp_path: Path) -> None:
         adoption_s = time.monotonic() - begin
     finally:
         cluster.kill()
-    measure = f"P10 {PARTITIONS:,} partitions of a stopped Kafka: adopt and start (Kafka: restart) until every log responds"
+    measure = f"{PARTITIONS:,} partitions of a stopped Kafka: adopt and start (Kafka: restart) until every log responds"
     page.many.add(measure, "s", {"dohle": [adoption_s], "kafka": [restart_s]}, [Goal(1, "kafka")])

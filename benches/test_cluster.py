@@ -4,26 +4,34 @@ Everything is measured on one cluster after the other, since three nodes of Kafk
 
 import contextlib
 import json
+import shutil
 import subprocess
 import time
+import traceback
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
 from harness.cluster import DohleCluster, KafkaCluster
+from harness.kafka import Kafka
 from harness.ledger import Writer
 from harness.node import BINARY
-from peers import Dohle, cpu_s, load, resident_mib
-from rounds import DEAR_ROUNDS, QUICK, measured, per_gb, warm_page_cache
-from stage import KIB, RECORDS, produce
+from peers import KAFKA_DELETES_AT_ONCE, Dohle, cpu_s, load, resident_mib, wait_until_deleted
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, measured, measured_to_disk, per_gb, rate_mb, wait_until_quiet, warm_page_cache
+from stage import KIB, latency, produce
 from tables import Goal
 
 PARTITIONS = 6
 PROBES_PER_S = 600
 SETTLE_S = 2
-IDLE_S = 10 if QUICK else 30
+IDLE_S = 5 if QUICK else 10
 SESSION_S = {"dohle": 3, "kafka": 9}
 STEADY_RECORDS_PER_S = 50_000
+# A load that neither cluster is short of processors for.
+LIGHT_RECORDS_PER_S = 1000
+WARM_UP_TURNS = 1 if QUICK else 3
 STEADY_S = 5 if QUICK else 15
 MOVED_PARTITIONS = 200 if QUICK else 1000
 AFTER_FAULT_S = {"dohle": 15, "kafka": 60}
@@ -56,11 +64,17 @@ class Peer:
     def address(self):
         return self.cluster.bootstrap
 
-    def topic(self, partitions=PARTITIONS, **how):
+    def topic(self, partitions=PARTITIONS, policy="os", **how):
+        """Only Dohle has a flush policy."""
         self.topics += 1
+        how |= {"flush_policy": policy} if self.name == "dohle" else {}
         name = f"t{self.topics}"
         self.cluster.create(name, partitions, timeout_s=CREATE_TIMEOUT_S, **how)
         return name
+
+    def delete(self, topic):
+        self.cluster.admin().delete_topics([topic])[topic].result(CREATE_TIMEOUT_S)
+        wait_until_deleted([member.data for member in self.cluster.members.values()], topic)
 
     @contextlib.contextmanager
     def probed(self):
@@ -151,12 +165,30 @@ def back_in_sync(peer):
         return time.monotonic() - begin
 
 
-def cpu_of_a_gigabyte(peer):
-    topic = peer.topic(1)
-    warm_page_cache(peer.folder)
-    taken = per_gb(measured(peer, lambda: produce(peer, topic, KIB)))
-    peer.cluster.admin().delete_topics([topic])[topic].result(CREATE_TIMEOUT_S)
-    return taken
+def warm_up(peer):
+    """For Kafka's compiler: large requests, and many small ones."""
+    for _ in range(WARM_UP_TURNS):
+        topic = peer.topic(1)
+        produce(peer, topic, KIB)
+        latency(peer, topic, 2 * LIGHT_RECORDS_PER_S, seconds=3 if QUICK else 8)
+        peer.delete(topic)
+    wait_until_quiet(peer)
+
+
+def bulk(peer, policy):
+    topic = peer.topic(1, policy)
+    warm_page_cache(peer.folder, 2 << 30)
+    report = measured_to_disk(peer, lambda: produce(peer, topic, KIB))
+    peer.delete(topic)
+    return {"cpu": per_gb(report), "machine": per_gb(report, "machine_cpu_s"), "rate": rate_mb(report)}
+
+
+def light_latency(peer, policy):
+    topic = peer.topic(1, policy)
+    warm_page_cache(peer.folder, 128 << 20)
+    report = measured(peer, lambda: latency(peer, topic, LIGHT_RECORDS_PER_S))
+    peer.delete(topic)
+    return {quantile: report["delivery_us"][quantile] / 1000 for quantile in ("p50", "p99")}
 
 
 def steady_latency(peer):
@@ -164,7 +196,7 @@ def steady_latency(peer):
     topic = peer.topic(PARTITIONS)
     arguments = ["--topic", topic, "--rate", STEADY_RECORDS_PER_S, "--seconds", STEADY_S, "--warm-up-seconds", 3]
     report = load("latency", "--bootstrap-server", peer.address, *arguments)
-    peer.cluster.admin().delete_topics([topic])[topic].result(CREATE_TIMEOUT_S)
+    peer.delete(topic)
     return report["delivery_us"]["p99"] / 1000
 
 
@@ -173,7 +205,7 @@ def transactions_per_s(peer):
     topic = peer.topic(PARTITIONS)
     arguments = ["--topic", topic, "--partitions", PARTITIONS, "--producers", 32, "--seconds", STEADY_S]
     report = load("transactions", "--bootstrap-server", peer.address.split(",")[0], *arguments)
-    peer.cluster.admin().delete_topics([topic])[topic].result(CREATE_TIMEOUT_S)
+    peer.delete(topic)
     return report["transactions"] / report["seconds"]
 
 
@@ -185,6 +217,7 @@ def idle_cpu(peer):
 
 
 def memory(peer):
+    time.sleep(SETTLE_S)
     return sum(resident_mib(pid) for pid in peer.pids)
 
 
@@ -220,48 +253,76 @@ def all_stopped(peer):
     return took
 
 
-# Text, unit, what measures it, how often, goals.
-MEASURES = {
-    "idle_cpu": ("idle CPU of three nodes", "% of a core", idle_cpu, 1, [Goal(1)]),
-    "memory": ("memory of three idle nodes", "MiB", memory, 1, [Goal(120)]),
-    "leader_killed": ("leader killed with -9: until all its partitions take records", "s", leader_killed, DEAR_ROUNDS, [Goal(0.5)]),
-    "leader_paused": ("leader paused: until all its partitions take records", "s", leader_paused, 1, [Goal(SESSION_S["dohle"] + 1)]),
-    "leader_stopped": ("SIGTERM of a leader: longest gap", "s", leader_stopped, DEAR_ROUNDS, [Goal(0.05)]),
-    "controller_killed": ("active controller killed: until all partitions take records", "s", controller_killed, DEAR_ROUNDS, [Goal(1.5)]),
-    "create_topic": ("active controller killed: until a topic is created", "s", topic_after_controller_killed, DEAR_ROUNDS, [Goal(1.5)]),
-    "back_in_sync": ("killed node started again: until it is in sync everywhere", "s", back_in_sync, DEAR_ROUNDS, [Goal(2)]),
-    "steady_latency": ("1 KiB at 50 MB/s: until on all three, p99", "ms", steady_latency, 1, [Goal(100)]),
-    "cpu": (
-        "produce 1 KiB: CPU of the three per GB of payload; base: of one node",
-        "s/GB", cpu_of_a_gigabyte, DEAR_ROUNDS, [Goal(4, "base"), Goal(0.4, "kafka")],
-    ),  # fmt: skip
-    "transactions": ("transactions of one record, 32 producers: rate", "1/s", transactions_per_s, 1, [Goal(2000), Goal(1, "kafka")]),
-    "reassigned": (f"{MOVED_PARTITIONS:,} partitions reassigned: longest gap", "s", reassigned, 1, [Goal(1)]),
-    "all_stopped": ("SIGTERM to all three at once: until all are gone", "s", all_stopped, 1, [Goal(5)]),
-}
+class Measure(NamedTuple):
+    text: str
+    unit: str
+    take: Callable
+    rounds: int
+    goals: Sequence[Goal]
+    more_is_better: bool = False
+    key: str | None = None
 
 
-MORE_IS_BETTER = {"transactions"}
+IDLE = [
+    Measure("idle: memory", "MiB", memory, 1, [Goal(120)]),
+    Measure("idle: CPU", "% of a core", idle_cpu, 1, [Goal(1)]),
+]
+FAILOVERS = [
+    Measure("failover from a leader that hangs (SIGSTOP)", "s", leader_paused, MAIN_ROUNDS, [Goal(SESSION_S["dohle"] + 1)], key="failover"),
+    Measure("failover from a leader that is killed (SIGKILL)", "s", leader_killed, MAIN_ROUNDS, [Goal(0.5)]),
+]
+OTHERS = [
+    Measure("SIGTERM of a leader: longest time without an acknowledgement", "s", leader_stopped, DEAR_ROUNDS, [Goal(0.05)]),
+    Measure("active controller killed: until all partitions take records", "s", controller_killed, DEAR_ROUNDS, [Goal(1.5)]),
+    Measure("active controller killed: until a topic is created", "s", topic_after_controller_killed, DEAR_ROUNDS, [Goal(1.5)]),
+    Measure("killed node started again: until it is in sync everywhere", "s", back_in_sync, DEAR_ROUNDS, [Goal(2)]),
+    Measure("produce latency at 50 MB/s, 1 KiB: p99", "ms", steady_latency, 1, [Goal(100)]),
+    Measure("transactions of one record, 32 producers: rate", "1/s", transactions_per_s, 1, [Goal(2000), Goal(1, "kafka")], True),
+    Measure(f"{MOVED_PARTITIONS:,} partitions reassigned: longest time without an acknowledgement", "s", reassigned, 1, [Goal(1)]),
+    Measure("SIGTERM to all three at once: until all are gone", "s", all_stopped, 1, [Goal(5)]),
+]
 
 
-def measure_all(peer):
-    """Name -> values, or what went wrong: one failure must not cost the other measures."""
-    found = {}
-    for name, (text, unit, measure, rounds, _) in MEASURES.items():
-        try:
-            found[name] = [measure(peer) for _ in range(rounds)]
-            print(f"{peer.name}: {text}: {found[name]} {unit}", flush=True)
-        except Exception as error:  # Whatever it is, its row shows it.
-            found[name] = error
-            peer.cluster.recover()
-    return found
+@contextlib.contextmanager
+def running(name, folder):
+    cluster = DohleCluster(folder / name) if name == "dohle" else KafkaCluster(folder / name, **KAFKA_DELETES_AT_ONCE)
+    try:
+        yield Peer(name, cluster.start())
+    finally:
+        # A Kafka cluster whose start has failed does not know its processes.
+        (Kafka(cluster.folder) if name == "kafka" else cluster).kill()
+    shutil.rmtree(cluster.folder)
+
+
+class Taken:
+    """Values by measure and peer. One failure must not cost the other measures."""
+
+    def __init__(self):
+        self.values, self.errors = {}, []
+
+    def take(self, peer, measures):
+        for measure in measures:
+            try:
+                values = [measure.take(peer) for _ in range(measure.rounds)]
+                self.values.setdefault(measure.text, {})[peer.name] = values
+                print(f"{peer.name}: {measure.text}: {values} {measure.unit}", flush=True)
+            except Exception as error:  # Whatever it is, `add` raises it.
+                traceback.print_exc()
+                self.errors.append(error)
+                peer.cluster.recover()
+
+    def add(self, table, measures):
+        for measure in measures:
+            table.add(measure.text, measure.unit, self.values.get(measure.text, {}), measure.goals, measure.more_is_better, measure.key)
+        if self.errors:
+            raise self.errors[0]
 
 
 def one_node(folder):
     peer = Dohle(folder).start()
     try:
         values = []
-        for number in range(DEAR_ROUNDS):
+        for number in range(MAIN_ROUNDS):
             peer.create(f"t{number}")
             warm_page_cache(peer.folder)
             values.append(per_gb(measured(peer, lambda: produce(peer, f"t{number}", KIB))))
@@ -270,28 +331,50 @@ def one_node(folder):
         peer.discard()
 
 
-@pytest.fixture(scope="module")
-def taken(tmp_path_factory):
-    found = {"base": {"cpu": one_node(tmp_path_factory.mktemp("one"))}}
-    for name, make in (("dohle", DohleCluster), ("kafka", KafkaCluster)):
-        cluster = make(tmp_path_factory.mktemp(name))
-        try:
-            peer = Peer(name, cluster.start())
+def add_loads(table, loads, base):
+    """`loads` has what `bulk` and `light_latency` report, by flush policy and for Kafka."""
+    goals = {
+        "commit": {"cpu": [Goal(0.25, "kafka")], "p99": [Goal(1, "kafka")]},
+        "os": {"cpu": [Goal(4, "base"), Goal(0.4, "kafka")]},
+    }
+    keys = {("commit", "cpu"): "three cpu", ("commit", "p99"): "three latency"}
+    texts = {
+        "cpu": ("produce 1 KiB: broker CPU", "s/GB"),
+        "machine": ("produce 1 KiB: CPU of the whole machine but the client, until the records are on disk", "s/GB"),
+        "rate": ("produce 1 KiB: rate", "MB/s"),
+        "p50": (f"produce latency at {LIGHT_RECORDS_PER_S:,} records/s, 1 KiB: p50", "ms"),
+        "p99": (f"produce latency at {LIGHT_RECORDS_PER_S:,} records/s, 1 KiB: p99", "ms"),
+    }
+    for policy, who in (("commit", "Dohle syncs on every replica"), ("os", "neither syncs")):
+        for name, (text, unit) in texts.items():
+            values = {peer: [report[name] for report in loads[kind]] for peer, kind in (("dohle", policy), ("kafka", "kafka"))}
+            if (policy, name) == ("os", "cpu"):
+                text, values["base"] = f"{text}; base: one node", base
+            table.add(f"{who}; {text}", unit, values, goals[policy].get(name, []), name == "rate", keys.get((policy, name)))
+
+
+@pytest.mark.timeout(1200)
+def test_three_nodes(page, tmp_path):
+    base, taken, loads = one_node(tmp_path / "one"), Taken(), {}
+    for name, kinds in (("dohle", ["commit", "os"]), ("kafka", ["kafka"])):
+        with running(name, tmp_path) as peer:
+            taken.take(peer, IDLE[:1])
             if name == "kafka":
-                # Its compiler has to warm up.
-                produce(peer, peer.topic(1), KIB, records=2 * RECORDS[KIB])
-            found[name] = measure_all(peer)
-        finally:
-            cluster.kill()
-    return found
+                warm_up(peer)
+            for kind in kinds * MAIN_ROUNDS:
+                loads.setdefault(kind, []).append(bulk(peer, kind) | light_latency(peer, kind))
+                print(f"{kind}: {loads[kind][-1]}", flush=True)
+            taken.take(peer, [*IDLE[1:], *FAILOVERS])
+    add_loads(page.three, loads, base)
+    taken.add(page.three, [*FAILOVERS, *IDLE])
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("name", MEASURES)
-def test_three_nodes(taken, page, name):
-    text, unit, _, _, goals = MEASURES[name]
-    values = {kind: of_kind[name] for kind, of_kind in taken.items() if isinstance(of_kind.get(name), list)}
-    page.three.add(text, unit, values, goals, more_is_better=name in MORE_IS_BETTER)
-    for kind in ("dohle", "kafka"):
-        if isinstance(taken[kind].get(name), Exception):
-            raise taken[kind][name]
+def test_three_nodes_in_operation(page, tmp_path):
+    taken = Taken()
+    for name in ("dohle", "kafka"):
+        with running(name, tmp_path) as peer:
+            if name == "kafka":
+                warm_up(peer)
+            taken.take(peer, OTHERS)
+    taken.add(page.three, OTHERS)

@@ -57,7 +57,7 @@ def test_p13_restart_after_a_kill(page, own, tmp_path):
     assert free > LOG_BYTES + DEAR_ROUNDS * MORE_BYTES + RESERVE_BYTES, f"only {free / 1e9:.0f} GB are free"
     taken, base = restarts(own(Dohle(tmp_path / "dohle")), DEAR_ROUNDS)
     of_kafka, _ = restarts(own(ApacheKafka(tmp_path / "kafka")), 1)
-    what = f"P13 restart after SIGKILL with {LOG_BYTES / 1e9:.0f} GB of log; base: reading the last segment"
+    what = f"restart after SIGKILL with {LOG_BYTES / 1e9:.0f} GB of log; base: reading the last segment"
     page.many.add(what, "s", {"base": base, "dohle": taken, "kafka": of_kafka}, [Goal(1, "base", plus=1)])
 
 
@@ -84,16 +84,16 @@ def test_p15_overload(page, own, tmp_path):
     settings = {"queued_max_request_bytes": requests_mib * MIB, "log_retention_check_interval_ms": 1000}
     idle, most, seen = overloaded(own(Dohle(tmp_path / "dohle", **settings)), flush_policy="commit")
     _, most_of_kafka, seen_by_kafka = overloaded(own(ApacheKafka(tmp_path / "kafka")), flush_messages=1)
-    what = f"P15 {OVERLOAD_S} s of overload"
+    what = f"{OVERLOAD_S} s of overload"
     budget = requests_mib + answers_mib + tail_mib + idle
     memory = {"base": [budget], "dohle": [most], "kafka": [most_of_kafka]}
-    page.many.add(f"{what}: most memory; base: what is configured", "MiB", memory, [Goal(1.2, "base")])
+    page.overload.add(f"{what}: most memory; base: what is configured", "MiB", memory, [Goal(1.2, "base")])
     refused = {name for name in seen["errors"] if name not in ALLOWED}
     names = f" ({', '.join(sorted(refused))})" if refused else ""
     errors = {kind: [harm(told)] for kind, told in (("dohle", seen), ("kafka", seen_by_kafka))}
-    page.many.add(f"{what}: errors but throttling and timeouts{names}", "", errors, [Goal(0)])
+    page.overload.add(f"{what}: errors but throttling and timeouts{names}", "", errors, [Goal(0)])
     answered = {kind: [told["answered"] / told["seconds"]] for kind, told in (("dohle", seen), ("kafka", seen_by_kafka))}
-    page.many.add(f"{what}: responses", "/s", answered, more_is_better=True)
+    page.overload.add(f"{what}: responses", "/s", answered, more_is_better=True)
 
 
 def harm(seen):

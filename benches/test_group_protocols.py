@@ -110,8 +110,8 @@ def join_and_die(peer: Peer, folder: pathlib.Path) -> dict[str, float]:
 
 def test_p22_a_member_joins_and_is_killed(peers: list[Peer], page: Page, tmp_path: pathlib.Path) -> None:
     taken = sample(peers, lambda peer: join_and_die(peer, tmp_path))
-    page.groups.add("P22 a new member has its partitions", "s", column(taken, lambda times: times["join"]), [Goal(0.15, "kafka")])
-    what = "P22 a killed member's partitions move, with `consumer.disconnect.grace.ms=2000`"
+    page.groups.add("a new member has its partitions", "s", column(taken, lambda times: times["join"]), [Goal(0.15, "kafka")])
+    what = "a killed member's partitions move, with `consumer.disconnect.grace.ms=2000`"
     page.groups.add(what, "s", column(taken, lambda times: times["kill"]), [Goal(0.1, "kafka")])
 
 
@@ -126,7 +126,7 @@ def first_record_s(peer: Peer) -> float:
 
 
 def test_p22_first_record_of_a_share_group(peers: list[Peer], page: Page) -> None:
-    page.groups.add("P22 first record of a new share group", "s", sample(peers, first_record_s), [Goal(0.1, "kafka")])
+    page.groups.add("first record of a new share group", "s", sample(peers, first_record_s), [Goal(0.1, "kafka")])
 
 
 def consume_queue(peer: Peer, topic: str, partitions: int, records_each: int, max_records: int, seconds: int) -> dict:
@@ -151,7 +151,7 @@ def test_p22_share_records_per_cpu_second(peers: list[Peer], page: Page) -> None
         reports = {peer.name: [] for peer in peers}
         for peer in peers * DEAR_ROUNDS:
             reports[peer.name].append(measured(peer, lambda peer=peer, max_records=max_records: consume(peer, max_records)))
-        what = f"P22 share group, {max_records} per poll"
+        what = f"share group, {max_records} per poll"
         per_cpu_s = column(reports, lambda report: report["records"] / report["broker_cpu_s"])
         page.groups.add(f"{what}: records per CPU-second", "1/s", per_cpu_s, [Goal(5, "kafka")], more_is_better=True)
         rates = column(reports, lambda report: report["records"] / report["seconds"])
@@ -179,6 +179,6 @@ def test_p22_a_large_group_settles(peers: list[Peer], page: Page) -> None:
             # The members of the last round must not expire during this one. A quick run is over before they do.
             time.sleep(0 if QUICK else SESSION_S + HEARTBEAT_S)
             reports[peer.name].append(measured(peer, lambda peer=peer: settle(peer)))
-    what = "P22 1,000 members start within 5 s, and settle over 10,000 partitions"
+    what = "1,000 members start within 5 s, and settle over 10,000 partitions"
     page.groups.add(f"{what}: CPU", "s", column(reports, lambda report: report["broker_cpu_s"]), [Goal(0.2, "kafka")])
     page.groups.add(f"{what}: time", "s", column(reports, lambda report: report["seconds"]))

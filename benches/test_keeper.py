@@ -79,7 +79,7 @@ def test_keeper_requests(fresh, page):
                 done = measured(types.SimpleNamespace(name=kind, pid=member.process.pid), functools.partial(work, member, operation))
                 rates[operation][kind].append(done["requests"] / max(done["broker_cpu_s"], 1 / TICKS_PER_S))
     for operation, values in rates.items():
-        page.keeper.add(f"{operation}, 100 B: requests per CPU second", "1/s", values, [Goal(5, "zookeeper")], more_is_better=True)
+        page.keeper.add(f"`{operation}`, 100 B: requests per CPU second", "1/s", values, [Goal(5, "zookeeper")], more_is_better=True)
 
 
 def test_keeper_memory(fresh, page):

@@ -37,7 +37,7 @@ def test_p21_status(node, report):
         dohle("status", "--bootstrap-server", node.address)
         return time.monotonic() - begin
 
-    report.add(f"P21 `dohle status` on {TOPICS * PARTITIONS:,} partitions", [look() for _ in range(LOOKS)], "s", "under 0.3")
+    report.add(f"`dohle status` on {TOPICS * PARTITIONS:,} partitions", [look() for _ in range(LOOKS)], "s", "under 0.3")
 
 
 def test_p21_console(node, report):
@@ -57,9 +57,9 @@ def test_p21_console(node, report):
         # The browser starts its own helpers during the first.
         taken = [look(browser) for _ in range(1 + LOOKS)][1:]
         browser.close()
-    report.add("P21 first page of the console there, with an empty cache", taken, "s", "under 0.2")
+    report.add("first page of the console there, with an empty cache", taken, "s", "under 0.2")
     time.sleep(1)
     used = cpu_s(node.process.pid)
     time.sleep(IDLE_S)
     idle = (cpu_s(node.process.pid) - used) / IDLE_S * 100
-    report.add("P21 idle CPU of that node, with console and metrics", [idle], "% of a core", "at most 0.5")
+    report.add("idle CPU of that node, with console and metrics", [idle], "% of a core", "at most 0.5")

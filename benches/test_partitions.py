@@ -7,10 +7,10 @@ import time
 import pytest
 
 from peers import ApacheKafka, Dohle, cpu_s, load, open_files, resident_mib
-from rounds import DEAR_ROUNDS, QUICK
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK
 from tables import Goal, median
 
-IDLE_S = 5 if QUICK else 15
+IDLE_S = 5 if QUICK else 10
 SETTLE_S = 3
 
 
@@ -61,10 +61,10 @@ def life(peer, partitions):
 MEASURES = [
     ("create", "create until every log responds; base: making such files by a plain loop", "s", [Goal(5, "base")]),
     ("metadata", "full Metadata response", "ms", [Goal(15)]),
-    ("memory", "memory for each that is idle", "KiB", [Goal(4)]),
+    ("memory", "memory per idle partition", "KiB", [Goal(4)]),
     ("stopped", "restart after a clean stop until every log responds", "s", [Goal(2)]),
     ("killed", "restart after SIGKILL, a record in each, until every log responds", "s", [Goal(5)]),
-    ("files", "open files, after a record to each (P12)", "", [Goal(11_000)]),
+    ("files", "open files, after a record to each", "", [Goal(11_000)]),
 ]
 
 
@@ -85,7 +85,7 @@ def test_p10_many_partitions(page, own, tmp_path, partitions):
         values = {name: [lived[key] for lived in lives] for name, lives in seen.items()}
         if key == "create":
             values["base"] = base
-        page.many.add(f"P10 {partitions:,} partitions: {measure}", unit, values, goals if partitions == 10_000 else [])
+        page.many.add(f"{partitions:,} partitions: {measure}", unit, values, goals if partitions == 10_000 else [])
 
 
 def first_answer_ms(peer):
@@ -96,26 +96,26 @@ def first_answer_ms(peer):
 
 @pytest.mark.timeout(600)
 def test_p12_start_and_idle(page, own, tmp_path):
-    first, again = [], {"dohle": [], "kafka": []}
-    peers = {"dohle": own(Dohle(tmp_path / "dohle")), "kafka": own(ApacheKafka(tmp_path / "kafka")).start()}
+    """Memory is that of a node without topics, some seconds after a start."""
+    first = []
     for number in range(5):
         peer = own(Dohle(tmp_path / f"first{number}"))
         first.append(first_answer_ms(peer))
         peer.discard()
-    peers["dohle"].start()
-    for name, count in (("dohle", 5), ("kafka", 2)):
-        for _ in range(count):
-            peers[name].stop()
-            again[name].append(first_answer_ms(peers[name]))
-    page.many.add("P12 first start until the first response", "ms", {"dohle": first}, [Goal(100)])
-    page.many.add("P12 another start until the first response (Kafka: to 0.1 s)", "ms", again, [Goal(100)])
-    time.sleep(SETTLE_S)
+    peers = {"dohle": own(Dohle(tmp_path / "dohle", "commit")).start(), "kafka": own(ApacheKafka(tmp_path / "kafka")).start()}
+    again, memory = {name: [] for name in peers}, {name: [] for name in peers}
+    for _ in range(MAIN_ROUNDS):
+        for name, peer in peers.items():
+            peer.stop()
+            again[name].append(first_answer_ms(peer))
+        time.sleep(SETTLE_S)
+        for name, peer in peers.items():
+            memory[name].append(resident_mib(peer.pid))
     used = {name: cpu_s(peer.pid) for name, peer in peers.items()}
     begin = time.monotonic()
     time.sleep(IDLE_S)
     shares = {name: [(cpu_s(peer.pid) - used[name]) / (time.monotonic() - begin) * 100] for name, peer in peers.items()}
-    memory = {name: [resident_mib(peer.pid)] for name, peer in peers.items()}
-    page.many.add("P12 idle CPU", "% of a core", shares, [Goal(0.5)])
-    page.many.add("P12 idle memory", "MiB", memory, [Goal(30)])
-    for peer in peers.values():
-        peer.discard()
+    page.many.add("first start, until the first response", "ms", {"dohle": first}, [Goal(100)])
+    page.many.add("later start, until the first response (Kafka is polled every 0.1 s)", "ms", again, [Goal(100)])
+    page.many.add("idle node: CPU", "% of a core", shares, [Goal(0.5)])
+    page.many.add("idle node: memory", "MiB", memory, [Goal(0.04, "kafka")], key="idle memory")

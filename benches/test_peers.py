@@ -6,35 +6,82 @@ import subprocess
 import pytest
 
 from harness.kafka import tool
-from rounds import DEAR_ROUNDS, QUICK, ROUNDS, column, load, measured, per_gb, rate_mb
-from stage import KIB, RECORDS, consume, produce
+from peers import evict
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, ROUNDS, column, load, measured, measured_to_disk, per_gb, rate_mb, warm_page_cache
+from stage import KIB, RECORDS, against_kafka, consume, latency, produce
 from tables import Goal
 
 PEERS = ("floor", "dohle", "kafka")
 LABELS = {KIB: "1 KiB", 100: "100 B"}
 
 
-@pytest.mark.timeout(3000)
-def test_p1_p2_p3_p4_bulk(stage, page):
-    written = {size: {kind: [] for kind in ("floor", "sink", "dohle", "kafka")} for size in RECORDS}
-    read = {size: {kind: [] for kind in PEERS} for size in RECORDS}
+@pytest.mark.timeout(900)
+def test_p1_p3_p4_bulk(stage, page):
+    """Each turn writes half a gigabyte, and reads it: as the writing has left it, again, and after it has been evicted."""
+    steps = {step: {} for step in ("written", "first", "cached", "cold")}
     for _ in range(ROUNDS):
-        for size in RECORDS:
-            for kind in written[size]:
-                with stage.on(kind) as (peer, topic):
-                    written[size][kind].append(measured(peer, lambda: produce(peer, topic, size)))
-                    if kind != "sink":
-                        read[size][kind].append(measured(peer, lambda: read_through(peer, topic, size)))
-    for size in RECORDS:
-        add_produce(page, size, written[size])
-        add_consume(page, size, read[size])
-    costs = {size: column(written[size], per_gb)["dohle"] for size in RECORDS}
-    compared = {"base": costs[KIB], "dohle": costs[100]}
-    page.against.add("P2 produce 100 B: CPU of the broker; base: 1 KiB", "s/GB", compared, [Goal(1.5, "base")])
+        for kind in ("sink", "floor", "dohle", "synced", "kafka"):
+            with stage.on(kind) as (peer, topic):
+                for step, report in write_and_read(peer, topic, kind).items():
+                    steps[step].setdefault(kind, []).append(report)
+    written, first, cached, cold = steps.values()
+    add_synced_bulk(page, written, first)
+    add_produce(page, KIB, written)
+    add_consume(page, KIB, cached)
+    what = "produce 1 KiB: CPU of the whole machine but the client, until the records are on disk"
+    machine = column(written, lambda report: per_gb(report, "machine_cpu_s"))
+    page.beside.add(what, "s/GB", machine)
+    page.durable.add(what, "s/GB", against_kafka(machine, "synced"))
+    for table, kind in ((page.beside, "dohle"), (page.durable, "synced")):
+        table.add("consume a cold backlog, 1 KiB: broker CPU", "s/GB", against_kafka(column(cold, per_gb), kind), [Goal(0.7, "kafka")])
+        table.add("consume a cold backlog, 1 KiB: rate", "MB/s", against_kafka(column(cold, rate_mb), kind), more_is_better=True)
+
+
+def write_and_read(peer, topic, kind):
+    def read_cold():
+        evict(peer.data / f"{topic}-0")
+        return consume(peer, topic, KIB)
+
+    reports = {"written": measured_to_disk(peer, lambda: produce(peer, topic, KIB))}
+    if kind in ("synced", "kafka"):
+        # Only this once: a second attempt would find the records cached.
+        reports["first"] = measured(peer, lambda: consume(peer, topic, KIB), attempts=1)
+    if kind in PEERS:
+        reports["cached"] = measured(peer, lambda: read_through(peer, topic, KIB))
+    if kind in ("dohle", "synced", "kafka"):
+        reports["cold"] = measured(peer, read_cold)
+    return reports
+
+
+def add_synced_bulk(page, written, read):
+    def add(measure, unit, reports, value, *goals, **how):
+        page.durable.add(measure, unit, against_kafka(column(reports, value), "synced"), goals, **how)
+
+    add("produce 1 KiB: broker CPU", "s/GB", written, per_gb, Goal(0.3, "kafka"), key="produce cpu")
+    add("produce 1 KiB: time at full speed", "s/GB", written, lambda report: per_gb(report, "seconds"), key="produce time")
+    add("consume a backlog, 1 KiB: broker CPU", "s/GB", read, per_gb, Goal(0.7, "kafka"), key="backlog cpu")
+    add("consume a backlog, 1 KiB: rate", "MB/s", read, rate_mb, more_is_better=True)
+
+
+@pytest.mark.timeout(900)
+def test_p2_small_records(stage, page):
+    written, read, large = {kind: [] for kind in ("sink", *PEERS)}, {kind: [] for kind in PEERS}, []
+    for _ in range(DEAR_ROUNDS):
+        for kind, reports in written.items():
+            with stage.on(kind) as (peer, topic):
+                reports.append(measured(peer, lambda: produce(peer, topic, 100)))
+                if kind != "sink":
+                    read[kind].append(measured(peer, lambda: read_through(peer, topic, 100)))
+        with stage.on("dohle") as (peer, topic):
+            large.append(per_gb(measured(peer, lambda: produce(peer, topic, KIB))))
+    add_produce(page, 100, written)
+    add_consume(page, 100, read)
+    compared = {"base": large, "dohle": column(written, per_gb)["dohle"]}
+    page.against.add("produce 100 B: broker CPU; base: 1 KiB", "s/GB", compared, [Goal(1.5, "base")])
 
 
 def read_through(peer, topic, size):
-    """More than once what is read quickly: the kernel counts processor time in hundredths of a second."""
+    """More than once what is read quickly."""
     reports = [consume(peer, topic, size) for _ in range({KIB: 3, 100: 1}[size])]
     return {name: sum(report[name] for report in reports) for name in ("bytes", "seconds", "client_cpu_s")}
 
@@ -42,22 +89,21 @@ def read_through(peer, topic, size):
 def add_produce(page, size, reports):
     label = LABELS[size]
     goals = [Goal(1.4, "floor"), Goal(0.5, "kafka")] if size == KIB else []
-    page.beside.add(f"P1 produce {label}: CPU of the broker", "s/GB", column(reports, per_gb), goals)
+    page.beside.add(f"produce {label}: broker CPU", "s/GB", column(reports, per_gb), goals)
+    page.beside.add(f"produce {label}: client CPU", "s/GB", column(reports, lambda report: per_gb(report, "client_cpu_s")))
     rates = column(reports, rate_mb)
-    page.beside.add(f"P4 produce {label}: rate", "MB/s", rates, [Goal(1, "kafka")], more_is_better=True)
+    page.beside.add(f"produce {label}: rate", "MB/s", rates, [Goal(1, "kafka")], more_is_better=True)
     shares = {kind: [rate / most for rate, most in zip(rates[kind], rates["sink"])] for kind in PEERS}
-    ceiling = f"P4 produce {label}: rate as a share of the client's ceiling"
+    ceiling = f"produce {label}: rate as a share of that with a broker that discards the records"
     page.beside.add(ceiling, "", shares, [Goal({KIB: 0.55, 100: 0.85}[size])], more_is_better=True)
-    page.beside.add(f"P1 produce {label}: CPU of the client", "s/GB", column(reports, lambda report: per_gb(report, "client_cpu_s")))
 
 
 def add_consume(page, size, reports):
-    label = LABELS[size]
-    goals = [Goal(1.2, "floor"), Goal({KIB: 0.85, 100: 0.7}[size], "kafka")]
-    page.beside.add(f"P3 consume {label}: CPU of the broker", "s/GB", column(reports, per_gb), goals)
+    what = f"consume a backlog from the page cache, {LABELS[size]}"
+    page.beside.add(f"{what}: broker CPU", "s/GB", column(reports, per_gb), [Goal(1.2, "floor"), Goal(0.7, "kafka")])
     clients = column(reports, lambda report: per_gb(report, "client_cpu_s"))
-    page.beside.add(f"P3 consume {label}: CPU of the client", "s/GB", clients, [Goal(1, "kafka")])
-    page.beside.add(f"P3 consume {label}: rate", "MB/s", column(reports, rate_mb), [Goal(1, "kafka")], more_is_better=True)
+    page.beside.add(f"{what}: client CPU", "s/GB", clients, [Goal(1, "kafka")])
+    page.beside.add(f"{what}: rate", "MB/s", column(reports, rate_mb), [Goal(1, "kafka")], more_is_better=True)
 
 
 PRODUCED = re.compile(r"\(([\d.]+) MB/sec\), ([\d.]+) ms avg latency.* ([\d.]+) ms 99th")
@@ -87,9 +133,9 @@ def test_p4b_java_defaults(stage, page, size):
 
     reports = stage.turns(("dohle", "kafka"), work, DEAR_ROUNDS)
     for key, verb in (("written", "ProducerPerformance"), ("read", "ConsumerPerformance")):
-        what = f"P4b {verb}, defaults, {LABELS[size]}"
+        what = f"Kafka's {verb} with its defaults, {LABELS[size]}"
         costs = column(reports, lambda report: per_gb(report[key]))
-        page.beside.add(f"{what}: CPU of the broker", "s/GB", costs, [Goal(0.4, "kafka")])
+        page.beside.add(f"{what}: broker CPU", "s/GB", costs, [Goal(0.4, "kafka")])
         rates = column(reports, lambda report: report[key]["rate"])
         page.beside.add(f"{what}: rate", "MiB/s", rates, [Goal(1, "kafka")], more_is_better=True)
         for quantile in ("mean", "p99") if key == "written" else ():
@@ -104,54 +150,58 @@ def test_p5_small_requests(stage, page, depth):
         arguments = ["--bootstrap-server", peer.address, "--topic", topic, "--depth", depth, "--seconds", 3]
         return measured(peer, lambda: load("requests", *arguments))
 
-    costs = column(stage.turns(PEERS, work), lambda report: report["broker_cpu_s"] / report["requests"] * 1e6)
-    what = f"P5 request of 100 B, 64 connections, {depth} in flight each: CPU of the broker"
+    costs = column(stage.turns(PEERS, work, DEAR_ROUNDS), lambda report: report["broker_cpu_s"] / report["requests"] * 1e6)
+    what = f"produce request of 100 B, 64 connections, {depth} in flight each: broker CPU"
     page.beside.add(what, "µs", costs, [Goal(1.6, "floor"), Goal(0.6, "kafka")])
 
 
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("rate", [1000, 5000])
 def test_p6_latency(stage, page, rate):
     def work(peer, topic):
-        arguments = ["--rate", rate, "--seconds", 5, "--warm-up-seconds", 1]
-        return measured(peer, lambda: load("latency", "--bootstrap-server", peer.address, "--topic", topic, *arguments))
+        warm_page_cache(peer.folder, 128 << 20)
+        return measured(peer, lambda: latency(peer, topic, rate))
 
-    reports = stage.turns(PEERS, work)
-    for key, name in (("delivery_us", "delivery"), ("end_to_end_us", "end to end")):
+    reports = stage.turns((*PEERS, "synced"), work, warm=False)
+    for key, name in (("delivery_us", "produce latency"), ("end_to_end_us", "end-to-end latency")):
         for quantile, of_floor in (("p50", [Goal(1.4, "floor")]), ("p99", [Goal(2, "floor")]), ("p999", [])):
             values = column(reports, lambda report: report[key][quantile] / 1000)
-            page.beside.add(f"P6 {name} at {rate:,}/s, 1 KiB: {quantile}", "ms", values, [*of_floor, Goal(1, "kafka")])
+            what = f"{name} at {rate:,} records/s, 1 KiB: {quantile.replace('999', '99.9')}"
+            page.beside.add(what, "ms", values, [*of_floor, Goal(1, "kafka")])
+            is_headline = (rate, key, quantile) == (1000, "delivery_us", "p99")
+            page.durable.add(what, "ms", against_kafka(values, "synced"), key="latency" if is_headline else None)
 
 
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("codec", ["lz4", "zstd"])
 def test_p18_compressed(stage, page, codec):
+    """Both brokers decompress each batch to validate it."""
+
+    def work(peer, topic):
+        return measured(peer, lambda: produce(peer, topic, KIB, "--text", compression_codec=codec))
+
+    costs = column(stage.turns(("dohle", "synced", "kafka"), work, MAIN_ROUNDS), per_gb)
+    what = f"produce 1 KiB of text with {codec}, validated: broker CPU"
+    page.beside.add(what, "s/GB", costs, [Goal(0.6, "kafka")])
+    page.durable.add(what, "s/GB", against_kafka(costs, "synced"), [Goal(0.6, "kafka")], key=f"{codec} cpu")
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("codec", ["lz4", "zstd"])
+def test_p18_compressed_and_not_validated(stage, page, codec):
     """A byte that comes compressed is stored as it came."""
-    kinds = ("floor", "lazy", "dohle", "kafka")
-    reports, plain = {kind: [] for kind in kinds}, []
+    costs = {"base": [], "dohle": []}
     for _ in range(DEAR_ROUNDS):
-        for kind in kinds:
-            with stage.on(kind) as (peer, topic):
-                reports[kind].append(measured(peer, lambda: produce(peer, topic, KIB, "--text", compression_codec=codec)))
-                if kind == "lazy":
-                    reports[kind][-1]["stored"] = sum(path.stat().st_size for path in peer.data.glob(f"{topic}-0/*.log"))
-        last = reports["lazy"][-1]
-        factor = last["bytes"] / last["stored"]
+        with stage.on("lazy") as (peer, topic):
+            report = measured(peer, lambda: produce(peer, topic, KIB, "--text", compression_codec=codec), attempts=1)
+            factor = report["bytes"] / sum(path.stat().st_size for path in peer.data.glob(f"{topic}-0/*.log"))
+            costs["dohle"].append(per_gb(report) * factor)
         with stage.on("lazy") as (peer, topic):
             # As many bytes, in batches as large.
-            few = int(RECORDS[KIB] / factor)
-            plain.append(measured(peer, lambda: produce(peer, topic, KIB, "--text", records=few, batch_size=int(1_000_000 / factor))))
-    costs = column(reports, per_gb)
-    what = f"P18 produce 1 KiB of text, {codec}: CPU of the broker per GB of payload"
-    lazy = costs.pop("lazy")
-    page.beside.add(what, "s/GB", costs, [Goal(0.6, "kafka")])
-    page.beside.add(f"{what}, `strict.validation=false`", "s/GB", {**costs, "dohle": lazy})
-    of_stored = {
-        "base": [per_gb(report) for report in plain],
-        "dohle": [report["broker_cpu_s"] / (report["stored"] / 1e9) for report in reports["lazy"]],
-    }
-    what = f"P18 produce {codec}, `strict.validation=false`: CPU of the broker per GB stored; base: as many uncompressed bytes"
-    page.against.add(what, "s/GB", of_stored, [Goal(1.3, "base")])
+            few, batch_size = int(RECORDS[KIB] / factor), int(1_000_000 / factor)
+            costs["base"].append(per_gb(measured(peer, lambda: produce(peer, topic, KIB, "--text", records=few, batch_size=batch_size))))
+    what = f"produce with {codec} and `strict.validation=false`: broker CPU per GB stored; base: as many uncompressed bytes"
+    page.against.add(what, "s/GB", costs, [Goal(1.3, "base")])
 
 
 @pytest.mark.timeout(1800)
@@ -163,7 +213,7 @@ def test_p11_many_partitions_cost_no_more(stage, page):
             with stage.on("dohle", partitions) as (peer, topic):
                 settings = {"batch_num_messages": 100, "linger_ms": 100}
                 taken.append(per_gb(measured(peer, lambda: produce(peer, topic, KIB, "--partitions", partitions, **settings))))
-    what = "P11 produce 1 KiB in batches of 100 over 1,000 partitions: CPU of the broker; base: over one"
+    what = "produce 1 KiB in batches of 100 over 1,000 partitions: broker CPU; base: over one"
     page.against.add(what, "s/GB", {"base": costs[1], "dohle": costs[1000]}, [Goal(1.5, "base")])
 
 

@@ -103,7 +103,7 @@ def test_a_record_reaches_an_open_long_poll(node, proxy, report):
     reader.join(60)
     ordered = sorted(taken[warm_up:])
     report.add("REST: from a produce request to an open long poll: median", [ordered[len(ordered) // 2]], "ms", "under 5 ms")
-    report.add("the same, 99th percentile", [ordered[len(ordered) * 99 // 100]], "ms", "reported")
+    report.add("REST: from a produce request to an open long poll: p99", [ordered[len(ordered) * 99 // 100]], "ms", "reported")
 
 
 def test_idle_instances(node, proxy, report):
@@ -121,7 +121,8 @@ def test_idle_instances(node, proxy, report):
             assigned = json.loads(connection.getresponse().read())
     time.sleep(SETTLE_S)
     report.add("REST: memory of a proxy with 1,000 idle consumer instances", [resident_mib(proxy.pid)], "MiB", "under 60 MiB")
-    report.add("the same before they were made", [before], "MiB", "reported")
+    report.add("REST: memory of a proxy without consumer instances", [before], "MiB", "reported")
     begin, cpu = time.monotonic(), cpu_s(proxy.pid)
     time.sleep(SETTLE_S)
-    report.add("its CPU, mostly heartbeats", [(cpu_s(proxy.pid) - cpu) / (time.monotonic() - begin) * 100], "% of a core", "reported")
+    share = (cpu_s(proxy.pid) - cpu) / (time.monotonic() - begin) * 100
+    report.add("REST: CPU of a proxy with 1,000 idle consumer instances", [share], "% of a core", "reported")

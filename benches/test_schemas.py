@@ -47,7 +47,7 @@ def test_p23_id_validation(stage: Any, page: Any, size: int) -> None:
             return (second + third) / (first + fourth)
 
         ratios = [statistics.median(ratio() for _ in range(PAIRS)) for _ in range(DEAR_ROUNDS)]
-    page.alone.add(f"P23 produce {size} B with schema id validation: CPU, as a multiple of none", "", {"dohle": ratios}, [Goal(1.05)])
+    page.alone.add(f"produce {size} B with schema id validation: CPU, as a multiple of none", "", {"dohle": ratios}, [Goal(1.05)])
 
 
 def load_versions(stage: Any, count: int) -> tuple[float, float, float]:
@@ -73,7 +73,7 @@ def load_versions(stage: Any, count: int) -> tuple[float, float, float]:
 @pytest.mark.timeout(1800)
 def test_p23_loading(stage: Any, page: Any) -> None:
     rounds = [(load_versions(stage, VERSIONS // 10), load_versions(stage, VERSIONS)) for _ in range(DEAR_ROUNDS)]
-    what = f"P23 loading {VERSIONS:,} schema versions"
+    what = f"loading {VERSIONS:,} schema versions"
     page.alone.add(f"{what}: time", "s", {"dohle": [large[0] for _, large in rounds]})
     page.alone.add(f"{what}: memory, as a multiple of their records", "", {"dohle": [large[2] for _, large in rounds]}, [Goal(3)])
     growth = [large[1] / small[1] / 10 for small, large in rounds]

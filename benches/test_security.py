@@ -100,9 +100,9 @@ def throttled_beside_another(peer, topic):
 def test_p20_quotas(stage, page):
     reports = stage.turns(("dohle", "kafka"), throttled_beside_another, DEAR_ROUNDS)
     for who in ("producer", "consumer"):
-        page.beside.add(f"P20 throttled {who}: distance from its quota", "%", column(reports, operator.itemgetter(who)), [Goal(10)])
-    what = "P20 rate beside a throttled producer, as a share of the rate alone"
-    page.beside.add(what, "", column(reports, lambda report: report["share"]), [Goal(0.9)], more_is_better=True)
+        page.security.add(f"throttled {who}: distance from its quota", "%", column(reports, operator.itemgetter(who)), [Goal(10)])
+    what = "rate beside a throttled producer, as a share of the rate alone"
+    page.security.add(what, "", column(reports, lambda report: report["share"]), [Goal(0.9)], more_is_better=True)
 
 
 @pytest.fixture(scope="module")
@@ -181,9 +181,9 @@ def test_p20_tls(secured, page):
         return [statistics.median(values) for values in ([base for base, _ in taken], [both - base for base, both in taken])]
 
     reports = in_turns(secured, work)
-    page.beside.add("P20 produce 16 KiB in plain text: CPU", "s/GB", column(reports, operator.itemgetter(0)))
+    page.security.add("produce 16 KiB in plain text: broker CPU", "s/GB", column(reports, operator.itemgetter(0)))
     above = column(reports, operator.itemgetter(1))
-    page.beside.add("P20 produce over TLS: CPU above plain text", "s/GB", above, [Goal(0.75, "kafka")])
+    page.security.add("produce 16 KiB over TLS: broker CPU on top of plain text", "s/GB", above, [Goal(0.75, "kafka")])
 
 
 @functools.cache
@@ -253,8 +253,8 @@ def test_p20_unknown_users(secured, page):
             taken[user].append(times(user))
     for step, what in enumerate(("challenge", "refusal")):
         known, unknown = (statistics.median(steps[step] for steps in of_user) for of_user in taken.values())
-        measure = f"P20 SCRAM's {what}: median time for an unknown user less that for a known one"
-        page.alone.add(measure, "µs", {"dohle": [(unknown - known) * 1e6]}, ["no difference"])
+        measure = f"SCRAM's {what}: median time for an unknown user less that for a known one"
+        page.security.add(measure, "µs", {"dohle": [(unknown - known) * 1e6]}, ["no difference"])
 
 
 def guess(port, stop):
@@ -294,10 +294,10 @@ def test_p20_wrong_passwords(secured, page):
         return stranger.result(), beside / statistics.mean([alone, rate()])
 
     reports = in_turns(secured[:1], work)
-    what = "P20 wrong passwords that are refused beside a producer"
-    page.alone.add(what, "/s", column(reports, operator.itemgetter(0)), [Goal(2000)], more_is_better=True)
-    what = "P20 that producer's rate, as a share of its rate alone"
-    page.alone.add(what, "", column(reports, operator.itemgetter(1)), more_is_better=True)
+    what = "wrong passwords that are refused beside a producer"
+    page.security.add(what, "/s", column(reports, operator.itemgetter(0)), [Goal(2000)], more_is_better=True)
+    what = "that producer's rate, as a share of its rate alone"
+    page.security.add(what, "", column(reports, operator.itemgetter(1)), more_is_better=True)
 
 
 @pytest.mark.timeout(1800)
@@ -307,7 +307,7 @@ def test_p20_logins(secured, page):
         assert report["logins"] == LOGINS
         return report["broker_cpu_s"] / LOGINS * 1000
 
-    page.beside.add("P20 SCRAM-SHA-512 authentication: CPU", "ms", in_turns(secured, work), [Goal(20)])
+    page.security.add("SCRAM-SHA-512 authentication: CPU", "ms", in_turns(secured, work), [Goal(20)])
 
 
 @pytest.mark.timeout(1800)
@@ -333,4 +333,4 @@ def test_p20_acls(secured, page):
             ratios.append(with_acls / statistics.mean(without[-2:]))
         return statistics.median(ratios)
 
-    page.beside.add("P20 CPU of a Produce request with 10,000 ACLs, as a multiple of none", "", in_turns(secured, work), [Goal(1.01)])
+    page.security.add("CPU of a Produce request with 10,000 ACLs, as a multiple of none", "", in_turns(secured, work), [Goal(1.01)])

@@ -8,13 +8,13 @@ import urllib.request
 import pytest
 
 from harness.node import free_port
-from rounds import DEAR_ROUNDS, column, load, measured, rate_mb
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, column, load, measured, rate_mb
 from stage import KIB, RECORDS, produce
 from tables import Goal, median
 
 BATCHES = {
-    "1 MB": ({}, [Goal(0.65, "base"), Goal(2.5, "kafka")]),
-    "16 KiB": ({"batch_size": 16 * KIB}, [Goal(0.6, "base"), Goal(8, "kafka")]),
+    "1 MB": ({}, [Goal(0.9, "base"), Goal(2.5, "kafka")]),
+    "16 KiB": ({"batch_size": 16 * KIB}, [Goal(0.9, "base"), Goal(8, "kafka")]),
     "1 MB, 5 in flight": ({"max_in_flight": 5}, [Goal(0.55, "base")]),
 }
 SETTLE_S = 5
@@ -32,7 +32,7 @@ def test_p7_p8_synced(stage, page, batch):
     settings, goals = BATCHES[batch]
     reports = {"dohle": [], "synced": [], "kafka synced": []}
     gathered = []
-    for _ in range(DEAR_ROUNDS):
+    for _ in range(MAIN_ROUNDS):
         for kind in reports:
             port = free_port()
             node = {"metrics_listener": f"127.0.0.1:{port}"} if kind == "synced" else {}
@@ -43,9 +43,9 @@ def test_p7_p8_synced(stage, page, batch):
                     gathered.append(metric(port, 'dohle_requests_total{api="Produce"}') / metric(port, "dohle_syncs_total"))
     rates = column(reports, rate_mb)
     compared = {"base": rates["dohle"], "dohle": rates["synced"], "kafka": rates["kafka synced"]}
-    page.synced.add(f"P7 produce 1 KiB, batches of {batch}: rate; base: `os`", "MB/s", compared, goals, more_is_better=True)
+    page.synced.add(f"produce 1 KiB, batches of {batch}: rate; base: Dohle with `os`", "MB/s", compared, goals, more_is_better=True)
     goals = [Goal(10)] if batch == "16 KiB" else []
-    what = f"P8 batches of {batch}: requests for each `fdatasync`"
+    what = f"produce 1 KiB, batches of {batch}: requests for each `fdatasync`"
     page.synced.add(what, "", {"dohle": gathered}, goals, more_is_better=True)
 
 
@@ -74,10 +74,13 @@ def test_p8_latency_of_a_sync(stage, page, tmp_path):
                 taken.append(report["delivery_us"])
         raw.append(sync_ms(tmp_path))
     for quantile in ("p50", "p99"):
-        values = {"base": [took[quantile] / 1000 for took in delivery["dohle"]], "dohle": [took[quantile] / 1000 for took in delivery["synced"]]}
-        page.synced.add(f"P8 delivery at 1,000/s, 1 KiB: {quantile}; base: `os`", "ms", values)
+        values = {
+            "base": [took[quantile] / 1000 for took in delivery["dohle"]],
+            "dohle": [took[quantile] / 1000 for took in delivery["synced"]],
+        }
+        page.synced.add(f"delivery at 1,000/s, 1 KiB: {quantile}; base: Dohle with `os`", "ms", values)
     added = [(synced["p50"] - plain["p50"]) / 1000 for synced, plain in zip(delivery["synced"], delivery["dohle"])]
-    what = "P8 what syncing adds to the median delivery; base: one raw write and `fdatasync` of as much"
+    what = "what syncing adds to the median delivery; base: one raw write and `fdatasync` of as much"
     page.synced.add(what, "ms", {"base": raw, "dohle": added}, [Goal(4, "base")])
 
 
@@ -119,7 +122,9 @@ def test_p9_a_thousand_partitions_at_once(stage, page, tmp_path):
         # Kafka deletes its thousand logs.
         time.sleep(SETTLE_S)
     files.close()
-    what = "P9 16 KiB for each of 1,000 partitions in one request, until all are acknowledged"
-    page.synced.add(f"{what}; base: `os`", "ms", {"base": taken["dohle"], "dohle": taken["synced"], "kafka": taken["kafka synced"]})
-    what = "P9 what the commit adds to that; base: `syncfs` after as much was written to as many files"
+    what = "16 KiB for each of 1,000 partitions in one request, until all are acknowledged"
+    page.synced.add(
+        f"{what}; base: Dohle with `os`", "ms", {"base": taken["dohle"], "dohle": taken["synced"], "kafka": taken["kafka synced"]}
+    )
+    what = "what the commit adds to that; base: `syncfs` after as much was written to as many files"
     page.synced.add(what, "ms", {"base": raw, "dohle": added}, [Goal(1.5, "base")])

@@ -32,12 +32,12 @@ def test_p19_transactions_of_one_record(stage, page, producers):
         for kind, taken in reports.items():
             with stage.on(kind, PARTITIONS, warm=False) as (peer, topic):
                 taken.append(transact(peer, topic, producers))
-    what = f"P19 transactions of one record, {producers} producer{'s' if producers > 1 else ''}"
+    what = f"transactions of one record, {producers} producer{'s' if producers > 1 else ''}"
     goals = [Goal(10_000), Goal(1, "kafka")] if producers > 1 else [Goal(1, "kafka")]
     rates = column(reports, lambda report: report["transactions"] / report["seconds"])
     page.beside.add(f"{what}: rate", "1/s", rates, goals, more_is_better=True)
     costs = column(reports, lambda report: report["broker_cpu_s"] / report["transactions"] * 1e6)
-    page.beside.add(f"{what}: CPU of the broker for each", "µs", costs)
+    page.beside.add(f"{what}: broker CPU for each", "µs", costs)
 
 
 @pytest.mark.timeout(1800)
@@ -53,7 +53,7 @@ def test_p19_commits(stage, page, policy):
     table = page.beside if policy == "os" else page.synced
     for quantile, goal in (("p50", Goal(median_max)), ("p99", Goal(1, "kafka"))):
         taken = column(reports, lambda report: report["commit_us"][quantile] / 1000)
-        table.add(f"P19 commit of a transaction, `{policy}`: {quantile}", "ms", taken, [goal])
+        table.add(f"commit of a transaction, `{policy}`: {quantile}", "ms", taken, [goal])
 
 
 def records_per_s(peer, topic, *arguments):
@@ -81,5 +81,5 @@ def test_p19_transactions_of_100_ms(stage, page):
         return {"share": statistics.median(rate(peer, "--transaction-duration-ms", 100) / rate(peer) for _ in range(PAIRS))}
 
     shares = column(stage.turns(("dohle", "kafka"), work, DEAR_ROUNDS), lambda report: report["share"])
-    what = "P19 rate with transactions of 100 ms, as a share of the rate without"
+    what = "rate with transactions of 100 ms, as a share of the rate without"
     page.beside.add(what, "", shares, [Goal(0.95)], more_is_better=True)

@@ -1,41 +1,154 @@
 //! `cargo xtask bench`: speed and memory of the release binary, alone and beside others.
 //!
-//! A whole run writes `docs/reference/benchmarks.md` and its plots; a part of it (`--only`), or a quick one, writes them to `target/bench`.
+//! Every run writes to `target/bench`. Only `benches/publish.py` writes `docs/reference/benchmarks.md` and the README's figures, from the raw
+//! values of a finished run of `benches/plan.py`.
 
 use crate::build::release_binary;
-use crate::process::{cargo, root, run as run_command};
+use crate::process::{cargo, command, root, run as run_command};
 use crate::pytest::Pytest;
-use anyhow::Result;
+use crate::setup;
+use anyhow::{Context, Result, bail, ensure};
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
-const TIME_MAX: Duration = Duration::from_secs(2 * 60 * 60);
+const TIME_MAX: Duration = Duration::from_secs(6 * 60 * 60);
+const FOLDER: &str = "target/bench";
+/// Apart from the other runs, so that none of them overwrites its raw values.
+const PAGE_FOLDER: &str = "target/bench/page";
+/// Each takes a value, and is passed on to `benches/remote.py`.
+const REMOTE_FLAGS: &[&str] = &["--dohle", "--kafka", "--dohle-metrics", "--kafka-metrics"];
 
-pub(crate) struct Bench<'a> {
-    /// Part of the names of the tests to run.
-    pub(crate) only: Option<&'a str>,
-    /// One round, and smaller counts.
-    pub(crate) quick: bool,
-    /// File for all raw values.
-    pub(crate) json: Option<&'a str>,
+#[derive(Debug, PartialEq)]
+enum Bench<'a> {
+    /// The run that writes the manual's page.
+    Page,
+    /// Any other run on this machine, with its arguments for pytest.
+    Local(Vec<&'a str>),
+    /// Writes the page from this file of raw values.
+    From(&'a str),
+    /// Against brokers that run already, with the arguments for the script.
+    Remote(Vec<&'a str>),
 }
 
-pub(crate) fn run(bench: &Bench<'_>) -> Result<()> {
+pub(crate) fn run(arguments: &[String]) -> Result<()> {
+    let bench = parse(&Vec::from_iter(arguments.iter().map(String::as_str)))?;
+    ensure!(setup::python().exists(), "the clients are not installed; run `cargo xtask setup`");
+    match bench {
+        Bench::Page => write_page(),
+        Bench::Local(options) => measure(FOLDER, &options),
+        Bench::From(file) => publish(&std::path::absolute(file)?),
+        Bench::Remote(options) => {
+            // Before the build, which takes minutes.
+            python("benches/remote.py", &[&options[..], &["--check"]].concat())?;
+            run_command(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))?;
+            python("benches/remote.py", &options)
+        }
+    }
+}
+
+fn parse<'a>(arguments: &[&'a str]) -> Result<Bench<'a>> {
+    let (mut is_quick, mut is_all, mut only, mut from, mut remote) = (false, false, None, None, Vec::new());
+    let mut words = arguments.iter().copied();
+    while let Some(flag) = words.next() {
+        let mut value = || {
+            let value = words.next().filter(|word| !word.starts_with("--"));
+            value.with_context(|| format!("{flag} needs a value"))
+        };
+        match flag {
+            "--quick" => is_quick = true,
+            "--all" => is_all = true,
+            "--only" => only = Some(value()?),
+            "--from" => from = Some(value()?),
+            _ if REMOTE_FLAGS.contains(&flag) => remote.extend([flag, value()?]),
+            _ => bail!(
+                "unknown option `{flag}`; there are --quick, --all, --only, --from, {}",
+                REMOTE_FLAGS.join(", ")
+            ),
+        }
+    }
+    let quick: &[&str] = if is_quick { &["--quick"] } else { &[] };
+    Ok(match (from, remote.is_empty(), only, is_all) {
+        (Some(file), true, None, false) if !is_quick => Bench::From(file),
+        (Some(_), ..) => bail!("--from takes no other option"),
+        (None, false, None, false) => Bench::Remote([&remote, quick].concat()),
+        (None, false, ..) => bail!("--all and --only are for runs on this machine, not for brokers given by address"),
+        (None, true, Some(name), _) => Bench::Local([&["-k", name], quick].concat()),
+        (None, true, None, true) => Bench::Local(quick.to_vec()),
+        (None, true, None, false) if is_quick => Bench::Local(vec!["--for-page", "--quick"]),
+        (None, true, None, false) => Bench::Page,
+    })
+}
+
+/// A failed test does not prevent the page unless it costs a headline row: the page names it, and the command fails afterwards.
+fn write_page() -> Result<()> {
+    let changes = crate::process::output(command("git", &["status", "--porcelain"]))?;
+    ensure!(
+        changes.is_empty(),
+        "the page names one commit, but the work tree has uncommitted changes; commit them, or use --quick, --only or --all"
+    );
+    let raw = root().join(PAGE_FOLDER).join("benchmarks.json");
+    if raw.exists() {
+        fs::rename(&raw, raw.with_file_name("previous.json"))?;
+    }
+    let measured = measure(PAGE_FOLDER, &["--for-page"]);
+    if raw.exists() {
+        publish(&raw)?;
+    }
+    measured
+}
+
+fn measure(folder: &str, options: &[&str]) -> Result<()> {
     let binary = release_binary()?;
     let peers = ["--package", "dohle-floor", "--package", "dohle-load"];
     run_command(cargo(&[&["build", "--release", "--locked"], &peers[..]].concat()))?;
-    let is_whole = bench.only.is_none() && !bench.quick;
-    let page = root().join(if is_whole { "docs/reference" } else { "target/bench" });
-    let json = bench.json.map(std::path::absolute).transpose()?;
-    let (page, json) = (page.to_string_lossy(), json.as_ref().map(|path| path.to_string_lossy()));
-    let mut arguments = vec!["benches", "-s", "--page", &page];
-    if bench.quick {
-        arguments.push("--quick");
+    let pytest = Pytest::new(&binary, TIME_MAX).arguments(&["benches", "-s", "--page", folder]);
+    pytest.arguments(options).run()
+}
+
+fn publish(raw: &Path) -> Result<()> {
+    python("benches/publish.py", &[&raw.to_string_lossy()])
+}
+
+fn python(script: &str, arguments: &[&str]) -> Result<()> {
+    let mut python = command(&setup::python().to_string_lossy(), &[&[script], arguments].concat());
+    // The load program lies beside it.
+    python.env("DOHLE_BINARY", root().join("target/release/dohle"));
+    run_command(python)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(line: &str) -> Result<Bench<'_>> {
+        parse(&Vec::from_iter(line.split_whitespace()))
     }
-    if let Some(file) = &json {
-        arguments.extend(["--json", file]);
+
+    #[test]
+    fn only_a_run_without_options_writes_the_page() {
+        assert_eq!(parsed("").unwrap(), Bench::Page);
+        assert_eq!(parsed("--quick").unwrap(), Bench::Local(vec!["--for-page", "--quick"]));
+        assert_eq!(parsed("--all").unwrap(), Bench::Local(Vec::new()));
+        assert_eq!(parsed("--quick --only a").unwrap(), Bench::Local(vec!["-k", "a", "--quick"]));
+        assert_eq!(parsed("--from a").unwrap(), Bench::From("a"));
+        assert_eq!(
+            parsed("--quick --kafka a:1").unwrap(),
+            Bench::Remote(vec!["--kafka", "a:1", "--quick"])
+        );
     }
-    if let Some(name) = bench.only {
-        arguments.extend(["-k", name]);
+
+    #[test]
+    fn bad_options_are_refused() {
+        for (line, expected) in [
+            ("--quik", "unknown option `--quik`"),
+            ("--only", "--only needs a value"),
+            ("--dohle --quick", "--dohle needs a value"),
+            ("--from a --quick", "no other option"),
+            ("--dohle a:1 --all", "on this machine"),
+        ] {
+            let error = parsed(line).unwrap_err().to_string();
+            assert!(error.contains(expected), "{line}: {error}");
+        }
     }
-    Pytest::new(&binary, TIME_MAX).arguments(&arguments).run()
 }

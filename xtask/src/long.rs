@@ -69,6 +69,7 @@ pub(crate) fn applications(options: &[String]) -> Result<()> {
 fn marked_tests(binary: &Path) -> Result<()> {
     let compare = ["--package", "dohle-keeper", "--example", "compare"];
     process::run(cargo(&[&["build", "--release", "--locked"], &compare[..]].concat()))?;
+    process::run(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))?;
     pytest(binary, &["tests", "--ignore=tests/faults", "-m", "long"]).run()
 }
 

@@ -38,9 +38,12 @@ usage: cargo xtask NAME
   cross-check [TARGET...]
                     cargo check for macOS and Linux on aarch64; installs the targets with rustup
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
-  bench [--quick] [--only NAME] [--json FILE]
-                    measure speed and memory and rewrite docs/reference/benchmarks.md; with --quick (minutes) or --only (p7_, rest, ...)
-                    the page goes to target/bench; FILE gets all raw values
+  bench             measure speed and memory for half an hour, and rewrite docs/reference/benchmarks.md and the README's figures
+  bench [--all | --only NAME] [--quick]
+                    every measurement or some, or one round with smaller counts; writes to target/bench
+  bench --from FILE rewrite the page from the benchmarks.json of a finished run
+  bench [--dohle HOST:PORT [--dohle-metrics URL]] [--kafka HOST:PORT [--kafka-metrics URL]] [--quick]
+                    measure brokers that run already; writes to target/bench/remote
   instructions      count the instructions of the steps that every byte takes, against thresholds
   applications [-k WORD]
                     Flink, Kafka Streams, Connect, MirrorMaker 2 and Debezium against a node; takes the options of pytest
@@ -82,11 +85,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
             fuzz::build()?;
             fuzz::run(fuzz::Limit::Seconds(seconds))?;
         }
-        "bench" => bench::run(&bench::Bench {
-            only: option(rest, "--only"),
-            quick: rest.iter().any(|word| word == "--quick"),
-            json: option(rest, "--json"),
-        })?,
+        "bench" => bench::run(rest)?,
         "instructions" => instructions::run()?,
         "applications" => long::applications(rest)?,
         "faults" => long::faults(rest.iter().any(|word| word == "--long"))?,

@@ -10,6 +10,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer, ProducerContext};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -18,6 +19,8 @@ use crate::Target;
 
 /// Records between two looks at what was delivered.
 const POLL_EVERY: u64 = 1000;
+/// Records between two looks at the clock, at a fixed rate.
+const PACE_EVERY: u64 = 100;
 /// Longer than this without a record, and the broker has stopped to answer.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
@@ -39,6 +42,9 @@ pub(crate) struct Produce {
     /// Values start with this schema id, as a registry's serializer writes it.
     #[arg(long)]
     schema_id: Option<i32>,
+    /// Records a second; without it, as many as are taken.
+    #[arg(long)]
+    rate: Option<NonZeroU64>,
 }
 
 #[derive(Args)]
@@ -92,6 +98,7 @@ impl Produce {
         }
         let (began, cpu) = (Instant::now(), cpu_s());
         for number in 0..self.records {
+            self.pace(began, number);
             let value = &values[number as usize % values.len()];
             let partition = (number / 100) as i32 % self.partitions;
             let mut record = BaseRecord::<(), [u8]>::to(&self.target.topic).partition(partition).payload(value);
@@ -113,6 +120,18 @@ impl Produce {
             bail!("{delivered} of {} records were acknowledged", self.records);
         }
         Ok(json!({"seconds": seconds, "client_cpu_s": client_cpu_s, "bytes": self.records * self.size as u64}))
+    }
+
+    /// Waits until the record of this number is due.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "records at a fixed rate wait for the clock and for nothing else"
+    )]
+    fn pace(&self, began: Instant, number: u64) {
+        if let Some(rate) = self.rate.filter(|_| number.is_multiple_of(PACE_EVERY)) {
+            let due = Duration::from_secs_f64(number as f64 / rate.get() as f64);
+            std::thread::sleep(due.saturating_sub(began.elapsed()));
+        }
     }
 }
 

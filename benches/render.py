@@ -1,0 +1,158 @@
+"""Turns a run into text: the users' page, its plot, the README's figures, and the developers' report on goals."""
+
+import pathlib
+import textwrap
+
+from page import Page
+from plan import HEADLINES
+from plot import shares_of_kafka
+from tables import Row, factor, markdown_table, median, number
+
+LINE_MAX = 150
+
+CONDITIONS = (
+    "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
+    "and syncs none. Lower is better in every row."
+)
+
+METHOD = """## Method
+
+- The programs take turns, each on a new topic. A cell shows the median of the rounds, with the minimum and maximum in brackets.
+  A row of one round gives only the order of magnitude. Compare within a row: the speed of a machine varies over a run.
+- The brokers and the clients share one machine and talk over loopback. Rates and latencies depend on that more than CPU time does.
+- Broker CPU is the user and system time of the broker's process, per gigabyte of record values before compression. It leaves out the
+  kernel's write-back threads, to which Kafka and `flush.policy=os` leave the writing to disk. The rows for the whole machine include them.
+- The clients are librdkafka and raw requests ([benches/load](../../benches/load)). Producers have `acks=all`, and batches of up to 1 MB
+  unless a row says otherwise. Latency is measured with `linger.ms=0`.
+- CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
+  read after its producer has finished. For a cold backlog the log files are evicted from the page cache first.
+- Kafka runs with a heap of 1 GiB and the G1 collector. Its JIT compiler is warmed up, except where start time or idle memory is measured.
+- The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
+  how much of a cost is the kernel's.
+"""
+
+REPEATING = """## Run it yourself
+
+`cargo xtask setup` installs the clients, Kafka and the other programs that are compared. Then:
+
+| Command | Result |
+|---|---|
+| `cargo xtask bench` | Measures for half an hour, and rewrites this page and the README's figures. Needs a clean work tree. |
+| `cargo xtask bench --all` | Every measurement, with more rounds. Takes hours, and writes to `target/bench`. |
+| `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name. Writes to `target/bench`. |
+| `cargo xtask bench --quick` | One round with smaller counts; also with `--all` or `--only`. Writes to `target/bench`. |
+| `cargo xtask bench --from FILE` | Rewrites this page from the `benchmarks.json` of a finished run, without measuring. |
+
+`--all` adds quotas, ACLs, overload, large groups, many partitions, the schema registry, the REST proxy and more faults. The data goes to
+`TMPDIR`, which needs 20 GB on a disk.
+
+### Against your own brokers
+
+```text
+cargo xtask bench --dohle HOST:PORT --kafka HOST:PORT
+```
+
+Give either address or both; a comma separates several bootstrap servers. The listeners must be plaintext, without authentication.
+The run measures produce and consume rates and latencies from this machine, prints them, and writes them to `target/bench/remote`.
+
+**It loads the brokers at full speed**, with 0.5 GB at a time. Each turn creates a topic `dohle-bench-<random id>` with one partition and
+the cluster's default replication factor, and deletes it afterwards. No other topic is touched.
+
+Broker CPU is measured only with `--dohle-metrics URL` and `--kafka-metrics URL`. Each takes the Prometheus endpoints of all brokers,
+separated by commas, and reads `process_cpu_seconds_total`. That includes whatever else the brokers do meanwhile.
+"""
+
+
+def paragraph(text: str) -> str:
+    return textwrap.fill(text, LINE_MAX, break_long_words=False, break_on_hyphens=False) + "\n"
+
+
+def headline_rows(page: Page) -> list[tuple[str, Row]]:
+    """Those that were measured for both."""
+    found = [(headline.label, page.find(headline.key)) for headline in HEADLINES]
+    return [(label, row) for label, row in found if row and row.ratio("kafka") is not None]
+
+
+def headline_table(page: Page) -> str:
+    rows = [
+        [label, *(f"{number(median(row.values[name]))} {row.unit}" for name in ("dohle", "kafka")), factor(row.ratio("kafka"))]
+        for label, row in headline_rows(page)
+    ]
+    return markdown_table(["Measure", "Dohle", "Kafka", "Dohle / Kafka"], rows) + "\n"
+
+
+def plot(page: Page) -> str:
+    return shares_of_kafka([(label, row.ratio("kafka") or 0) for label, row in headline_rows(page)])
+
+
+def origin(page: Page) -> str:
+    facts = page.facts
+    return f"one run of commit {facts['commit'][:8]} beside Apache Kafka {facts['versions']['Kafka']}, on {facts['cores']} cores"
+
+
+def readme_figures(page: Page) -> str:
+    return paragraph(f"From {origin(page)}. {CONDITIONS}") + "\n" + headline_table(page)
+
+
+def this_run(page: Page) -> str:
+    facts = page.facts
+    notes = [" with uncommitted changes" * facts["is_dirty"], ", with the smaller counts of `--quick`" * facts["is_quick"]]
+    rows = [
+        ["Commit", f"{facts['commit']}{notes[0]} (`{facts['binary']}`)"],
+        ["Date", f"{facts['date']}; {facts['minutes']:.0f} minutes{notes[1]}"],
+        ["Processor", f"{facts['processor']}, {facts['cores']} cores{', virtual machine' * facts['is_virtual']}"],
+        ["Memory", f"{facts['memory_gib']:.0f} GiB"],
+        ["Kernel", facts["kernel"]],
+        ["File system", facts["file_system"]],
+        ["Other programs", ", ".join(f"{name} {version}" for name, version in facts["versions"].items())],
+    ]
+    counts = facts["disturbances"]
+    parts = [
+        "## This run\n",
+        markdown_table(["Item", "Value"], rows) + "\n",
+        paragraph(
+            f"Of {counts['measured']} measurements under load, {counts['voided']} were repeated because other programs took more than "
+            f"{counts['share_max']:.0%} of the machine's CPU time, and {counts['kept']} were kept although they did. "
+            "[benchmarks.json](benchmarks.json) has the value of every round."
+        ),
+    ]
+    remarks = {
+        "repeated": "These tests failed once, and were run again",
+        "failed": "These tests failed, so some or all of their rows are missing",
+        "left_out": "These tests were left out for lack of time",
+    }
+    for name, remark in remarks.items():
+        if facts[name]:
+            parts.append(f"{remark}:\n\n" + "".join(f"- `{test}`\n" for test in facts[name]))
+    return "\n".join(parts)
+
+
+def users_page(page: Page) -> str:
+    parts = [
+        "# Benchmarks\n",
+        "<!-- Written by `cargo xtask bench` from benchmarks.json. Do not edit. -->\n",
+        paragraph(f"Every figure on this page comes from {origin(page)}. [This run](#this-run) describes the machine."),
+    ]
+    if headline_rows(page):
+        picture = "![Dohle as a share of Apache Kafka, for each row of the table below](benchmarks.svg)\n"
+        parts += ["## Summary\n", paragraph(f"{CONDITIONS} The sections below have the spread of each."), picture, headline_table(page)]
+    tables = [table.markdown() for table in page.tables.values() if table.rows and table is not page.floor]
+    return "\n".join([*parts, METHOD, *tables, this_run(page), REPEATING])
+
+
+def goals_report(page: Page) -> str:
+    tables = [table.markdown(with_goals=True) for table in page.tables.values() if table.rows]
+    return "\n".join(["# Goals\n", paragraph(f"From {origin(page)}."), *tables, this_run(page)])
+
+
+def page_files(page: Page) -> dict[str, str]:
+    return {"benchmarks.json": page.to_json(), "benchmarks.md": users_page(page), "benchmarks.svg": plot(page)}
+
+
+def save(page: Page, folder: pathlib.Path) -> None:
+    """The raw values come first: all else can be made from them."""
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "benchmarks.json.new").write_text(page.to_json())
+    (folder / "benchmarks.json.new").replace(folder / "benchmarks.json")
+    for name, text in {"benchmarks.md": users_page(page), "benchmarks.svg": plot(page), "goals.md": goals_report(page)}.items():
+        (folder / name).write_text(text)

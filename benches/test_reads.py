@@ -1,0 +1,98 @@
+"""Consumers beside producers: what following the tail costs, and what a reader of old records does to the latency of writes."""
+
+import contextlib
+import os
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+
+from page import Page
+from peers import evict
+from rounds import MAIN_ROUNDS, QUICK, column, measured, warm_page_cache
+from stage import KIB, RECORDS, Stage, against_kafka, consume, latency, more_topics, produce
+from tables import Goal
+
+pytestmark = pytest.mark.timeout(900)
+
+# 100 MB/s, a small part of what a consumer can read.
+TAIL_RECORDS_PER_S = 100_000_000 // KIB
+TAIL_RECORDS = TAIL_RECORDS_PER_S * (1 if QUICK else 2)
+# For the consumer to connect and send its first fetch.
+HEAD_START_S = 0.2
+LATENCY_RATE = 1000
+
+
+def cost_of_slice(peer: Any, topic: str, is_followed: bool) -> float:
+    """Broker CPU in s/GB for a producer at a fixed rate, with a consumer of the same records or without."""
+
+    def work() -> dict[str, Any]:
+        with ThreadPoolExecutor(1) as threads:
+            reader = threads.submit(consume, peer, topic, KIB, records=TAIL_RECORDS) if is_followed else None
+            time.sleep(HEAD_START_S)
+            report = produce(peer, topic, KIB, "--rate", TAIL_RECORDS_PER_S, records=TAIL_RECORDS)
+            assert not reader or reader.result()["bytes"] == report["bytes"]
+        return report
+
+    warm_page_cache(peer.folder, 2 * TAIL_RECORDS * KIB)
+    # A second attempt would read what the first has written.
+    report = measured(peer, work, attempts=1)
+    return report["broker_cpu_s"] / (report["bytes"] / 1e9)
+
+
+def test_p3_at_the_tail(stage: Stage, page: Page) -> None:
+    def work(peer: Any, _topic: str) -> dict[str, float]:
+        """Either is first as often as the other, since the speed of a machine drifts."""
+        with more_topics(peer, 4) as topics:
+            alone, first, second, again = (cost_of_slice(peer, *turn) for turn in zip(topics, (False, True, True, False), strict=True))
+        return {"both": (first + second) / 2, "added": (first + second - alone - again) / 2}
+
+    reports = stage.turns(("dohle", "synced", "kafka"), work, MAIN_ROUNDS, warm=False)
+    added, both = column(reports, lambda report: report["added"]), column(reports, lambda report: report["both"])
+    for table, kind, key in ((page.durable, "synced", "tail cpu"), (page.beside, "dohle", None)):
+        table.add("consume at the tail, 1 KiB: broker CPU", "s/GB", against_kafka(added, kind), [Goal(0.5, "kafka")], key=key)
+        table.add("produce and consume at 100 MB/s, 1 KiB: broker CPU for both", "s/GB", against_kafka(both, kind))
+
+
+@contextlib.contextmanager
+def cold_reader(peer: Any, topic: str) -> Iterator[None]:
+    """Reads the topic from disk again and again. The client stands for another machine, and inherits this thread's low priority."""
+    done = threading.Event()
+
+    def read() -> None:
+        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
+        while not done.is_set():
+            evict(peer.data / f"{topic}-0")
+            consume(peer, topic, KIB, records=RECORDS[KIB])
+
+    with ThreadPoolExecutor(1) as threads:
+        reader = threads.submit(read)
+        try:
+            yield
+        finally:
+            done.set()
+        reader.result()
+
+
+def test_p6_beside_a_cold_reader(stage: Stage, page: Page) -> None:
+    def work(peer: Any, topic: str) -> dict[str, float]:
+        def p99_ms() -> float:
+            return measured(peer, lambda: latency(peer, topic, LATENCY_RATE, seconds=4))["delivery_us"]["p99"] / 1000
+
+        with more_topics(peer, 1) as (backlog,):
+            produce(peer, backlog, KIB)
+            # Also what pushes the backlog out of Dohle's cache of recent batches.
+            produce(peer, topic, KIB, records=100_000)
+            os.sync()
+            alone = p99_ms()
+            with cold_reader(peer, backlog):
+                return {"alone": alone, "beside": p99_ms()}
+
+    reports = stage.turns(("synced", "kafka"), work, MAIN_ROUNDS)
+    what = f"produce latency at {LATENCY_RATE:,} records/s beside a consumer of a cold backlog: p99"
+    page.durable.add(what, "ms", against_kafka(column(reports, lambda report: report["beside"]), "synced"))
+    multiples = against_kafka(column(reports, lambda report: report["beside"] / report["alone"]), "synced")
+    page.durable.add(f"{what}, as a multiple of that without the consumer", "", multiples, [Goal(1.5)])

@@ -1,0 +1,100 @@
+"""The benchmark page and the README's figures are what one run gives, and only a whole run of one commit gives them."""
+
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from typing import Any
+from xml.etree import ElementTree
+
+import pytest
+
+from harness.node import ROOT
+
+WRITTEN = ["README.md", *(f"docs/reference/benchmarks.{suffix}" for suffix in ("json", "md", "svg"))]
+README = "before\n<!-- Written by `cargo xtask bench`. Do not edit. -->\nold\n<!-- End of the figures. -->\nafter\n"
+PLAN: dict[str, Any] = {}
+exec((ROOT / "benches/plan.py").read_text(), PLAN)  # noqa: S102
+Run = dict[str, Any]
+
+
+def row(table: str, measure: str, key: str | None = None, **values: list[float]) -> dict[str, Any]:
+    goals = [{"limit": 0.123, "of": "kafka", "plus": 0}]
+    return {"table": table, "measure": measure, "unit": "s", "values": values, "goals": goals, "more_is_better": False, "key": key}
+
+
+@pytest.fixture
+def run() -> Run:
+    """Made up."""
+    rows = [row("durable", f"row of {headline.key}", headline.key, dohle=[3, 1, 2], kafka=[8, 9, 7]) for headline in PLAN["HEADLINES"]]
+    return {
+        "commit": "0123456789abcdef", "is_dirty": False, "binary": "dohle 9.9.9 (0123456)", "date": "2000-01-02", "processor": "Abacus",
+        "cores": 2, "is_virtual": True, "memory_gib": 4, "kernel": "Linux 1.0", "file_system": "ext4", "is_quick": False,
+        "is_for_page": True, "is_finished": True, "repeated": [], "failed": ["test_a.py::test_b"], "left_out": ["test_c.py::test_d"],
+        "minutes": 20, "disturbances": {"measured": 5, "voided": 1, "kept": 0, "share_max": 0.1}, "versions": {"Kafka": "4.0.0"},
+        "rows": [*rows, row("floor", "a design", dohle=[1], floor=[1])],
+    }  # fmt: skip
+
+
+@pytest.fixture
+def clone(tmp_path: pathlib.Path) -> pathlib.Path:
+    """As much of the repository as writing the page takes."""
+    for folder in ("benches", "docs/reference"):
+        (tmp_path / folder).mkdir(parents=True)
+    for name in ("publish", "page", "plan", "plot", "render", "tables"):
+        shutil.copy(ROOT / f"benches/{name}.py", tmp_path / "benches")
+    (tmp_path / "README.md").write_text(README)
+    return tmp_path
+
+
+def publish(clone: pathlib.Path, raw: str) -> subprocess.CompletedProcess[str]:
+    (clone / "run.json").write_text(raw)
+    return subprocess.run([sys.executable, clone / "benches/publish.py", clone / "run.json"], capture_output=True, text=True, check=False)
+
+
+def test_a_run_becomes_the_page_the_plot_and_the_readme(clone: pathlib.Path, run: Run) -> None:
+    finished = publish(clone, json.dumps(run))
+    assert finished.returncode == 0, finished.stderr
+    readme, raw, page, plot = ((clone / name).read_text() for name in WRITTEN)
+    assert json.loads(raw) == run
+    assert readme.startswith("before\n") and readme.endswith("after\n") and "\nold\n" not in readme
+    for text in (readme, page):
+        assert text.count("| 2 s | 8 s | 0.25 |") == 10 and "commit 01234567" in text
+    assert [element.text for element in ElementTree.fromstring(plot)].count("0.25") == 10
+    for fact in ("Abacus", "Linux 1.0", "ext4", "Kafka 4.0.0", "2000-01-02", "| 2 [1 to 3] | 8 [7 to 9] | 0.25 | 3 |", "test_b", "test_d"):
+        assert fact in page
+    assert not re.search(r"(?i)\bgoals?\b|\bmet\b|0\.123|a design", page)
+
+
+@pytest.mark.parametrize(
+    ("spoil", "reason"),
+    [
+        (lambda run: run.update(is_dirty=True), "uncommitted changes"),
+        (lambda run: run.update(binary="dohle 9.9.9 (fffffff)"), "but the commit is 01234567"),
+        (lambda run: run.update(file_system="tmpfs"), "a sync does nothing"),
+        (lambda run: run.update(is_quick=True), "--quick"),
+        (lambda run: run.update(is_for_page=False), "--only"),
+        (lambda run: run.update(is_finished=False), "did not finish"),
+        (lambda run: run["rows"].pop(0), "lacks 3 rounds of `Produce: broker CPU`"),
+        (lambda run: run["rows"][0]["values"].pop("kafka"), "lacks 3 rounds"),
+        (lambda run: run["rows"][0]["values"]["dohle"].pop(), "lacks 3 rounds"),
+        (lambda run: run.pop("rows"), "is not the benchmarks.json of a run"),
+    ],
+)
+def test_any_other_run_is_refused(clone: pathlib.Path, run: Run, spoil: Callable[[Run], object], reason: str) -> None:
+    spoil(run)
+    finished = publish(clone, json.dumps(run))
+    assert finished.returncode == 1 and reason in finished.stderr and "Traceback" not in finished.stderr
+    assert (clone / "README.md").read_text() == README and not any((clone / "docs/reference").iterdir())
+
+
+def test_the_plan_names_tests_that_exist() -> None:
+    assert {headline.test for headline in PLAN["HEADLINES"]} <= set(PLAN["MAIN"])
+    files = sorted({f"benches/{test.partition('::')[0]}" for test in PLAN["TESTS"]})
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--collect-only", *files]
+    collected = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert collected.returncode == 0, collected.stdout + collected.stderr
+    assert set(PLAN["TESTS"]) - {line.removeprefix("benches/") for line in collected.stdout.splitlines()} == set()
