@@ -7,20 +7,19 @@ import pathlib
 import shutil
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Producer
 
 from harness.cluster import DohleCluster
 from harness.store import BUCKET
 from harness.store_proxy import StoreProxy, running_store
-from harness.tiered import EARLIEST_LOCAL, LATEST, LATEST_TIERED, TOPIC, Partition, wait
-from peers import Dohle, resident_mib
-from rounds import DEAR_ROUNDS, QUICK
+from harness.tiered import EARLIEST_LOCAL, LATEST, TOPIC, Partition, wait
+from peers import Dohle, load, resident_mib
+from rounds import PAIRS, QUICK, rate_mb
 from tables import Goal
 
 # For a trial of this file with an unoptimised binary.
@@ -32,7 +31,7 @@ OBJECT_BYTES, RANGE_BYTES = max(MIB, int(128 * MIB * SCALE)), 16 * MIB
 RECORD_BYTES = 128 << 10
 TIERED_BYTES = 8 * OBJECT_BYTES
 # 20 MiB/s, which fills an object every 6.4 s.
-LATENCY_RECORD_BYTES, LATENCY_RATE, LATENCY_S = 64 << 10, 320, max(1.0, (14 if QUICK else 27) * SCALE)
+LATENCY_RECORD_BYTES, LATENCY_RATE, LATENCY_PAIRS = 64 << 10, 320, min(PAIRS, 7)
 PARTITIONS, FEW_OBJECTS, MANY_OBJECTS = max(1, int(100 * SCALE)), max(10, int(1000 * SCALE)), int(100_000 * SCALE)
 # Of what takes a second or less.
 REPEATS = 3 if QUICK else 5
@@ -42,11 +41,11 @@ NODE = {"remote.log.manager.task.interval.ms": 1000, "log.segment.delete.delay.m
 
 @pytest.fixture(scope="module")
 def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StoreProxy]:
-    """The store and the proxy stand for other machines. They inherit the lowest priority from the thread that starts them."""
+    """The store and the proxy stand for other machines. They inherit from the thread that starts them that they run only on an idle core."""
     folder = tmp_path_factory.mktemp("store")
 
     def start() -> StoreProxy:
-        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
         return StoreProxy(stack.enter_context(running_store(folder)))
 
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as starter:
@@ -74,18 +73,9 @@ def wait_until_tiered(partition: Partition) -> int:
 
 
 def read_rate(partition: Partition, records: int) -> float:
-    """MB/s of one consumer, from before its first fetch."""
-    settings = {"group.id": "unused", "enable.auto.commit": False, "fetch.queue.backoff.ms": 10}
-    consumer = Consumer({"bootstrap.servers": partition.address, **settings})
-    consumer.get_watermark_offsets(TopicPartition(partition.topic, 0), PROGRESS_TIMEOUT_S)
-    begin = time.monotonic()
-    consumer.assign([TopicPartition(partition.topic, 0, 0)])
-    for offset in range(records):
-        message = consumer.poll(PROGRESS_TIMEOUT_S)
-        assert message is not None and not message.error() and message.offset() == offset
-    seconds = time.monotonic() - begin
-    consumer.close()
-    return records * RECORD_BYTES / 1e6 / seconds
+    """MB/s of one librdkafka consumer, from before its first fetch."""
+    arguments = ["--bootstrap-server", partition.address, "--topic", partition.topic, "--records", records]
+    return float(rate_mb(load("consume", *arguments, fetch_queue_backoff_ms=10)))
 
 
 def raw_rate(proxy: StoreProxy, sizes: dict[str, int]) -> float:
@@ -131,17 +121,24 @@ def test_p24_requests_and_a_cold_reader(proxy: StoreProxy, own: Callable[[Dohle]
 
 @pytest.mark.timeout(900)
 def test_p24_produce_latency(proxy: StoreProxy, own: Callable[[Dohle], Dohle], page: Any, tmp_path: pathlib.Path) -> None:
-    peer = own(Dohle(tmp_path, **NODE, **proxy.settings("latency"))).start()
-    taken: dict[str, list[float]] = {"base": [], "dohle": []}
-    for number, kind in enumerate(["base", "dohle", "dohle", "base"] * DEAR_ROUNDS):
-        is_tiered = kind == "dohle"
-        partition = Partition(peer.address, f"t{number}").create(segment_bytes=OBJECT_BYTES, remote_storage_enable=str(is_tiered).lower())
-        arguments = [peer.address, partition.topic, LATENCY_RECORD_BYTES, LATENCY_RATE, LATENCY_S]
-        program = pathlib.Path(__file__).with_name("produce_latency.py")
-        taken[kind].append(float(subprocess.check_output([sys.executable, program, *map(str, arguments)])))
-        assert (partition.offset(LATEST_TIERED) >= 0) == is_tiered
-        partition.delete()
-        wait("its objects are deleted", lambda: not proxy.store.sizes("latency/topics/"))
+    """Two topics take turns. In each turn one of them gets a segment's worth, and closes and deletes a segment early on."""
+    peer = own(Dohle(tmp_path, **NODE, **proxy.settings("latency"), log_retention_check_interval_ms=1000)).start()
+    topics = {
+        "base": Partition(peer.address, "local").create(segment_bytes=OBJECT_BYTES, remote_storage_enable="false", retention_bytes=1),
+        "dohle": Partition(peer.address, "tiered").create(segment_bytes=OBJECT_BYTES),
+    }
+    for partition in topics.values():
+        write(partition, OBJECT_BYTES * 7 // 8)
+    program, seconds = pathlib.Path(__file__).with_name("produce_latency.py"), OBJECT_BYTES / LATENCY_RECORD_BYTES / LATENCY_RATE
+    taken: dict[str, list[float]] = {kind: [] for kind in topics}
+    for pair in range(LATENCY_PAIRS):
+        for kind in sorted(topics, reverse=pair % 2 == 1):
+            partition = topics[kind]
+            end = partition.offset(LATEST)
+            arguments = [peer.address, partition.topic, LATENCY_RECORD_BYTES, LATENCY_RATE, seconds]
+            taken[kind].append(float(subprocess.check_output([sys.executable, program, *map(str, arguments)])))
+            if kind == "dohle":
+                partition.wait_until_tiered(end)
     page.alone.add("P24 produce p99 at 20 MiB/s while uploading; base: without tiering", "ms", taken, [Goal(1.1, "base")])
 
 

@@ -13,6 +13,7 @@ use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, RetryConfig};
 
 use crate::limits::{RETRIES_MAX, RETRY_TIME_MAX};
+use crate::s3_crypto::S3Crypto;
 use crate::settings::{Cloud, Location, StoreSettings, is_endpoint, is_name};
 use crate::transport::Transport;
 
@@ -169,6 +170,7 @@ impl Inputs<'_> {
             .with_virtual_hosted_style_request(endpoint.is_none() && is_label)
             // Buckets with Object Lock demand one. It is the digest that the signature needs anyway.
             .with_checksum_algorithm(Checksum::SHA256)
+            .with_crypto_provider(Arc::new(S3Crypto))
             .with_disable_bulk_delete(true)
             .with_retry(retries())
             .with_http_connector(self.transport.clone());

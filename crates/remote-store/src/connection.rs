@@ -1,9 +1,9 @@
 //! One HTTP/1.1 connection. A request fails when it stalls, however large it is.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use hyper::Response;
 use hyper::body::Incoming;
@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
-use crate::limits::RESPONSE_TIMEOUT;
+use crate::limits::{RESPONSE_TIMEOUT, SEND_STEP_BYTES};
 
 /// Dropping it closes the socket, even if the server has stopped reading in the middle of a request.
 #[derive(Debug)]
@@ -31,6 +31,7 @@ impl Connection {
         let watched = Watched {
             stream,
             written_at: Arc::clone(&written_at),
+            step_bytes: 0,
         };
         let handshake = http1::handshake(TokioIo::new(watched)).await;
         let (sender, connection) = handshake.map_err(|error| HttpError::new(HttpErrorKind::Connect, error))?;
@@ -67,19 +68,12 @@ impl Drop for Connection {
     }
 }
 
-/// Records when the stream last accepted bytes.
+/// Records when the stream last accepted bytes, and writes in short steps: while a task runs, its worker polls no other socket.
 struct Watched<S> {
     stream: S,
     written_at: Arc<Mutex<Instant>>,
-}
-
-impl<S> Watched<S> {
-    fn record(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if matches!(written, Poll::Ready(Ok(1..))) {
-            *self.written_at.lock() = Instant::now();
-        }
-        written
-    }
+    /// Written since the task last yielded.
+    step_bytes: usize,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
@@ -90,17 +84,23 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.record(written)
+        if self.step_bytes >= SEND_STEP_BYTES {
+            self.step_bytes = 0;
+            // Its first poll has the task woken after the runtime has looked for I/O.
+            ready!(pin!(tokio::task::yield_now()).poll(context));
+        }
+        let step = &bytes[..bytes.len().min(SEND_STEP_BYTES)];
+        let written = ready!(Pin::new(&mut self.stream).poll_write(context, step))?;
+        if written > 0 {
+            self.step_bytes += written;
+            *self.written_at.lock() = Instant::now();
+        }
+        Poll::Ready(Ok(written))
     }
 
-    fn poll_write_vectored(mut self: Pin<&mut Self>, context: &mut Context<'_>, parts: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
-        self.record(written)
-    }
-
+    /// Otherwise hyper copies the body into a buffer of its own. The default `poll_write_vectored` writes the first part.
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -142,6 +142,18 @@ mod tests {
         let response = Connection::over(client).await.unwrap().send(request.unwrap()).await;
         let status = response.map(|response| response.status().as_u16());
         (status.map_err(|error| error.kind()), began.elapsed())
+    }
+
+    #[tokio::test]
+    async fn a_large_write_lets_other_tasks_run() {
+        let mut watched = Watched {
+            stream: Vec::new(),
+            written_at: Arc::new(Mutex::new(Instant::now())),
+            step_bytes: 0,
+        };
+        let (other, bytes) = (tokio::spawn(async {}), vec![1; 2 * SEND_STEP_BYTES]);
+        watched.write_all(&bytes).await.unwrap();
+        assert!(other.is_finished() && watched.stream == bytes);
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,15 +9,18 @@ mod directory;
 mod error;
 mod limits;
 mod probe;
+mod s3_crypto;
 mod s3_signing;
 mod settings;
 mod store;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod yielder;
 
 pub use backend::Environment;
 pub use error::{ErrorKind, StoreError};
 pub use s3_signing::{S3Keys, S3Role};
 pub use settings::{OPTIONS, StoreSettings};
 pub use store::{Fetched, Listed, Range, Store, Version};
+pub use yielder::Yielder;

@@ -13,6 +13,10 @@ const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 256 * 1024;
 /// A larger upload is not hashed on a worker thread of the runtime.
 pub(crate) const HASHED_INLINE_BYTES_MAX: usize = 256 * 1024;
 
+/// An upload hashes and sends this much before it lets others run. Each takes about 0.1 ms.
+pub(crate) const HASH_STEP_BYTES: usize = 32 * 1024;
+pub(crate) const SEND_STEP_BYTES: usize = 256 * 1024;
+
 /// Retries of one request. No further one begins after [`RETRY_TIME_MAX`].
 pub(crate) const RETRIES_MAX: usize = 3;
 pub(crate) const RETRY_TIME_MAX: Duration = Duration::from_secs(15);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
@@ -104,6 +104,11 @@ impl Store {
     }
 
     pub async fn get(&self, name: &str, range: Range) -> Result<Fetched, StoreError> {
+        self.get_into(name, range, BytesMut::new()).await
+    }
+
+    /// The same into a buffer that was used before, which saves its page faults. A directory's objects are read without it.
+    pub async fn get_into(&self, name: &str, range: Range, mut buffer: BytesMut) -> Result<Fetched, StoreError> {
         let path = self.path("read", name)?;
         let range = match range {
             Range::All => None,
@@ -124,17 +129,16 @@ impl Store {
         let bytes = if let Location::Directory(_) = self.settings.location {
             self.run("read", name, OPERATION_TIMEOUT, response.bytes()).await?
         } else {
-            let (mut parts, mut bytes) = (
-                response.into_stream(),
-                Vec::with_capacity(length.min(DOWNLOAD_RESERVED_BYTES_MAX) as usize),
-            );
+            let mut parts = response.into_stream();
+            buffer.clear();
+            buffer.reserve(length.min(DOWNLOAD_RESERVED_BYTES_MAX) as usize);
             while let Some(part) = self.run("read", name, RESPONSE_TIMEOUT, parts.try_next()).await? {
-                bytes.extend_from_slice(&part);
-                if bytes.len() as u64 > length {
+                buffer.extend_from_slice(&part);
+                if buffer.len() as u64 > length {
                     break;
                 }
             }
-            bytes.into()
+            buffer.freeze()
         };
         if bytes.len() as u64 != length {
             return Err(self.error(

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use dohle_remote_store::{Range, Store};
 use dohle_tier::{Chain, Footer, Missing, ObjectId, ObjectRef, Pointer, Slice, partition_prefix};
 use parking_lot::Mutex;
@@ -112,11 +112,21 @@ impl Bucket {
 
     /// The verified batches of a slice.
     pub(crate) async fn slice(&self, partition: PartitionId, footer: &Arc<Footer>, slice: &Slice) -> Result<Bytes, TierError> {
+        self.slice_into(partition, footer, slice, BytesMut::new()).await
+    }
+
+    pub(crate) async fn slice_into(
+        &self,
+        partition: PartitionId,
+        footer: &Arc<Footer>,
+        slice: &Slice,
+        buffer: BytesMut,
+    ) -> Result<Bytes, TierError> {
         if slice.bytes.is_empty() {
             return Ok(Bytes::new());
         }
         let (id, name) = (slice.object, object_name(partition, slice.object));
-        let bytes = self.store()?.get(&name, Range::From(slice.bytes.clone())).await?.bytes;
+        let bytes = self.store()?.get_into(&name, Range::From(slice.bytes.clone()), buffer).await?.bytes;
         let (footer, slice) = (Arc::clone(footer), slice.clone());
         let verified = blocking(move || footer.verify(&slice, &bytes).map(|()| bytes)).await;
         verified.map_err(|error| self.corrupt(partition, id, &error.problem))

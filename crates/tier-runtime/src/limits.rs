@@ -1,13 +1,14 @@
 //! The limits and intervals of tiered storage in a broker.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// For the objects that are being uploaded: two of full size.
 pub(crate) const UPLOAD_MEMORY_BYTES: u32 = 256 << 20;
 /// What a small upload counts, which bounds the number of concurrent ones.
 pub(crate) const UPLOAD_CHARGE_BYTES_MIN: u64 = 8 << 20;
-/// One read of the local log for an upload.
-pub(crate) const UPLOAD_READ_BYTES: usize = 1 << 20;
+/// One read of the local log for an upload. Other threads may run between two.
+pub(crate) const UPLOAD_READ_BYTES: usize = 256 << 10;
 
 /// For decoded footers and pages.
 pub(crate) const FOOTER_CACHE_BYTES: usize = 64 << 20;
@@ -17,6 +18,10 @@ pub(crate) const SEARCHES_MAX: usize = 16;
 
 /// What a small download counts, which bounds the number of cached ones.
 pub(crate) const SLICE_CHARGE_BYTES_MIN: u64 = 256 << 10;
+/// Downloads of these sizes get a buffer of the largest one, and count as that, so that they can reuse each other's.
+pub(crate) const POOLED_SLICE_BYTES: RangeInclusive<u64> = (12 << 20)..=(18 << 20);
+/// A sequential reader has the next object's footer requested once its slices are this close to the end of the current one.
+pub(crate) const FOOTER_AHEAD_BYTES: u64 = 64 << 20;
 /// Positions in one partition that get a read-ahead of their own.
 pub(crate) const CURSORS_PER_PARTITION_MAX: usize = 32;
 /// A download that nobody has read for this long is dropped.

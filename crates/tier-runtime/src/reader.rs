@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::error::TierError;
 use crate::metrics::Operation;
 use crate::service::TieredStorage;
-use crate::slice_cache::{Cursor, Download, DownloadState, Partitions, Progress, charged};
+use crate::slice_cache::{Cursor, Download, DownloadState, Partitions, Progress};
 use crate::{PartitionId, aborted, limits, pointer};
 
 /// Clients retry after this error. After OFFSET_OUT_OF_RANGE they would skip records.
@@ -171,9 +171,12 @@ impl TieredStorage {
     fn request_slice(self: &Arc<Self>, partition: PartitionId, planner: &Arc<()>, offset: Offset, footer: Arc<Footer>) {
         let mut partitions = self.slices.partitions.lock();
         let cursor = cursor_of(&mut partitions, partition, planner).filter(|cursor| cursor.plan.wanted() == Some(offset));
-        let Some(slice) = cursor.map(|cursor| cursor.plan.push(&footer)) else {
-            return;
-        };
+        let Some(cursor) = cursor else { return };
+        let slice = cursor.plan.push(&footer);
+        // If the slice ends the object, the planner requests the next footer at once.
+        if cursor.plan.is_sequential() && (1..=limits::FOOTER_AHEAD_BYTES).contains(&(footer.batch_bytes() - slice.bytes.end)) {
+            tokio::spawn(Arc::clone(self).prefetch_footer(partition, footer.end_offset));
+        }
         let downloads = &mut partitions.entry(partition).or_default().downloads;
         let covers = |other: &Slice| other.offsets.start <= offset && slice.offsets.end <= other.offsets.end;
         if downloads.iter().any(|download| covers(&download.slice)) {
@@ -189,16 +192,25 @@ impl TieredStorage {
         });
     }
 
+    /// Otherwise no slice would be requested for a round trip at the end of each object.
+    async fn prefetch_footer(self: Arc<Self>, partition: PartitionId, offset: Offset) {
+        if let Some(replica) = self.replica(partition) {
+            // There may be no next object yet. The planner reports any other error when it gets there.
+            let _ = self.footer_at(&replica, offset).await;
+        }
+    }
+
     async fn download(self: Arc<Self>, partition: PartitionId, footer: Arc<Footer>, slice: Slice) {
         let (permit, bytes) = (self.slices.reserve(&slice).await, slice.bytes.end - slice.bytes.start);
+        let buffer = self.slices.buffer_for(&slice);
         self.download_pace
             .admit(bytes, || self.node.settings.load().download_bytes_per_second_max)
             .await;
-        let state = match self.bucket.slice(partition, &footer, &slice).await {
+        let state = match self.bucket.slice_into(partition, &footer, &slice, buffer).await {
             Ok(batches) => {
                 self.health.downloaded_bytes.inc_by(bytes);
                 self.health.note_success(partition, Operation::Read);
-                DownloadState::Ready(charged(batches, permit))
+                DownloadState::Ready(self.slices.charged(batches, permit))
             }
             Err(error) => {
                 self.note_read_error(partition, slice.offsets.end - 1, &error);

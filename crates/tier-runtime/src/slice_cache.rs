@@ -6,9 +6,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use dohle_protocol::id::Offset;
-use dohle_tier::limits::SLICE_BYTES_MAX;
 use dohle_tier::{Footer, ReadAhead, Slice};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -18,13 +17,18 @@ use crate::{PartitionId, limits};
 
 /// The budget counts in these, because a semaphore hands out at most 2^32 permits at once.
 const UNIT: u64 = 1024;
+const POOLED_BYTES: u64 = *limits::POOLED_SLICE_BYTES.end();
 
 #[derive(Debug)]
 pub(crate) struct SliceCache {
     pub(crate) partitions: Mutex<Partitions>,
     budget: Arc<Semaphore>,
     budget_units: u32,
+    spare: Spare,
 }
+
+/// Large buffers whose slices were dropped. Fresh ones cost more in page faults than the rest of a download. They fit into the free budget.
+type Spare = Arc<Mutex<Vec<BytesMut>>>;
 
 pub(crate) type Partitions = HashMap<PartitionId, PartitionReads>;
 
@@ -76,7 +80,20 @@ pub(crate) struct Cursor {
 /// Bytes that return their share of the budget when they are dropped.
 struct Charged {
     bytes: Bytes,
-    _permit: OwnedSemaphorePermit,
+    permit: OwnedSemaphorePermit,
+    spare: Spare,
+}
+
+impl Drop for Charged {
+    fn drop(&mut self) {
+        let is_paid_for = self.permit.num_permits() as u64 * UNIT == POOLED_BYTES;
+        if let Ok(buffer) = std::mem::take(&mut self.bytes).try_into_mut()
+            && is_paid_for
+            && buffer.capacity() as u64 == POOLED_BYTES
+        {
+            self.spare.lock().push(buffer);
+        }
+    }
 }
 
 impl AsRef<[u8]> for Charged {
@@ -85,14 +102,17 @@ impl AsRef<[u8]> for Charged {
     }
 }
 
-pub(crate) fn charged(bytes: Bytes, permit: OwnedSemaphorePermit) -> Bytes {
-    Bytes::from_owner(Charged { bytes, _permit: permit })
+fn is_pooled(slice: &Slice) -> bool {
+    limits::POOLED_SLICE_BYTES.contains(&(slice.bytes.end - slice.bytes.start))
 }
 
 fn units(slice: &Slice) -> u64 {
-    (slice.bytes.end - slice.bytes.start)
-        .max(limits::SLICE_CHARGE_BYTES_MIN)
-        .div_ceil(UNIT)
+    let least = if is_pooled(slice) {
+        POOLED_BYTES
+    } else {
+        limits::SLICE_CHARGE_BYTES_MIN
+    };
+    (slice.bytes.end - slice.bytes.start).max(least).div_ceil(UNIT)
 }
 
 impl PartitionReads {
@@ -160,7 +180,24 @@ impl SliceCache {
             partitions: Mutex::default(),
             budget: Arc::new(Semaphore::new(budget_units as usize)),
             budget_units,
+            spare: Spare::default(),
         }
+    }
+
+    /// For a slice that has reserved its memory.
+    pub(crate) fn buffer_for(&self, slice: &Slice) -> BytesMut {
+        let mut spare = self.spare.lock();
+        let buffer = match is_pooled(slice) {
+            true => spare.pop().unwrap_or_else(|| BytesMut::with_capacity(POOLED_BYTES as usize)),
+            false => BytesMut::new(),
+        };
+        spare.truncate(self.budget.available_permits() / (POOLED_BYTES / UNIT) as usize);
+        buffer
+    }
+
+    pub(crate) fn charged(&self, bytes: Bytes, permit: OwnedSemaphorePermit) -> Bytes {
+        let spare = Arc::clone(&self.spare);
+        Bytes::from_owner(Charged { bytes, permit, spare })
     }
 
     pub(crate) fn used_bytes(&self) -> u64 {
@@ -174,7 +211,7 @@ impl SliceCache {
             .filter(|it| it.progress < Progress::Finished)
             .map(|it| units(&it.slice))
             .sum();
-        needed + SLICE_BYTES_MAX / UNIT <= u64::from(self.budget_units) / 4 * 3
+        needed + POOLED_BYTES / UNIT <= u64::from(self.budget_units) / 4 * 3
     }
 
     /// Waits for memory, in the order of arrival. A slice that is larger than the budget gets all of it.
@@ -222,5 +259,52 @@ impl SliceCache {
                 .retain(|cursor| Arc::strong_count(&cursor.planner) > 1 || cursor.used_at.elapsed() < idle_max);
             !reads.downloads.is_empty() || !reads.cursors.is_empty()
         });
+        self.spare.lock().clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dohle_protocol::id::LeaderEpoch;
+    use dohle_tier::{Kind, ObjectId};
+
+    use super::*;
+
+    fn slice(bytes: u64) -> Slice {
+        let object = ObjectId {
+            sequence: 1,
+            base_offset: Offset::ZERO,
+            leader_epoch: LeaderEpoch(0),
+            nonce: 0,
+            kind: Kind::Data,
+        };
+        Slice {
+            object,
+            bytes: 0..bytes,
+            offsets: Offset::ZERO..Offset(1),
+        }
+    }
+
+    async fn download(cache: &SliceCache, bytes: u64) -> Bytes {
+        let permit = cache.reserve(&slice(bytes)).await;
+        let mut buffer = cache.buffer_for(&slice(bytes));
+        buffer.extend_from_slice(b"x");
+        cache.charged(buffer.freeze(), permit)
+    }
+
+    #[tokio::test]
+    async fn large_buffers_are_reused_within_the_budget() {
+        let cache = SliceCache::new(2 * POOLED_BYTES);
+        let first = [download(&cache, 16 << 20).await, download(&cache, 17 << 20).await];
+        let addresses = first.each_ref().map(|bytes| bytes.as_ptr());
+        drop(first);
+        assert_eq!((cache.spare.lock().len(), cache.used_bytes()), (2, 0));
+        let reused = download(&cache, 15 << 20).await;
+        assert!(addresses.contains(&reused.as_ptr()) && cache.spare.lock().len() == 1);
+        let _small = download(&cache, 1 << 20).await;
+        assert!(cache.spare.lock().is_empty(), "the free budget no longer covers it");
+        drop(reused);
+        cache.drop_idle(Duration::ZERO);
+        assert!(cache.spare.lock().is_empty());
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dohle_protocol::id::LeaderEpoch;
+use dohle_remote_store::Yielder;
 use dohle_replica::LocalReplica;
 use dohle_service::clock;
 use dohle_storage::ReadRequest;
@@ -26,7 +27,9 @@ pub(crate) fn build(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, chain: &Cha
     let view = replica.view(epoch).map_err(TierError::Replica)?;
     let first = upload.missing.as_ref().map_or(upload.from, |missing| missing.end);
     let mut builder = ObjectBuilder::new(chain, upload, writer(replica, epoch));
+    let mut yielder = Yielder::default();
     while !builder.is_full() {
+        yielder.offer_core();
         let request = ReadRequest {
             offset: builder.next_offset().max(first),
             upper_bound: upload.to,

@@ -46,6 +46,11 @@ impl ReadAhead {
         }
     }
 
+    /// Whether the reader has finished a slice.
+    pub fn is_sequential(&self) -> bool {
+        self.window > 1
+    }
+
     /// The offset at which another slice should be requested now, if it is below the tiered end.
     pub fn wanted(&self) -> Option<Offset> {
         (self.slices.len() < self.window).then_some(self.next_offset)
