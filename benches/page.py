@@ -29,9 +29,9 @@ class Page:
         self.three = Table(
             "Three nodes",
             "Three processes on one machine, each a broker and a controller, with three replicas, `min.insync.replicas=2` and `acks=all`. "
-            "Kafka does not sync, and Dohle only where a row says so. CPU and memory are sums over the three. Failover times are those "
-            "that a librdkafka producer with short back-offs sees, in the partition that waits longest. They mostly reflect default "
-            "timeouts: `broker.session.timeout.ms` is 3 s in Dohle and 9 s in Kafka.",
+            "Kafka does not sync. Dohle does where a row says so, and where a node fails or stops. CPU and memory are sums over the three. "
+            "Failover times are those that a librdkafka producer with short back-offs sees, in the partition that waits longest. A leader "
+            "that hangs is replaced after `broker.session.timeout.ms`, whose default is 3 s in Dohle and 9 s in Kafka.",
         )
         self.many = Table(
             "Start, memory and partitions",

@@ -5,7 +5,7 @@ from xml.sax.saxutils import escape
 
 from tables import factor
 
-TOP, BAR, GAP, LABELS, WIDTH, MARGIN = 58, 18, 10, 370, 400, 60
+TOP, BAR, GAP, LABELS, WIDTH, MARGIN = 58, 18, 10, 390, 400, 60
 # Longer bars are cut off; their number says how long they are.
 RATIO_MAX = 2.0
 BETTER, WORSE = "#2b7a78", "#c0562f"

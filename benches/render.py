@@ -12,7 +12,7 @@ LINE_MAX = 150
 
 CONDITIONS = (
     "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
-    "and syncs none. Lower is better in every row."
+    "and syncs none. Lower is better in every row. Failover mostly reflects the default session timeouts, 3 s and 9 s."
 )
 
 METHOD = """## Method
@@ -25,7 +25,8 @@ METHOD = """## Method
 - The clients are librdkafka and raw requests ([benches/load](../../benches/load)). Producers have `acks=all`, and batches of up to 1 MB
   unless a row says otherwise. Latency is measured with `linger.ms=0`.
 - CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
-  read after its producer has finished. For a cold backlog the log files are evicted from the page cache first.
+  0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
+  of 64 MiB can still hold the end of it.
 - Kafka runs with a heap of 1 GiB and the G1 collector. Its JIT compiler is warmed up, except where start time or idle memory is measured.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
   how much of a cost is the kernel's.

@@ -9,7 +9,7 @@ from rounds import QUICK, ROUNDS, load, wait_until_quiet, warm_page_cache
 KIB = 1024
 # Records of a bulk measurement, by size: some half a gigabyte.
 RECORDS = {KIB: 200_000, 100: 1_500_000} if QUICK else {KIB: 500_000, 100: 4_000_000}
-FLOOR_MODES = ("sink", "buffered", "direct", "preallocated", "recycled")
+FLOOR_MODES = ("sink", "buffered", "direct", "preallocated", "recycled", "wal")
 # What is measured: whether it is Kafka, how the topic is set, and (below) how the broker is made.
 TOPICS = {
     "floor": {},
@@ -70,6 +70,9 @@ def warm(peer, topic, size):
     produce(peer, topic, size, "--text", records=RECORDS[size] // 2, compression_codec="lz4")
     produce(peer, topic, size, "--text", records=RECORDS[size] // 2, compression_codec="zstd")
     load("transactions", "--bootstrap-server", peer.address, "--topic", topic, "--producers", 32, "--seconds", 4)
+    # Again, since the other loads may have made the compiler discard its code for these.
+    produce(peer, topic, KIB)
+    consume(peer, topic, KIB)
     peer.delete(topic)
     wait_until_deleted([peer.data], topic)
 

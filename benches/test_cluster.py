@@ -79,7 +79,7 @@ class Peer:
     @contextlib.contextmanager
     def probed(self):
         """A topic with a probe on it; afterwards all runs again and is in sync."""
-        topic = self.topic()
+        topic = self.topic(policy="commit")
         probe = Probe(self.address, topic, range(PARTITIONS), "probe", PROBES_PER_S).start()
         probe.wait_for(2 * PROBES_PER_S)
         try:

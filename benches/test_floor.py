@@ -14,6 +14,7 @@ DESIGNS = {
     "direct": "`O_DIRECT`, synced",
     "preallocated": "`O_DIRECT` into preallocated space, synced",
     "recycled": "`O_DIRECT` over blocks written before, synced",
+    "wal": "buffered, and synced in a recycled write-ahead log",
 }
 
 
