@@ -82,6 +82,10 @@ const XERIAL_BLOCK_BYTES: usize = 32 << 10;
 const XERIAL_HEADER: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 const XERIAL_MAGIC_LEN: usize = 8;
 
+/// Magic, independent blocks without checksums, blocks of 64 KiB, the header's checksum: as the Java client and librdkafka write it.
+const LZ4_USUAL_HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
+const LZ4_BLOCK_BYTES: usize = 64 << 10;
+
 /// Appends `input`, compressed, to `out`. `level` is the codec's own scale (gzip, zstd), clamped to what the codec knows; `None` = Kafka's
 /// default. Snappy has no levels, and lz4 ignores it.
 pub fn compress(codec: Compression, level: Option<i32>, input: &[u8], out: &mut Vec<u8>) {
@@ -188,7 +192,58 @@ fn decompress_gzip(input: &Bytes, out: Vec<u8>, bytes_max: usize) -> Result<Byte
     read_all(Compression::Gzip, &mut decoder, input.len(), out, bytes_max)
 }
 
-fn decompress_lz4(input: &Bytes, out: Vec<u8>, bytes_max: usize) -> Result<Bytes, DecompressError> {
+fn decompress_lz4(input: &Bytes, mut out: Vec<u8>, bytes_max: usize) -> Result<Bytes, DecompressError> {
+    if let Some(length) = decompress_lz4_blocks(input, &mut out, bytes_max) {
+        out.truncate(length);
+        return Ok(Bytes::from(out));
+    }
+    decompress_lz4_frame(input, out, bytes_max)
+}
+
+/// The fast path for the frames that clients write: decodes each block from where it is to where it belongs, and returns the total length.
+/// The frame decoder copies the input twice, and allocates its buffers for every frame. It takes over after `None`, and reports any error.
+fn decompress_lz4_blocks(input: &[u8], out: &mut Vec<u8>, bytes_max: usize) -> Option<usize> {
+    const IS_STORED: u32 = 1 << 31;
+    let mut rest = input.strip_prefix(&LZ4_USUAL_HEADER)?;
+    let mut filled = 0;
+    loop {
+        let (size, after) = rest.split_first_chunk()?;
+        let size = u32::from_le_bytes(*size);
+        if size == 0 {
+            return after.is_empty().then_some(filled);
+        }
+        let block;
+        (block, rest) = after.split_at_checked((size & !IS_STORED) as usize)?;
+        if block.len() > LZ4_BLOCK_BYTES {
+            return None;
+        }
+        let mut decode = |room: usize| {
+            let room = room.min(LZ4_BLOCK_BYTES).min(bytes_max - filled);
+            let target = grown(out, filled + room, bytes_max).get_mut(filled..filled + room)?;
+            if size & IS_STORED == 0 {
+                return lz4::block::decompress_to_buffer(block, Some(room as i32), target).ok();
+            }
+            target.get_mut(..block.len())?.copy_from_slice(block);
+            Some(block.len())
+        };
+        // A small batch should not keep the memory of a whole block.
+        filled += decode((8 * block.len()).max(4 << 10)).or_else(|| decode(LZ4_BLOCK_BYTES))?;
+    }
+}
+
+/// Makes `out` at least `length` bytes long.
+fn grown(out: &mut Vec<u8>, length: usize, bytes_max: usize) -> &mut [u8] {
+    if length > out.capacity() {
+        let capacity = (out.len() + out.len().min(GROWTH_BYTES_MAX)).min(bytes_max).max(length);
+        out.reserve_exact(capacity - out.len());
+    }
+    if length > out.len() {
+        out.resize(length, 0);
+    }
+    out
+}
+
+fn decompress_lz4_frame(input: &Bytes, out: Vec<u8>, bytes_max: usize) -> Result<Bytes, DecompressError> {
     const MAGIC: [u8; 4] = 0x184d_2204_u32.to_le_bytes();
     const INDEPENDENT_BLOCKS: u8 = 0x20;
     match input.get(..5) {

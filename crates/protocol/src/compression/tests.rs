@@ -177,3 +177,40 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_lz4_fast_path_reads_stored_dense_and_short_blocks() {
+    let mut state = 1u32;
+    let noise = std::iter::repeat_with(|| {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        (state >> 24) as u8
+    });
+    let input: Vec<u8> = noise.take(70_000).chain([7; 140_000]).collect();
+    for length in [0, 1, 300, LZ4_BLOCK_BYTES, LZ4_BLOCK_BYTES + 1, input.len()] {
+        let mut out = Vec::new();
+        let frame = compressed(Compression::Lz4, &input[..length]);
+        assert_eq!(decompress_lz4_blocks(&frame, &mut out, length), Some(length));
+        assert!(out[..length] == input[..length] && out.capacity() <= length.max(8));
+    }
+}
+
+#[test]
+fn the_lz4_fast_path_accepts_nothing_that_the_frame_decoder_reads_differently() {
+    let frame = compressed(Compression::Lz4, &b"one record, and one more record. ".repeat(2100));
+    let changed = (0..8 * frame.len()).map(|bit| {
+        let mut changed = frame.to_vec();
+        changed[bit / 8] ^= 1 << (bit % 8);
+        changed
+    });
+    let truncated = (0..=frame.len()).map(|end| frame[..end].to_vec());
+    let mut accepted = 0;
+    for input in changed.chain(truncated) {
+        // What an earlier batch has left must not show.
+        let mut out = vec![0xaa; 100_000];
+        if let Some(length) = decompress_lz4_blocks(&input, &mut out, 1 << 20) {
+            assert!(decompress_lz4_frame(&input.into(), Vec::new(), 1 << 20).unwrap() == out[..length]);
+            accepted += 1;
+        }
+    }
+    assert!(accepted > 100, "{accepted}");
+}
