@@ -79,6 +79,7 @@ impl MetadataApplier {
                 liveness_log.log_changes(&before, &image, &delta.brokers, self.controller.is_active_controller());
                 before = Arc::clone(&image);
                 blocking(&self.node, move |node| carry_out(node, &change)).await;
+                self.node.fetch_sessions.lock().on_metadata_update();
                 self.groups.on_metadata_update(&image, offset, &delta);
                 self.transactions.shards.on_metadata_update(&image, &delta);
                 self.shares.on_metadata_update(&image, &delta);

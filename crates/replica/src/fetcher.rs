@@ -13,7 +13,9 @@ use dohle_node::inter_broker_address;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::fetch::FetchResponse;
+use dohle_replication::limits::{RECHECK_PARTITIONS_PER_STEP, RECHECK_STEPS_MAX};
 use dohle_replication::{FetchResult, FetcherStep, FollowerSession, PartitionId, SessionResult};
+use dohle_service::bulk;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -79,8 +81,9 @@ struct Fetcher {
     /// while.
     syncing: BTreeSet<PartitionId>,
     syncing_until: Instant,
-    /// When all partitions are checked again.
+    /// When the next unchanged partitions are checked again, and the last one that was.
     rescan_at: Instant,
+    rescanned_to: Option<PartitionId>,
     /// The leader is unreachable, and that has been logged.
     is_unreachable: bool,
 }
@@ -100,6 +103,7 @@ impl Fetcher {
             syncing: BTreeSet::new(),
             syncing_until: Instant::now(),
             rescan_at: Instant::now(),
+            rescanned_to: None,
             is_unreachable: false,
         }
     }
@@ -107,7 +111,8 @@ impl Fetcher {
     async fn work(mut self) {
         loop {
             self.gather().await;
-            let to_discard = self.update_session();
+            self.rescan();
+            let to_discard = bulk::run(self.ready.len(), || self.update_session());
             let dropped = self.discard_logs(to_discard).await;
             if !dropped.is_empty() {
                 self.finish_truncations(dropped).await;
@@ -116,10 +121,11 @@ impl Fetcher {
                 continue;
             }
             let queue = Arc::clone(&self.queue);
+            let may_abandon = self.session.pending_count() <= limits::REPLICA_SESSION_REBUILD_PARTITIONS_MAX;
             let result = tokio::select! {
                 result = self.fetch() => result,
                 // A new partition must be fetched, and the leader would complete the pending request first.
-                () = queue.urgent() => {
+                () = queue.urgent(), if may_abandon => {
                     self.disconnect();
                     // When a broker fails, many partitions move to the next leader at once.
                     tokio::time::sleep(limits::REPLICA_BATCHING_DELAY).await;
@@ -128,7 +134,7 @@ impl Fetcher {
             };
             match result {
                 Ok(response) => self.on_response(response).await,
-                Err(reason) => self.on_error(&reason),
+                Err(reason) => bulk::run(self.session.pending_count(), || self.on_error(&reason)),
             }
         }
     }
@@ -187,15 +193,23 @@ impl Fetcher {
         dropped
     }
 
+    /// Marks the next partitions in turn as ready, so that each is checked once per interval and no round is held up by all of them.
+    fn rescan(&mut self) {
+        let now = Instant::now();
+        if now < self.rescan_at {
+            return;
+        }
+        let pending = self.session.pending_count();
+        let count = pending.div_ceil(RECHECK_STEPS_MAX).max(RECHECK_PARTITIONS_PER_STEP).min(pending);
+        self.rescan_at = now + limits::REPLICA_RESCAN_INTERVAL / pending.div_ceil(count.max(1)).max(1) as u32;
+        for (partition, question) in self.session.pending_fetches_after(self.rescanned_to).take(count) {
+            self.ready.entry(partition).or_insert_with(|| Arc::clone(&question.replica));
+            self.rescanned_to = Some(partition);
+        }
+    }
+
     /// Updates the session's fetch positions. Returns the partitions whose logs must be discarded.
     fn update_session(&mut self) -> Vec<Arc<LocalReplica>> {
-        let now = Instant::now();
-        if now >= self.rescan_at {
-            self.rescan_at = now + limits::REPLICA_RESCAN_INTERVAL;
-            for (partition, question) in self.session.pending_fetches() {
-                self.ready.entry(partition).or_insert_with(|| Arc::clone(&question.replica));
-            }
-        }
         let mut to_discard = Vec::new();
         for (partition, replica) in std::mem::take(&mut self.ready) {
             let next = replica.next_fetch(self.leader);
@@ -237,8 +251,11 @@ impl Fetcher {
             Some(due) => due.duration_since(Instant::now()).min(limits::REPLICA_FETCH_WAIT_MAX),
             None => limits::REPLICA_FETCH_WAIT_MAX,
         };
+        // First, so that no request is built for a leader that is down.
+        self.connect().await?;
         loop {
-            let request = request::fetch(&self.broker, self.session.request(), wait_max);
+            let partitions = bulk::run(self.session.changed_count(), || self.session.request());
+            let request = request::fetch(&self.broker, partitions, wait_max);
             let response = self.connect().await?.call_up_to(&request, request::FETCH_VERSION).await?;
             match ErrorCode::from_code(response.error_code) {
                 // The leader has restarted, or has evicted the session.
@@ -262,6 +279,20 @@ impl Fetcher {
             tracing::info!("replica fetcher: fetching from broker {} again", self.leader);
         }
         let now = Instant::now();
+        let partitions = response.responses.iter().map(|topic| topic.partitions.len()).sum();
+        let (mut truncated, out_of_range) = bulk::run(partitions, || self.apply_all(response, now));
+        // Last, because these need further requests, which must not delay the other partitions.
+        for question in out_of_range {
+            let result = self.bounds(&question).await;
+            truncated.extend(self.apply(question, result, Bytes::new(), now));
+        }
+        if !truncated.is_empty() {
+            self.finish_truncations(truncated).await;
+        }
+    }
+
+    /// Returns the replicas whose logs were truncated, and the fetches that were out of range.
+    fn apply_all(&mut self, response: FetchResponse, now: Instant) -> (Vec<Arc<LocalReplica>>, Vec<PendingFetch>) {
         let (mut truncated, mut out_of_range) = (Vec::new(), Vec::new());
         for (question, result) in self.session.on_response(response) {
             match result {
@@ -278,14 +309,7 @@ impl Fetcher {
                 }
             }
         }
-        // Last, because these need further requests, which must not delay the other partitions.
-        for question in out_of_range {
-            let result = self.bounds(&question).await;
-            truncated.extend(self.apply(question, result, Bytes::new(), now));
-        }
-        if !truncated.is_empty() {
-            self.finish_truncations(truncated).await;
-        }
+        (truncated, out_of_range)
     }
 
     /// Applies one partition's response. Returns the replica if its log was truncated.

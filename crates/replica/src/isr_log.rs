@@ -25,6 +25,9 @@ pub(super) fn lines(me: BrokerId, before: &ClusterImage, now: &ClusterImage, agr
         // The response may arrive before its metadata records.
         let agreed: BTreeMap<_, _> = agreed.iter().map(|(partition, isr)| (*partition, isr)).collect();
         for topic in now.topics().iter() {
+            if back.is_empty() {
+                break;
+            }
             for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.leader == me) {
                 let isr = agreed.get(&(&*topic.name, *index)).map_or(&partition.isr[..], |isr| isr);
                 back.retain(|id: &BrokerId| isr.contains(id) || !partition.replicas.contains(id));

@@ -2,19 +2,19 @@
 //!
 //! While no partition here has more than one replica, nothing runs.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dohle_metadata::controller::Refusal;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::{BrokerId, LeaderEpoch};
+use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState as ReplicaState, PartitionData, PartitionResult, TopicData,
 };
-use dohle_replication::{IsrProposal, IsrState};
-use dohle_service::clock;
+use dohle_replication::{IsrProposal, IsrState, recheck_interval_ms};
+use dohle_service::{bulk, clock};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -36,6 +36,7 @@ where
     // Weak: the log of a partition that is deleted meanwhile goes at once.
     let mut sent = Vec::new();
     let mut next_tick: Option<Instant> = None;
+    let mut last_scan: Option<Scan> = None;
     loop {
         if sending.is_empty() {
             let waiting = proposals.take();
@@ -55,34 +56,58 @@ where
             () = stop.cancelled() => break,
             () = proposals.changed.notified() => {}
             Some(outcome) = sending.join_next() => {
+                // Failed proposals are due again.
+                last_scan = None;
                 if let Err(error) = outcome {
                     tracing::error!(%error, "AlterPartition task failed");
                     fail_all(&sent, ErrorCode::UnknownServerError);
                 }
             }
             () = tokio::time::sleep_until(next_tick.unwrap_or_else(Instant::now)), if next_tick.is_some() => {
-                tick(&node);
+                let (now_ms, metadata_offset) = (clock::steady_ms(), node.quorum.version().offset);
+                if last_scan.is_none_or(|scan| scan.is_outdated(now_ms, metadata_offset)) {
+                    let interval_ms = recheck_interval_ms(tick(&node, now_ms), node.config.values.number("replica.lag.time.max.ms"));
+                    last_scan = Some(Scan { metadata_offset, next_ms: now_ms + interval_ms });
+                }
                 next_tick = None;
             }
         }
     }
 }
 
-fn tick(node: &ReplicaNode) {
+/// The last check of all replicas.
+#[derive(Debug, Clone, Copy)]
+struct Scan {
+    metadata_offset: Offset,
+    next_ms: i64,
+}
+
+impl Scan {
+    /// A metadata change may have fenced a follower that holds back a high watermark, which must not wait for the next regular scan.
+    fn is_outdated(self, now_ms: i64, metadata_offset: Offset) -> bool {
+        now_ms >= self.next_ms || metadata_offset != self.metadata_offset
+    }
+}
+
+/// Has every leader check its followers. Returns the number of replicas on this broker.
+fn tick(node: &ReplicaNode, now_ms: i64) -> usize {
     let proposals = &node.services.isr_proposals;
     proposals.has_replicated.store(false, Ordering::Release);
-    let now_ms = clock::steady_ms();
     let image = node.quorum.image();
     let active_epoch = |id| image.broker(id).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
+    let count = node.replicas.directories().iter().map(|directory| directory.partitions()).sum();
     let mut is_replicated = false;
-    for topic in node.replicas.topics() {
-        for replica in topic.replicas() {
-            is_replicated |= replica.tick(now_ms, active_epoch);
+    bulk::run(count, || {
+        for topic in node.replicas.topics() {
+            for replica in topic.replicas() {
+                is_replicated |= replica.tick(now_ms, active_epoch);
+            }
         }
-    }
+    });
     if is_replicated {
         proposals.has_replicated.store(true, Ordering::Release);
     }
+    count
 }
 
 /// Gives every proposal a result, whatever happens.
@@ -123,7 +148,7 @@ fn fail_all(sent: &[(Weak<LocalReplica>, IsrProposal)], code: ErrorCode) {
 }
 
 fn request(node: &ReplicaNode, proposals: &Proposals) -> AlterPartitionRequest {
-    let mut topics: Vec<TopicData> = Vec::new();
+    let mut topics: BTreeMap<Uuid, Vec<PartitionData>> = BTreeMap::new();
     for (replica, proposal) in proposals {
         let to_state = |member: &dohle_replication::InSyncReplica| ReplicaState {
             broker_id: member.id.0,
@@ -137,19 +162,17 @@ fn request(node: &ReplicaNode, proposals: &Proposals) -> AlterPartitionRequest {
             partition_epoch: proposal.partition_epoch,
             ..PartitionData::default()
         };
-        match topics.iter_mut().find(|topic| topic.topic_id == replica.topic_id.0) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(TopicData {
-                topic_id: replica.topic_id.0,
-                partitions: vec![partition],
-                ..TopicData::default()
-            }),
-        }
+        topics.entry(replica.topic_id.0).or_default().push(partition);
     }
+    let to_topic = |(topic_id, partitions)| TopicData {
+        topic_id,
+        partitions,
+        ..TopicData::default()
+    };
     AlterPartitionRequest {
         broker_id: node.config.node_id,
         broker_epoch: node.epoch.get(),
-        topics,
+        topics: topics.into_iter().map(to_topic).collect(),
         ..AlterPartitionRequest::default()
     }
 }
@@ -178,5 +201,20 @@ fn state(partition: PartitionResult) -> Result<IsrState, ErrorCode> {
             isr: partition.isr.into_iter().map(BrokerId).collect(),
         }),
         code => Err(code),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scan_is_repeated_when_it_is_due_or_the_metadata_have_changed() {
+        let scan = Scan {
+            metadata_offset: Offset(7),
+            next_ms: 5000,
+        };
+        let outdated = [(4999, 7), (5000, 7), (500, 8)].map(|(now_ms, offset)| scan.is_outdated(now_ms, Offset(offset)));
+        assert_eq!(outdated, [false, true, true]);
     }
 }

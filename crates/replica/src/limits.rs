@@ -130,6 +130,9 @@ pub(crate) const DISK_FULL_BACKOFF: Duration = Duration::from_secs(5);
 /// When a new partition must be fetched, the fetcher waits this long for others that may come with it.
 pub(crate) const REPLICA_BATCHING_DELAY: Duration = Duration::from_millis(5);
 
+/// A fetch in flight is abandoned for a new partition only if the session has at most this many. Rebuilding a larger one costs more than the wait.
+pub(crate) const REPLICA_SESSION_REBUILD_PARTITIONS_MAX: usize = 10_000;
+
 /// A follower waits this long for a sync before it fetches without the partitions that are being synced.
 pub(crate) const REPLICA_SYNC_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -137,8 +140,11 @@ pub(crate) const REPLICA_SYNC_WAIT_MAX: Duration = Duration::from_secs(1);
 pub(crate) const REPLICA_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const REPLICA_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often leaders check their followers for lag.
+/// How often leaders check their followers for lag. With many partitions, ticks are skipped while nothing changes.
 pub(crate) const REPLICA_TICK: Duration = Duration::from_millis(500);
+
+/// Partitions in one AlterPartition request. The controller answers no heartbeat while it decides one.
+pub(crate) const ISR_PROPOSALS_PER_REQUEST_MAX: usize = 5_000;
 
 /// An AlterPartition request is retried after this timeout.
 pub(crate) const ISR_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,7 +3,7 @@
 mod copies;
 mod moves;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -355,13 +355,14 @@ impl ReplicaTable {
 
     /// Removes partitions that were reassigned to other brokers. Their logs are deleted like those of a deleted topic. Blocks.
     pub fn remove_partitions(&self, id: TopicId, partitions: &[PartitionIndex]) {
+        let partitions: BTreeSet<PartitionIndex> = partitions.iter().copied().collect();
         self.update_created(|created| created.remove(id, |index| partitions.contains(&index)));
         let mut removed = Vec::new();
         let name = {
             let mut topics = self.topics.write();
             let Some(known) = topics.by_id.get(&id) else { return };
             let (name, mut slots) = (Arc::clone(&known.name), known.slots.clone());
-            for partition in partitions {
+            for partition in &partitions {
                 let slot = usize::try_from(partition.0).ok().and_then(|index| slots.get_mut(index));
                 if let Some(Slot::Online(replica)) = slot.map(|slot| std::mem::replace(slot, Slot::Absent)) {
                     removed.push(replica);

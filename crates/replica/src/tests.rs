@@ -180,3 +180,23 @@ async fn a_follower_that_has_caught_up_is_proposed_for_the_isr() {
     stop.cancel();
     task.await.unwrap();
 }
+
+#[tokio::test]
+async fn many_isr_changes_are_sent_in_several_requests_and_in_order() {
+    let node = node().await;
+    lead(&node, &[ME]);
+    let (replica, proposals) = (node.replicas.replica("t", 0).unwrap(), &node.services.isr_proposals);
+    let batch = crate::limits::ISR_PROPOSALS_PER_REQUEST_MAX as u64;
+    for number in 0..=batch {
+        let proposal = dohle_replication::IsrProposal {
+            number,
+            leader_epoch: LeaderEpoch(0),
+            partition_epoch: 0,
+            isr: Vec::new(),
+        };
+        proposals.add(&replica, proposal);
+    }
+    for expected in [0..batch, batch..batch + 1, 0..0] {
+        assert!(proposals.take().iter().map(|(_, proposal)| proposal.number).eq(expected));
+    }
+}

@@ -1,6 +1,7 @@
 //! One incremental fetch session (KIP-227): the partitions that a client reads, and the offsets last sent for each.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
@@ -8,7 +9,8 @@ use dohle_protocol::id::{LeaderEpoch, Offset, TopicId};
 use dohle_protocol::messages::fetch::PartitionData;
 
 use crate::divergence::ReaderEnd;
-use crate::limits::FETCH_SESSION_LOOK_THROUGH_MS;
+use crate::limits::RECHECK_STEP_MS;
+use crate::recheck::recheck_interval_ms;
 use crate::session_watch::SessionWatch;
 
 /// A topic as the client names it: by name up to version 12, by id from then on.
@@ -99,8 +101,11 @@ pub(crate) struct FetchSession<W> {
     pub(crate) watch: W,
     /// What the watch need not know of any more.
     pub(crate) forgotten: Vec<PartitionKey>,
-    /// When all partitions were looked at last. Not everything that matters to a client is an event.
-    looked_through_ms: i64,
+    /// The last step of the recheck, and the partition at which it ended. Not everything that matters to a client is an event.
+    rechecked_ms: i64,
+    rechecked_to: Option<PartitionKey>,
+    /// The metadata may have changed since all partitions were read, so the next step rechecks all of them.
+    pub(crate) is_outdated: bool,
     /// What all partitions together may have in one response.
     pub(crate) bytes_max: u64,
 }
@@ -119,7 +124,9 @@ impl<W: SessionWatch> FetchSession<W> {
             open: BTreeSet::new(),
             watch,
             forgotten: Vec::new(),
-            looked_through_ms: now_ms,
+            rechecked_ms: now_ms,
+            rechecked_to: None,
+            is_outdated: true,
             bytes_max: 0,
         }
     }
@@ -152,13 +159,31 @@ impl<W: SessionWatch> FetchSession<W> {
     }
 
     /// The partitions to look at now, in their order.
-    pub(crate) fn open(&mut self, now_ms: i64) -> Vec<FetchPartition> {
+    pub(crate) fn open(&mut self, now_ms: i64, replica_lag_time_ms_max: i64) -> Vec<FetchPartition> {
         self.open_changed(&self.watch.take_changed());
-        if now_ms - self.looked_through_ms >= FETCH_SESSION_LOOK_THROUGH_MS {
-            self.looked_through_ms = now_ms;
-            self.open = self.partitions.keys().copied().collect();
+        let elapsed_ms = now_ms - self.rechecked_ms;
+        if elapsed_ms >= RECHECK_STEP_MS {
+            self.rechecked_ms = now_ms;
+            self.recheck(elapsed_ms, recheck_interval_ms(self.len(), replica_lag_time_ms_max));
         }
         self.open.iter().map(|place| self.partitions[place].wanted.clone()).collect()
+    }
+
+    /// Opens the next partitions in turn: the share that makes one round take `interval_ms`.
+    fn recheck(&mut self, elapsed_ms: i64, interval_ms: i64) {
+        if std::mem::take(&mut self.is_outdated) || elapsed_ms >= interval_ms {
+            self.open = self.partitions.keys().copied().collect();
+            return;
+        }
+        let count = (self.len() * elapsed_ms as usize).div_ceil(interval_ms as usize);
+        let after = self.rechecked_to.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let in_turn = self.places.range((after, Bound::Unbounded)).chain(&self.places);
+        let mut last = None;
+        for (key, place) in in_turn.take(count) {
+            self.open.insert(*place);
+            last = Some(key);
+        }
+        self.rechecked_to = last.cloned();
     }
 
     /// Opens the partitions that have changed, as the watch says.

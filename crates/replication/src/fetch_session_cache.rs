@@ -7,7 +7,9 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::fetch::PartitionData;
 
 use crate::fetch_session::{FetchPartition, FetchSession, PartitionKey, bytes_max};
-use crate::limits::{FETCH_SESSION_EVICTABLE_AFTER_MS, FETCH_SESSION_PARTITIONS_MAX};
+use crate::limits::{
+    FETCH_SESSION_EVICTABLE_AFTER_MS, FETCH_SESSION_PARTITIONS_MAX, FOLLOWER_SESSION_EVICTABLE_AFTER_MS, REPLICA_LAG_TIME_MS_MAX,
+};
 use crate::session_watch::SessionWatch;
 
 /// The epoch of a request that opens a session with its partitions.
@@ -105,6 +107,7 @@ pub struct FinishedFetch {
 #[derive(Debug)]
 pub struct FetchSessionCache<W = ()> {
     slots_max: usize,
+    replica_lag_time_ms_max: i64,
     partitions: usize,
     sessions: BTreeMap<i32, FetchSession<W>>,
 }
@@ -113,9 +116,23 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
     pub fn new(slots_max: usize) -> FetchSessionCache<W> {
         FetchSessionCache {
             slots_max,
+            replica_lag_time_ms_max: REPLICA_LAG_TIME_MS_MAX,
             partitions: 0,
             sessions: BTreeMap::new(),
         }
+    }
+
+    /// Sets `replica.lag.time.max.ms`, which bounds the time between two rechecks of a partition.
+    pub fn with_replica_lag_time(self, replica_lag_time_ms_max: i64) -> FetchSessionCache<W> {
+        FetchSessionCache {
+            replica_lag_time_ms_max,
+            ..self
+        }
+    }
+
+    /// Call it after a metadata change is applied: it may let a follower into an ISR, or take a client's access away.
+    pub fn on_metadata_update(&mut self) {
+        self.sessions.values_mut().for_each(|session| session.is_outdated = true);
     }
 
     pub fn len(&self) -> usize {
@@ -158,7 +175,7 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
         session.advance_epoch();
         session.last_used_ms = now_ms;
         let plan = FetchPlan {
-            partitions: session.open(now_ms),
+            partitions: session.open(now_ms, self.replica_lag_time_ms_max),
             watched: Vec::new(),
             forgotten: std::mem::take(&mut session.forgotten),
             partitions_read: session.len(),
@@ -174,6 +191,7 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
             return Ok(FetchPlan::new(Vec::new(), PlannedSession::None));
         }
         if self.partitions > FETCH_SESSION_PARTITIONS_MAX {
+            // The client opens a new session, which evicts others if it may.
             self.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -236,10 +254,7 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
     }
 
     fn insert(&mut self, id: i32, session: FetchSession<W>, now_ms: i64) -> bool {
-        let is_possible = id > NO_SESSION
-            && !self.sessions.contains_key(&id)
-            && self.partitions + session.len() <= FETCH_SESSION_PARTITIONS_MAX
-            && self.make_room(session.is_follower, now_ms);
+        let is_possible = id > NO_SESSION && !self.sessions.contains_key(&id) && self.make_room(&session, now_ms);
         if is_possible {
             self.partitions += session.len();
             self.sessions.insert(id, session);
@@ -247,22 +262,30 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
         is_possible
     }
 
-    /// Evicts the session that was not used for the longest time, if it is old, or if a follower needs the place of a consumer.
-    fn make_room(&mut self, for_follower: bool, now_ms: i64) -> bool {
-        if self.sessions.len() < self.slots_max {
+    /// Frees a slot and enough partitions for `new`, or evicts nothing. The least recently used sessions go first: old ones, and for a follower
+    /// also those of consumers, and those that a follower has abandoned.
+    fn make_room(&mut self, new: &FetchSession<W>, now_ms: i64) -> bool {
+        let slots_max = self.slots_max;
+        let fits = |slots: usize, partitions: usize| slots < slots_max && partitions + new.len() <= FETCH_SESSION_PARTITIONS_MAX;
+        let (mut slots, mut partitions) = (self.sessions.len(), self.partitions);
+        if fits(slots, partitions) {
             return true;
         }
-        let is_evictable = |session: &FetchSession<W>| {
-            now_ms - session.last_used_ms > FETCH_SESSION_EVICTABLE_AFTER_MS || (for_follower && !session.is_follower)
+        let is_evictable = |session: &FetchSession<W>| match (new.is_follower, session.is_follower) {
+            (true, true) => now_ms - session.last_used_ms > FOLLOWER_SESSION_EVICTABLE_AFTER_MS,
+            (true, false) => true,
+            (false, _) => now_ms - session.last_used_ms > FETCH_SESSION_EVICTABLE_AFTER_MS,
         };
         let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
-        match evictable.min_by_key(|(_, session)| session.last_used_ms).map(|(id, _)| *id) {
-            Some(id) => {
-                self.remove(id);
-                true
-            }
-            None => false,
-        }
+        let mut evictable: Vec<_> = evictable.map(|(id, session)| (session.last_used_ms, *id, session.len())).collect();
+        evictable.sort_unstable();
+        let last = evictable.iter().position(|(_, _, len)| {
+            (slots, partitions) = (slots - 1, partitions - len);
+            fits(slots, partitions)
+        });
+        let Some(last) = last else { return false };
+        evictable[..=last].iter().for_each(|(_, id, _)| self.remove(*id));
+        true
     }
 
     fn remove(&mut self, id: i32) {

@@ -4,6 +4,7 @@
 //! many partitions are followed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use bytes::Bytes;
 use dohle_protocol::ErrorCode;
@@ -94,9 +95,22 @@ impl<C> FollowerSession<C> {
         self.standing.get(&partition)
     }
 
-    /// All fetches without a response yet.
-    pub fn pending_fetches(&self) -> impl Iterator<Item = (PartitionId, &PendingFetch<C>)> {
-        self.standing.iter().map(|(partition, fetch)| (*partition, fetch))
+    /// All fetches without a response yet: those after `last`, then from the beginning up to it.
+    pub fn pending_fetches_after(&self, last: Option<PartitionId>) -> impl Iterator<Item = (PartitionId, &PendingFetch<C>)> {
+        let after = self
+            .standing
+            .range((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        let in_turn = after.chain(&self.standing).take(self.standing.len());
+        in_turn.map(|(partition, fetch)| (*partition, fetch))
+    }
+
+    pub fn pending_count(&self) -> usize {
+        self.standing.len()
+    }
+
+    /// How many partitions the next request has to consider.
+    pub fn changed_count(&self) -> usize {
+        if self.epoch == 0 { self.standing.len() } else { self.changed.len() }
     }
 
     /// Whether any fetch is pending.

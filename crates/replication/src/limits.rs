@@ -6,10 +6,20 @@ pub const UNREAD_APPENDS_MAX: usize = 1024;
 /// A fetch session that was not used for this long may be evicted for any other.
 pub const FETCH_SESSION_EVICTABLE_AFTER_MS: i64 = 120_000;
 
-/// After this time a fetch looks at all partitions of its session, and not only at those that are known to have changed.
-pub const FETCH_SESSION_LOOK_THROUGH_MS: i64 = 500;
+/// A follower fetches twice a second. Its session may be evicted for another follower's when it was not used for this long.
+pub const FOLLOWER_SESSION_EVICTABLE_AFTER_MS: i64 = 10_000;
 
-/// Partitions that all fetch sessions remember together. A session that would exceed it is not created, or is given up.
+/// Partitions that are not known to have changed are rechecked in steps: the time between two steps, and the partitions of one.
+pub const RECHECK_STEP_MS: i64 = 500;
+pub const RECHECK_PARTITIONS_PER_STEP: usize = 1000;
+
+/// Steps in which all partitions are rechecked, however many they are.
+pub const RECHECK_STEPS_MAX: usize = 10;
+
+/// Rechecks of each partition within `replica.lag.time.max.ms`.
+pub const RECHECKS_PER_LAG_TIME_MIN: i64 = 6;
+
+/// Partitions that all fetch sessions remember together. A session that would exceed it evicts others, or is not created, or is given up.
 pub const FETCH_SESSION_PARTITIONS_MAX: usize = 200_000;
 
 /// So long after another broker has led there may be clients that have not heard of it: they ask for the metadata every 5 minutes, and a broker

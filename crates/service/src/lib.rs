@@ -4,6 +4,8 @@
 //! libraries leave off so that applications do not link an HTTP server or a log subscriber.
 
 pub mod backoff;
+#[cfg(feature = "runtime")]
+pub mod bulk;
 pub mod clock;
 pub mod host_port;
 #[cfg(feature = "runtime")]

@@ -6,7 +6,7 @@ use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::*;
 use crate::fetch_session::TopicRef;
-use crate::limits::FETCH_SESSION_LOOK_THROUGH_MS;
+use crate::limits::RECHECK_STEP_MS;
 
 fn key(partition: i32) -> PartitionKey {
     PartitionKey {
@@ -291,9 +291,7 @@ fn a_request_is_about_what_has_changed_and_now_and_then_about_everything() {
         let plan = cache.begin(request(7, epoch, &[], &[]), Told::default, 2).unwrap();
         assert_eq!(partitions(&plan), [2]);
     }
-    let plan = cache
-        .begin(request(7, 4, &[], &[]), Told::default, FETCH_SESSION_LOOK_THROUGH_MS)
-        .unwrap();
+    let plan = cache.begin(request(7, 4, &[], &[]), Told::default, RECHECK_STEP_MS).unwrap();
     assert_eq!(partitions(&plan), [0, 2, 3, 1]);
     // The session is gone, and a request that was in the works does not see the same news again and again.
     cache.begin(request(7, -1, &[], &[]), Told::default, 0).unwrap();
@@ -301,4 +299,73 @@ fn a_request_is_about_what_has_changed_and_now_and_then_about_everything() {
     let mut plan = plan;
     cache.add_changed(&mut plan);
     assert!(told.0.lock().unwrap().is_empty());
+}
+
+/// Opens a session of `count` idle partitions. Returns its id, 0 if there is no room.
+fn open_many(cache: &mut FetchSessionCache, count: i32, is_follower: bool, new_id: i32, now_ms: i64) -> i32 {
+    let request = SessionRequest {
+        is_follower,
+        ..request(0, 0, &Vec::from_iter(0..count), &[])
+    };
+    let mut plan = cache.begin(request, || (), now_ms).unwrap();
+    plan.watched = vec![true; count as usize];
+    cache.finish(&plan, &vec![answer(0); count as usize], new_id, now_ms).session_id
+}
+
+/// The partitions that an empty request of session 7 reads.
+fn idle_round(cache: &mut FetchSessionCache, now_ms: i64) -> Vec<i32> {
+    let epoch = cache.sessions[&7].epoch;
+    let mut plan = cache.begin(request(7, epoch, &[], &[]), || (), now_ms).unwrap();
+    plan.watched = vec![true; plan.partitions.len()];
+    cache.finish(&plan, &vec![answer(0); plan.partitions.len()], 0, now_ms);
+    partitions(&plan)
+}
+
+#[test]
+fn a_large_idle_session_is_rechecked_in_turns_and_whole_after_a_metadata_change() {
+    let mut cache = FetchSessionCache::new(10);
+    open_many(&mut cache, 20_005, true, 7, 0);
+    assert_eq!(
+        idle_round(&mut cache, 500).len(),
+        20_005,
+        "the metadata may have changed while it was opened"
+    );
+    for round in 0..2 {
+        let mut seen = BTreeSet::new();
+        for step in 0..10 {
+            let read = idle_round(&mut cache, 1000 + 5000 * round + 500 * step);
+            assert_eq!(read.len(), 2001);
+            seen.extend(read);
+        }
+        assert_eq!(seen.len(), 20_005);
+    }
+    cache.on_metadata_update();
+    let read = [10_999, 11_000, 11_500, 12_500, 20_000].map(|now_ms| idle_round(&mut cache, now_ms).len());
+    assert_eq!(read, [0, 20_005, 2001, 4001, 20_005], "a slow client gets larger steps");
+}
+
+#[test]
+fn a_short_lag_time_has_all_partitions_rechecked_at_every_step() {
+    let mut cache = FetchSessionCache::new(10).with_replica_lag_time(2000);
+    open_many(&mut cache, 3000, true, 7, 0);
+    assert_eq!([500, 1000].map(|now_ms| idle_round(&mut cache, now_ms).len()), [3000, 3000]);
+}
+
+#[test]
+fn abandoned_sessions_and_consumers_make_room_for_the_partitions_of_a_follower() {
+    let third = FETCH_SESSION_PARTITIONS_MAX as i32 / 3;
+    let mut cache = FetchSessionCache::new(10);
+    for (id, is_follower) in [(1, true), (2, true), (3, false)] {
+        assert_eq!(open_many(&mut cache, third, is_follower, id, i64::from(id)), id);
+    }
+    let ids = |cache: &FetchSessionCache| Vec::from_iter(cache.sessions.keys().copied());
+    assert_eq!(open_many(&mut cache, third, false, 4, 4), 0);
+    assert_eq!(open_many(&mut cache, 2 * third, true, 4, 4), 0);
+    assert_eq!(ids(&cache), [1, 2, 3], "nothing is evicted in vain");
+    assert_eq!(open_many(&mut cache, third, true, 4, 4), 4);
+    // Each restart of a follower leaves a session behind.
+    assert_eq!(open_many(&mut cache, third, true, 5, FOLLOWER_SESSION_EVICTABLE_AFTER_MS + 5), 5);
+    assert_eq!(ids(&cache), [2, 4, 5]);
+    assert_eq!(open_many(&mut cache, 2 * third, false, 6, FETCH_SESSION_EVICTABLE_AFTER_MS + 5), 6);
+    assert_eq!(ids(&cache), [5, 6]);
 }

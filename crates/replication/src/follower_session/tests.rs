@@ -119,7 +119,7 @@ fn a_round_costs_what_has_changed_however_many_partitions_there_are() {
             told += named(&request).len() + forgotten(&request).len();
             looked_at += session.expected.len() + session.changed.len();
         }
-        assert_eq!(session.pending_fetches().count(), partitions as usize);
+        assert_eq!(session.pending_fetches_after(None).count(), partitions as usize);
         (looked_at, told)
     };
     assert_eq!(work(10), (200, 100));
@@ -131,7 +131,7 @@ fn a_fetch_stays_pending_until_there_is_a_response() {
     let mut session = opened(3);
     session.request();
     assert_eq!(answers(session.on_response(response(SESSION, [data(1, 12)]))), [(1, records(12))]);
-    let standing: Vec<i32> = session.pending_fetches().map(|(_, fetch)| fetch.replica).collect();
+    let standing: Vec<i32> = session.pending_fetches_after(None).map(|(_, fetch)| fetch.replica).collect();
     assert_eq!(standing, [0, 2]);
     assert_eq!(session.pending_fetch(partition(1)), None);
 }
@@ -225,4 +225,14 @@ fn another_partition_comes_first_each_time() {
     }
     first.sort_unstable();
     assert_eq!(first, [0, 1, 2]);
+}
+
+#[test]
+fn pending_fetches_are_visited_in_turns() {
+    let mut session = FollowerSession::new(1024);
+    for number in [0, 2, 4] {
+        session.ask(partition(number), pending_fetch(number, 0));
+    }
+    let after = |last| Vec::from_iter(session.pending_fetches_after(Some(partition(last))).map(|(_, fetch)| fetch.replica));
+    assert_eq!([0, 2, 4, 6].map(after), [[2, 4, 0], [4, 0, 2], [0, 2, 4], [0, 2, 4]]);
 }

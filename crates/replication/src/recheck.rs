@@ -1,0 +1,27 @@
+//! How often partitions are rechecked although no event has named them.
+//!
+//! A few partitions are rechecked at every step. Many take several steps, so that an idle broker stays cheap.
+
+use crate::limits::{RECHECK_PARTITIONS_PER_STEP, RECHECK_STEP_MS, RECHECK_STEPS_MAX, RECHECKS_PER_LAG_TIME_MIN};
+
+/// The time in which each of `partitions` is rechecked once. It stays well below `replica.lag.time.max.ms`, because a recheck is how a leader
+/// notes that the follower of an idle partition is still caught up.
+pub fn recheck_interval_ms(partitions: usize, replica_lag_time_ms_max: i64) -> i64 {
+    let wanted = partitions.div_ceil(RECHECK_PARTITIONS_PER_STEP).min(RECHECK_STEPS_MAX) as i64;
+    let allowed = replica_lag_time_ms_max / RECHECKS_PER_LAG_TIME_MIN / RECHECK_STEP_MS;
+    wanted.min(allowed).max(1) * RECHECK_STEP_MS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_interval_grows_with_the_partitions_and_stays_below_the_lag_time() {
+        let intervals = |lag_ms| [0, 1000, 1001, 10_000, 1_000_000].map(|partitions| recheck_interval_ms(partitions, lag_ms));
+        assert_eq!(intervals(30_000), [500, 500, 1000, 5000, 5000]);
+        assert_eq!(intervals(i64::MAX), intervals(30_000));
+        assert_eq!(intervals(10_000), [500, 500, 1000, 1500, 1500]);
+        assert_eq!(intervals(1), [500; 5]);
+    }
+}
