@@ -12,6 +12,7 @@ use bytes::Bytes;
 use dohle_protocol::batch::{BatchError, BatchHeader, ChecksumWalk, HEADER_BYTES, LOG_OVERHEAD_BYTES};
 use dohle_protocol::id::Offset;
 
+use crate::disk::DiskFile;
 use crate::limits;
 use crate::old_format::{self, MessageHeader, OldFormat};
 use crate::scan::{InvalidBatch, ScanError};
@@ -169,6 +170,9 @@ impl<'a> Checker<'a> {
         if damage.is_short || damage.bytes.end == self.size && self.is_zeroed(self.size.saturating_sub(2)..self.size)? {
             return Ok(true);
         }
+        if self.has_lost_start_of_base_offset(damage)? {
+            return Ok(true);
+        }
         let mut start = damage.bytes.start;
         loop {
             let end = (start + 1).next_multiple_of(SECTOR_BYTES);
@@ -180,6 +184,19 @@ impl<'a> Checker<'a> {
             }
             start = end;
         }
+    }
+
+    /// Whether a sector ends within the base offset of the damaged batch, and that is the expected one but for zeros in this sector.
+    fn has_lost_start_of_base_offset(&mut self, damage: &Damage) -> io::Result<bool> {
+        let start = damage.bytes.start;
+        let lost_bytes = start.next_multiple_of(SECTOR_BYTES) - start;
+        if !(1..BASE_OFFSET_BYTES).contains(&lost_bytes) {
+            return Ok(false);
+        }
+        let expected = damage.offsets.start.0;
+        let left = expected & ((1 << (8 * (BASE_OFFSET_BYTES - lost_bytes))) - 1);
+        let header = BatchHeader::parse(&self.read(start, HEADER_BYTES)?);
+        Ok(left != expected && header.is_ok_and(|header| header.base_offset.0 == left))
     }
 
     fn is_zeroed(&mut self, range: Range<u64>) -> io::Result<bool> {

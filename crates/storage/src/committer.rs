@@ -14,6 +14,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::disk::{self, Disk};
 use crate::limits;
+use crate::log_file::WriteMode;
 use crate::sync_target::{SyncError, SyncTarget, unless_deleted};
 
 /// A log that can be made durable: the cell that guards a [`crate::PartitionLog`].
@@ -253,6 +254,8 @@ impl Shared {
     fn sync_file_system<'a>(&self, targets: impl Iterator<Item = &'a SyncTarget>) -> Result<(), SyncError> {
         let (elsewhere, here): (Vec<_>, Vec<_>) = targets.partition(|target| target.is_elsewhere);
         elsewhere.into_iter().try_for_each(|target| target.sync(&*self.disk))?;
+        // Direct writes would wait for the disk one after the other.
+        here.iter().try_for_each(|target| target.write_pending(WriteMode::PageCache))?;
         let mut staged = Vec::new();
         for target in here.iter().filter(|target| !target.replacements.is_empty()) {
             staged.extend(unless_deleted(disk::stage(&*self.disk, &target.replacements)).map_err(SyncError::of_write)?);

@@ -10,9 +10,11 @@
 //! `partition_log/repair`.
 //!
 //! [`LogDir`] finds the logs of a directory and keeps its checkpoints, [`Committer`] makes what was written durable, [`disk`] is the file
-//! system as a trait, with an implementation that loses unsynced data for tests.
+//! system as a trait, with an implementation that loses unsynced data for tests. `log_file` leaves large appends to the sync, which
+//! writes them from [`WriteBuffers`] with direct I/O.
 
 pub mod batch_validator;
+mod blocks;
 mod checker;
 pub mod checkpoint;
 pub mod cleaner;
@@ -29,6 +31,7 @@ mod late_batches;
 pub mod limits;
 mod log_config;
 pub mod log_dir;
+mod log_file;
 pub mod meta_properties;
 mod offset_index;
 pub mod old_format;
@@ -52,6 +55,7 @@ mod time_search;
 mod trouble;
 mod txn_file;
 pub mod txn_index;
+mod write_buffers;
 
 pub use batch_validator::NewBatch;
 pub use checker::Damage;
@@ -72,3 +76,4 @@ pub use stored_batches::{StoredBatches, StoredBatchesError};
 pub use sync_target::{SyncError, SyncTarget};
 pub use time_search::TimestampOffset;
 pub use trouble::Trouble;
+pub use write_buffers::WriteBuffers;

@@ -40,6 +40,21 @@ pub const SYNC_THREADS_MAX: usize = 16;
 /// From this many dirty logs on, one `syncfs` replaces one `fdatasync` per file.
 pub const SYNCFS_FROM_LOGS: usize = 50;
 
+/// An append waits for a direct write if it has this many bytes, or the previous sync had. Less is cheaper through the page cache.
+pub const DIRECT_WRITE_BYTES_MIN: usize = 256 << 10;
+
+/// A direct write ends with the batch that reaches this size.
+pub const DIRECT_WRITE_BYTES_MAX: u64 = 8 << 20;
+
+/// Buffers in one vectored write: `IOV_MAX` of Linux and macOS.
+pub const WRITE_VECTORS_MAX: usize = 1024;
+
+/// The write buffers are allocated and reused in regions of this size. A larger append goes through the page cache.
+pub const WRITE_REGION_BYTES: usize = 8 << 20;
+
+/// Disk space that is allocated beyond the end of a segment for direct writes.
+pub const ALLOCATED_AHEAD_BYTES_MAX: u64 = 32 << 20;
+
 /// Bytes of decompressed records that a search by time accepts from one batch.
 pub const DECOMPRESSED_BYTES_MAX: usize = 128 << 20;
 

@@ -27,6 +27,7 @@ use crate::file_name;
 use crate::limits;
 use crate::log_config::LogConfig;
 use crate::log_dir;
+use crate::log_file::WriteMode;
 use crate::partition_dir::PartitionDir;
 use crate::producer_state::ProducerState;
 use crate::producers::Producers;
@@ -34,6 +35,7 @@ use crate::read_view::ReadView;
 use crate::segment_list::{RemovableFiles, SegmentList};
 use crate::sync_target::SyncTarget;
 use crate::trouble::Trouble;
+use crate::write_buffers::WriteBuffers;
 
 use cleaning::CleaningState;
 
@@ -99,6 +101,8 @@ pub struct PartitionLog {
     cut_at: Option<Offset>,
     /// The batches from this offset on were written at this time or later.
     recent: Option<(Offset, i64)>,
+    /// See [`PartitionLog::defer_writes`].
+    write_buffers: Option<Arc<WriteBuffers>>,
 }
 
 impl PartitionLog {
@@ -120,6 +124,19 @@ impl PartitionLog {
             self.cleaning.stop();
         }
         self.config = config;
+    }
+
+    /// Lets large appends wait in `buffers` until the next sync writes them. They are lost if the process is killed before, so this is for
+    /// a caller that syncs after every append, and acknowledges only what is synced.
+    pub fn defer_writes(&mut self, buffers: Arc<WriteBuffers>) {
+        self.write_buffers = Some(buffers);
+    }
+
+    /// From now on appends are written at once. After an error, the next append or sync writes what is still pending.
+    pub fn stop_deferring_writes(&mut self) -> Result<(), LogError> {
+        self.write_buffers = None;
+        let written = self.segments.active().log().write_pending(WriteMode::PageCache);
+        written.map_err(|source| self.error("appending to", source))
     }
 
     /// The first local offset. See also [`PartitionLog::earliest_offset`].
@@ -231,8 +248,10 @@ impl PartitionLog {
                 }
             }
         }
+        let active = self.segments.active().log();
         Some(SyncTarget {
             up_to: self.log_end,
+            pending: active.begin_sync().then(|| Arc::clone(active)),
             files,
             replacements: if durability.are_epochs_synced() {
                 Vec::new()
@@ -269,7 +288,7 @@ impl PartitionLog {
             return Err(self.error(action, io::Error::other("an earlier append failed")));
         }
         for segment in self.segments.iter() {
-            segment.write_indexes().map_err(|source| self.error(action, source))?;
+            segment.finish().map_err(|source| self.error(action, source))?;
         }
         self.producers
             .write_last_snapshot(&self.dir, self.log_end)
@@ -290,6 +309,7 @@ impl PartitionLog {
     /// [`crate::Disk::remove_dir`] when readers are gone.
     pub fn mark_deleted(&mut self) -> Result<PathBuf, LogError> {
         self.cleaning.stop();
+        self.segments.active().log().abandon();
         let target = log_dir::renamed_for_deletion(self.dir.path());
         self.rename(target.clone())?;
         Ok(target)

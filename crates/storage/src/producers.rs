@@ -338,7 +338,7 @@ mod tests {
 
         fn write(&mut self, producer_id: i64, sequence: i32) {
             let batch = self.batch(producer_id, sequence);
-            self.segments.active().append(&batch.bytes, [&batch.header]).unwrap();
+            self.segments.active().append(&batch.bytes, [&batch.header], None).unwrap();
             self.producers.apply(&batch.header, None, 0);
             self.end = batch.header.next_offset();
         }

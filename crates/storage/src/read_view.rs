@@ -11,6 +11,7 @@ use dohle_protocol::batch::{BatchError, BatchHeader, HEADER_BYTES, verify_crc};
 use dohle_protocol::id::Offset;
 
 use crate::checker::{Checked, Checker};
+use crate::disk::DiskFile;
 use crate::limits;
 use crate::old_format::OldFormat;
 use crate::read_ends::ReadEnd;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use dohle_protocol::id::Offset;
 
 use crate::checker::{Checked, Checker, Damage};
+use crate::disk::DiskFile;
 use crate::limits;
 use crate::old_format::OldFormat;
 use crate::read_view::ReadView;

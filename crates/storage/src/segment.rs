@@ -13,20 +13,22 @@ use crate::checker::{Checked, Checker};
 use crate::disk::{Disk, DiskFile};
 use crate::file_name;
 use crate::index_file::IndexFile;
+use crate::log_file::LogFile;
 use crate::offset_index::OffsetEntry;
 use crate::read_ends::ReadEnds;
 use crate::scan::{Scan, ScanError};
 use crate::time_index::TimeEntry;
 use crate::trouble::Trouble;
 use crate::txn_file::TxnFile;
+use crate::write_buffers::WriteBuffers;
 
 /// Shared by the log, which appends to the last segment under its own lock, and by readers, which take no lock of the log.
 #[derive(Debug)]
 pub(crate) struct Segment {
     base_offset: Offset,
     index_interval_bytes: u32,
-    log: Arc<dyn DiskFile>,
-    /// Bytes of intact batches in the log file. Published after they are written.
+    log: Arc<LogFile>,
+    /// Bytes of intact batches in the log file. Published once they can be read.
     size: AtomicU64,
     read_ends: ReadEnds,
     gap_before: AtomicI64,
@@ -79,7 +81,7 @@ impl Segment {
         Ok(Segment {
             base_offset,
             index_interval_bytes,
-            log: file(file_name::LOG),
+            log: LogFile::new(file(file_name::LOG)),
             size: AtomicU64::new(0),
             read_ends: ReadEnds::default(),
             gap_before: AtomicI64::new(UNEXPLAINED),
@@ -101,7 +103,7 @@ impl Segment {
         Segment {
             base_offset,
             index_interval_bytes,
-            log: file(file_name::LOG),
+            log: LogFile::new(file(file_name::LOG)),
             size: AtomicU64::new(size),
             read_ends: ReadEnds::default(),
             gap_before: AtomicI64::new(UNEXPLAINED),
@@ -125,7 +127,7 @@ impl Segment {
         self.size.load(Ordering::Acquire)
     }
 
-    pub(crate) fn log(&self) -> &Arc<dyn DiskFile> {
+    pub(crate) fn log(&self) -> &Arc<LogFile> {
         &self.log
     }
 
@@ -183,15 +185,20 @@ impl Segment {
     }
 
     /// Writes `data`, which consists of the batches with these headers. After an error the file is as before, or if it cannot be brought
-    /// back to that, the error is [`AppendFailure::Torn`].
-    pub(crate) fn append<'a>(&self, data: &[u8], headers: impl IntoIterator<Item = &'a BatchHeader>) -> Result<(), AppendFailure> {
+    /// back to that, the error is [`AppendFailure::Torn`]. With `buffers` the write may be left to the next sync.
+    pub(crate) fn append<'a>(
+        &self,
+        data: &[u8],
+        headers: impl IntoIterator<Item = &'a BatchHeader>,
+        buffers: Option<&Arc<WriteBuffers>>,
+    ) -> Result<(), AppendFailure> {
         // What the indexes need of their files is read before anything is written.
         self.indexes()
             .and_then(|mut indexes| indexes.read_ends())
             .map_err(AppendFailure::Refused)?;
         let mut position = self.size();
         self.log
-            .write_at(position, data)
+            .append(position, data, buffers)
             .map_err(|error| self.undo_write(position, error))?;
         let mut indexes = self.indexes().map_err(AppendFailure::Torn)?;
         for header in headers {
@@ -396,6 +403,12 @@ impl Segment {
         self.indexes()?.offsets.bytes()
     }
 
+    /// Writes everything that is only in memory, as the segment is complete or the log is being closed.
+    pub(crate) fn finish(&self) -> io::Result<()> {
+        self.log.finish(self.size())?;
+        self.write_indexes()
+    }
+
     /// Writes the indexes to their files, as the segment is complete or the log is being closed. Does nothing if they are there already.
     pub(crate) fn write_indexes(&self) -> io::Result<()> {
         let mut indexes = self.indexes.lock();
@@ -408,7 +421,7 @@ impl Segment {
 
     /// The files that have to be synced with the log file; a segment that is complete has its indexes on disk.
     pub(crate) fn files_to_sync(&self, complete: bool, files: &mut Vec<Arc<dyn DiskFile>>) {
-        files.push(Arc::clone(&self.log));
+        files.push(Arc::clone(self.log.stored()));
         if complete {
             let indexes = self.indexes.lock();
             files.extend([Arc::clone(indexes.offsets.file()), Arc::clone(indexes.times.file())]);
@@ -515,7 +528,7 @@ impl Segment {
             file_name::OFFSET_INDEX => Arc::clone(self.indexes.lock().offsets.file()),
             file_name::TIME_INDEX => Arc::clone(self.indexes.lock().times.file()),
             file_name::TXN_INDEX => Arc::clone(self.aborted.lock().file()),
-            _ => Arc::clone(&self.log),
+            _ => Arc::clone(self.log.stored()),
         };
         match file.rename(to) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {

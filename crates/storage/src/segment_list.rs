@@ -175,6 +175,7 @@ impl SegmentList {
     /// Renames the files of a segment, so that they are removed later, or when the log is opened next. Returns what has been put behind
     /// their names, which is used for no other segment: views read on under the new names.
     pub(crate) fn mark_one_deleted(&mut self, dir: &PartitionDir, segment: &Arc<Segment>, remove_at_ms: i64) -> io::Result<String> {
+        segment.log().abandon();
         self.deletions += 1;
         let suffix = format!(".{}{}", self.deletions, file_name::DELETED);
         let marked = |extension: &str| with_suffix(&dir.file(segment.base_offset(), extension), &suffix);

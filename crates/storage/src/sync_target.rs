@@ -8,6 +8,7 @@ use dohle_protocol::id::Offset;
 
 use crate::disk::{self, Disk, DiskFile};
 use crate::durability::SyncMark;
+use crate::log_file::{LogFile, WriteMode};
 use crate::trouble::Trouble;
 
 /// Why what was to be synced is not durable.
@@ -52,6 +53,8 @@ impl From<SyncError> for io::Error {
 pub struct SyncTarget {
     /// Everything below is durable once this has been synced.
     pub up_to: Offset,
+    /// The file whose appends have to be written first.
+    pub(crate) pending: Option<Arc<LogFile>>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     /// Small files to be replaced with new content.
     pub(crate) replacements: Vec<(PathBuf, Vec<u8>)>,
@@ -71,6 +74,7 @@ impl SyncTarget {
 
     /// Makes the target durable. Blocks.
     pub fn sync(&self, disk: &dyn Disk) -> Result<(), SyncError> {
+        self.write_pending(WriteMode::Direct)?;
         for file in &self.files {
             unless_deleted(file.sync_data()).map_err(SyncError::of_sync)?;
         }
@@ -79,6 +83,12 @@ impl SyncTarget {
             unless_deleted(disk.sync_dir(dir)).map_err(SyncError::of_sync)?;
         }
         Ok(())
+    }
+
+    /// What cannot be written stays in memory, so this can be repeated. A deleted log has nothing pending.
+    pub(crate) fn write_pending(&self, mode: WriteMode) -> Result<(), SyncError> {
+        let written = self.pending.as_ref().map_or(Ok(()), |file| file.write_pending(mode));
+        written.map_err(SyncError::of_write)
     }
 }
 

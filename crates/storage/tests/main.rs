@@ -6,6 +6,7 @@ mod cleaner;
 mod cleaner_crash;
 mod cleaner_model;
 mod damage;
+mod direct_writes;
 mod disk_faults;
 mod fixture;
 mod log;

@@ -1,12 +1,13 @@
 //! Any sequence of appends, rolls, truncations, deletions, clean restarts and power cuts, compared with a list of batches.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::fixture::*;
 use bytes::Bytes;
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::{LeaderEpoch, Offset};
-use dohle_storage::{Disk, FaultyDisk, LogConfig, PartitionLog};
+use dohle_storage::{Disk, FaultyDisk, LogConfig, PartitionLog, WriteBuffers};
 use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
@@ -27,7 +28,7 @@ enum Step {
     RestartAt(i64),
     Retention,
     CloseAndReopen,
-    /// The process is killed: everything written is there.
+    /// The process is killed: everything is there but deferred writes.
     Kill,
     /// The machine is: what was not synced may be gone.
     PowerCut(u64),
@@ -90,27 +91,46 @@ struct World {
     model: Model,
     clock_ms: i64,
     truncated: bool,
+    /// If set, records are a thousand times as large, writes are deferred, and power cuts tear sectors.
+    buffers: Option<Arc<WriteBuffers>>,
 }
 
 impl World {
-    fn new() -> World {
+    fn new(buffers: Option<Arc<WriteBuffers>>) -> World {
         let disk = FaultyDisk::new();
         disk.create_dir(Path::new("data")).unwrap();
         disk.sync_dir(Path::new("")).unwrap();
         let log = new_log(&disk, config());
-        World {
+        let mut world = World {
             disk,
             log,
             model: Model::default(),
             clock_ms: NOW_MS,
             truncated: false,
+            buffers,
+        };
+        world.configure();
+        world
+    }
+
+    fn scale(&self) -> usize {
+        if self.buffers.is_some() { 1000 } else { 1 }
+    }
+
+    fn configure(&mut self) {
+        if let Some(buffers) = &self.buffers {
+            self.log.defer_writes(Arc::clone(buffers));
+            self.log.update_config(Arc::new(LogConfig {
+                segment_bytes: 3 << 20,
+                ..config()
+            }));
         }
     }
 
     fn run(&mut self, step: &Step) {
         let percent = |share: i64| self.model.start + (self.model.end - self.model.start) * share / 100;
         match *step {
-            Step::Append { records, size } => self.append(records, size),
+            Step::Append { records, size } => self.append(records, size * self.scale()),
             Step::AppendFollower { gap, records } => {
                 let mut bytes = batch(records, 10, self.clock_ms).to_vec();
                 dohle_protocol::batch::patch_base_offset(&mut bytes, Offset(self.model.end + gap));
@@ -167,12 +187,15 @@ impl World {
                 if std::mem::take(&mut self.truncated) {
                     self.run(&Step::Sync);
                 }
-                self.disk = self.disk.crash(seed);
+                self.disk = match self.buffers {
+                    Some(_) if seed.is_multiple_of(2) => self.disk.crash_with_torn_sectors(seed),
+                    _ => self.disk.crash(seed),
+                };
                 self.reopen(false);
                 // As a broker does: what recovery has cut must not come back.
                 self.run(&Step::Sync);
             }
-            Step::Read { from, max_bytes } => self.read(percent(from), max_bytes),
+            Step::Read { from, max_bytes } => self.read(percent(from), max_bytes * self.scale()),
             Step::FillUp(free) => self.disk.set_free_bytes(Some(free)),
         }
         self.compare();
@@ -220,7 +243,9 @@ impl World {
             ..dohle_storage::OpenState::default()
         };
         self.log = open_with(&arc(&self.disk), config(), state);
+        self.configure();
         assert_eq!(self.log.first_missing(), None);
+        assert!(!self.log.has_damage());
         let end = self.log.log_end_offset().0;
         // Of an empty log, the end is only known by the name of its segment.
         let nothing_readable = self.model.readable(self.model.start).is_empty();
@@ -281,8 +306,21 @@ proptest! {
 
     #[test]
     fn a_log_is_a_list_of_batches(steps in prop::collection::vec(step(), 1..60)) {
-        let mut world = World::new();
+        let mut world = World::new(None);
         for step in &steps {
+            world.run(step);
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn so_is_one_with_direct_writes(steps in prop::collection::vec(step(), 1..40)) {
+        let mut world = World::new(Some(Arc::new(WriteBuffers::new(3 << 20))));
+        // A deferred write can fail in a truncation or a roll here, since this disk does not hold the space that it allocates.
+        for step in steps.iter().filter(|step| !matches!(step, Step::FillUp(_))) {
             world.run(step);
         }
     }

@@ -328,7 +328,7 @@ impl Cleaning {
         }
         output
             .segment
-            .append(&output.buffer, &output.headers)
+            .append(&output.buffer, &output.headers, None)
             .map_err(|failure| match failure {
                 AppendFailure::Refused(source) | AppendFailure::Torn(source) => self.io("writing a cleaned segment in", source),
             })?;

@@ -9,12 +9,18 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{DirEntry, Disk, DiskFile, EntryKind};
+use crate::blocks::BLOCK_BYTES;
+
+const SECTOR_BYTES: usize = 512;
 
 /// What a fault can be injected into, and what is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     Read,
     Write,
+    /// Counts as a `Write` too.
+    WriteDirect,
+    Allocate,
     Sync,
     SyncDir,
     SyncFileSystem,
@@ -156,6 +162,15 @@ impl FaultyDisk {
     /// The disk after a power cut: synced bytes and names are there; of the others, an arbitrary part that `seed` chooses, which may
     /// include a tail of zeros. The disk itself stays as it was.
     pub fn crash(&self, seed: u64) -> FaultyDisk {
+        self.crash_with(seed, after_power_cut)
+    }
+
+    /// The same on a disk that writes sectors in any order: an arbitrary range of the unsynced ones reads as zeros.
+    pub fn crash_with_torn_sectors(&self, seed: u64) -> FaultyDisk {
+        self.crash_with(seed, with_torn_sectors)
+    }
+
+    fn crash_with(&self, seed: u64, what_is_left: fn(&Content, &mut Random) -> Content) -> FaultyDisk {
         let world = self.world.lock();
         let mut random = Random(seed);
         let mut names = BTreeMap::new();
@@ -175,7 +190,7 @@ impl FaultyDisk {
             };
             let node = match node {
                 Node::Directory => Node::Directory,
-                Node::File(content) => Node::File(Arc::new(Mutex::new(after_power_cut(&content.lock(), &mut random)))),
+                Node::File(content) => Node::File(Arc::new(Mutex::new(what_is_left(&content.lock(), &mut random)))),
             };
             names.insert(path.clone(), node);
         }
@@ -200,6 +215,21 @@ fn after_power_cut(content: &Content, random: &mut Random) -> Content {
             left.resize(content.seen.len(), 0);
         }
     }
+    Content {
+        seen: left.clone(),
+        durable: left,
+    }
+}
+
+/// The synced bytes and all unsynced growth, but for its first sectors or some later ones.
+fn with_torn_sectors(content: &Content, random: &mut Random) -> Content {
+    let mut left = content.durable.clone();
+    let synced = left.len();
+    left.extend_from_slice(content.seen.get(synced..).unwrap_or_default());
+    let (first, last) = (synced / SECTOR_BYTES, left.len() / SECTOR_BYTES);
+    let lost = first + (random.below(2) * random.below((last - first + 1) as u64)) as usize;
+    let end = ((lost + 1 + random.below(16) as usize) * SECTOR_BYTES).min(left.len());
+    left[(lost * SECTOR_BYTES).max(synced)..end].fill(0);
     Content {
         seen: left.clone(),
         durable: left,
@@ -509,7 +539,7 @@ impl FaultyFile {
         world.begin(operation, &state.0)?;
         let content = match (&state.1, operation) {
             (Some(content), _) => Arc::clone(content),
-            (None, Operation::Write) => world.content_or_create(&state.0)?,
+            (None, Operation::Write | Operation::Allocate) => world.content_or_create(&state.0)?,
             (None, _) => world.content(&state.0)?,
         };
         state.1 = Some(Arc::clone(&content));
@@ -538,6 +568,23 @@ impl DiskFile for FaultyFile {
         };
         self.state.lock().1 = Some(Arc::clone(&content));
         self.disk.world.lock().write(&path, &content, position, data)
+    }
+
+    fn write_direct(&self, position: u64, buffers: &[Bytes]) -> io::Result<()> {
+        let numbers = buffers.iter().flat_map(|buffer| [buffer.as_ptr().addr(), buffer.len()]);
+        let is_aligned = numbers.chain([position as usize]).all(|number| number.is_multiple_of(BLOCK_BYTES));
+        assert!(is_aligned, "a direct write is not aligned");
+        self.begin(Operation::WriteDirect)?;
+        self.write_at(position, &buffers.concat())
+    }
+
+    /// Fails if there is no room, but does not hold it.
+    fn allocate(&self, _position: u64, length: u64) -> io::Result<()> {
+        self.begin(Operation::Allocate)?;
+        match self.disk.world.lock().free_bytes {
+            Some(free) if free < length => Err(io::ErrorKind::StorageFull.into()),
+            _ => Ok(()),
+        }
     }
 
     fn len(&self) -> io::Result<u64> {

@@ -1,7 +1,7 @@
 //! The operating system's files, with a bound on how many idle logs keep open.
 
 use std::fs;
-use std::io::{self, IoSliceMut};
+use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -425,6 +425,24 @@ impl DiskFile for RealFile {
         write_fully(&*self.for_writing()?, position, data)
     }
 
+    fn write_direct(&self, position: u64, buffers: &[Bytes]) -> io::Result<()> {
+        let buffered = self.for_writing()?;
+        let identity = |fd: &OwnedFd| rustix::fs::fstat(fd).map(|stat| (stat.st_dev, stat.st_ino));
+        // A descriptor of its own, so that a log keeps only one open. The path may lead to another file by now.
+        match system_calls::open_uncached(|flags| open_regular(&self.state.lock().path, OFlags::WRONLY | flags)) {
+            Ok(direct) if identity(&direct)? == identity(&buffered)? => write_vectored_fully(&direct, position, buffers),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Err(error),
+            _ => write_vectored_fully(&buffered, position, buffers),
+        }
+    }
+
+    fn allocate(&self, position: u64, length: u64) -> io::Result<()> {
+        match system_calls::allocate(&*self.for_writing()?, position, length) {
+            Err(Errno::OPNOTSUPP) => Err(io::ErrorKind::Unsupported.into()),
+            result => Ok(result?),
+        }
+    }
+
     fn len(&self) -> io::Result<u64> {
         Ok(rustix::fs::fstat(&*self.for_reading()?)?.st_size as u64)
     }
@@ -551,6 +569,23 @@ fn write_fully(fd: &OwnedFd, mut position: u64, mut data: &[u8]) -> io::Result<(
             Ok(written) => {
                 position += written as u64;
                 data = &data[written..];
+            }
+            Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+fn write_vectored_fully(fd: &OwnedFd, mut position: u64, buffers: &[Bytes]) -> io::Result<()> {
+    let mut slices: Vec<IoSlice<'_>> = buffers.iter().map(|buffer| IoSlice::new(buffer)).collect();
+    let mut rest = &mut slices[..];
+    while !rest.is_empty() {
+        match rustix::io::pwritev(fd, &rest[..rest.len().min(limits::WRITE_VECTORS_MAX)], position) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => {
+                position += written as u64;
+                IoSlice::advance_slices(&mut rest, written);
             }
             Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),

@@ -1,13 +1,13 @@
 //! The file system calls that differ between Linux and macOS.
 
-pub(super) use system::{open_uncached, read_cached, sync_data, sync_file_system};
+pub(super) use system::{allocate, open_uncached, read_cached, sync_data, sync_file_system};
 
 #[cfg(target_os = "linux")]
 mod system {
     use std::io::{self, IoSliceMut};
     use std::os::fd::OwnedFd;
 
-    use rustix::fs::OFlags;
+    use rustix::fs::{FallocateFlags, OFlags};
     use rustix::io::ReadWriteFlags;
 
     pub(in crate::disk) use rustix::fs::{fdatasync as sync_data, syncfs as sync_file_system};
@@ -17,7 +17,12 @@ mod system {
         rustix::io::preadv2(fd, buffers, position, ReadWriteFlags::NOWAIT)
     }
 
-    /// A descriptor whose reads bypass the page cache.
+    /// Keeps the length of the file.
+    pub(in crate::disk) fn allocate(fd: &OwnedFd, position: u64, length: u64) -> rustix::io::Result<()> {
+        rustix::fs::fallocate(fd, FallocateFlags::KEEP_SIZE, position, length)
+    }
+
+    /// A descriptor whose reads and writes bypass the page cache.
     pub(in crate::disk) fn open_uncached(open: impl Fn(OFlags) -> io::Result<OwnedFd>) -> io::Result<OwnedFd> {
         open(OFlags::DIRECT)
     }
@@ -38,6 +43,11 @@ mod system {
     pub(in crate::disk) fn sync_file_system(dir: &OwnedFd) -> rustix::io::Result<()> {
         rustix::fs::sync();
         sync_data(dir)
+    }
+
+    /// Only direct writes need this, and they are not used here.
+    pub(in crate::disk) fn allocate(_: &OwnedFd, _: u64, _: u64) -> rustix::io::Result<()> {
+        Err(Errno::NOSYS)
     }
 
     /// No read is guaranteed not to block.

@@ -243,7 +243,7 @@ impl PartitionLog {
     fn write(&mut self, batches: &[PlacedBatch], bytes: &[u8], now_ms: i64) -> Result<bool, AppendError> {
         let rolled = self.roll_for(batches, bytes.len(), now_ms)?;
         let headers = batches.iter().map(|(batch, _)| &batch.header);
-        let appended = self.segments.active().append(bytes, headers);
+        let appended = self.segments.active().append(bytes, headers, self.write_buffers.as_ref());
         appended.map_err(|failure| match failure {
             AppendFailure::Refused(source) => self.error("appending to", source),
             AppendFailure::Torn(source) => self.torn_by("appending to", source),
@@ -338,9 +338,7 @@ impl PartitionLog {
         if active.size() == 0 && active.base_offset() == base_offset {
             return Ok(());
         }
-        active
-            .write_indexes()
-            .map_err(|source| self.error("writing the indexes of", source))?;
+        active.finish().map_err(|source| self.error("closing a segment of", source))?;
         // From here on there is always one, so that recovery never has to read more than what was not synced.
         self.producers
             .write_snapshot(&self.dir, base_offset)

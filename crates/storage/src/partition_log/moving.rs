@@ -88,6 +88,7 @@ impl PartitionLog {
         self.config = Arc::clone(&other.config);
         self.set_cleaned_to(other.cleaned_to());
         self.seen_ms = other.seen_ms;
+        self.write_buffers.clone_from(&other.write_buffers);
         self.durability.on_move();
         Ok(())
     }

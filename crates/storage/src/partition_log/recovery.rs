@@ -285,6 +285,7 @@ fn unread(dir: PartitionDir, segments: SegmentList, identity: LogIdentity, confi
         torn: false,
         cut_at: None,
         recent: None,
+        write_buffers: None,
     }
 }
 

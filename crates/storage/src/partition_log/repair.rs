@@ -118,7 +118,7 @@ impl PartitionLog {
             return Err(PatchError::Mismatch);
         }
         segment.log().write_at(damage.bytes.start, batches).map_err(failed)?;
-        Ok(Arc::clone(segment.log()))
+        Ok(Arc::clone(segment.log().stored()))
     }
 
     /// An offset and a leader epoch identify a record on all replicas.

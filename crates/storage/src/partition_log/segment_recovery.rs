@@ -10,6 +10,7 @@ use dohle_protocol::id::Offset;
 
 use super::{OpenState, PartitionLog};
 use crate::checker::{Checked, Checker, Damage};
+use crate::disk::DiskFile;
 use crate::file_name;
 use crate::limits;
 use crate::segment::{Gap, Segment};
