@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_metadata::controller::duties::{Duties, Intervals};
-use dohle_metadata::controller::{ControllerRequest, Refusal};
+use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal};
 use dohle_metadata::image::ClusterImage;
 use dohle_node::{SuspectedBrokers, inter_broker_address};
+use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::limits::LEADER_SILENCE;
 use dohle_quorum::{Leader, NodeId};
@@ -89,17 +90,26 @@ async fn run_periodic_tasks(controller: &ControllerClient, former: Option<NodeId
     let mut duties = Duties::new(intervals, former, steady_ms());
     loop {
         while let Some(request) = duties.due(steady_ms()) {
-            decide(controller, request).await;
+            if let Some(ControllerReply::BalanceLeaders { moved }) = decide(controller, request).await {
+                duties.on_balanced(moved, steady_ms());
+            }
         }
         let wait_ms = u64::try_from(duties.next_ms() - steady_ms()).unwrap_or_default();
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
     }
 }
 
-async fn decide(controller: &ControllerClient, request: ControllerRequest) {
-    if let Err(not_submitted) = controller.submit(request, None).await {
-        tracing::debug!("the controller request failed: {}", Refusal::from(not_submitted));
+async fn decide(controller: &ControllerClient, request: ControllerRequest) -> Option<ControllerReply> {
+    let refusal = match controller.submit(request, None).await {
+        Ok(reply) => return Some(reply),
+        Err(not_submitted) => Refusal::from(not_submitted),
+    };
+    if refusal.code == ErrorCode::PolicyViolation {
+        tracing::error!("cannot fence a broker, because it has too many replicas for one metadata change: {refusal}");
+    } else {
+        tracing::debug!("the controller request failed: {refusal}");
     }
+    None
 }
 
 /// Handles the loss of a broker's heartbeat connection. If its listener refuses a new one, the process has exited and is fenced at once.

@@ -37,6 +37,9 @@ pub const BROKER_SESSION_TIMEOUT_MS: i64 = 3_000;
 /// Most leaders that are moved at once to make the preferred ones lead again.
 pub const ELECTIONS_PER_BALANCE_MAX: usize = 1000;
 
+/// The pause after so many elections, before the next ones.
+pub const BALANCE_CONTINUATION_MS: i64 = 1_000;
+
 /// Replicas of an internal topic, if there are brokers enough and nothing else is configured.
 pub const INTERNAL_REPLICATION_FACTOR: usize = 3;
 

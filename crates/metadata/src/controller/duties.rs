@@ -5,6 +5,7 @@
 use dohle_protocol::id::BrokerId;
 
 use super::ControllerRequest;
+use crate::limits::{BALANCE_CONTINUATION_MS, ELECTIONS_PER_BALANCE_MAX};
 
 /// How long a controller waits for what, in milliseconds.
 #[derive(Debug, Clone, Copy)]
@@ -60,6 +61,13 @@ impl Duties {
             return Some(ControllerRequest::BalanceLeaders);
         }
         None
+    }
+
+    /// A balance has moved so many leaders. If that was the most that it may, the next one follows soon.
+    pub fn on_balanced(&mut self, moved: usize, now_ms: i64) {
+        if moved >= ELECTIONS_PER_BALANCE_MAX {
+            self.balance_ms = self.balance_ms.min(now_ms + BALANCE_CONTINUATION_MS);
+        }
     }
 }
 
@@ -119,6 +127,16 @@ mod tests {
             (4500, ControllerRequest::FenceSilentBrokers),
         ];
         assert_eq!(done, expected);
+    }
+
+    #[test]
+    fn a_balance_that_has_hit_its_limit_is_continued() {
+        let mut duties = Duties::new(INTERVALS, None, 0);
+        while duties.due(4000).is_some() {}
+        duties.on_balanced(ELECTIONS_PER_BALANCE_MAX - 1, 4000);
+        assert_eq!(duties.balance_ms, 8000);
+        duties.on_balanced(ELECTIONS_PER_BALANCE_MAX, 4000);
+        assert_eq!(duties.balance_ms, 4000 + BALANCE_CONTINUATION_MS);
     }
 
     #[test]

@@ -399,3 +399,25 @@ fn producer_ids_are_given_away_once() {
     assert_eq!(refusal.code, ErrorCode::UnknownServerError);
     assert_eq!(cluster.image.next_producer_id(), ProducerId(i64::MAX - 999));
 }
+
+/// The limit in docs/operating/sizing.md. The largest decision replaces a crashed leader that stays eligible: it is fenced, then distrusted.
+#[test]
+fn the_changes_for_a_broker_with_150_000_replicas_fit_in_one_decision() {
+    const DECISION_BYTES_MAX: usize = 12 << 20;
+    let mut cluster = Cluster::of(3);
+    cluster.on_replicas(&[2, 1, 3]);
+    cluster.set_topic_config("t", "min.insync.replicas", "3");
+    while !cluster.soft.is_silent(BrokerId(2), BROKER_SESSION_TIMEOUT_MS) {
+        cluster.now_ms += 1000;
+        cluster.alive(1);
+        cluster.alive(3);
+    }
+    let before = cluster.log.len();
+    cluster.register(2, 999).unwrap();
+    let changes = cluster.log[before..]
+        .iter()
+        .filter(|record| matches!(record, MetadataRecord::PartitionChange(_)));
+    let bytes: Vec<usize> = changes.map(|record| record.encode().unwrap().len()).collect();
+    assert_eq!(bytes.len(), 2);
+    assert!(150_000 * bytes.iter().sum::<usize>() < DECISION_BYTES_MAX, "{bytes:?}");
+}
