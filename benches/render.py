@@ -23,7 +23,7 @@ METHOD = """## Method
 - Broker CPU is the user and system time of the broker's process, per gigabyte of record values before compression. It leaves out the
   kernel's write-back threads, to which Kafka and `flush.policy=os` leave the writing to disk. The rows for the whole machine include them.
 - The clients are librdkafka and raw requests ([benches/load](../../benches/load)). Producers have `acks=all`, and batches of up to 1 MB
-  unless a row says otherwise. Latency is measured with `linger.ms=0`.
+  unless a row says otherwise. Latency is measured with `linger.ms=0` and up to five requests in flight.
 - CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
   0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
   of 64 MiB can still hold the end of it.

@@ -39,9 +39,13 @@ def consume(peer, topic, size, *arguments, records=None, **settings):
 
 
 def latency(peer, topic, rate, seconds=5):
-    """Single records of 1 KiB at a fixed rate, with a consumer that follows."""
+    """Single records of 1 KiB at a fixed rate, with a consumer that follows.
+
+    Five requests are in flight, as in Java's producer. Without a limit librdkafka sends each record alone, however slow the responses are, and
+    Kafka, which takes a connection's requests one after the other, would show the length of that queue.
+    """
     arguments = ["--topic", topic, "--rate", rate, "--seconds", seconds, "--warm-up-seconds", 1]
-    return load("latency", "--bootstrap-server", peer.address, *arguments)
+    return load("latency", "--bootstrap-server", peer.address, *arguments, max_in_flight=5)
 
 
 def warm_kafka(folder):
