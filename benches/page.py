@@ -35,7 +35,8 @@ class Page:
         )
         self.many = Table(
             "Start, memory and partitions",
-            "One node unless a row says otherwise. Memory is the resident size of the process, without the page cache.",
+            "One node unless a row says otherwise. Memory is the resident size of the process. It includes the mapped pages of the "
+            "program, whose number varies with the state of the page cache. Anonymous memory leaves them out.",
         )
         self.overload = Table(
             "Overload",

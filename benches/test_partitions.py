@@ -103,7 +103,7 @@ def test_p12_start_and_idle(page, own, tmp_path):
         first.append(first_answer_ms(peer))
         peer.discard()
     peers = {"dohle": own(Dohle(tmp_path / "dohle", "commit")).start(), "kafka": own(ApacheKafka(tmp_path / "kafka")).start()}
-    again, memory = {name: [] for name in peers}, {name: [] for name in peers}
+    again, memory, anonymous = ({name: [] for name in peers} for _ in range(3))
     for _ in range(MAIN_ROUNDS):
         for name, peer in peers.items():
             peer.stop()
@@ -111,6 +111,7 @@ def test_p12_start_and_idle(page, own, tmp_path):
         time.sleep(SETTLE_S)
         for name, peer in peers.items():
             memory[name].append(resident_mib(peer.pid))
+            anonymous[name].append(resident_mib(peer.pid, "RssAnon"))
     used = {name: cpu_s(peer.pid) for name, peer in peers.items()}
     begin = time.monotonic()
     time.sleep(IDLE_S)
@@ -119,3 +120,4 @@ def test_p12_start_and_idle(page, own, tmp_path):
     page.many.add("later start, until the first response (Kafka is polled every 0.1 s)", "ms", again, [Goal(100)])
     page.many.add("idle node: CPU", "% of a core", shares, [Goal(0.5)])
     page.many.add("idle node: memory", "MiB", memory, [Goal(0.04, "kafka")], key="idle memory")
+    page.many.add("idle node: anonymous memory", "MiB", anonymous)
