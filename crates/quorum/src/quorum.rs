@@ -222,6 +222,7 @@ impl<R: Runtime> Quorum<R> {
     /// Hands over the leadership if there is somebody to take it, ends the group and notes how far its log goes. Requests that are not answered yet
     /// get an error.
     pub async fn shutdown(&self) -> io::Result<()> {
+        self.group.snapshot_for_next_start().await;
         self.group.shutdown().await
     }
 }

@@ -380,6 +380,15 @@ impl<R: Runtime> Group<R> {
         }
     }
 
+    /// Before a shutdown: writes a snapshot if the next start would otherwise replay many entries. The log has them all, so a failure or a
+    /// slow disk costs only that time.
+    pub async fn snapshot_for_next_start(&self) {
+        let Member::Voter(voter) = &self.member else { return };
+        if voter.progress.snapshot_is_due_at_stop() && !self.is_stalled() {
+            let _ = R::Async::timeout(limits::SHUTDOWN_TIMEOUT, self.snapshot()).await;
+        }
+    }
+
     /// Index of the first entry in the log of this node. A snapshot holds the state before it.
     pub fn log_start(&self) -> u64 {
         match &self.member {

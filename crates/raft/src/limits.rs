@@ -8,6 +8,9 @@ pub const SNAPSHOT_AFTER_ENTRIES: u64 = 10_000;
 /// Records after the last snapshot that bring about the next one: an entry may have many.
 pub const SNAPSHOT_AFTER_RECORDS: u64 = 50_000;
 
+/// Entries or records that bring about a snapshot at a clean stop, which spares the next start their replay.
+pub const SNAPSHOT_AT_STOP_AFTER: u64 = 500;
+
 /// A larger snapshot is followed by the next one when the log has got as many bytes since: otherwise each record would cost the more, the more there are.
 pub const SNAPSHOT_BYTES_SMALL: u64 = 4 << 20;
 

@@ -116,10 +116,18 @@ impl Progress {
     /// Entries alone do not bound the log, because one entry may have thousands of records. Nor do bytes, because a large state may change by small
     /// records.
     pub(crate) fn snapshot_is_due(&self, entries_enough: u64) -> bool {
+        self.is_due_after(entries_enough, limits::SNAPSHOT_AFTER_RECORDS)
+    }
+
+    pub(crate) fn snapshot_is_due_at_stop(&self) -> bool {
+        self.is_due_after(limits::SNAPSHOT_AT_STOP_AFTER, limits::SNAPSHOT_AT_STOP_AFTER)
+    }
+
+    fn is_due_after(&self, entries_enough: u64, records_enough: u64) -> bool {
         let Snapshots { since, bytes, .. } = &*self.snapshots;
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let (entries, records) = (count(&since.entries), count(&since.records));
-        let is_enough = entries >= entries_enough || records >= limits::SNAPSHOT_AFTER_RECORDS;
+        let is_enough = entries >= entries_enough || records >= records_enough;
         let is_worth_it = count(bytes) <= limits::SNAPSHOT_BYTES_SMALL || count(&since.bytes) >= count(bytes);
         is_enough && is_worth_it || entries.max(records) >= limits::SNAPSHOT_AFTER_RECORDS_MAX
     }
