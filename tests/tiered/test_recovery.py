@@ -4,7 +4,7 @@ import concurrent.futures
 import pathlib
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 
@@ -45,30 +45,80 @@ def cluster(tmp_path: pathlib.Path, folder: pathlib.Path) -> Iterator[DohleClust
         own.kill()
 
 
-def test_a_transaction_whose_marker_is_lost_is_hidden_while_open_and_once_aborted(node: Node) -> None:
-    log = Partition(node.address, "t").create(segment_ms=1 << 40)
+@pytest.mark.parametrize("lost", ["log", "last segment"])
+@pytest.mark.parametrize("is_committed", [True, False])
+def test_a_transaction_whose_marker_is_lost_ends_as_it_was_uploaded(node: Node, is_committed: bool, lost: str) -> None:
+    log = Partition(node.address, "t").create(segment_ms=1 << 40, local_retention_bytes=-2)
     log.write([0])
     producer = log.producer(transactional_id="t")
     producer.init_transactions()
     producer.begin_transaction()
     log.write(range(1, 15), producer)
-    producer.commit_transaction()
-    log.wait_until_tiered(10)
+    (producer.commit_transaction if is_committed else producer.abort_transaction)()
+    wait("the segment is uploaded", lambda: log.offset(LATEST_TIERED) == 9)
     node.stop()
-    # Without its log, the coordinator does not know of the commit either.
-    for lost in [node.data / "t-0", *node.data.glob("__transaction_state-*")]:
-        shutil.rmtree(lost)
-    check_interval = "transaction.abort.timed.out.transaction.cleanup.interval.ms"
-    node.settings[check_interval] = 3_600_000
+    # Without its log, the coordinator does not know the outcome either.
+    for folder in node.data.glob("__transaction_state-*"):
+        shutil.rmtree(folder)
+    if lost == "log":
+        shutil.rmtree(node.data / "t-0")
+    else:
+        (node.data / "t-0" / f"{10:020}.log").write_bytes(b"")
+    node.start()
+    kept = list(range(10 if is_committed else 1))
+    wait("it has written the marker", lambda: log.offset(LATEST) == 11)
+    assert "begins at offset 1 has lost its marker" in node.log()
+    assert ("lacks the tiered records" in node.log()) == (lost == "log")
+    assert log.read("read_committed") == kept
+    log.alter(local_retention_bytes=1)
+    log.write(range(20, 35))
+    log.wait_until_tiered(20)
+    assert log.read("read_committed") == kept + list(range(20, 35))
+
+
+@pytest.mark.parametrize("end", [Node.stop, Node.kill])
+def test_lost_offsets_are_used_again_in_a_later_leader_epoch(node: Node, end: Callable[[Node], object]) -> None:
+    log = Partition(node.address, "t").create()
+    log.write(range(15))
+    log.wait_until_tiered(10)
+    epoch = log.list_offset(LATEST)[3]
+    end(node)
+    shutil.rmtree(node.data / "t-0")
     node.start()
     wait("it leads", lambda: log.offset(LATEST) == 10)
-    assert log.fetch(0, committed=True).batches == [(0, 1)]
+    log.write(range(100, 108))
+    # This tells a consumer that had read up to offset 15 where the logs diverge.
+    assert log.epoch_end(epoch) == (epoch, 10)
+
+
+def test_delete_records_gives_a_partition_without_head_and_log_a_leader(node: Node, folder: pathlib.Path) -> None:
+    log = Partition(node.address, "t").create()
+    log.write(range(15))
+    log.wait_until_tiered(10)
     node.stop()
-    node.settings[check_interval] = 100
+    (folder / max(tiered.objects_in(folder))).unlink()
+    shutil.rmtree(node.data / "t-0")
     node.start()
-    wait("the hanging transaction is aborted", lambda: log.offset(LATEST) == 11)
-    assert wait("it is stable", lambda: log.fetch(0, committed=True).aborted) == [1]
-    assert log.read("read_committed") == [0]
+    wait("it says why it does not lead", lambda: "cannot restart the log behind the tiered records" in node.log())
+    assert log.list_offset(LATEST)[0] != 0
+    assert log.delete_records(-1) == 10
+    log.write(range(10, 25))
+    log.wait_until_tiered(20)
+    assert log.read() == list(range(10, 25))
+
+
+def test_a_clean_stop_after_many_uploads_writes_a_snapshot_of_the_metadata(node: Node, folder: pathlib.Path) -> None:
+    partitions, uploads = 60, 10
+    producer = Partition(node.address, "t").create(partitions, segment_ms=1).producer()
+    for upload in range(1, uploads + 1):
+        for index in range(partitions):
+            producer.produce("t", b"x", partition=index)
+        assert producer.flush(tiered.TIMEOUT_S) == 0
+        wait("each record is an object", lambda: len(list(folder.glob("topics/*/*/*.log"))) == upload * partitions)  # noqa: B023
+    node.stop()
+    assert len(list(node.data.glob("__cluster_metadata-0/*.checkpoint"))) == 1
+    node.start()
+    assert Partition(node.address, "t").fetch(0).batches == [(0, 1)]
 
 
 def test_delete_records_gets_past_a_lost_head(node: Node, folder: pathlib.Path) -> None:

@@ -122,6 +122,7 @@ def test_a_node_comes_back_with_records_settings_users_offsets_and_schemas(
     assert after["records"]["events-0"] == before["records"]["events-0"][:30]
     assert requests.get(f"{registry}/schemas/ids/{schema_id}", timeout=TIMEOUT_S).json()["schema"] == '"long"'
     assert "ERROR" not in new.log() and "The cluster is well" in dohle("status", "--bootstrap-server", new.address).stdout
+    assert "lost" not in new.log() and Partition(new.address, "events").epoch_end(0) == (0, 30)
     assert "needs empty" in restore(new, "--execute", check=False).stderr
 
     # The restored cluster can be restored in turn.

@@ -267,6 +267,8 @@ impl Task {
             } => return self.beat(want_fence, want_shut_down, within_ms).await,
             Effect::Wait { ms } if is_leaving => tokio::time::sleep(duration(ms)).await,
             Effect::Wait { ms } => self.wait(duration(ms), is_ready).await,
+            // A broker that is alone sends no heartbeats otherwise.
+            Effect::Rest if is_ready && self.node.services.replica_reports.asks_for_epochs() => return self.beat(false, false, None).await,
             Effect::Rest => self.rest(is_ready).await,
             Effect::Stop(parting) => {
                 self.log_shutdown(&parting);
@@ -297,7 +299,7 @@ impl Task {
         }
     }
 
-    /// Returns when the metadata have changed.
+    /// Returns when the metadata have changed, or there is something to report.
     async fn rest(&mut self, is_ready: bool) {
         let changed = async {
             if self.versions.changed().await.is_err() {
@@ -306,6 +308,7 @@ impl Task {
         };
         tokio::select! {
             () = changed => {}
+            () = self.node.services.replica_reports.added() => {}
             () = self.ready.cancelled(), if !is_ready => {}
         }
     }

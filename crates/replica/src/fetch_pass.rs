@@ -191,6 +191,11 @@ impl FetchPass {
         self.may_read = Some(may_read);
     }
 
+    /// How many partitions a pass reads.
+    pub fn partition_count(&self) -> usize {
+        self.plan.partitions.len()
+    }
+
     pub fn is_from_follower(&self) -> bool {
         matches!(self.limits.origin, FetchOrigin::Follower(_))
     }
@@ -555,9 +560,8 @@ impl FetchPass {
         }
         let mut response = bounds(self.wanted(), &view, self.limits.isolation);
         let withheld_until = read.is_none().then(Instant::now);
-        if let Some(mut read) = read {
+        if let Some(read) = read {
             if let Some(list) = &mut response.aborted_transactions {
-                read.add_local_aborts(&view.log, request.offset);
                 list.extend(read.aborted.into_iter().map(on_the_wire));
             }
             response.records = Some(read.records);

@@ -220,16 +220,19 @@ impl LocalReplica {
     fn assign_or_resume(self: &Arc<LocalReplica>, assignment: Option<&Assignment>) -> bool {
         let held;
         let (assigned, assignment) = {
-            let state = &mut *self.lock();
+            let mut guard = self.lock();
+            let state = &mut *guard;
             let assignment = match (assignment, &state.restart) {
                 (Some(assignment), _) => assignment,
-                (None, Some(Restart::Leader(assignment))) => {
-                    held = assignment.clone();
-                    &*held
+                (None, Some(Restart::Leader(held_back))) => {
+                    held = held_back.assignment.clone();
+                    &held
                 }
                 (None, _) => return true,
             };
             if self.holds_back(state, assignment) {
+                drop(guard);
+                self.services.replica_reports.add_outgrown(self.this.clone());
                 return true;
             }
             let Some(assigned) = state.replica.assign(&mut state.storage, assignment, clock::steady_ms()) else {

@@ -1,6 +1,5 @@
 //! What replicas need of tiered storage. Another crate implements it, so this one knows neither objects nor stores.
 
-use std::collections::HashSet;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
@@ -9,11 +8,11 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dohle_metadata::image::tiers::TiersImage;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{Offset, ProducerId};
 use dohle_storage::epoch_cache::EpochStart;
 use dohle_storage::producer_snapshot::ProducerSnapshotEntry;
 use dohle_storage::txn_index::AbortedTxn;
-use dohle_storage::{ReadRequest, ReadView, TimestampOffset};
+use dohle_storage::{ReadRequest, TimestampOffset};
 use tokio::sync::Notify;
 
 use crate::local_replica::LocalReplica;
@@ -40,23 +39,14 @@ pub struct RemoteRead {
     pub aborted: Vec<AbortedTxn>,
 }
 
-impl RemoteRead {
-    /// A transaction whose marker was lost with the log's tail may have been aborted since its upload. The read began at `from`.
-    pub fn add_local_aborts(&mut self, log: &ReadView, from: Offset) {
-        let local = log.aborted_transactions(from, self.next_offset);
-        let key = |txn: &AbortedTxn| (txn.producer_id, txn.first_offset);
-        let known: HashSet<_> = local.iter().map(key).collect();
-        self.aborted.retain(|txn| !known.contains(&key(txn)));
-        self.aborted.extend(local);
-    }
-}
-
 /// What a log needs to continue behind the tiered records.
 #[derive(Debug)]
 pub struct TierSeed {
     pub end: Offset,
     pub epochs: Vec<EpochStart>,
     pub producers: Vec<ProducerSnapshotEntry>,
+    /// The producers whose transaction is open at `end`, and was aborted later. The other open ones were committed.
+    pub aborted: Vec<ProducerId>,
 }
 
 /// Connects the replicas of a broker with tiered storage.

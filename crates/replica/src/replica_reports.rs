@@ -25,7 +25,7 @@ pub struct ReplicaReports {
     scanning: Mutex<()>,
     /// Partitions whose logs cannot be opened.
     offline: Mutex<Vec<(TopicId, PartitionIndex)>>,
-    /// Logs that end in a later epoch than the one in which this broker leads.
+    /// Replicas that need a later leader epoch than the one in which this broker leads.
     outgrown: Mutex<Vec<Weak<LocalReplica>>>,
     /// Partitions in doubt with a replica here.
     in_doubt: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
@@ -46,6 +46,11 @@ impl ReplicaReports {
     pub(crate) fn add_outgrown(&self, leading: Weak<LocalReplica>) {
         self.outgrown.lock().push(leading);
         self.added.notify_one();
+    }
+
+    /// Whether a replica may be waiting for a later leader epoch.
+    pub fn asks_for_epochs(&self) -> bool {
+        !self.outgrown.lock().is_empty()
     }
 
     /// Queues a report of the log end if the partition is in unclean recovery and has a replica here.
@@ -98,8 +103,10 @@ impl ReplicaReports {
         let counted_on = offline.iter().filter(|key| standing(**key) == Some(Standing::CountedOn));
         reports.extend(counted_on.map(|key| without_log(*key, partition(*key))));
         let mut outgrown = self.outgrown.lock();
-        outgrown.retain(|replica| replica.upgrade().is_some_and(|replica| replica.is_outgrown()));
-        reports.extend(outgrown.iter().filter_map(Weak::upgrade).map(|replica| replica.report()));
+        outgrown.retain(|replica| {
+            let request = replica.upgrade().and_then(|replica| replica.request_for_later_epoch());
+            request.map(|request| reports.push(request)).is_some()
+        });
         let mut in_doubt = self.in_doubt.lock();
         in_doubt.retain(|key| partition(*key).is_some_and(PartitionImage::is_in_doubt));
         reports.extend(

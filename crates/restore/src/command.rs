@@ -18,7 +18,7 @@ use crate::arguments::{Arguments, Risk};
 use crate::limits::FENCING_TIME;
 use crate::plan::{self, Plan};
 use crate::report::{Report, say, some_of};
-use crate::{node_files, survey};
+use crate::{heads, node_files, survey};
 
 struct Restore<'a> {
     arguments: &'a Arguments,
@@ -209,7 +209,11 @@ impl Restore<'_> {
     async fn write(&self, stored: &RestorePlan, records: &[MetadataRecord]) -> Result<()> {
         let image = dohle_quorum::stopped::image_of(records).context("the restored metadata contradict each other")?;
         let (me, id) = (self.config.node_id, &stored.metadata.cluster_id);
-        let written = node_files::write(&self.config, stored, image).await;
+        let writing = async {
+            let heads = heads::read(&self.store, &image, BrokerId(me)).await?;
+            node_files::write(&self.config, stored, image, &heads).await
+        };
+        let written = writing.await;
         written.with_context(|| format!("node {me} is not restored. Empty its directories, and repeat with --cluster-id {id}"))?;
         say(format!("Node {me} is restored, and can be started."));
         Ok(())

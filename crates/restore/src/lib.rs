@@ -9,6 +9,7 @@ mod arguments;
 mod chain_search;
 mod command;
 mod folder;
+mod heads;
 mod limits;
 mod node_files;
 mod partition;

@@ -16,6 +16,9 @@ use dohle_storage::log_dir::new_directory_id;
 use dohle_storage::{
     Disk, LogDir, LogIdentity, LogPositions, METADATA_LOG_DIR, MetaProperties, OpenState, PartitionLog, RealDisk, SECURITY_DIR,
 };
+use dohle_tier_runtime::seed;
+
+use crate::heads::Heads;
 
 /// Fails unless the node has no data.
 pub(crate) fn check_empty(config: &NodeConfig) -> Result<()> {
@@ -33,13 +36,13 @@ pub(crate) fn check_empty(config: &NodeConfig) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn write(config: &NodeConfig, plan: &RestorePlan, image: ClusterImage) -> Result<()> {
+pub(crate) async fn write(config: &NodeConfig, plan: &RestorePlan, image: ClusterImage, heads: &Heads) -> Result<()> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::default());
     let (me, cluster_id) = (BrokerId(config.node_id), &plan.metadata.cluster_id);
     let locks = config.log_dirs.iter().map(|dir| LogDir::lock(Arc::clone(&disk), dir));
     let locked = locks.collect::<Result<Vec<_>, _>>()?;
     check_empty(config)?;
-    let positions = write_logs(&disk, config, plan, &image)?;
+    let positions = write_logs(&disk, config, plan, &image, heads)?;
     let voters = plan.voters.iter().filter_map(|voter| voter.split_once('@'));
     let voters: Voters = voters
         .filter_map(|(id, address)| Some((id.parse().ok()?, address.to_owned())))
@@ -68,9 +71,15 @@ pub(crate) async fn write(config: &NodeConfig, plan: &RestorePlan, image: Cluste
     Ok(())
 }
 
-/// Writes all replicas of this node, since it would report a missing one as lost. Only the state logs have records. Returns the positions
-/// in each directory.
-fn write_logs(disk: &Arc<dyn Disk>, config: &NodeConfig, plan: &RestorePlan, image: &ClusterImage) -> Result<Vec<Vec<LogPositions>>> {
+/// Writes all replicas of this node, since it would report a missing one as lost. Only the state logs have records; a tiered log begins
+/// behind those in the store. Returns the positions in each directory.
+fn write_logs(
+    disk: &Arc<dyn Disk>,
+    config: &NodeConfig,
+    plan: &RestorePlan,
+    image: &ClusterImage,
+    heads: &Heads,
+) -> Result<Vec<Vec<LogPositions>>> {
     let restored: BTreeMap<_, _> = plan.logs.iter().map(|log| ((&*log.topic, log.partition), &log.batches)).collect();
     let (mut positions, mut turns) = (vec![Vec::new(); config.log_dirs.len()], (0..config.log_dirs.len()).cycle());
     for topic in image.topics().iter() {
@@ -89,12 +98,20 @@ fn write_logs(disk: &Arc<dyn Disk>, config: &NodeConfig, plan: &RestorePlan, ima
             if let Some(batches) = restored.get(&(&*topic.name, index.0)).filter(|batches| !batches.is_empty()) {
                 log.append_as_follower((*batches).clone(), partition.leader_epoch, now_ms())?;
             }
+            if let Some(seed) = heads
+                .get(&(topic.id, *index))
+                .map(seed::of_head)
+                .filter(|seed| seed.end > Offset::ZERO)
+            {
+                log.truncate_fully_and_start_at(seed.end)?;
+                log.continue_tiered(&seed.epochs, &seed.producers, now_ms())?;
+            }
             log.close_clean()?;
             positions[turn].push(LogPositions {
                 topic: Arc::clone(&topic.name),
                 partition: *index,
                 recovery_point: log.log_end_offset(),
-                log_start: Offset::ZERO,
+                log_start: log.log_start_offset(),
                 high_watermark: log.log_end_offset(),
                 cleaned_to: None,
             });

@@ -1,5 +1,6 @@
 //! Carries out a change of a chain: writes its objects, then has the controller commit its pointer.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use dohle_metadata::controller::tiers;
@@ -23,6 +24,19 @@ pub(crate) struct Uncommitted {
     pub(crate) objects: Vec<ObjectId>,
     /// If so, the pointer may be committed all the same, and only a sweep can tell whether the objects are garbage.
     pub(crate) was_proposed: bool,
+}
+
+/// The leader epoch, and the offsets that DeleteRecords may delete. An elected replica that waits for the head can delete the tiered ones:
+/// if the head is lost, nothing else lets it lead.
+fn deletable(replica: &LocalReplica, offset: Option<Offset>) -> Result<(LeaderEpoch, Range<Offset>), ErrorCode> {
+    if let (Some(epoch), Some(pointer)) = (replica.held_back_epoch(), replica.tier_pointer()) {
+        let tiered = Offset(pointer.start_offset)..Offset(pointer.end_offset);
+        if offset.unwrap_or_else(|| replica.inspect(|log| log.log_end_offset())) <= tiered.end {
+            return Ok((epoch, tiered));
+        }
+    }
+    let view = replica.view(LeaderEpoch::NONE)?;
+    Ok((view.leader_epoch, view.log_start_offset..view.high_watermark))
 }
 
 impl TieredStorage {
@@ -82,14 +96,14 @@ impl TieredStorage {
     /// every replica takes it from there. Returns the log start offset. It retries until the caller gives up.
     pub async fn delete_records(&self, replica: &LocalReplica, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
         loop {
-            let view = replica.view(LeaderEpoch::NONE)?;
-            let start = offset.unwrap_or(view.high_watermark);
+            let (epoch, log) = deletable(replica, offset)?;
+            let start = offset.unwrap_or(log.end);
             if replica.inspect(|log| log.config().compact && !log.config().delete) {
                 return Err(ErrorCode::PolicyViolation);
-            } else if start < Offset::ZERO || start > view.high_watermark {
+            } else if start < Offset::ZERO || start > log.end {
                 return Err(ErrorCode::OffsetOutOfRange);
-            } else if start <= view.log_start_offset {
-                return Ok(view.log_start_offset);
+            } else if start <= log.start {
+                return Ok(log.start);
             } else if !replica.is_tiered() {
                 // Tiering was disabled meanwhile. Clients retry after this error.
                 return Err(ErrorCode::NotLeaderOrFollower);
@@ -98,7 +112,7 @@ impl TieredStorage {
                 Some(inbox) => Some(Arc::clone(&inbox.turn).lock_owned().await),
                 None => None,
             };
-            let trimmed = self.trim(replica, view.leader_epoch, start).await;
+            let trimmed = self.trim(replica, epoch, start).await;
             drop(turn);
             match trimmed {
                 Ok(()) => return Ok(start),

@@ -3,7 +3,7 @@
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_remote_store::StoreError;
-use dohle_storage::{CleanError, LogError};
+use dohle_storage::{AppendError, CleanError, LogError};
 use dohle_tier::BuildError;
 
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +42,8 @@ pub enum TierError {
     Replica(ErrorCode),
     #[error(transparent)]
     Log(#[from] LogError),
+    #[error(transparent)]
+    Append(#[from] AppendError),
     #[error(transparent)]
     Build(#[from] BuildError),
     #[error(transparent)]

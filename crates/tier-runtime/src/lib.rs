@@ -17,6 +17,7 @@ mod partition_task;
 pub mod pointer;
 mod reader;
 mod search;
+pub mod seed;
 mod service;
 mod slice_cache;
 mod sweep;

@@ -11,10 +11,8 @@ use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::topic_config::TopicConfig;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
-use dohle_replica::{LocalReplica, LocalTier, TierSeed};
+use dohle_replica::{LocalReplica, LocalTier};
 use dohle_service::clock;
-use dohle_storage::epoch_cache::EpochStart;
-use dohle_storage::producer_snapshot::ProducerSnapshotEntry;
 use dohle_tier::limits::OBJECT_BYTES;
 use dohle_tier::{
     Chain, Change, LocalLog, LocalSegment, ObjectId, Pointer, Policy, Upload, deletable_segments, next_upload, untiered_bytes,
@@ -28,7 +26,7 @@ use crate::cleaner::{self, Round};
 use crate::error::TierError;
 use crate::metrics::Operation;
 use crate::service::TieredStorage;
-use crate::{PartitionId, blocking, limits, pointer, upload};
+use crate::{PartitionId, blocking, limits, pointer, seed, upload};
 
 /// What others tell a partition's task.
 #[derive(Debug)]
@@ -233,26 +231,7 @@ impl PartitionTask {
         if !replica.needs_tier_seed() {
             return Ok(());
         }
-        let chain = self.tier.bucket.chain(self.partition, pointer::applied(replica)?).await?;
-        let epochs = chain.epochs().into_iter().map(|entry| EpochStart {
-            epoch: entry.epoch,
-            start_offset: entry.start_offset,
-        });
-        let producers = chain.producers().iter().map(|producer| ProducerSnapshotEntry {
-            producer_id: producer.producer_id,
-            epoch: producer.epoch,
-            last_sequence: producer.last_sequence,
-            last_offset: producer.last_offset,
-            offset_delta: producer.offset_delta,
-            last_timestamp: producer.last_timestamp,
-            coordinator_epoch: producer.coordinator_epoch,
-            txn_first_offset: producer.txn_first_offset,
-        });
-        let seed = TierSeed {
-            end: chain.pointer().end,
-            epochs: epochs.collect(),
-            producers: producers.collect(),
-        };
+        let seed = seed::load(&self.tier.bucket, self.partition, pointer::applied(replica)?).await?;
         let (replica, table) = (Arc::clone(replica), Arc::clone(&self.tier.node.replicas));
         Ok(blocking(move || replica.continue_tiered(seed, &table)).await?)
     }

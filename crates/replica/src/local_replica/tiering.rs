@@ -1,16 +1,21 @@
 //! A replica of a tiered partition: applies the pointer from the metadata, and restarts its log behind the tiered records if it has to.
 //!
 //! Tiered records were committed, so they win. A follower restarts when its leader no longer has the next offset locally. An elected replica
-//! whose log ends below the tiered end, or differs there, takes up its role only after it has restarted.
+//! whose log ends below the tiered end, differs there, or lacks the marker of a tiered transaction, takes up its role only after it has
+//! caught up with the store, and in a leader epoch that it cannot have used before.
 
 use std::sync::Arc;
 
 use dohle_metadata::record::TierPointerRecord;
 use dohle_protocol::ErrorCode;
+use dohle_protocol::batch;
+use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::id::{LeaderEpoch, Offset};
+use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use dohle_replication::{Assignment, CheckpointReason, FetchResult, ReplicaLog};
 use dohle_service::clock;
-use dohle_storage::{LogError, ReadRequest, SegmentSummary};
+use dohle_storage::producer_state::OpenTxn;
+use dohle_storage::{AppendError, LogError, PartitionLog, ReadRequest, SegmentSummary};
 use tokio::sync::Notify;
 
 use super::{LocalReplica, State, complete};
@@ -22,8 +27,35 @@ use crate::table::ReplicaTable;
 #[derive(Debug)]
 pub(super) enum Restart {
     Follower,
-    /// The assignment that is held back.
-    Leader(Box<Assignment>),
+    Leader(Box<HeldBack>),
+}
+
+/// The role of an elected replica that has lost records.
+#[derive(Debug)]
+pub(super) struct HeldBack {
+    pub(super) assignment: Assignment,
+    /// That of the first assignment. A clean restart keeps the epoch, so the lost records may have this one. Consumers notice that their
+    /// offsets are used again only if that happens in a later one.
+    spent_epoch: LeaderEpoch,
+}
+
+impl HeldBack {
+    fn has_fresh_epoch(&self) -> bool {
+        self.assignment.leader_epoch > self.spent_epoch
+    }
+}
+
+/// Whether the log has to be restarted at the tiered end.
+fn diverges(log: &PartitionLog, pointer: &TierPointerRecord, assignment: &Assignment) -> bool {
+    // After an unclean election the leader is alone in the ISR.
+    let local_epoch = log.epochs().epoch_at(Offset(pointer.end_offset) - 1);
+    pointer.diverges(log.log_end_offset(), local_epoch.filter(|_| assignment.isr.len() == 1))
+}
+
+/// Uploads end at the last stable offset, so a transaction with tiered records is open only if its marker was lost.
+fn without_marker(log: &PartitionLog, pointer: &TierPointerRecord) -> Vec<OpenTxn> {
+    let is_tiered = |txn: &OpenTxn| txn.first_offset.0 < pointer.end_offset && pointer.start_offset < pointer.end_offset;
+    log.producers().open_transactions().take_while(is_tiered).collect()
 }
 
 /// The local log of a tiered partition at one moment.
@@ -74,21 +106,49 @@ impl LocalReplica {
 
     /// Whether the assignment has to wait for [`LocalReplica::continue_tiered`].
     pub(super) fn holds_back(&self, state: &mut State, assignment: &Assignment) -> bool {
-        state.restart = None;
+        let spent_epoch = match state.restart.take() {
+            Some(Restart::Leader(held)) => Some(held.spent_epoch),
+            _ => None,
+        };
         self.apply_pointer_to(state);
         if assignment.leader != self.services.me || state.replica.is_leader() {
             return false;
         }
-        let Some(pointer) = self.tier_pointer() else { return false };
-        let (log, end) = (&state.storage.log, Offset(pointer.end_offset));
-        // After an unclean election the leader is alone in the ISR.
-        let local_epoch = log.epochs().epoch_at(end - 1).filter(|_| assignment.isr.len() == 1);
-        if !pointer.diverges(log.log_end_offset(), local_epoch) {
+        let (Some(pointer), log) = (self.tier_pointer(), &state.storage.log) else {
+            return false;
+        };
+        if !diverges(log, &pointer, assignment) && without_marker(log, &pointer).is_empty() {
             return false;
         }
         state.replica.forget_fetch();
-        state.restart = Some(Restart::Leader(Box::new(assignment.clone())));
+        state.restart = Some(Restart::Leader(Box::new(HeldBack {
+            assignment: assignment.clone(),
+            spent_epoch: spent_epoch.unwrap_or(assignment.leader_epoch),
+        })));
         true
+    }
+
+    /// The leader epoch in which this replica is elected, while it waits for a [`TierSeed`].
+    pub fn held_back_epoch(&self) -> Option<LeaderEpoch> {
+        match &self.lock().restart {
+            Some(Restart::Leader(held)) => Some(held.assignment.leader_epoch),
+            _ => None,
+        }
+    }
+
+    /// The report that makes the controller raise the leader epoch, while this replica needs that.
+    pub(crate) fn request_for_later_epoch(&self) -> Option<ReplicaReport> {
+        let last_epoch = match &self.lock().restart {
+            Some(Restart::Leader(held)) if !held.has_fresh_epoch() => Some(held.spent_epoch.0.saturating_add(1)),
+            _ => None,
+        };
+        match last_epoch {
+            Some(last_epoch) => Some(ReplicaReport {
+                last_epoch,
+                ..self.report()
+            }),
+            None => self.is_outgrown().then(|| self.report()),
+        }
     }
 
     /// The leader has responded with OFFSET_MOVED_TO_TIERED_STORAGE. The fetch fails until the seed has been downloaded.
@@ -113,33 +173,70 @@ impl LocalReplica {
         self.lock().restart.is_some()
     }
 
-    /// A follower restarts its log at its next fetch. An elected replica does at once, and leads afterwards. Blocks.
-    pub fn continue_tiered(self: &Arc<LocalReplica>, seed: TierSeed, table: &ReplicaTable) -> Result<(), LogError> {
+    /// A follower restarts its log at its next fetch. An elected replica catches up as soon as it has a fresh epoch, and leads afterwards.
+    /// Blocks.
+    pub fn continue_tiered(self: &Arc<LocalReplica>, seed: TierSeed, table: &ReplicaTable) -> Result<(), AppendError> {
         let mut guard = self.lock();
         let state = &mut *guard;
-        if state.is_offline() || self.tier_pointer().is_none_or(|pointer| pointer.end_offset != seed.end.0) {
+        let pointer = self.tier_pointer().filter(|pointer| pointer.end_offset == seed.end.0);
+        let Some(pointer) = pointer.filter(|_| !state.is_offline()) else {
             return Ok(());
-        }
-        if !matches!(state.restart, Some(Restart::Leader(_))) {
-            state.storage.seed = state.restart.take().map(|_| Box::new(seed));
-            return Ok(());
-        }
-        tracing::warn!(
-            "{}-{}: this replica was elected, but its log (up to offset {}) lacks the tiered records. It continues at their end, offset {}; \
-             later records are lost, if there were any",
-            self.topic,
-            self.partition.0,
-            state.storage.log.log_end_offset(),
-            seed.end
-        );
+        };
+        let assignment = match &state.restart {
+            Some(Restart::Leader(held)) if held.has_fresh_epoch() => held.assignment.clone(),
+            // The next assignment wakes the caller.
+            Some(Restart::Leader(_)) => return Ok(()),
+            _ => {
+                state.storage.seed = state.restart.take().map(|_| Box::new(seed));
+                return Ok(());
+            }
+        };
         // The old role counts on the old log.
         let effects = state.replica.resign();
-        let restarted = state.storage.restart_behind_tier(&seed);
+        let caught_up = self.catch_up_with_tier(state, &seed, &pointer, &assignment);
         drop(guard);
         effects.into_iter().for_each(complete);
-        restarted?;
+        caught_up?;
         table.correct_checkpoints();
         self.assign_or_resume(None);
+        Ok(())
+    }
+
+    fn catch_up_with_tier(
+        &self,
+        state: &mut State,
+        seed: &TierSeed,
+        pointer: &TierPointerRecord,
+        assignment: &Assignment,
+    ) -> Result<(), AppendError> {
+        let (topic, partition, storage) = (&self.topic, self.partition.0, &mut state.storage);
+        if diverges(&storage.log, pointer, assignment) {
+            tracing::warn!(
+                "{topic}-{partition}: this replica was elected, but its log (up to offset {}) lacks the tiered records. It continues at their \
+                 end, offset {}; later records are lost, if there were any",
+                storage.log.log_end_offset(),
+                seed.end
+            );
+            storage.restart_behind_tier(seed)?;
+        }
+        // The objects never change, and consumers have read them: the transaction has to end as they say.
+        for txn in without_marker(&storage.log, pointer) {
+            let (epoch, now_ms) = (assignment.leader_epoch, clock::now_ms());
+            let marker = EndTxnMarker {
+                committed: !seed.aborted.contains(&txn.producer_id),
+                coordinator_epoch: txn.coordinator_epoch.max(0),
+            };
+            let mut bytes = Vec::from(marker.to_batch(now_ms, txn.producer_id, txn.epoch, epoch));
+            batch::patch_base_offset(&mut bytes, storage.log.log_end_offset());
+            storage.log.append_as_follower(bytes.into(), epoch, now_ms)?;
+            tracing::warn!(
+                "{topic}-{partition}: the transaction that begins at offset {} has lost its marker, and perhaps its last records. It is {} again, \
+                 as it was when it was uploaded",
+                txn.first_offset,
+                if marker.committed { "committed" } else { "aborted" }
+            );
+        }
+        storage.log.sync()?;
         Ok(())
     }
 

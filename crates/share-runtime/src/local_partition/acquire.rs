@@ -249,8 +249,7 @@ impl LocalSharePartition {
             }
         }
         let read = tokio::task::spawn_blocking(move || {
-            if let Some(mut read) = tiered {
-                read.add_local_aborts(&view.log, from);
+            if let Some(read) = tiered {
                 let buffered_bytes = &local.services.buffered_bytes;
                 // A copy, because an idle share partition must not hold on to the memory for downloads.
                 let records = Bytes::copy_from_slice(&read.records);

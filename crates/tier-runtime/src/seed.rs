@@ -1,0 +1,50 @@
+//! What an empty log takes from the store to continue behind the tiered records.
+
+use dohle_replica::TierSeed;
+use dohle_storage::epoch_cache::EpochStart;
+use dohle_storage::producer_snapshot::ProducerSnapshotEntry;
+use dohle_tier::{Chain, Pointer};
+
+use crate::PartitionId;
+use crate::bucket::Bucket;
+use crate::error::TierError;
+
+/// The leader epochs and producers in the head. It does not say which of the open transactions were aborted.
+pub fn of_head(chain: &Chain) -> TierSeed {
+    let epochs = chain.epochs().into_iter().map(|entry| EpochStart {
+        epoch: entry.epoch,
+        start_offset: entry.start_offset,
+    });
+    let producers = chain.producers().iter().map(|producer| ProducerSnapshotEntry {
+        producer_id: producer.producer_id,
+        epoch: producer.epoch,
+        last_sequence: producer.last_sequence,
+        last_offset: producer.last_offset,
+        offset_delta: producer.offset_delta,
+        last_timestamp: producer.last_timestamp,
+        coordinator_epoch: producer.coordinator_epoch,
+        txn_first_offset: producer.txn_first_offset,
+    });
+    TierSeed {
+        end: chain.pointer().end,
+        epochs: epochs.collect(),
+        producers: producers.collect(),
+        aborted: Vec::new(),
+    }
+}
+
+pub(crate) async fn load(bucket: &Bucket, partition: PartitionId, pointer: Pointer) -> Result<TierSeed, TierError> {
+    let mut chain = bucket.chain(partition, pointer).await?;
+    let mut seed = of_head(&chain);
+    // After compaction the head is only a list, and the aborted transactions are in the last object with records.
+    if seed.producers.iter().any(|producer| producer.txn_first_offset.is_some())
+        && let Some(last) = bucket
+            .query(partition, &mut chain, |chain| chain.find_offset(pointer.end - 1))
+            .await?
+    {
+        let footer = bucket.footer(partition, last.object).await?;
+        let ends_later = footer.aborted.iter().filter(|txn| txn.last_offset >= pointer.end);
+        seed.aborted = ends_later.map(|txn| txn.producer_id).collect();
+    }
+    Ok(seed)
+}
