@@ -11,6 +11,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::record::MetadataRecord;
 use dohle_raft::Proposer;
 use dohle_raft::runtime::Runtime;
+use dohle_service::bulk;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::facts::{Facts, apply_all};
@@ -69,7 +70,9 @@ impl<R: Runtime> ControllerLoop<R> {
                 Ok(term) => term,
                 Err(error) => return rest.for_each(|submission| answer(submission.reply, Err(error.clone()))),
             };
-            let (records, replies) = self.decide(&mut rest);
+            // Even a heartbeat may change every partition.
+            let partitions = partitions_up_to(&self.publisher.current().image, bulk::ITEMS_MIN);
+            let (records, replies) = bulk::run(partitions, || self.decide(&mut rest));
             let outcome = self.commit(term, records).await;
             if outcome.is_err() {
                 self.leading = None;
@@ -135,6 +138,18 @@ impl<R: Runtime> ControllerLoop<R> {
         }
         Ok(self.proposer.propose(term, &records).await?)
     }
+}
+
+/// Counts the partitions, but stops once there are `enough`.
+fn partitions_up_to(image: &ClusterImage, enough: usize) -> usize {
+    let mut count = 0;
+    for topic in image.topics().iter() {
+        count += topic.partitions.len();
+        if count >= enough {
+            break;
+        }
+    }
+    count
 }
 
 fn encoded_len(records: &[MetadataRecord]) -> usize {

@@ -10,6 +10,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::record::MetadataRecord;
 use dohle_protocol::id::Offset;
 use dohle_raft::{EntryId, Frozen, Machine, Malformed};
+use dohle_service::bulk;
 
 use crate::publisher::{MetadataVersion, Publisher};
 
@@ -21,13 +22,13 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    async fn publish(&mut self, at: EntryId, image: ClusterImage) {
+    async fn publish(&mut self, at: EntryId, image: ClusterImage, records: usize) {
         let before = mem::replace(&mut self.image, Arc::new(image));
         let version = MetadataVersion {
             image: Arc::clone(&self.image),
             offset: Offset(at.index as i64),
         };
-        self.publisher.publish(&before, version).await;
+        self.publisher.publish(&before, version, records).await;
     }
 }
 
@@ -46,10 +47,10 @@ impl Machine for Facts {
 
     async fn apply(&mut self, at: EntryId, records: Vec<MetadataRecord>) -> io::Result<()> {
         let mut image = ClusterImage::clone(&self.image);
-        if !apply_all(&mut image, &records) {
+        if !bulk::run(records.len(), || apply_all(&mut image, &records)) {
             return Err(io::Error::other(format!("entry {at} contradicts the metadata before it")));
         }
-        self.publish(at, image).await;
+        self.publish(at, image, records.len()).await;
         Ok(())
     }
 
@@ -72,7 +73,7 @@ impl Machine for Facts {
     }
 
     async fn replace(&mut self, at: EntryId, image: ClusterImage) {
-        self.publish(at, image).await;
+        self.publish(at, image, usize::MAX).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dohle_metadata::delta::Delta;
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::id::Offset;
+use dohle_service::bulk;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
@@ -73,8 +74,8 @@ impl Publisher {
         }
     }
 
-    /// Waits for subscribers whose queue is full.
-    pub(crate) async fn publish(&self, before: &ClusterImage, version: MetadataVersion) {
+    /// Waits for subscribers whose queue is full. `records` bounds how much has changed.
+    pub(crate) async fn publish(&self, before: &ClusterImage, version: MetadataVersion, records: usize) {
         let subscribers = {
             // Under the lock: who subscribes now gets this version as its start or as a change, not both.
             let mut subscribers = self.subscribers.lock();
@@ -86,7 +87,7 @@ impl Publisher {
             return;
         }
         let change = MetadataChange {
-            delta: Arc::new(Delta::between(before, &version.image)),
+            delta: Arc::new(bulk::run(records, || Delta::between(before, &version.image))),
             version,
         };
         for subscriber in subscribers {

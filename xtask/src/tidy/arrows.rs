@@ -133,7 +133,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-service",
         ],
     ),
-    ("dohle-quorum", &["dohle-protocol", "dohle-storage", "dohle-metadata", "dohle-raft"]),
+    (
+        "dohle-quorum",
+        &["dohle-protocol", "dohle-storage", "dohle-metadata", "dohle-raft", "dohle-service"],
+    ),
     (
         "dohle-node",
         &[

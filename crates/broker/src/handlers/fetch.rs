@@ -11,7 +11,7 @@ use dohle_replica::limits::{FETCH_BYTES_MAX, RESPONSE_MEMORY_BYTES_MIN};
 use dohle_replica::{FetchLimits, FetchOrigin, FetchPass, FollowingBroker, Isolation, ParkedPartitions};
 use dohle_replication::{FetchPartition, PartitionKey, SessionRequest, TopicRef};
 use dohle_server::{HandlerResponse, Meter, RequestContext};
-use dohle_service::clock;
+use dohle_service::{bulk, clock};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -94,7 +94,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     if let Some(meter) = meter {
         meter.bytes(pass.bytes());
     }
-    let (response, stored) = respond(broker, ctx, pass);
+    let (response, stored) = bulk::run(pass.partition_count(), || respond(broker, ctx, pass));
     HandlerResponse::Send { response, stored, held }
 }
 
@@ -211,7 +211,7 @@ fn shrink(mut held: OwnedSemaphorePermit, bytes: usize) -> Option<OwnedSemaphore
 
 /// Reads from memory on this task, and from files on a blocking thread.
 async fn read(mut pass: FetchPass) -> FetchPass {
-    if pass.read_memory() {
+    if bulk::run(pass.partition_count(), || pass.read_memory()) {
         return pass;
     }
     let blocking = tokio::task::spawn_blocking(move || {
