@@ -239,7 +239,19 @@ pub fn sequence_is_before(sequence: i32, other: i32) -> bool {
 
 /// CRC-32C, the checksum of batches and of the files beside them.
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    crc32c::crc32c(bytes)
+    crc32c_append(0, bytes)
+}
+
+/// The CRC-32C of the bytes with the checksum `crc`, followed by `bytes`.
+pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
+    /// For less, setting up the vector code costs more than it saves.
+    const VECTOR_BYTES_MIN: usize = 1024;
+    if bytes.len() < VECTOR_BYTES_MIN {
+        return crc32c::crc32c_append(crc, bytes);
+    }
+    let mut digest = crc_fast::Digest::new_with_init_state(crc_fast::CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
+    digest.update(bytes);
+    digest.finalize() as u32
 }
 
 /// Compares the checksum of the batch that `batch` consists of with its bytes.

@@ -132,7 +132,7 @@ impl Footer {
         let block = self.blocks.last_mut().expect("there is a block now");
         block.bytes += batch.bytes.len() as u32;
         block.max_timestamp = block.max_timestamp.max(batch.header.max_timestamp);
-        block.crc = crc32c::crc32c_append(block.crc, &batch.bytes);
+        block.crc = dohle_protocol::batch::crc32c_append(block.crc, &batch.bytes);
         self.end_offset = batch.header.next_offset();
     }
 

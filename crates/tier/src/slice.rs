@@ -86,7 +86,7 @@ impl Footer {
         let is_within = |block: &&Block| block.position < slice.bytes.end;
         for block in self.blocks[self.block_of(slice.offsets.start)..].iter().take_while(is_within) {
             let start = (block.position - slice.bytes.start) as usize;
-            if crc32c::crc32c(&bytes[start..start + block.bytes as usize]) != block.crc {
+            if dohle_protocol::batch::crc32c(&bytes[start..start + block.bytes as usize]) != block.crc {
                 let (position, offset) = (block.position, block.base_offset);
                 return error(Problem::Batches { position, offset });
             }

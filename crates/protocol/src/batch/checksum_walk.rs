@@ -31,7 +31,7 @@ impl ChecksumWalk {
                 at += ATTRIBUTES_AT;
             }
             let end = piece.len().min(at + self.left);
-            self.computed = crc32c::crc32c_append(self.computed, &piece[at..end]);
+            self.computed = super::crc32c_append(self.computed, &piece[at..end]);
             self.left -= end - at;
             at = end;
             if self.left == 0 && self.computed != self.stored {

@@ -144,3 +144,19 @@ fn trap_20_sequences_wrap_from_the_largest_to_zero() {
         NO_SEQUENCE
     );
 }
+
+#[test]
+fn the_checksum_is_the_same_for_any_length_alignment_and_split() {
+    let bytes: Vec<u8> = (0..70_000_u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+    assert_eq!(crc32c(b"123456789"), 0xe306_9283);
+    for length in (1000..1400).chain([0, 4096, 65_537]) {
+        let bytes = &bytes[length % 67..][..length];
+        let (front, back) = bytes.split_at(length / 16);
+        let expected = ::crc32c::crc32c(bytes);
+        assert_eq!(
+            (crc32c(bytes), crc32c_append(crc32c(front), back)),
+            (expected, expected),
+            "{length}"
+        );
+    }
+}
