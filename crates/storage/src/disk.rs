@@ -114,13 +114,13 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Writes all of `data` at `position`. After an error any part of it may have been written.
     fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()>;
 
-    /// The same without the page cache. The position, and the address and length of each buffer, are multiples of 4096. An error of kind
-    /// `Unsupported` or `InvalidInput` asks for [`DiskFile::write_at`] instead.
-    fn write_direct(&self, _position: u64, _buffers: &[Bytes]) -> io::Result<()> {
+    /// The same without the page cache. The position, and the address and length of each buffer, are multiples of 4096. False asks for
+    /// [`DiskFile::write_at`] this time, and an error of kind `Unsupported` or `InvalidInput` from now on.
+    fn write_direct(&self, _position: u64, _buffers: &[Bytes]) -> io::Result<bool> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Allocates disk space without changing the length. [`DiskFile::set_len`] frees what lies beyond the end.
+    /// Allocates disk space for direct writes, without changing the length. [`DiskFile::set_len`] frees what lies beyond the end.
     fn allocate(&self, _position: u64, _length: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }

@@ -1,7 +1,7 @@
 //! A segment's `.log` file, whose large appends can wait in memory and be written with direct I/O by the sync that follows them.
 //!
-//! Only whole blocks are written directly. The partial blocks at both ends go through the page cache, so the file is never padded, and no block
-//! is written both ways. Reads see the appended bytes wherever they are.
+//! Only whole blocks are written directly. The partial blocks at both ends go through the page cache, so the file is never padded.
+//! Reads see the appended bytes wherever they are.
 
 use std::collections::VecDeque;
 use std::io;
@@ -44,7 +44,9 @@ struct Deferred {
     pieces: VecDeque<Piece>,
     /// How many of the pieces, from the first on, are in the file. The others are pending, and have no gaps.
     written: usize,
-    /// The pieces that were here are only on the disk by now.
+    /// Somebody has read what was deferred, so the written pieces are worth keeping.
+    has_readers: bool,
+    /// The pieces that were here have been evicted in spite of that.
     evicted: Range<u64>,
     /// Disk space is allocated up to here, so that a full disk fails an append and not its sync. 0 after a truncation.
     allocated_to: u64,
@@ -119,15 +121,16 @@ impl LogFile {
                 buffers: Arc::clone(buffers),
                 pieces: VecDeque::new(),
                 written: 0,
+                has_readers: false,
                 evicted: position..position,
                 allocated_to: position,
             })
         });
         let end = position + data.len() as u64;
-        let is_allocated = deferred.allocated_to >= end;
+        // While a direct write runs, an allocation would wait for it. The sync allocates ahead instead.
+        let allocates = deferred.allocated_to < end && deferred.first_pending().is_none();
         drop(state);
-        if !is_allocated && let Err(error) = self.allocate(position, end) {
-            self.fall_back(buffers, &error);
+        if allocates && !self.allocate(position, end, buffers) {
             return false;
         }
         let Some(bytes) = buffers.copy(self, position, data) else {
@@ -137,12 +140,14 @@ impl LogFile {
         self.with_deferred(|deferred| deferred.pieces.push_back(piece)).is_some()
     }
 
-    /// Allocates disk space from `position` to somewhat beyond `end`.
-    fn allocate(&self, position: u64, end: u64) -> io::Result<()> {
+    /// Allocates disk space from `position` to somewhat beyond `end`. If that fails, later appends go through the page cache, and so
+    /// learn of a full disk at once.
+    fn allocate(&self, position: u64, end: u64, buffers: &WriteBuffers) -> bool {
         let to = end + allocated_ahead(end);
-        self.file.allocate(position, to - position)?;
+        // Also after an error, which may leave a part allocated.
         self.with_deferred(|deferred| deferred.allocated_to = deferred.allocated_to.max(to));
-        Ok(())
+        let allocated = self.file.allocate(position, to - position);
+        allocated.inspect_err(|error| self.fall_back(buffers, error)).is_ok()
     }
 
     #[cold]
@@ -150,7 +155,7 @@ impl LogFile {
         self.state.lock().avoids_direct = true;
         if is_unsupported(error) && buffers.is_first_fallback() {
             tracing::info!(path = %self.file.path().display(), %error,
-                "the file system does not support direct writes; writing through the page cache instead");
+                "direct writes are not supported on this file system; writing through the page cache instead");
         }
     }
 
@@ -178,20 +183,14 @@ impl LogFile {
         };
         let mut writing = self.writing.lock();
         while let Some((buffers, position, run)) = self.next_run(end) {
+            let runs_low = |deferred: &mut Deferred| deferred.allocated_to < end + allocated_ahead(end) / 2;
+            if mode == WriteMode::Direct && self.with_deferred(runs_low) == Some(true) {
+                self.allocate(position, end, &buffers);
+            }
             self.write_run(&buffers, position, &run, mode)?;
             self.with_deferred(|deferred| deferred.written += run.len());
             // An append that finds no free buffer must not wait for all of a long direct write.
             MutexGuard::bump(&mut writing);
-        }
-        let runs_low = |deferred: &mut Deferred| {
-            let end = deferred.pieces.back()?.end();
-            (1..end + allocated_ahead(end) / 2).contains(&deferred.allocated_to).then_some(end)
-        };
-        if mode == WriteMode::Direct
-            && let Some(end) = self.with_deferred(runs_low).flatten()
-        {
-            // Spares the next append the wait for the inode's lock. If this fails, that append tries again.
-            let _ = self.allocate(end - 1, end);
         }
         Ok(())
     }
@@ -215,7 +214,8 @@ impl LogFile {
         let (whole_at, tail_at) = (position + head.len() as u64, position + (length - tail.len()) as u64);
         self.write_buffered(position, &[head])?;
         match self.file.write_direct(whole_at, &whole) {
-            Ok(()) => buffers.count_direct((tail_at - whole_at) as usize),
+            Ok(true) => buffers.count_direct((tail_at - whole_at) as usize),
+            Ok(false) => self.write_buffered(whole_at, &whole)?,
             Err(error) if is_unsupported(&error) => {
                 self.fall_back(buffers, &error);
                 self.write_buffered(whole_at, &whole)?;
@@ -249,6 +249,10 @@ impl LogFile {
         self.state.lock().deferred = None;
     }
 
+    pub(crate) fn has_readers(&self) -> bool {
+        self.with_deferred(|deferred| deferred.has_readers) == Some(true)
+    }
+
     /// Forgets the written pieces that begin below `end`.
     pub(crate) fn evict_below(&self, end: u64) {
         self.with_deferred(|deferred| {
@@ -266,7 +270,11 @@ impl LogFile {
     /// The pieces that overlap a read. A reader that has fallen behind them is better served by the page cache, and ends the direct writes.
     fn pieces_for_reader(&self, position: u64, end: u64) -> Vec<Piece> {
         let state = &mut *self.state.lock();
-        let Some(deferred) = &state.deferred else { return Vec::new() };
+        let Some(deferred) = &mut state.deferred else { return Vec::new() };
+        if !deferred.has_readers && end > deferred.evicted.start {
+            deferred.has_readers = true;
+            deferred.evicted.start = deferred.evicted.end;
+        }
         state.avoids_direct |= position.max(deferred.evicted.start) < end.min(deferred.evicted.end);
         overlapping(deferred, 0, position, end)
     }

@@ -139,6 +139,16 @@ impl PartitionLog {
         written.map_err(|source| self.error("appending to", source))
     }
 
+    /// Frees the disk space that is allocated ahead for direct writes, unless some are pending.
+    pub fn free_allocated_space(&mut self) -> Result<(), LogError> {
+        let active = self.segments.active();
+        if active.log().has_pending_below(u64::MAX) {
+            return Ok(());
+        }
+        let freed = active.log().finish(active.size());
+        freed.map_err(|source| self.error("freeing space in", source))
+    }
+
     /// The first local offset. See also [`PartitionLog::earliest_offset`].
     pub fn log_start_offset(&self) -> Offset {
         self.log_start

@@ -1,6 +1,7 @@
 //! The memory in which appended batches wait for their direct write, and from which they are read afterwards.
 //!
-//! It is a ring of regions that all logs of a node share. The region that was filled first is reused first, once its batches are written.
+//! It is a ring of regions that all logs of a node share. A region is reused as soon as its batches are written. If their logs have
+//! readers, the ring first grows to its limit.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -97,16 +98,17 @@ impl WriteBuffers {
 
     fn next_region(&self, regions: &mut VecDeque<Region>) -> Option<Region> {
         let capacity = self.region_bytes + HUGE_PAGE_BYTES;
-        let mut region = if regions.len() < self.regions_max {
-            let mut free = BytesMut::with_capacity(capacity);
-            advise_huge_pages(&mut free, self.region_bytes);
-            Region { free, users: Vec::new() }
-        } else {
-            // A response that is being sent holds on to its region, too.
-            let reusable = regions
-                .iter_mut()
-                .position(|region| region.evict() && region.free.try_reclaim(capacity))?;
-            regions.remove(reusable)?
+        let can_grow = regions.len() < self.regions_max;
+        // A response that is being sent holds on to its region, too.
+        let reclaim = |region: &mut Region| !(can_grow && region.has_readers()) && region.evict() && region.free.try_reclaim(capacity);
+        let mut region = match regions.iter_mut().position(reclaim) {
+            Some(reusable) => regions.remove(reusable)?,
+            None if can_grow => {
+                let mut free = BytesMut::with_capacity(capacity);
+                advise_huge_pages(&mut free, self.region_bytes);
+                Region { free, users: Vec::new() }
+            }
+            None => return None,
         };
         region.users.clear();
         let start = huge_page_start(&region.free);
@@ -117,6 +119,12 @@ impl WriteBuffers {
 }
 
 impl Region {
+    fn has_readers(&self) -> bool {
+        self.users
+            .iter()
+            .any(|(file, _)| file.upgrade().is_some_and(|file| file.has_readers()))
+    }
+
     /// Makes the files forget their bytes in this region. False, and nothing is forgotten, if some are not written yet.
     fn evict(&mut self) -> bool {
         let users = || self.users.iter().filter_map(|(file, end)| Some((file.upgrade()?, *end)));
@@ -154,7 +162,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn memory_is_bounded_reused_and_released() {
+    fn memory_grows_only_for_readers_and_is_bounded_and_released() {
         let buffers = Arc::new(WriteBuffers::new(4 * MIB));
         let file = LogFile::new(FaultyDisk::new().file("log".into()));
         let data = vec![7; MIB / 2];
@@ -162,7 +170,10 @@ mod tests {
             file.append((number * data.len()) as u64, &data, Some(&buffers)).unwrap();
             assert!(file.has_pending_below(u64::MAX), "append {number} found no room");
             file.sync_data().unwrap();
-            assert!(buffers.regions.lock().len() <= 2);
+            assert_eq!(buffers.regions.lock().len(), if number < 12 { 1 } else { 2 }, "{number}");
+            if number >= 10 {
+                file.read_at((number * data.len()) as u64, 1).unwrap();
+            }
         }
         buffers.release_if_idle();
         assert_eq!(buffers.regions.lock().len(), 2, "used since the last call");

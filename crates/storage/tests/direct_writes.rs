@@ -1,6 +1,7 @@
 //! Large appends that wait in memory for their sync: what the file holds, who reads them, and what failures leave.
 
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -208,7 +209,7 @@ fn a_reader_behind_the_buffers_brings_the_page_cache_back_until_the_next_segment
         assert!(is_direct(&mut log));
         assert_eq!(read_offsets(&log.read_view(), offset), [offset]);
     }
-    assert_eq!(read_offsets(&log.read_view(), 0).len(), 10);
+    assert_eq!(read_offsets(&log.read_view(), 1).len(), 9);
     assert!(!is_direct(&mut log));
     log.roll(NOW_MS).unwrap();
     assert!(is_direct(&mut log));
@@ -247,12 +248,25 @@ fn torn_sectors_of_an_unsynced_write_end_the_log_and_are_no_corruption() {
 }
 
 #[test]
-fn on_a_real_disk_the_file_is_the_same_and_takes_no_extra_space_once_closed() {
-    use std::os::unix::fs::MetadataExt;
+fn on_a_real_disk_the_file_is_the_same_and_allocated_space_is_freed() {
+    let ends: [fn(PartitionLog); 3] = [
+        |mut log| log.close_clean().unwrap(),
+        |mut log| log.free_allocated_space().unwrap(),
+        |killed| drop(open_real(killed.dir())),
+    ];
+    for end in ends {
+        write_on_a_real_disk(end);
+    }
+}
 
-    let dir = tempfile::tempdir().unwrap();
+fn open_real(dir: &Path) -> PartitionLog {
     let (disk, config) = (Arc::new(RealDisk::new()), Arc::new(LogConfig::default()));
-    let mut log = PartitionLog::open(disk, dir.path().join("t-0"), identity(), config, OpenState::default(), NOW_MS).unwrap();
+    PartitionLog::open(disk, dir.to_owned(), identity(), config, OpenState::default(), NOW_MS).unwrap()
+}
+
+fn write_on_a_real_disk(end: fn(PartitionLog)) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open_real(&dir.path().join("t-0"));
     log.defer_writes(Arc::new(WriteBuffers::new(32 * MIB)));
     // More buffers than one system call takes.
     let sizes = [&[10, LARGE][..], &[5000; 1500], &[LARGE]].concat();
@@ -264,6 +278,6 @@ fn on_a_real_disk_the_file_is_the_same_and_takes_no_extra_space_once_closed() {
     let file = dir.path().join("t-0").join(SEGMENT);
     assert!(std::fs::read(&file).unwrap() == segment);
 
-    log.close_clean().unwrap();
+    end(log);
     assert!(file.metadata().unwrap().blocks() * 512 < (segment.len() + MIB / 2) as u64);
 }

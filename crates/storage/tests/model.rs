@@ -182,23 +182,25 @@ impl World {
                 self.reopen(false);
                 self.truncated = true;
             }
-            Step::PowerCut(seed) => {
-                // What a truncation removed may come back if it is not synced; the model does not know that.
-                if std::mem::take(&mut self.truncated) {
-                    self.run(&Step::Sync);
-                }
-                self.disk = match self.buffers {
-                    Some(_) if seed.is_multiple_of(2) => self.disk.crash_with_torn_sectors(seed),
-                    _ => self.disk.crash(seed),
-                };
-                self.reopen(false);
-                // As a broker does: what recovery has cut must not come back.
-                self.run(&Step::Sync);
-            }
+            Step::PowerCut(seed) => self.cut_power(seed),
             Step::Read { from, max_bytes } => self.read(percent(from), max_bytes * self.scale()),
             Step::FillUp(free) => self.disk.set_free_bytes(Some(free)),
         }
         self.compare();
+    }
+
+    fn cut_power(&mut self, seed: u64) {
+        // What a truncation removed may come back if it is not synced; the model does not know that.
+        if std::mem::take(&mut self.truncated) {
+            self.run(&Step::Sync);
+        }
+        self.disk = match self.buffers {
+            Some(_) if seed.is_multiple_of(2) => self.disk.crash_with_torn_sectors(seed),
+            _ => self.disk.crash(seed),
+        };
+        self.reopen(false);
+        // As a broker does: what recovery has cut must not come back.
+        self.run(&Step::Sync);
     }
 
     fn append(&mut self, records: usize, size: usize) {

@@ -570,12 +570,12 @@ impl DiskFile for FaultyFile {
         self.disk.world.lock().write(&path, &content, position, data)
     }
 
-    fn write_direct(&self, position: u64, buffers: &[Bytes]) -> io::Result<()> {
+    fn write_direct(&self, position: u64, buffers: &[Bytes]) -> io::Result<bool> {
         let numbers = buffers.iter().flat_map(|buffer| [buffer.as_ptr().addr(), buffer.len()]);
         let is_aligned = numbers.chain([position as usize]).all(|number| number.is_multiple_of(BLOCK_BYTES));
         assert!(is_aligned, "a direct write is not aligned");
         self.begin(Operation::WriteDirect)?;
-        self.write_at(position, &buffers.concat())
+        self.write_at(position, &buffers.concat()).map(|()| true)
     }
 
     /// Fails if there is no room, but does not hold it.

@@ -425,14 +425,14 @@ impl DiskFile for RealFile {
         write_fully(&*self.for_writing()?, position, data)
     }
 
-    fn write_direct(&self, position: u64, buffers: &[Bytes]) -> io::Result<()> {
+    fn write_direct(&self, position: u64, buffers: &[Bytes]) -> io::Result<bool> {
         let buffered = self.for_writing()?;
         let identity = |fd: &OwnedFd| rustix::fs::fstat(fd).map(|stat| (stat.st_dev, stat.st_ino));
         // A descriptor of its own, so that a log keeps only one open. The path may lead to another file by now.
         match system_calls::open_uncached(|flags| open_regular(&self.state.lock().path, OFlags::WRONLY | flags)) {
-            Ok(direct) if identity(&direct)? == identity(&buffered)? => write_vectored_fully(&direct, position, buffers),
+            Ok(direct) if identity(&direct)? == identity(&buffered)? => write_vectored_fully(&direct, position, buffers).map(|()| true),
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => Err(error),
-            _ => write_vectored_fully(&buffered, position, buffers),
+            _ => Ok(false),
         }
     }
 

@@ -17,8 +17,14 @@ mod system {
         rustix::io::preadv2(fd, buffers, position, ReadWriteFlags::NOWAIT)
     }
 
-    /// Keeps the length of the file.
+    /// Keeps the length of the file. Only on ext4 and XFS: elsewhere an allocation may hold no space, or direct and buffered writes to one
+    /// file may not mix.
     pub(in crate::disk) fn allocate(fd: &OwnedFd, position: u64, length: u64) -> rustix::io::Result<()> {
+        const EXT4: i128 = 0xef53;
+        const XFS: i128 = 0x5846_5342;
+        if ![EXT4, XFS].contains(&i128::from(rustix::fs::fstatfs(fd)?.f_type)) {
+            return Err(rustix::io::Errno::OPNOTSUPP);
+        }
         rustix::fs::fallocate(fd, FallocateFlags::KEEP_SIZE, position, length)
     }
 

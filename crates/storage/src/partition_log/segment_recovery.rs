@@ -43,6 +43,10 @@ impl PartitionLog {
                 segment.cut(torn.bytes.start, end)?;
             }
             segment.write_indexes()?;
+            if segment.size() >= limits::DIRECT_WRITE_BYTES_MIN as u64 {
+                // Frees the space that was allocated ahead for direct writes. Otherwise it goes with the segment.
+                let _ = segment.log().set_len(segment.size());
+            }
             if torn.is_some() || !joins {
                 let reason = torn.map_or_else(
                     || "the next segment does not start at the end offset of this one".to_owned(),
