@@ -74,6 +74,7 @@ fn run_blocking(broker: &Arc<ReplicaNode>, task: Task) {
             for topic in broker.replicas.topics() {
                 topic.replicas().for_each(|replica| replica.apply_retention(now_ms));
             }
+            broker.services.write_buffers.release_if_idle();
             plan_retention(broker);
         }
         Task::Flush(_) | Task::DropTail(_) | Task::LookAtTransactions(_) => unreachable!("not a blocking task"),

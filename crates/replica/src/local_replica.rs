@@ -235,9 +235,15 @@ impl LocalReplica {
                 self.services.replica_reports.add_outgrown(self.this.clone());
                 return true;
             }
-            let Some(assigned) = state.replica.assign(&mut state.storage, assignment, clock::steady_ms()) else {
+            let failed = state.write_pending_unless_synced(state.storage.settings, assignment.replicas.len());
+            let assigned = state.replica.assign(&mut state.storage, assignment, clock::steady_ms());
+            state.storage.defer_writes_if_safe(state.replica.replica_count());
+            let Some(mut assigned) = assigned else {
+                drop(guard);
+                self.carry_out(failed);
                 return false;
             };
+            assigned.effects.extend(failed);
             if assigned.has_fewer_replicas {
                 self.traffic.begin_anew(clock::steady_ms());
             }
@@ -266,10 +272,14 @@ impl LocalReplica {
 
     pub fn configure(self: &Arc<LocalReplica>, settings: &TopicSettings) {
         let effects = {
-            let State { replica, storage, .. } = &mut *self.lock();
+            let state = &mut *self.lock();
+            let mut effects = state.write_pending_unless_synced(settings.replication, state.replica.replica_count());
+            let State { replica, storage, .. } = state;
             storage.log.update_config(Arc::clone(&settings.log));
             storage.settings = settings.replication;
-            replica.set_rules(storage, settings.replication.rules())
+            storage.defer_writes_if_safe(replica.replica_count());
+            effects.extend(replica.set_rules(storage, settings.replication.rules()));
+            effects
         };
         self.carry_out(effects);
         self.apply_tier_pointer();
@@ -454,6 +464,9 @@ impl LocalReplica {
             Ok(_) => self.plan_checkpoint(),
             Err(error) => tracing::warn!(topic = %self.topic, partition = self.partition.0, "retention failed: {error}"),
         }
+        if let Err(error) = state.storage.log.free_allocated_space() {
+            tracing::warn!(topic = %self.topic, partition = self.partition.0, "{error}");
+        }
         let needs_space = state.storage.location.directory.disk().refuses_records();
         let removable = state.storage.log.take_removable_files(if needs_space { i64::MAX } else { now_ms });
         drop(state);
@@ -551,6 +564,17 @@ impl LocalReplica {
 impl State {
     fn role(&self) -> &Partition<AckTicket, FetchTicket> {
         self.replica.role()
+    }
+
+    /// Call it before a change after which records may be acknowledged without a sync: they must be in the file by then.
+    fn write_pending_unless_synced(&mut self, settings: ReplicationSettings, replica_count: usize) -> Vec<Effect> {
+        if !settings.always_syncs(replica_count)
+            && let Err(error) = self.storage.log.stop_deferring_writes()
+        {
+            self.storage.location.directory.disk().fail(&error);
+            return self.replica.on_disk_failure();
+        }
+        Vec::new()
     }
 
     fn check_writable(&self) -> Result<(), ErrorCode> {

@@ -41,6 +41,7 @@ pub struct ReplicaMetrics {
     open_transactions: OpenTransactionMetrics,
     appended_batches: Counter,
     appended_bytes: Counter,
+    direct_write_bytes: Counter,
     syncs: Counter,
     sync_records: Histogram,
     partitions: Gauge,
@@ -59,6 +60,7 @@ impl Default for ReplicaMetrics {
             open_transactions: OpenTransactionMetrics::default(),
             appended_batches: Counter::default(),
             appended_bytes: Counter::default(),
+            direct_write_bytes: Counter::default(),
             syncs: Counter::default(),
             sync_records: Histogram::new(exponential_buckets(1.0, 4.0, 10)),
             partitions: Gauge::default(),
@@ -80,6 +82,11 @@ impl ReplicaMetrics {
             "appended_bytes",
             "Bytes of record batches appended by producers",
             self.appended_bytes.clone(),
+        );
+        registry.register(
+            "direct_write_bytes",
+            "Bytes written to logs with direct I/O",
+            self.direct_write_bytes.clone(),
         );
         registry.register("syncs", "Syncs of a log to disk", self.syncs.clone());
         registry.register(

@@ -40,10 +40,16 @@ impl ReplicaNode {
         let me = BrokerId(config.node_id);
         let settings = Settings::of(&quorum.image(), me, &config.values);
         let services = ReplicaServices::new(me, settings.checkpoint_interval, settings.transactions.hanging_check_interval);
-        let services = Arc::new(services);
+        let write_buffer_bytes = usize::try_from(config.values.number("log.direct.write.buffer.bytes")).unwrap_or(usize::MAX);
+        let services = Arc::new(ReplicaServices {
+            write_buffers: Arc::new(dohle_storage::WriteBuffers::new(write_buffer_bytes)),
+            ..services
+        });
+        let lag_time_ms = config.values.number("replica.lag.time.max.ms");
+        let fetch_sessions = FetchSessionCache::new(settings.fetch_sessions_max).with_replica_lag_time(lag_time_ms);
         ReplicaNode {
             config,
-            fetch_sessions: Arc::new(Mutex::new(FetchSessionCache::new(settings.fetch_sessions_max))),
+            fetch_sessions: Arc::new(Mutex::new(fetch_sessions)),
             settings: Arc::new(ArcSwap::from_pointee(settings)),
             settings_changed: Notify::new(),
             quorum,

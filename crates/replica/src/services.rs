@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dohle_node::ConnectionNumbers;
 use dohle_protocol::id::BrokerId;
+use dohle_storage::WriteBuffers;
 
 use crate::copy_queue::CopyQueue;
 use crate::fetcher_queues::FetcherQueues;
@@ -35,6 +36,8 @@ pub struct ReplicaServices {
     pub metrics: ReplicaMetrics,
     pub tier: TierServices,
     pub(crate) tail_budget: Arc<TailBudget>,
+    /// For the logs with `flush.policy=commit`.
+    pub(crate) write_buffers: Arc<WriteBuffers>,
     pub(crate) checkpoint_interval: Duration,
     /// A transaction that is open for this long is checked with the coordinators.
     pub(crate) long_transaction: Duration,
@@ -56,6 +59,7 @@ impl ReplicaServices {
             metrics: ReplicaMetrics::default(),
             tier: TierServices::default(),
             tail_budget: Arc::default(),
+            write_buffers: Arc::new(WriteBuffers::new(0)),
             checkpoint_interval,
             long_transaction,
         }

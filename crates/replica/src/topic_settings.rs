@@ -49,6 +49,11 @@ impl ReplicationSettings {
         if in_sync > 1 { self.flush_replicated } else { self.flush_alone }
     }
 
+    /// Whether a partition with so many replicas syncs before it acknowledges, as leader and as follower, whatever its ISR is.
+    pub(crate) fn always_syncs(&self, replica_count: usize) -> bool {
+        self.flush_alone == FlushPolicy::Commit && (replica_count == 1 || self.flush_replicated == FlushPolicy::Commit)
+    }
+
     pub(crate) fn rules(&self) -> Rules {
         Rules {
             durability: self.flush_replicated.durability(),

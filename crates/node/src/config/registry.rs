@@ -332,6 +332,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "Directory for the logs if log.dirs is not set.",
     ),
     key(
+        "log.direct.write.buffer.bytes",
+        ConfigKind::long_from(0),
+        Some("134217728"),
+        "Maximum memory for large appends under flush.policy=commit, which are written with direct I/O and then served from it. 0: all \
+         writes go through the page cache.",
+    ),
+    key(
         "log.dirs",
         List,
         None,

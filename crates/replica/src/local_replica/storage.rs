@@ -72,6 +72,13 @@ impl ReplicaStorage {
         }
     }
 
+    /// Lets large appends wait in memory for their sync, if nothing is acknowledged without one. Call it after a change of rules or replicas.
+    pub(super) fn defer_writes_if_safe(&mut self, replica_count: usize) {
+        if self.settings.always_syncs(replica_count) {
+            self.log.defer_writes(Arc::clone(&self.services.write_buffers));
+        }
+    }
+
     /// Starts the timer of an interval flush policy, unless it runs.
     pub(super) fn schedule_flush(&mut self, now: Instant) {
         if let (FlushPolicy::Interval { after, .. }, false) = (self.flush, self.flush_scheduled) {

@@ -1,5 +1,6 @@
 //! Tests what clients cannot cause or observe: cache eviction, a panic under the lock, and what is synced.
 
+mod direct_writes;
 mod replicated;
 mod transactions;
 
@@ -45,7 +46,10 @@ fn cell_on(disk: &FaultyDisk, settings: ReplicationSettings) -> Arc<LocalReplica
     let path = dir.partition_dir("t", PartitionIndex(0));
     let (directory, _) = LogDirectory::new(dir);
     let log = PartitionLog::open(disk, path, identity, Arc::new(LogConfig::default()), OpenState::default(), 0).unwrap();
-    let services = ReplicaServices::new(BrokerId(1), Duration::from_secs(60), Duration::from_secs(60));
+    let services = ReplicaServices {
+        write_buffers: Arc::new(dohle_storage::WriteBuffers::new(4 << 20)),
+        ..ReplicaServices::new(BrokerId(1), Duration::from_secs(60), Duration::from_secs(60))
+    };
     LocalReplica::new(log, directory, Arc::new(services), settings, Offset::ZERO)
 }
 

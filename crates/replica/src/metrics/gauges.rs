@@ -59,7 +59,9 @@ impl ReplicaNode {
                 traffic,
             });
         }
-        self.services.metrics.set(&gauges);
+        let (metrics, write_buffers) = (&self.services.metrics, &self.services.write_buffers);
+        metrics.direct_write_bytes.inc_by(write_buffers.take_direct_bytes());
+        metrics.set(&gauges);
     }
 }
 

@@ -7,10 +7,10 @@ use dohle_storage::disk::Operation;
 
 use super::*;
 
-const ME: BrokerId = BrokerId(1);
-const OTHER: BrokerId = BrokerId(2);
+pub(super) const ME: BrokerId = BrokerId(1);
+pub(super) const OTHER: BrokerId = BrokerId(2);
 
-fn of_two(leader: BrokerId, epoch: i32, isr: &[BrokerId]) -> Assignment {
+pub(super) fn of_two(leader: BrokerId, epoch: i32, isr: &[BrokerId]) -> Assignment {
     Assignment {
         replicas: vec![ME, OTHER],
         isr: isr.to_vec(),
@@ -26,14 +26,14 @@ fn batch(offset: i64, epoch: i32) -> Bytes {
     batch.build()
 }
 
-fn ask(cell: &LocalReplica) -> FetchPosition {
+pub(super) fn ask(cell: &LocalReplica) -> FetchPosition {
     match cell.next_fetch(OTHER) {
         NextFetch::Fetch { position, .. } => position,
         other => panic!("it does not ask: {other:?}"),
     }
 }
 
-fn records(high_watermark: i64) -> FetchResult {
+pub(super) fn records(high_watermark: i64) -> FetchResult {
     FetchResult::Records {
         high_watermark: Offset(high_watermark),
         log_start: Offset::ZERO,

@@ -1,0 +1,90 @@
+//! Tests that a large append stays in memory only where nothing is acknowledged without a sync.
+
+use bytes::Bytes;
+use dohle_storage::Disk;
+use dohle_storage::disk::Operation;
+
+use super::replicated::{ME, OTHER, ask, of_two, records};
+use super::*;
+
+const DEFAULTS: (FlushPolicy, FlushPolicy) = (FlushPolicy::Commit, FlushPolicy::Os);
+const COMMIT: (FlushPolicy, FlushPolicy) = (FlushPolicy::Commit, FlushPolicy::Commit);
+
+fn settings((flush_alone, flush_replicated): (FlushPolicy, FlushPolicy)) -> ReplicationSettings {
+    ReplicationSettings {
+        flush_alone,
+        ..flush_replicated.into()
+    }
+}
+
+fn large_batch() -> Bytes {
+    let mut batch = RecordBatchBuilder::new().leader_epoch(LeaderEpoch(0));
+    batch.append(1, None, Some(&vec![0; 300_000]), &[]);
+    batch.build()
+}
+
+/// Appends as the leader or as a follower while no sync can begin, calls `change`, and returns whether the batch is in the file then.
+fn is_written(disk: &FaultyDisk, cell: &Arc<LocalReplica>, change: impl FnOnce()) -> bool {
+    let directory = cell.directory();
+    directory.committer().drain();
+    let _no_sync = directory.committer().hold();
+    if cell.check_leader().is_ok() {
+        let wait = Arc::new(ProduceWait::default());
+        let context = ProduceContext::of_coordinator(LeaderEpoch::NONE, 1);
+        cell.append(large_batch(), context, || wait.ticket(0).into()).unwrap();
+    } else {
+        cell.on_fetch_response(ask(cell).token, records(0), large_batch(), Instant::now());
+    }
+    change();
+    let size = cell.inspect(PartitionLog::size_in_bytes);
+    assert!(size > 0);
+    disk.len(Path::new("/data/t-0/00000000000000000000.log")).unwrap() == Some(size)
+}
+
+#[test]
+fn a_write_waits_only_in_a_partition_that_always_syncs() {
+    let alone = Assignment::alone(ME, LeaderEpoch(0));
+    for (policies, assignment, waits) in [
+        (DEFAULTS, alone.clone(), true),
+        ((FlushPolicy::Os, FlushPolicy::Os), alone, false),
+        // The ISR may grow before the metadata says so.
+        (DEFAULTS, of_two(ME, 0, &[ME]), false),
+        // A follower reports what it has written.
+        (DEFAULTS, of_two(OTHER, 0, &[OTHER]), false),
+        (COMMIT, of_two(ME, 0, &[ME, OTHER]), true),
+        (COMMIT, of_two(OTHER, 0, &[OTHER]), true),
+    ] {
+        let disk = FaultyDisk::new();
+        let cell = cell_on(&disk, settings(policies));
+        cell.assign(&assignment);
+        assert_eq!(is_written(&disk, &cell, || {}), !waits, "{policies:?} {assignment:?}");
+    }
+}
+
+fn add_a_replica(cell: &Arc<LocalReplica>) {
+    assert!(cell.assign(&of_two(ME, 1, &[ME])));
+}
+
+fn stop_syncing(cell: &Arc<LocalReplica>) {
+    cell.configure(&TopicSettings {
+        log: Arc::default(),
+        replication: FlushPolicy::Os.into(),
+    });
+}
+
+#[test]
+fn what_waits_is_written_before_the_syncs_end_or_the_directory_goes_offline() {
+    for change in [add_a_replica, stop_syncing] {
+        for fails in [false, true] {
+            let disk = FaultyDisk::new();
+            let cell = cell_on(&disk, settings(DEFAULTS));
+            cell.assign(&Assignment::alone(ME, LeaderEpoch(0)));
+            disk.fail(Operation::Write, ".log", io::ErrorKind::StorageFull, u64::from(fails));
+            assert_eq!(is_written(&disk, &cell, || change(&cell)), !fails);
+            assert_eq!(cell.directory().is_offline(), fails);
+            if fails {
+                assert_eq!(cell.writable_epoch(), Err(ErrorCode::KafkaStorageError));
+            }
+        }
+    }
+}
