@@ -28,6 +28,7 @@ METHOD = """## Method
   0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
   of 64 MiB can still hold the end of it.
 - Kafka runs with a heap of 1 GiB and the G1 collector. Its JIT compiler is warmed up, except where start time or idle memory is measured.
+- Before Dohle is measured with `commit`, it takes 150 MB, so that its write buffers are in use.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
   how much of a cost is the kernel's.
 """

@@ -119,6 +119,10 @@ class Stage:
             peer = Dohle(self.folder / str(next(self.numbers)), config["flush_policy"], **settings).start()
         try:
             peer.create(topic, partitions, **config)
+            if warm and kind == "synced":
+                # Like the pages of the cache, those of the write buffers cost more the first time.
+                with more_topics(peer, 1) as (scratch,):
+                    produce(peer, scratch, KIB, records=150_000)
             if warm:
                 warm_page_cache(peer.folder)
             yield peer, topic

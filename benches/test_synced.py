@@ -31,16 +31,18 @@ def metric(port, name):
 def test_p7_p8_synced(stage, page, batch):
     settings, goals = BATCHES[batch]
     reports = {"dohle": [], "synced": [], "kafka synced": []}
-    gathered = []
+    gathered, counters = [], ('dohle_requests_total{api="Produce"}', "dohle_syncs_total")
     for _ in range(MAIN_ROUNDS):
         for kind in reports:
             port = free_port()
             node = {"metrics_listener": f"127.0.0.1:{port}"} if kind == "synced" else {}
             records = RECORDS[KIB] // 5 if kind == "kafka synced" else None
             with stage.on(kind, **node) as (peer, topic):
+                before = [metric(port, name) for name in counters] if kind == "synced" else []
                 reports[kind].append(measured(peer, lambda: produce(peer, topic, KIB, records=records, **settings)))
-                if kind == "synced":
-                    gathered.append(metric(port, 'dohle_requests_total{api="Produce"}') / metric(port, "dohle_syncs_total"))
+                if before:
+                    requests, syncs = (metric(port, name) - count for name, count in zip(counters, before, strict=True))
+                    gathered.append(requests / syncs)
     rates = column(reports, rate_mb)
     compared = {"base": rates["dohle"], "dohle": rates["synced"], "kafka": rates["kafka synced"]}
     page.synced.add(f"produce 1 KiB, batches of {batch}: rate; base: Dohle with `os`", "MB/s", compared, goals, more_is_better=True)

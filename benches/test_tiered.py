@@ -115,7 +115,7 @@ def test_p24_requests_and_a_cold_reader(proxy: StoreProxy, own: Callable[[Dohle]
         gets.append((proxy.count("GET", "cold/topics/") - before) / gibibytes)
     page.alone.add("P24 tiered storage: PUTs per GiB", "", {"dohle": [puts]}, [Goal(12)])
     page.alone.add("P24 tiered storage: GETs per GiB, read in order", "", {"dohle": gets}, [Goal(80)])
-    what = "P24 one cold reader; base: four raw connections to the store"
+    what = "P24 tiered storage: one cold reader; base: four raw connections to the store"
     page.alone.add(what, "MB/s", {"base": raw, "dohle": cold}, [Goal(0.8, "base")], more_is_better=True)
 
 

@@ -1,4 +1,4 @@
-//! One connection: a request, its answer, the next request.
+//! One connection: a request, its answer, the next request. While answers wait for a sync, further requests are handled.
 
 use anyhow::{Result, bail};
 use bytes::{Buf, Bytes, BytesMut};
@@ -16,14 +16,40 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::sync::mpsc;
 
 use crate::answers;
 use crate::log::Log;
 
 const REQUEST_BYTES_MAX: i32 = 100 << 20;
+/// As in Dohle.
+const IN_FLIGHT_MAX: usize = 64;
 
 pub(crate) async fn serve(mut socket: TcpStream, log: &Log) -> Result<()> {
     let address = socket.local_addr()?;
+    let (reader, mut writer) = socket.split();
+    let Some(commit) = &log.commit else {
+        return read_requests(reader, log, address, Answers::Written(writer)).await;
+    };
+    let (sender, mut waiting) = mpsc::channel::<(u64, Vec<Bytes>)>(IN_FLIGHT_MAX);
+    let write_answers = async {
+        while let Some((end, answer)) = waiting.recv().await {
+            commit.wait_until_synced(end).await?;
+            write(&mut writer, answer).await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(read_requests(reader, log, address, Answers::Queued(sender)), write_answers).map(drop)
+}
+
+enum Answers<'a> {
+    Written(WriteHalf<'a>),
+    /// With the position up to which the log has to be synced first.
+    Queued(mpsc::Sender<(u64, Vec<Bytes>)>),
+}
+
+async fn read_requests(mut socket: ReadHalf<'_>, log: &Log, address: SocketAddr, mut answers: Answers<'_>) -> Result<()> {
     let mut buffer = BytesMut::with_capacity(64 << 10);
     loop {
         while buffer.len() < frame::LENGTH_BYTES {
@@ -41,7 +67,10 @@ pub(crate) async fn serve(mut socket: TcpStream, log: &Log) -> Result<()> {
         }
         let request = buffer.split_to(length).freeze();
         let answer = answer(request, log, address).await?;
-        write(&mut socket, answer).await?;
+        match &mut answers {
+            Answers::Written(writer) => write(writer, answer).await?,
+            Answers::Queued(queue) => queue.send((log.end_position(), answer)).await?,
+        }
     }
 }
 
@@ -106,7 +135,7 @@ fn respond<R: Request>(version: i16, correlation_id: i32, response: &R::Response
     Ok(frame::response(R::KEY, version, correlation_id, response)?.chunks)
 }
 
-async fn write(socket: &mut TcpStream, mut pieces: Vec<Bytes>) -> Result<()> {
+async fn write(socket: &mut WriteHalf<'_>, mut pieces: Vec<Bytes>) -> Result<()> {
     while !pieces.is_empty() {
         let slices: Vec<IoSlice> = pieces.iter().map(|piece| IoSlice::new(piece)).collect();
         let mut written = socket.write_vectored(&slices).await?;

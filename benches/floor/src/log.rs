@@ -11,12 +11,15 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use tokio::sync::Notify;
 
+use crate::group_commit::GroupCommit;
+
 /// More is not read at once: larger pieces fall out of the processor's cache before they are sent.
 const READ_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) struct Log {
     file: File,
-    is_sink: bool,
+    is_buffered: bool,
+    pub(crate) commit: Option<GroupCommit>,
     end: Mutex<End>,
     pub(crate) grown: Notify,
 }
@@ -30,11 +33,20 @@ struct End {
 }
 
 impl Log {
-    pub(crate) fn create(path: &Path, is_sink: bool) -> Result<Log> {
+    pub(crate) fn create(path: &Path, mode: Option<&str>) -> Result<Log> {
         let file = File::options().create(true).truncate(true).read(true).write(true).open(path)?;
+        let (is_buffered, commit) = match mode {
+            None => (true, None),
+            Some("sink") => (false, None),
+            Some(design) => {
+                let commit = GroupCommit::new(path, design.parse()?)?;
+                (commit.is_log_buffered(), Some(commit))
+            }
+        };
         Ok(Log {
             file,
-            is_sink,
+            is_buffered,
+            commit,
             end: Mutex::default(),
             grown: Notify::new(),
         })
@@ -42,6 +54,10 @@ impl Log {
 
     pub(crate) fn end_offset(&self) -> i64 {
         self.end.lock().offset
+    }
+
+    pub(crate) fn end_position(&self) -> u64 {
+        self.end.lock().position
     }
 
     /// Appends one batch, and returns its offset.
@@ -57,12 +73,15 @@ impl Log {
         let base_offset = end.offset;
         batch::patch_base_offset(&mut front, Offset(base_offset));
         batch::patch_leader_epoch(&mut front, LeaderEpoch(0));
-        if !self.is_sink {
+        if self.is_buffered {
             let pieces = [IoSlice::new(&front), IoSlice::new(&records[HEADER_BYTES..])];
             let written = rustix::io::pwritev(&self.file, &pieces, end.position)?;
             if written != records.len() {
                 bail!("only {written} of {} bytes were written", records.len());
             }
+        }
+        if let Some(commit) = &self.commit {
+            commit.append([&front, &records[HEADER_BYTES..]])?;
         }
         let position = end.position;
         end.batches.push((base_offset, position));
@@ -75,6 +94,9 @@ impl Log {
 
     /// Whole batches from the one that holds `offset` on: at most `bytes_max`, but at least one.
     pub(crate) fn read(&self, offset: i64, bytes_max: usize) -> Result<Bytes> {
+        if !self.is_buffered {
+            bail!("this mode serves no fetches");
+        }
         let (from, to) = {
             let end = self.end.lock();
             if offset >= end.offset {

@@ -4,24 +4,33 @@
 //! wakes those that wait. It validates nothing, indexes nothing on disk, knows no groups, answers requests of a connection one after the other, and
 //! forgets everything at its end. Whoever looks for a broker is in the wrong folder.
 //!
-//! `dohle-floor ADDRESS FILE [sink]`; a sink does not even write, which leaves the client's own ceiling.
+//! `dohle-floor ADDRESS FILE [MODE]`. Without a mode it never syncs. A `sink` does not even write, which leaves the client's own ceiling. The other
+//! modes sync before they respond, each in one of the ways in `group_commit.rs`.
 
 mod answers;
 mod connection;
+mod group_commit;
 mod log;
 
 use anyhow::{Context, Result};
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
+use crate::group_commit::GroupCommit;
 use crate::log::Log;
 
 fn main() -> Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let address = arguments.next().context("usage: dohle-floor ADDRESS FILE [sink]")?;
-    let file = arguments.next().context("usage: dohle-floor ADDRESS FILE [sink]")?;
-    let is_sink = arguments.next().is_some_and(|word| word == "sink");
-    let log = Arc::new(Log::create(file.as_ref(), is_sink)?);
+    let address = arguments.next().context("usage: dohle-floor ADDRESS FILE [MODE]")?;
+    let file = arguments.next().context("usage: dohle-floor ADDRESS FILE [MODE]")?;
+    let log = Arc::new(Log::create(file.as_ref(), arguments.next().as_deref())?);
+    let synced = Arc::clone(&log);
+    std::thread::spawn(move || {
+        if let Some(Err(error)) = synced.commit.as_ref().map(GroupCommit::run) {
+            eprintln!("sync: {error:#}");
+            std::process::exit(1);
+        }
+    });
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let listener = TcpListener::bind(&address).await?;
