@@ -33,7 +33,7 @@ def start(make_node: MakeNode, data: pathlib.Path | None = None, **settings: obj
     node = make_node(metrics_listener=f"127.0.0.1:{free_port()}", **settings)
     node.data = data or node.data
     node.start()
-    dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", TOPIC, "--partitions", 1)
+    dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", TOPIC, "--partitions", "1")
     return node
 
 
@@ -135,12 +135,11 @@ def test_a_clean_stop_under_load_needs_no_recovery(make_node: MakeNode) -> None:
     assert "truncated" not in node.log() and "corrupt" not in node.log()
 
 
-def test_the_setting_and_another_policy_turn_them_off(make_node: MakeNode) -> None:
-    for settings in ({"log_direct_write_buffer_bytes": 0}, {"log_flush_policy": "os"}):
-        node = start(make_node, **settings)
-        assert len(Writer(node).write(4)) == 4
-        assert direct_bytes(node) == 0, settings
-        node.kill()
+@pytest.mark.parametrize("settings", [{"log_direct_write_buffer_bytes": 0}, {"log_flush_policy": "os"}], ids=["setting", "policy"])
+def test_the_setting_and_another_policy_turn_them_off(make_node: MakeNode, settings: dict[str, object]) -> None:
+    node = start(make_node, **settings)
+    assert len(Writer(node).write(4)) == 4
+    assert direct_bytes(node) == 0
 
 
 def test_records_acknowledged_after_a_change_of_policy_survive_a_kill(make_node: MakeNode) -> None:
