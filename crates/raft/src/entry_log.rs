@@ -118,11 +118,23 @@ impl EntryLog {
                 .map_err(io::Error::other)?;
         }
         assert_eq!(first.log_id.index, self.end(), "the log has no holes");
+        self.close_purged_segment(now_ms)?;
         self.partition
             // Of which leader they may come, openraft knows.
             .append_as_follower(batches_of(entries, now_ms)?, LeaderEpoch(i32::MAX), now_ms)
             .map_err(io::Error::other)?;
         self.last = entries.last().map(|entry| entry.log_id);
+        Ok(())
+    }
+
+    /// Closes the active segment if it holds purged entries, so that a later purge can delete it: a start reads whole segments.
+    ///
+    /// Only while the log is synced. Otherwise a power cut could keep the new segment and lose the end of the old one.
+    fn close_purged_segment(&mut self, now_ms: i64) -> io::Result<()> {
+        let holds_purged = self.partition.active_base_offset() < self.partition.log_start_offset();
+        if holds_purged && self.synced_end() == self.end() {
+            self.partition.roll(now_ms).map_err(io::Error::other)?;
+        }
         Ok(())
     }
 

@@ -177,6 +177,11 @@ impl PartitionLog {
         self.segments.len()
     }
 
+    /// The base offset of the segment that is appended to.
+    pub fn active_base_offset(&self) -> Offset {
+        self.segments.active().base_offset()
+    }
+
     /// What the producers of this log have written last.
     pub fn producers(&self) -> &ProducerState {
         self.producers.state()

@@ -81,6 +81,21 @@ async fn truncated_and_purged_entries_stay_away_after_a_restart() {
 }
 
 #[tokio::test]
+async fn purged_entries_do_not_pile_up_in_the_last_segment() {
+    let disk = disk();
+    let mut store = filled(&disk).await;
+    for end in [15, 25, 35] {
+        let entries: Vec<Entry> = (end - 10..end).map(|index| entry(2, index)).collect();
+        append(&mut store, &entries).await.unwrap();
+        store.purge(log_id(2, end - 3)).await.unwrap();
+    }
+    let names = disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
+    let segments: Vec<String> = names.filter(|name| name.ends_with(".log")).collect();
+    assert_eq!(segments, [format!("{:020}.log", 25)]);
+    assert_eq!(log_ids(&mut open(&disk)).await, [log_id(2, 33), log_id(2, 34)]);
+}
+
+#[tokio::test]
 async fn d6_a_vote_that_cannot_be_read_stops_the_node() {
     let disk = disk();
     filled(&disk).await;
