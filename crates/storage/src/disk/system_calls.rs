@@ -7,7 +7,7 @@ mod system {
     use std::io::{self, IoSliceMut};
     use std::os::fd::OwnedFd;
 
-    use rustix::fs::{FallocateFlags, OFlags};
+    use rustix::fs::{AtFlags, FallocateFlags, OFlags, StatxFlags};
     use rustix::io::ReadWriteFlags;
 
     pub(in crate::disk) use rustix::fs::{fdatasync as sync_data, syncfs as sync_file_system};
@@ -22,10 +22,16 @@ mod system {
     pub(in crate::disk) fn allocate(fd: &OwnedFd, position: u64, length: u64) -> rustix::io::Result<()> {
         const EXT4: i128 = 0xef53;
         const XFS: i128 = 0x5846_5342;
-        if ![EXT4, XFS].contains(&i128::from(rustix::fs::fstatfs(fd)?.f_type)) {
+        if ![EXT4, XFS].contains(&i128::from(rustix::fs::fstatfs(fd)?.f_type)) || ignores_direct_io(fd) {
             return Err(rustix::io::Errno::OPNOTSUPP);
         }
         rustix::fs::fallocate(fd, FallocateFlags::KEEP_SIZE, position, length)
+    }
+
+    /// With `data=journal` or encryption, ext4 accepts `O_DIRECT` but uses the page cache. Linux 6.1 and later report that.
+    fn ignores_direct_io(fd: &OwnedFd) -> bool {
+        rustix::fs::statx(fd, c"", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN)
+            .is_ok_and(|found| found.stx_mask & StatxFlags::DIOALIGN.bits() != 0 && found.stx_dio_offset_align == 0)
     }
 
     /// A descriptor whose reads and writes bypass the page cache.
