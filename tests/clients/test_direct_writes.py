@@ -122,6 +122,15 @@ def test_kafkas_tool_reads_the_open_segment(make_node: MakeNode) -> None:
     assert dumped.count("isvalid: true") == 12 and "invalid" not in dumped, dumped
 
 
+def test_a_segment_of_one_large_batch_keeps_its_empty_index(make_node: MakeNode) -> None:
+    node = start(make_node)
+    acknowledged = Writer(node).write(1)
+    assert node.stop() == 0
+    node.start()
+    assert len(acknowledged) == 1 and missing(node, acknowledged) == []
+    assert "rebuilding the indexes" not in node.log()
+
+
 def test_a_clean_stop_under_load_needs_no_recovery(make_node: MakeNode) -> None:
     node = start(make_node)
     writer = Writer(node)
@@ -190,3 +199,16 @@ def test_a_file_system_without_direct_io_gets_buffered_writes(tmp_path: pathlib.
         node.kill()
     finally:
         subprocess.run(["umount", "--lazy", mount_point], check=True)
+
+
+@pytest.mark.long
+@needs_root
+def test_ext4_that_journals_data_gets_buffered_writes(disk: PowerCutDisk, make_node: MakeNode) -> None:
+    """It accepts `O_DIRECT`, and ignores it. Needs Linux 6.1."""
+    disk.unmount()
+    subprocess.run(["tune2fs", "-o", "journal_data", disk.image], check=True, stdout=subprocess.DEVNULL)
+    node = start(make_node, disk.mount().mount_point / "data")
+    acknowledged = Writer(node).write(8)
+    assert len(acknowledged) == 8 and missing(node, acknowledged) == []
+    assert direct_bytes(node) == 0 and node.log().count("direct writes are not supported") == 1
+    node.kill()

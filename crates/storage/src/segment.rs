@@ -251,18 +251,38 @@ impl Segment {
         let mut indexes = self.indexes.lock();
         if !indexes.loaded {
             match indexes
-                .load(self.size(), self.index_interval_bytes)
+                .load(self.size())
+                .and_then(|()| self.verify_not_empty(&mut indexes))
                 .and_then(|()| self.verify_newest(&mut indexes))
             {
                 Ok(()) => indexes.loaded = true,
                 Err(error) if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound) => {
-                    tracing::warn!(base_offset = self.base_offset.0, %error, "rebuilding the indexes of a segment");
+                    tracing::warn!(path = %self.log.path().display(), %error, "rebuilding the indexes of a segment");
                     self.rebuild(&mut indexes)?;
                 }
                 Err(error) => return Err(error),
             }
         }
         Ok(indexes)
+    }
+
+    /// The offset index may be empty only if no batch begins beyond the first interval, however large the last one is.
+    fn verify_not_empty(&self, indexes: &mut Indexes) -> io::Result<()> {
+        let interval = u64::from(self.index_interval_bytes);
+        if self.size() <= interval || indexes.offsets.last()?.is_some() {
+            return Ok(());
+        }
+        let mut scan = self.scan();
+        loop {
+            match scan.next_header() {
+                Ok(None) => return Ok(()),
+                Ok(Some((position, _))) if position <= interval => {}
+                Ok(Some(_)) | Err(ScanError::Invalid { .. }) => {
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, "the offset index is empty"));
+                }
+                Err(ScanError::Io(error)) => return Err(error),
+            }
+        }
     }
 
     /// Retention deletes by the newest timestamp, so it is believed only if there is such a batch.
@@ -331,7 +351,7 @@ impl Segment {
             return Ok(false);
         }
         tracing::warn!(
-            base_offset = self.base_offset.0,
+            path = %self.log.path().display(),
             "an index entry does not point to a batch; rebuilding the indexes of the segment"
         );
         self.rebuild(&mut indexes)?;
@@ -581,19 +601,16 @@ impl Indexes {
     }
 
     /// Looks at the ends of the index files. An error of kind `InvalidData` or `NotFound` asks for a rebuild.
-    fn load(&mut self, log_size: u64, index_interval_bytes: u32) -> io::Result<()> {
+    fn load(&mut self, log_size: u64) -> io::Result<()> {
         let invalid = |what: &str| Err(io::Error::new(io::ErrorKind::InvalidData, what));
         if log_size == 0 {
             self.offsets = IndexFile::empty(Arc::clone(self.offsets.file()));
             self.times = IndexFile::empty(Arc::clone(self.times.file()));
             return Ok(());
         }
-        match self.offsets.last()? {
-            None if log_size > u64::from(index_interval_bytes) => return invalid("the offset index is empty"),
-            Some(last) if last.relative_offset < 0 || last.position <= 0 || last.position as u64 >= log_size => {
-                return invalid("the last entry of the offset index is invalid");
-            }
-            _ => {}
+        let is_outside = |last: OffsetEntry| last.relative_offset < 0 || last.position <= 0 || last.position as u64 >= log_size;
+        if self.offsets.last()?.is_some_and(is_outside) {
+            return invalid("the last entry of the offset index is invalid");
         }
         let (first, last) = (self.times.get(0)?, self.times.last()?);
         match (first, last) {
