@@ -169,7 +169,8 @@ impl Producers {
         let mut from = None;
         for &snapshot in snapshots.iter().rev() {
             let is_segment_start = segments.binary_search_by_key(&snapshot, |segment| segment.base_offset()).is_ok();
-            if snapshot > replay.snapshots_up_to {
+            // Below the log, the markers that ended its open transactions may have been deleted.
+            if snapshot > replay.snapshots_up_to || snapshot < segments.first_offset() {
                 dir.remove(snapshot, file_name::SNAPSHOT);
             } else if from.is_some() {
                 // Older than the one in use; kept where a truncation could need it.

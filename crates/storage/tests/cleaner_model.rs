@@ -141,6 +141,16 @@ impl World {
         }
     }
 
+    fn check(steps: &[Step]) {
+        let mut world = World::new();
+        for step in steps {
+            world.run(step);
+            world.compare();
+            world.compare_committed();
+            world.check_producers();
+        }
+    }
+
     fn run(&mut self, step: &Step) {
         let id = |producer: &i64| producer + 100 * self.generation;
         match step {
@@ -316,12 +326,26 @@ proptest! {
 
     #[test]
     fn nothing_is_lost_that_counts(steps in prop::collection::vec(step(), 1..60)) {
-        let mut world = World::new();
-        for step in &steps {
-            world.run(step);
-            world.compare();
-            world.compare_committed();
-            world.check_producers();
-        }
+        World::check(&steps);
+    }
+}
+
+/// The restart leaves a snapshot in which the transaction is open, and the recovery point beside it.
+#[test]
+fn a_crash_does_not_reopen_a_transaction_whose_marker_was_deleted() {
+    let (producer, records) = (12, vec![(0, false); 3]);
+    for committed in [false, true] {
+        World::check(&[
+            Step::InTransaction { producer, key: 0 },
+            Step::Restart,
+            Step::EndTransaction { producer, committed },
+            Step::Roll,
+            Step::Append {
+                records: records.clone(),
+                codec: 0,
+            },
+            Step::DeleteRecordsBefore(40),
+            Step::Kill,
+        ]);
     }
 }

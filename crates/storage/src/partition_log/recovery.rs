@@ -115,7 +115,8 @@ impl PartitionLog {
             segments: &self.segments,
             log_start: self.log_start,
             now_ms: self.seen_ms,
-            snapshots_up_to: synced,
+            // The snapshot at the first segment describes only deleted records, which a crash cannot take back.
+            snapshots_up_to: synced.max(self.segments.first_offset()),
             txn_index_from: reset_from,
             trust_absence: intact,
         };
