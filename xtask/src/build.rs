@@ -12,6 +12,9 @@ use std::process::Command;
 /// With the system's allocator: jemalloc alone builds for minutes.
 const CI_SELECTION: &[&str] = &["--workspace", "--no-default-features", "--locked"];
 
+/// The variable from which every property test takes its seed.
+pub(crate) const PROPTEST_SEED: &str = "PROPTEST_RNG_SEED";
+
 pub(crate) fn ci_cargo(subcommand: &[&str]) -> Command {
     with_clippy(cargo(&[subcommand, &["--profile", "ci"], CI_SELECTION].concat()))
 }
@@ -26,6 +29,10 @@ pub(crate) fn nextest(arguments: &[&str]) -> Result<Command> {
     let mut nextest = with_clippy(Command::new(setup::nextest()?));
     nextest.current_dir(root()).args(["nextest", "run", "--cargo-profile", "ci"]);
     nextest.args(CI_SELECTION).args(arguments);
+    // A run can be repeated. `cargo xtask long` tries other seeds.
+    if std::env::var_os(PROPTEST_SEED).is_none() {
+        nextest.env(PROPTEST_SEED, "1");
+    }
     Ok(nextest)
 }
 

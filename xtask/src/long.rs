@@ -7,13 +7,15 @@ use crate::pytest::Pytest;
 use crate::{released, setup};
 use anyhow::{Result, bail};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Ten times the power cuts of one node and the faults of a cluster, and 200 leaders that are killed.
 const MANY_FAULTS: &[&str] = &["--cycles", "300", "--rounds", "10"];
 const MANY_KILLS: &[&str] = &["tests/cluster/test_leader_kills.py", "-s", "--kills", "200"];
 /// Of each simulated world.
 const SEEDS: &str = "20000";
+/// Of each property test.
+const PROPERTY_CASES: &str = "5000";
 /// Of each step.
 const TIME_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 /// What `cargo xtask test` leaves out of its run on three nodes.
@@ -31,6 +33,7 @@ const STEPS: &[Step] = &[
     ("three nodes", |binary| pytest(binary, CLIENTS_ON_THREE_NODES).nodes(3).run()),
     ("upgrades", upgrades),
     ("simulation", |_| simulate()),
+    ("property tests", |_| try_other_seeds()),
     ("faults", |binary| inject_faults(binary, true)),
 ];
 
@@ -85,6 +88,17 @@ fn upgrades(binary: &Path) -> Result<()> {
 fn simulate() -> Result<()> {
     let mut tests = build::nextest(&["--profile=long", "--filterset=package(=dohle-sim)"])?;
     tests.env("DOHLE_SIM_SEEDS", SEEDS);
+    process::run_within(TIME_MAX, tests)
+}
+
+/// `PROPTEST_RNG_SEED=N cargo xtask test --only rust` repeats the seed that this prints.
+fn try_other_seeds() -> Result<()> {
+    let seed = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    eprintln!("xtask long: {}={seed}", build::PROPTEST_SEED);
+    let mut tests = build::nextest(&["--profile=long", "--filterset=not (package(=dohle) | package(=dohle-sim))"])?;
+    tests
+        .env(build::PROPTEST_SEED, seed.to_string())
+        .env("PROPTEST_CASES", PROPERTY_CASES);
     process::run_within(TIME_MAX, tests)
 }
 
