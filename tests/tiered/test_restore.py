@@ -1,5 +1,6 @@
 """`dohle restore`: all disks are lost, and a new cluster starts from the store."""
 
+import collections
 import pathlib
 import re
 import shutil
@@ -46,11 +47,13 @@ def files(directory: pathlib.Path) -> list[str]:
 
 
 def wait_for_backup(names: Callable[[], Iterable[str]], brokers: int = 1, after_ms: int = 0) -> None:
+    """A report is named after the time at which its backup ended. So only the second one is sure to have begun after this call."""
     since_ms = time.time() * 1000 + after_ms
 
     def reported() -> bool:
         reports = [found for name in names() if (found := re.search(r"backup/progress/[^/]+/(\d+)/(\d+)$", name))]
-        return len({found[1] for found in reports if int(found[2]) > since_ms}) == brokers
+        counts = collections.Counter(found[1] for found in reports if int(found[2]) > since_ms)
+        return sum(count >= 2 for count in counts.values()) == brokers
 
     wait("each broker has made a backup", reported)
 
