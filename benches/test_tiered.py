@@ -161,17 +161,17 @@ def make_objects(peer: Dohle, store: pathlib.Path, count: int) -> int:
     return found
 
 
-def restart(peer: Dohle) -> tuple[float, float]:
-    """Milliseconds until the oldest record of a partition is read, and MiB of memory after that of every partition."""
+def restart(peer: Dohle) -> tuple[float, float, float]:
+    """Milliseconds until the oldest record of a partition is read, and MiB of memory then and after that of every partition."""
     peer.stop()
     partitions = [Partition(peer.address, "t", index) for index in range(PARTITIONS)]
     begin = time.monotonic()
     peer.start()
     wait("the first record is read", lambda: partitions[0].fetch(0).batches)
-    taken_ms = (time.monotonic() - begin) * 1000
+    taken_ms, started_mib = (time.monotonic() - begin) * 1000, resident_mib(peer.pid, "RssAnon")
     for partition in partitions:
         wait("its first record is read", lambda: partition.fetch(0).batches)  # noqa: B023
-    return taken_ms, resident_mib(peer.pid, "RssAnon")
+    return taken_ms, started_mib, resident_mib(peer.pid, "RssAnon")
 
 
 @pytest.mark.timeout(1800)
@@ -181,13 +181,14 @@ def test_p24_start_with_many_objects(own: Callable[[Dohle], Dohle], page: Any, t
     store.mkdir()
     peer = own(Dohle(tmp_path, **NODE, remote_log_storage_url=f"file://{store}", remote_log_roll_ms=1)).start()
     Partition(peer.address, "t").create(PARTITIONS, local_retention_ms=1)
-    times, memory, counts = {}, {}, {}
+    times, memory, with_cache, counts = {}, {}, {}, {}
     for kind, count in [("base", FEW_OBJECTS), ("dohle", MANY_OBJECTS)]:
         counts[kind] = make_objects(peer, store, count)
-        times[kind], memory[kind] = zip(*(restart(peer) for _ in range(REPEATS)), strict=True)
+        times[kind], memory[kind], with_cache[kind] = zip(*(restart(peer) for _ in range(REPEATS)), strict=True)
     what = f"{counts['dohle']:,} objects in a directory; base: {counts['base']:,}"
     page.alone.add(f"P24 from the start to the oldest record, with {what}", "ms", times, [Goal(1.2, "base")])
     page.alone.add(f"P24 memory after that, with {what}", "MiB", memory, [Goal(1.2, "base")])
+    page.alone.add(f"P24 memory after a read of each partition has filled the cache, with {what}", "MiB", with_cache, [])
 
 
 def replace(cluster: DohleCluster, number: int) -> float:

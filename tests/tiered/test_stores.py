@@ -115,3 +115,21 @@ def test_azure_blob_storage(make_node: MakeNode, credentials: dict[str, str]) ->
         }
         use(start(make_node, {OPTION + name: value for name, value in (options | credentials).items()}), lambda: list(cloud.objects))
         assert any(request.path == "/identity" for request in cloud.requests) == ("instance.role" in credentials)
+
+
+def test_two_partitions_are_swept_at_a_time_and_the_others_upload_meanwhile(make_node: MakeNode, proxy: StoreProxy, prefix: str) -> None:
+    def listed() -> set[int]:
+        names = [request.name for request in list(proxy.requests) if request.method == "LIST" and "topics/" in request.name]
+        return {int(name.rstrip("/").rpartition("/")[2]) for name in names}
+
+    held = proxy.inject("hold", "LIST", "topics/")
+    node = start(make_node, proxy.settings(prefix))
+    Partition(node.address, "events").create(4)
+    wait("two partitions are listed", lambda: len(listed()) >= 2)
+    for index in {0, 1, 2, 3} - listed():
+        waiting = Partition(node.address, "events", index)
+        waiting.write(range(11))
+        waiting.wait_until_tiered(10)
+    assert len(listed()) == 2
+    held.release()
+    wait("all are listed", lambda: listed() == {0, 1, 2, 3})

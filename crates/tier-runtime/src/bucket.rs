@@ -87,6 +87,16 @@ impl Bucket {
         loaded.cloned()
     }
 
+    /// Does not add to the cache: a pass over all chains would fill it, and evict what readers need.
+    pub(crate) async fn footer_once(&self, partition: PartitionId, object: ObjectRef) -> Result<Arc<Footer>, TierError> {
+        let key = (partition, object.id);
+        let cached = self.footers.lock().cached.get(&key).and_then(|cached| cached.footer.get().cloned());
+        match cached {
+            Some(footer) => Ok(footer),
+            None => self.download_footer(partition, object).await,
+        }
+    }
+
     /// Caches a footer, for example one that this node has written.
     pub(crate) fn remember(&self, partition: PartitionId, footer: &Arc<Footer>) {
         let mut footers = self.footers.lock();

@@ -53,6 +53,8 @@ pub(crate) const OWNER_STEPS_MAX: usize = 8;
 
 /// A leader lists its partition this often, for objects that a paused or killed leader has left.
 pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
+/// Partitions that are swept at once. After a start, all that a broker leads are due.
+pub(crate) const SWEEPS_MAX: usize = 2;
 /// Objects in one listing or deletion.
 pub(crate) const LIST_PAGE: usize = 1000;
 /// Objects of a partition that wait for their deletion. A sweep finds any beyond these.

@@ -18,7 +18,7 @@ use dohle_tier::{
     Chain, Change, LocalLog, LocalSegment, ObjectId, Pointer, Policy, Upload, deletable_segments, next_upload, untiered_bytes,
 };
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::sync::{Notify, OwnedMutexGuard, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
 use crate::bucket::object_name;
@@ -123,6 +123,8 @@ pub(crate) struct PartitionTask {
     /// The active segment, and since when it has been seen with records that are not tiered.
     active_since: Option<(Offset, Instant)>,
     next_sweep: Option<Instant>,
+    /// Acquired between two rounds, for the next one.
+    sweep_permit: Option<OwnedSemaphorePermit>,
     /// The leader epoch for which a sweep was scheduled, and whether tiering was enabled then.
     swept_for: Option<(LeaderEpoch, bool)>,
     /// A proposal has failed. Its objects may count as garbage only once the pointer has moved on.
@@ -147,6 +149,7 @@ impl PartitionTask {
             stable_poll: limits::STABLE_POLL_MIN,
             active_since: None,
             next_sweep: None,
+            sweep_permit: None,
             swept_for: None,
             sweeps_after_commit: false,
             first_upload: None,
@@ -173,14 +176,29 @@ impl PartitionTask {
                 self.retry_delay = limits::RETRY_DELAY_MAX.min(self.retry_delay * 2);
             } else {
                 self.retry_delay = limits::RETRY_DELAY_MIN;
-                let _ = tokio::time::timeout_at(self.next_round, self.inbox.wake.notified()).await;
+                self.wait_for_next_round().await;
             }
         }
-        self.turn = None;
+        (self.turn, self.sweep_permit) = (None, None);
         // An upload may have ended after the folder of its deleted topic was emptied. Otherwise the next leader's sweep does this too.
         if let Err(error) = self.delete_obsolete(Duration::ZERO).await {
             tracing::debug!("cannot delete obsolete objects: {error}");
         }
+    }
+
+    /// A sweep waits for its permit here, where it delays no upload. A round that comes between keeps no place in the queue.
+    async fn wait_for_next_round(&mut self) {
+        let permit = async {
+            match self.next_sweep {
+                Some(due) => tokio::time::sleep_until(due).await,
+                None => std::future::pending().await,
+            }
+            Arc::clone(&self.tier.sweeps).acquire_owned().await.ok()
+        };
+        self.sweep_permit = tokio::select! {
+            permit = permit => permit,
+            _ = tokio::time::timeout_at(self.next_round, self.inbox.wake.notified()) => None,
+        };
     }
 
     /// Returns whether all steps have succeeded. A failed one does not keep the others from running.
@@ -440,6 +458,7 @@ impl PartitionTask {
     }
 
     async fn delete_garbage(&mut self, replica: &LocalReplica, is_tiered: bool, config: &TopicConfig) -> Result<(), TierError> {
+        let permit = self.sweep_permit.take();
         // The sweep is left to a leader with a store. The upload reports that this node has none.
         if self.tier.bucket.store().is_err() {
             return Ok(());
@@ -452,14 +471,16 @@ impl PartitionTask {
             self.next_sweep = Some(self.next_sweep.map_or(now + delay, |next| next.min(now + delay)));
         }
         self.delete_obsolete(delay).await?;
-        if self.next_sweep.is_some_and(|next| next <= now) {
+        if self.next_sweep.is_some_and(|next| next <= now)
+            && let Some(_permit) = permit.or_else(|| Arc::clone(&self.tier.sweeps).try_acquire_owned().ok())
+        {
             self.tier
                 .sweep(self.partition, |id| self.inbox.obsolete.lock().contains_key(id))
                 .await?;
             self.next_sweep = led.filter(|_| is_tiered).map(|_| now + limits::SWEEP_INTERVAL);
         }
         let next_deletion = self.inbox.obsolete.lock().values().min().map(|since| *since + delay);
-        next_deletion.into_iter().chain(self.next_sweep).for_each(|at| self.wake_at(at));
+        next_deletion.into_iter().for_each(|at| self.wake_at(at));
         Ok(())
     }
 

@@ -33,6 +33,7 @@ pub struct TieredStorage {
     pub(crate) ownership: tokio::sync::Mutex<Ownership>,
     pub(crate) slices: SliceCache,
     pub(crate) searches: Semaphore,
+    pub(crate) sweeps: Arc<Semaphore>,
     pub(crate) upload_memory: Semaphore,
     /// Its one permit stands for the memory of a cleaning round's keys.
     pub(crate) cleaner: Arc<Semaphore>,
@@ -65,6 +66,7 @@ impl TieredStorage {
             ownership: tokio::sync::Mutex::default(),
             slices: SliceCache::new(node.config.values.number("remote.log.reader.memory.bytes").cast_unsigned()),
             searches: Semaphore::new(limits::SEARCHES_MAX),
+            sweeps: Arc::new(Semaphore::new(limits::SWEEPS_MAX)),
             upload_memory: Semaphore::new(limits::UPLOAD_MEMORY_BYTES as usize),
             cleaner: Arc::new(Semaphore::new(1)),
             cleaner_pace: Pace::default(),

@@ -2,7 +2,7 @@
 
 use dohle_metadata::record::TierRemovalRecord;
 use dohle_protocol::id::{LeaderEpoch, TopicId};
-use dohle_tier::{ObjectId, Pointer, partition_prefix, topic_prefix};
+use dohle_tier::{Chain, Missing, ObjectId, Pointer, partition_prefix, topic_prefix};
 
 use crate::error::TierError;
 use crate::metrics::Operation;
@@ -34,20 +34,21 @@ impl TieredStorage {
         };
         let record = image.tiers().pointer(partition.0, partition.1);
         let pointer = record.map_or(Ok(Pointer::default()), |record| pointer::from_record(record))?;
+        let head = match pointer.head {
+            Some(head) => Some(self.bucket.footer_once(partition, head).await?),
+            None => None,
+        };
         let (prefix, mut after, mut outcome) = (partition_prefix(partition.0, partition.1), None, Ok(()));
         loop {
             let listed = self.bucket.store()?.list(&prefix, after.as_deref(), limits::LIST_PAGE).await?;
             let is_last = listed.len() < limits::LIST_PAGE;
             after = listed.last().map(|object| object.name.clone());
             // Anew for each listing, so that it never holds the whole list.
-            let mut chain = self.bucket.chain(partition, pointer).await?;
+            let mut chain = Chain::new(pointer, head.clone());
             let mut garbage = Vec::new();
             for object in listed {
                 if let Some(id) = ObjectId::from_name(&object.name).filter(|id| !is_spared(id))
-                    && self
-                        .bucket
-                        .query(partition, &mut chain, |chain| chain.is_garbage(id, epoch))
-                        .await?
+                    && self.is_garbage(partition, &mut chain, id, epoch).await?
                 {
                     garbage.push(object.name);
                 }
@@ -55,6 +56,15 @@ impl TieredStorage {
             outcome = outcome.and(self.delete(&garbage, drop).await);
             if is_last {
                 return outcome;
+            }
+        }
+    }
+
+    async fn is_garbage(&self, partition: PartitionId, chain: &mut Chain, id: ObjectId, epoch: LeaderEpoch) -> Result<bool, TierError> {
+        loop {
+            match chain.is_garbage(id, epoch) {
+                Ok(is_garbage) => return Ok(is_garbage),
+                Err(Missing(page)) => chain.add_page(self.bucket.footer_once(partition, page).await?),
             }
         }
     }
