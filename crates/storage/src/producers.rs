@@ -15,6 +15,7 @@ use crate::producer_state::{Admission, ProducerState};
 use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 use crate::segment_list::{self, SegmentList};
+use crate::sync_target::unless_deleted;
 use crate::txn_index::AbortedTxn;
 
 /// Size of a batch with a transaction marker.
@@ -128,10 +129,12 @@ impl Producers {
         self.newest_snapshot = Some(offset);
     }
 
-    /// Takes the state of a log that is continued at `offset`.
+    /// Takes the state of a log that is continued at `offset`. This snapshot is synced, because the log cannot rebuild it.
     pub(crate) fn seed(&mut self, dir: &PartitionDir, state: ProducerState, offset: Offset) -> io::Result<()> {
-        self.state = state;
-        self.write_snapshot(dir, offset)
+        let snapshot = producer_snapshot::encode(&state.to_snapshot());
+        dir.disk().replace(&dir.file(offset, file_name::SNAPSHOT), &snapshot)?;
+        (self.state, self.newest_snapshot) = (state, Some(offset));
+        Ok(())
     }
 
     /// No segment begins at `offset` any more, so no truncation will want to know the producers of then.
@@ -278,6 +281,18 @@ impl Producers {
         header.base_offset = offset;
         self.apply(&header, Some(&marker), now_ms)
     }
+}
+
+/// Removes the snapshots below `end` in which a transaction is open. Once its marker is compacted away, a replay would never end it.
+pub(crate) fn drop_snapshots_of_open_transactions(dir: &PartitionDir, end: Offset) -> io::Result<()> {
+    for offset in snapshots(dir)?.into_iter().take_while(|offset| *offset < end) {
+        let bytes = unless_deleted(dir.disk().read(&dir.file(offset, file_name::SNAPSHOT)))?;
+        let entries = bytes.and_then(|bytes| producer_snapshot::decode(&bytes).ok());
+        if entries.iter().flatten().any(|entry| entry.txn_first_offset.is_some()) {
+            dir.remove(offset, file_name::SNAPSHOT);
+        }
+    }
+    Ok(())
 }
 
 /// Offsets of the snapshots in a directory, rising.

@@ -7,7 +7,7 @@ use crate::fixture::compaction::*;
 use crate::fixture::*;
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::compression::Compression;
-use dohle_protocol::id::{ProducerEpoch, ProducerId};
+use dohle_protocol::id::{Offset, ProducerEpoch, ProducerId};
 use dohle_storage::{CleanerLimits, Disk, FaultyDisk, LogConfig, OpenState, PartitionLog, ReadView};
 use parking_lot::Mutex;
 use proptest::prelude::*;
@@ -39,6 +39,8 @@ enum Step {
     DeleteRecordsBefore(i64),
     Restart,
     Kill,
+    /// The next start finds no recovery point.
+    KillAndLoseCheckpoint,
     PowerCut(u64),
     KeepView,
 }
@@ -56,6 +58,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0i64..60).prop_map(Step::DeleteRecordsBefore),
         1 => Just(Step::Restart),
         1 => Just(Step::Kill),
+        1 => Just(Step::KillAndLoseCheckpoint),
         1 => any::<u64>().prop_map(Step::PowerCut),
         2 => Just(Step::KeepView),
     ]
@@ -203,6 +206,7 @@ impl World {
                 self.reopen(true);
             }
             Step::Kill => self.reopen(false),
+            Step::KillAndLoseCheckpoint => self.reopen_from(Offset::ZERO, false),
             Step::PowerCut(seed) => {
                 sync(&self.log);
                 self.views.clear();
@@ -231,11 +235,17 @@ impl World {
     }
 
     fn reopen(&mut self, clean_shutdown: bool) {
+        let recovery_point = self.log.lock().recovery_point();
+        self.reopen_from(recovery_point, clean_shutdown);
+    }
+
+    fn reopen_from(&mut self, recovery_point: Offset, clean_shutdown: bool) {
         let (cleaned_to, state) = {
             let log = self.log.lock();
             let state = OpenState {
                 clean_shutdown,
-                recovery_point: log.recovery_point(),
+                recovery_point,
+                was_cleaned: log.cleaned_to().is_some(),
                 log_start: Some(log.log_start_offset()),
                 ..OpenState::default()
             };
@@ -348,4 +358,29 @@ fn a_crash_does_not_reopen_a_transaction_whose_marker_was_deleted() {
             Step::Kill,
         ]);
     }
+}
+
+/// The snapshot of the second segment has the transaction open. Its producer expires, so the cleaner removes the marker.
+#[test]
+fn a_crash_does_not_reopen_a_transaction_whose_marker_was_compacted_away() {
+    let append = || Step::Append {
+        records: vec![(1, false)],
+        codec: 0,
+    };
+    let (producer, committed, clean) = (12, true, || Step::Clean { keys_max: 1000 });
+    World::check(&[
+        Step::InTransaction { producer, key: 0 },
+        Step::Roll,
+        Step::EndTransaction { producer, committed },
+        append(),
+        Step::Roll,
+        Step::Wait(2 * config().producer_id_expiration_ms),
+        Step::DeleteRecordsBefore(34),
+        clean(),
+        Step::Wait(2 * DELETE_RETENTION_MS),
+        append(),
+        Step::Roll,
+        clean(),
+        Step::KillAndLoseCheckpoint,
+    ]);
 }

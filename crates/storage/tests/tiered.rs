@@ -1,9 +1,11 @@
 //! A log whose older records are in tiered storage.
 
-use dohle_protocol::id::Offset;
-use dohle_storage::{FaultyDisk, LogConfig, PartitionLog};
+use std::path::Path;
 
-use crate::fixture::{NOW_MS, append, batch, new_log};
+use dohle_protocol::id::Offset;
+use dohle_storage::{Disk, FaultyDisk, LogConfig, PartitionLog};
+
+use crate::fixture::{NOW_MS, append, batch, new_log, producer_batch, reopen_crashed};
 
 /// Three closed segments of ten offsets. The offsets 5 to 20 are tiered.
 fn tiered(disk: &FaultyDisk, timestamp: i64) -> PartitionLog {
@@ -37,4 +39,21 @@ fn a_tiered_segment_from_the_future_ages_from_its_last_write() {
     let summaries = tiered(&FaultyDisk::new(), future_ms).segment_summaries(NOW_MS).unwrap();
     let is_of_a_record = |at: usize| (future_ms..future_ms + 100).contains(&summaries[at].newest_ms);
     assert_eq!([0, 1, 2].map(is_of_a_record), [false, false, true]);
+}
+
+#[test]
+fn the_producers_of_the_tiered_records_survive_a_power_cut() {
+    let mut leader = new_log(&FaultyDisk::new(), LogConfig::default());
+    append(&mut leader, producer_batch(7, 0, 0, 20));
+    let producers = leader.producers().to_snapshot();
+    for seed in 0..20 {
+        let disk = FaultyDisk::new();
+        disk.create_dir(Path::new("data")).unwrap();
+        disk.sync_dir(Path::new("")).unwrap();
+        let mut log = new_log(&disk, LogConfig::default());
+        log.truncate_fully_and_start_at(Offset(20)).unwrap();
+        log.continue_tiered(&[], &producers, NOW_MS).unwrap();
+        let log = reopen_crashed(&disk.crash(seed), LogConfig::default(), Offset::ZERO);
+        assert_eq!(log.producers().to_snapshot(), producers, "seed {seed}");
+    }
 }

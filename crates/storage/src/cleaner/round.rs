@@ -19,6 +19,7 @@ use crate::limits;
 use crate::log_config::LogConfig;
 use crate::partition_dir::PartitionDir;
 use crate::producer_state::ProducerState;
+use crate::producers;
 use crate::read_view::ReadView;
 use crate::scan::{Scan, ScanError};
 use crate::segment::{AppendFailure, Gap, Segment};
@@ -157,6 +158,8 @@ impl Cleaning {
         meter: &Meter<'_, C>,
     ) -> Result<CleanerStats, CleanError> {
         let keys = self.gather_keys(limits, meter)?;
+        producers::drop_snapshots_of_open_transactions(&self.dir, keys.end())
+            .map_err(|source| self.io("reading the producer snapshots of", source))?;
         let mut filter = BatchFilter {
             keys: &keys,
             txns: &mut CleanedTxns::new(self.aborted.clone()),
