@@ -214,6 +214,11 @@ impl PartitionTask {
                 is_ok = false;
             }
         };
+        // First, so that an upload does not keep other partitions from sweeping.
+        let swept = match self.sweep_permit {
+            Some(_) => self.delete_garbage(replica, policy.is_some(), &config).await,
+            None => Ok(()),
+        };
         let deleted = delete_segments(replica, policy.as_ref()).await;
         let restarted = self.restart(replica).await;
         if self.takes_turns && self.turn.is_none() {
@@ -228,12 +233,16 @@ impl PartitionTask {
         if self.first_upload.is_none() || !self.takes_turns {
             self.turn = None;
         }
+        let collected = match swept {
+            Ok(()) => self.delete_garbage(replica, policy.is_some(), &config).await,
+            failed => failed,
+        };
         let results = [
             (Operation::Restart, restarted),
             (Operation::Upload, uploaded),
             (Operation::Retention, deleted.and(expired)),
             (Operation::Compact, compacted),
-            (Operation::Delete, self.delete_garbage(replica, policy.is_some(), &config).await),
+            (Operation::Delete, collected),
         ];
         for (operation, result) in results {
             note(operation, result);
