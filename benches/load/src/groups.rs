@@ -102,7 +102,7 @@ impl Rebalance {
             let began = Instant::now();
             let joined: Vec<_> = members
                 .drain(..)
-                .map(|member| tokio::spawn(self.plan(group).follow(member, count)))
+                .map(|member| tokio::spawn(self.plan(group, round).follow(member, count)))
                 .collect();
             for task in joined {
                 members.push(task.await??);
@@ -114,8 +114,9 @@ impl Rebalance {
         Ok(taken)
     }
 
-    fn plan(&self, group: &str) -> Plan {
+    fn plan(&self, group: &str, round: usize) -> Plan {
         Plan {
+            round,
             group: group.to_owned(),
             topic: self.topic.clone(),
             partitions: self.partitions,
@@ -125,6 +126,7 @@ impl Rebalance {
 
 /// What a member does in a rebalance.
 struct Plan {
+    round: usize,
     group: String,
     topic: String,
     partitions: usize,
@@ -151,12 +153,13 @@ impl Plan {
             check(joined.error_code, &[])?;
             member.id = joined.member_id;
             let members: Vec<String> = joined.members.into_iter().map(|other| other.member_id).collect();
-            let is_leader = joined.leader == member.id;
+            // Only the leader is told the members. It assigns nothing until all have joined.
+            let is_complete = members.len() == count;
             let sync = SyncGroupRequest {
                 group_id: self.group.clone(),
                 generation_id: joined.generation_id,
                 member_id: member.id.clone(),
-                assignments: if is_leader { self.assignments(&members) } else { Vec::new() },
+                assignments: if is_complete { self.assignments(&members) } else { Vec::new() },
                 ..SyncGroupRequest::default()
             };
             let synced = member.wire.call(SYNC_VERSION, &sync).await?;
@@ -166,8 +169,7 @@ impl Plan {
             } else {
                 0
             };
-            // All have met once nobody has more than a fair share.
-            if owned > 0 && owned <= self.partitions.div_ceil(count) {
+            if owned > 0 {
                 return Ok(member);
             }
         }
@@ -176,6 +178,8 @@ impl Plan {
     fn subscription(&self) -> Bytes {
         let subscription = ConsumerProtocolSubscription {
             topics: vec![self.topic.clone()],
+            // A follower that joins with unchanged metadata starts no rebalance, and would miss the leader's.
+            user_data: Some(Bytes::from(self.round.to_string())),
             ..ConsumerProtocolSubscription::default()
         };
         subscription.encode(ASSIGNMENT_VERSION)
