@@ -91,6 +91,14 @@ def test_any_other_run_is_refused(clone: pathlib.Path, run: Run, spoil: Callable
     assert (clone / "README.md").read_text() == README and not any((clone / "docs/reference").iterdir())
 
 
+def test_the_published_files_are_what_their_run_gives(clone: pathlib.Path) -> None:
+    shutil.copy(ROOT / "README.md", clone)
+    finished = publish(clone, (ROOT / "docs/reference/benchmarks.json").read_text())
+    assert finished.returncode == 0, finished.stderr
+    edited = [name for name in WRITTEN if (clone / name).read_text() != (ROOT / name).read_text()]
+    assert not edited, "run `cargo xtask bench --from docs/reference/benchmarks.json`"
+
+
 def test_the_plan_names_tests_that_exist() -> None:
     assert {headline.test for headline in PLAN["HEADLINES"]} <= set(PLAN["MAIN"])
     files = sorted({f"benches/{test.partition('::')[0]}" for test in PLAN["TESTS"]})
