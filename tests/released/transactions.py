@@ -47,7 +47,8 @@ def assert_open(address: str) -> None:
 def check(address: str) -> None:
     """The open transaction ends by its timeout, or at the latest when its id is used again. It never becomes visible."""
     eventually(lambda: _states(address).keys() == set(IDS))
-    assert _states(address).items() >= ENDED.items()
+    # The log may end with PrepareCommit. The coordinator then writes the markers again.
+    eventually(lambda: _states(address).items() >= ENDED.items())
     assert _read(address, "read_uncommitted") == _values(*IDS)
     _producer(address, "open")
     eventually(lambda: _read(address, "read_committed") == _values("committed", "committed-later"))
