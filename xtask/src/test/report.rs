@@ -10,6 +10,11 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// The last lines give the reasons of failures, since the end of a CI log may be all that is kept.
+const EXPLAINED_FAILURES_MAX: usize = 3;
+const REASON_LINES_MAX: usize = 12;
+const REASON_COLUMNS_MAX: usize = 200;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Outcome {
     Passed,
@@ -94,14 +99,18 @@ pub(super) fn finish(ended: &[Ended]) -> Result<()> {
         let [start, time, cpu] = [part.started, part.ended - part.started, part.cpu].map(minutes);
         println!("{:<13} {:<7} {count:>6} {start:>7} {time:>7} {cpu:>7}", part.name, part.outcome);
         skipped.extend(cases.skipped.iter().map(|test| format!("{}: {test}", part.name)));
-        failed.extend(cases.failed.iter().map(|test| format!("{}: {test}", part.name)));
+        let explained = cases.failed.iter().zip(&cases.reasons);
+        failed.extend(explained.map(|(test, reason)| format!("{}: {test}{reason}", part.name)));
         record(&mut failures, part, cases.failed);
     }
     fs::write(folder().join("failed.json"), serde_json::to_string_pretty(&failures)?)?;
     println!("skipped tests: {}", skipped.len());
     skipped.iter().for_each(|test| println!("  {test}"));
     println!("failed tests: {}", failed.len());
-    failed.iter().for_each(|test| println!("  {test}"));
+    for (number, test) in failed.iter().enumerate() {
+        let lines_max = if number < EXPLAINED_FAILURES_MAX { usize::MAX } else { 1 };
+        test.lines().take(lines_max).for_each(|line| println!("  {line}"));
+    }
     let time = minutes(ended.iter().map(|part| part.ended).max().unwrap_or_default());
     let not_passed = Vec::from_iter(ended.iter().filter(|part| part.outcome == Outcome::Failed).map(|part| part.name));
     if !not_passed.is_empty() {
@@ -172,6 +181,8 @@ struct Cases {
     skipped: Vec<String>,
     /// As the part takes them to run them again.
     failed: Vec<String>,
+    /// For each of those, indented lines that each begin with a line break.
+    reasons: Vec<String>,
 }
 
 fn read_cases(part: &str) -> Result<Cases> {
@@ -200,12 +211,28 @@ fn parse_cases(junit: &str) -> Result<Cases> {
                 "skipped" => cases
                     .skipped
                     .push(format!("{test} ({})", child.attribute("message").unwrap_or_default())),
-                "failure" | "error" if !cases.failed.contains(&test) => cases.failed.push(test.clone()),
+                "failure" | "error" if !cases.failed.contains(&test) => {
+                    cases.failed.push(test.clone());
+                    cases.reasons.push(reason(child.text().unwrap_or_default()));
+                }
                 _ => {}
             }
         }
     }
     Ok(cases)
+}
+
+/// The failing statement, error and location from pytest's traceback, or else the start of the text.
+fn reason(failure: &str) -> String {
+    let is_telling = |line: &&str| line.starts_with("> ") || line.starts_with("E ") || (!line.starts_with(' ') && line.contains(".py:"));
+    let telling = Vec::from_iter(failure.lines().filter(is_telling));
+    let lines = if telling.is_empty() {
+        Vec::from_iter(failure.lines())
+    } else {
+        telling
+    };
+    let shown = lines.iter().take(REASON_LINES_MAX);
+    String::from_iter(shown.map(|line| format!("\n  {line:.REASON_COLUMNS_MAX$}")))
 }
 
 #[cfg(test)]
@@ -227,6 +254,16 @@ mod tests {
             cases.failed,
             ["tests/clients/groups/test_a.py::test_one[4.3-<]", "tests/agent/test_c.py"]
         );
+    }
+
+    #[test]
+    fn a_failure_is_explained_in_a_few_lines() {
+        let junit = "<testsuites><testcase classname='a' name='b'><failure>def b():\n    x = 1\n&gt;   assert x == 2\nE   assert 1 == 2\n\n\
+                     tests/a.py:3: AssertionError</failure></testcase></testsuites>";
+        let expected = "\n  >   assert x == 2\n  E   assert 1 == 2\n  tests/a.py:3: AssertionError";
+        assert_eq!(parse_cases(junit).unwrap().reasons, [expected]);
+        let panic = reason(&format!("{}\n", "é".repeat(1000)).repeat(100));
+        assert_eq!(panic.chars().count(), REASON_LINES_MAX * (3 + REASON_COLUMNS_MAX));
     }
 
     #[test]
