@@ -134,7 +134,25 @@ impl Fetcher {
             };
             match result {
                 Ok(response) => self.on_response(response).await,
-                Err(reason) => bulk::run(self.session.pending_count(), || self.on_error(&reason)),
+                Err(reason) => {
+                    bulk::run(self.session.pending_count(), || self.on_error(&reason));
+                    tokio::select! {
+                        () = self.reconnect() => {}
+                        () = queue.urgent() => {}
+                    }
+                }
+            }
+        }
+    }
+
+    /// Retries only the connection for a while. A whole round visits every partition, and would take CPU time from the failover. The next
+    /// one drops those that have moved to another leader.
+    async fn reconnect(&mut self) {
+        let deadline = Instant::now() + limits::REPLICA_RECONNECT_MAX;
+        loop {
+            tokio::time::sleep(limits::REPLICA_FETCH_BACKOFF).await;
+            if Instant::now() >= deadline || self.connect().await.is_ok() {
+                return;
             }
         }
     }

@@ -97,6 +97,9 @@ pub(crate) const REPLICA_RESCAN_INTERVAL: Duration = Duration::from_secs(5);
 /// A follower's back-off after a fetch error.
 pub(crate) const REPLICA_FETCH_BACKOFF: Duration = Duration::from_millis(50);
 
+/// How long a fetcher tries to reach its leader before it checks which partitions still have that leader.
+pub(crate) const REPLICA_RECONNECT_MAX: Duration = Duration::from_secs(2);
+
 /// Concurrent moves between log directories, whatever is configured.
 pub(crate) const MOVE_THREADS_MAX: usize = 16;
 
