@@ -86,6 +86,8 @@ struct Fetcher {
     rescanned_to: Option<PartitionId>,
     /// The leader is unreachable, and that has been logged.
     is_unreachable: bool,
+    /// More partitions are likely to move to this leader until then.
+    expects_moves_until: Instant,
 }
 
 impl Fetcher {
@@ -105,6 +107,7 @@ impl Fetcher {
             rescan_at: Instant::now(),
             rescanned_to: None,
             is_unreachable: false,
+            expects_moves_until: Instant::now(),
         }
     }
 
@@ -121,7 +124,7 @@ impl Fetcher {
                 continue;
             }
             let queue = Arc::clone(&self.queue);
-            let may_abandon = self.session.pending_count() <= limits::REPLICA_SESSION_REBUILD_PARTITIONS_MAX;
+            let may_abandon = self.may_abandon_fetch();
             let result = tokio::select! {
                 result = self.fetch() => result,
                 // A new partition must be fetched, and the leader would complete the pending request first.
@@ -145,6 +148,10 @@ impl Fetcher {
         }
     }
 
+    fn may_abandon_fetch(&self) -> bool {
+        self.session.pending_count() <= limits::REPLICA_SESSION_REBUILD_PARTITIONS_MAX
+    }
+
     /// Retries only the connection for a while. A whole round visits every partition, and would take CPU time from the failover. The next
     /// one drops those that have moved to another leader.
     async fn reconnect(&mut self) {
@@ -160,6 +167,9 @@ impl Fetcher {
     /// Waits until there is something to fetch, and no sync worth waiting for.
     async fn gather(&mut self) {
         loop {
+            if self.queue.is_urgent() {
+                self.expects_moves_until = Instant::now() + limits::REPLICA_MOVES_EXPECTED_FOR;
+            }
             for replica in self.queue.take() {
                 self.syncing.remove(&key(&replica));
                 self.ready.insert(key(&replica), replica);
@@ -265,10 +275,13 @@ impl Fetcher {
     }
 
     async fn fetch(&mut self) -> Result<FetchResponse, ClientError> {
-        let wait_max = match self.next_due() {
-            Some(due) => due.duration_since(Instant::now()).min(limits::REPLICA_FETCH_WAIT_MAX),
-            None => limits::REPLICA_FETCH_WAIT_MAX,
+        let now = Instant::now();
+        // A partition that moves here has to wait for a fetch that cannot be abandoned.
+        let wait_max = match now < self.expects_moves_until && !self.may_abandon_fetch() {
+            true => limits::REPLICA_FETCH_BACKOFF,
+            false => limits::REPLICA_FETCH_WAIT_MAX,
         };
+        let wait_max = self.next_due().map_or(wait_max, |due| due.duration_since(now).min(wait_max));
         // First, so that no request is built for a leader that is down.
         self.connect().await?;
         loop {

@@ -80,9 +80,13 @@ impl LeaderQueue {
         self.added.notified().await;
     }
 
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.is_urgent.load(Ordering::Acquire)
+    }
+
     /// Returns when something urgent has been added.
     pub(crate) async fn urgent(&self) {
-        while !self.is_urgent.load(Ordering::Acquire) {
+        while !self.is_urgent() {
             self.added.notified().await;
         }
     }

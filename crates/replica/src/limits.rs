@@ -97,6 +97,9 @@ pub(crate) const REPLICA_RESCAN_INTERVAL: Duration = Duration::from_secs(5);
 /// A follower's back-off after a fetch error.
 pub(crate) const REPLICA_FETCH_BACKOFF: Duration = Duration::from_millis(50);
 
+/// Leaderships move in batches. After one, a fetcher expects the next for this long.
+pub(crate) const REPLICA_MOVES_EXPECTED_FOR: Duration = Duration::from_secs(2);
+
 /// How long a fetcher tries to reach its leader before it checks which partitions still have that leader.
 pub(crate) const REPLICA_RECONNECT_MAX: Duration = Duration::from_secs(2);
 
