@@ -3,9 +3,10 @@
 //! The files that are not made here are under `packaging/`. docs/getting-started/install.md says what users get.
 
 mod archive;
-mod binary;
+pub(crate) mod binary;
 mod container;
 mod debian;
+mod link_order;
 mod notices;
 mod tree;
 

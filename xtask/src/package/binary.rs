@@ -1,7 +1,7 @@
 //! The static, stripped binary and its symbols. It is linked from the libraries that `cargo build` has compiled, with glibc linked in, so it
 //! has the code that was tested and measured.
 
-use super::Source;
+use super::{Source, link_order};
 use crate::build;
 use crate::process::{cargo, command, output, root, run};
 use anyhow::{Context, Result, ensure};
@@ -15,7 +15,10 @@ const STATIC: &str = "-Ctarget-feature=+crt-static";
 /// The first glibc that looks up names without loading a library.
 const GLIBC_MIN: (u32, u32) = (2, 34);
 
-pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
+/// The first that applies packed relocations. They are 2 MB smaller, all of which a process reads when it starts.
+const GLIBC_PACKED_RELOCATIONS: (u32, u32) = (2, 36);
+
+pub(crate) fn make(source: &Source, to: &Path) -> Result<()> {
     let built = match source {
         Source::Ready(path) => path.clone(),
         Source::Profile(name) => {
@@ -24,7 +27,12 @@ pub(super) fn make(source: &Source, to: &Path) -> Result<()> {
                 "ci" => build::binary_command(),
                 _ => cargo(&["build", "--locked", "--package", "dohle", "--profile", name]),
             };
-            link_again(&messages(build)?, to)?;
+            let messages = messages(build)?;
+            link_again(&messages, to, None)?;
+            if name == "release" && link_order::is_available() {
+                let order = link_order::record(to, &root().join("target/link-order"))?;
+                link_again(&messages, to, Some(&order))?;
+            }
             to.to_owned()
         }
     };
@@ -56,6 +64,10 @@ fn glibc() -> Option<(u32, u32)> {
     numbers.next()?.zip(numbers.next()?)
 }
 
+pub(crate) fn has_suitable_glibc() -> bool {
+    glibc().is_some_and(|version| version >= GLIBC_MIN)
+}
+
 fn check_glibc() -> Result<()> {
     // Another C library has no such trouble.
     let (has, needed) = (glibc().unwrap_or(GLIBC_MIN), GLIBC_MIN);
@@ -84,7 +96,7 @@ fn program(messages: &[Value]) -> Result<&Value> {
 
 /// Compiles `main.rs` against the libraries of a finished build. `cargo rustc` would replace the binary that others use, and it would compile
 /// everything again after a build of the tests, whose libraries have more features.
-fn link_again(messages: &[Value], to: &Path) -> Result<()> {
+fn link_again(messages: &[Value], to: &Path, option: Option<&str>) -> Result<()> {
     let program = program(messages)?;
     let (target, profile) = (&program["target"], &program["profile"]);
     let mut rustc = command(
@@ -96,7 +108,10 @@ fn link_again(messages: &[Value], to: &Path) -> Result<()> {
     rustc.arg(format!("--edition={}", text(&target["edition"])?));
     rustc.arg(format!("-Copt-level={}", text(&profile["opt_level"])?));
     rustc.arg(format!("-Cdebug-assertions={}", profile["debug_assertions"]));
-    rustc.arg("-Cstrip=debuginfo");
+    rustc.arg("-Cstrip=debuginfo").args(option);
+    if glibc().is_some_and(|version| version >= GLIBC_PACKED_RELOCATIONS) {
+        rustc.arg("-Clink-arg=-Wl,-z,pack-relative-relocs");
+    }
     // What the build script has set, such as the commit.
     let own = messages.iter().filter(|message| message["package_id"] == program["package_id"]);
     for variable in own.flat_map(|message| items(&message["env"])) {
