@@ -27,6 +27,7 @@ METHOD = """## Method
 - CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
   0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
   of 64 MiB can still hold the end of it.
+- Dohle is the static binary of the packages. One from `cargo install` is not linked in the same order, and takes more memory when idle.
 - Kafka runs with a heap of 1 GiB and the G1 collector. Its JIT compiler is warmed up, except where start time or idle memory is measured.
 - Before Dohle is measured with `commit`, it takes 150 MB, so that its write buffers are in use.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows

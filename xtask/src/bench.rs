@@ -4,12 +4,13 @@
 //! values of a finished run of `benches/plan.py`.
 
 use crate::build::release_binary;
+use crate::package::{self, Source};
 use crate::process::{cargo, command, root, run as run_command};
 use crate::pytest::Pytest;
 use crate::setup;
 use anyhow::{Context, Result, bail, ensure};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const TIME_MAX: Duration = Duration::from_secs(6 * 60 * 60);
@@ -99,11 +100,21 @@ fn write_page() -> Result<()> {
 }
 
 fn measure(folder: &str, options: &[&str]) -> Result<()> {
-    let binary = release_binary()?;
+    let binary = shipped_binary()?;
     let peers = ["--package", "dohle-floor", "--package", "dohle-load"];
     run_command(cargo(&[&["build", "--release", "--locked"], &peers[..]].concat()))?;
     let pytest = Pytest::new(&binary, TIME_MAX).arguments(&["benches", "-s", "--page", folder]);
     pytest.arguments(options).run()
+}
+
+/// The static binary of the packages, where this machine can link it. The load program has to be beside it.
+fn shipped_binary() -> Result<PathBuf> {
+    if !package::binary::has_suitable_glibc() {
+        return release_binary();
+    }
+    let binary = root().join("target/release/dohle-static");
+    package::binary::make(&Source::Profile("release".to_owned()), &binary)?;
+    Ok(binary)
 }
 
 fn publish(raw: &Path) -> Result<()> {
