@@ -125,9 +125,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     server: _Server
 
     def handle(self) -> None:
-        self.upstream = http.client.HTTPConnection("127.0.0.1", self.server.proxy.store.port, timeout=TIMEOUT_S)
         # Tests kill clients and stores in the middle of requests.
-        with contextlib.closing(self.upstream), contextlib.suppress(OSError, http.client.HTTPException):
+        with contextlib.suppress(OSError, http.client.HTTPException):
             super().handle()
 
     def serve(self) -> None:
@@ -146,8 +145,12 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             raise ConnectionResetError
         if fault.action == "hold":
             fault.released.wait(TIMEOUT_S)
-        self.upstream.request(self.command, self.path, body or None, dict(self.headers))
-        response = self.upstream.getresponse()
+        # A new connection each time. MinIO closes one after a 412 without saying so, and the next request would use up a fault in vain.
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.server.proxy.store.port, timeout=TIMEOUT_S)) as upstream:
+            upstream.request(self.command, self.path, body or None, dict(self.headers))
+            self.respond(upstream.getresponse(), fault)
+
+    def respond(self, response: http.client.HTTPResponse, fault: Fault) -> None:
         fault.reached.set()
         if fault.action == "drop":
             self.connection.shutdown(socket.SHUT_RDWR)
