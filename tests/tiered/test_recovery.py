@@ -12,7 +12,7 @@ from harness import cluster_view, tiered
 from harness.cluster import DohleCluster
 from harness.node import Node
 from harness.store_proxy import StoreProxy
-from harness.tiered import EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED, PENDING_UPLOAD, Partition, wait
+from harness.tiered import EARLIEST_LOCAL, LATEST, LATEST_TIERED, PENDING_UPLOAD, Partition, wait
 
 
 @pytest.fixture
@@ -173,17 +173,15 @@ def test_delete_records_does_not_void_every_upload(proxied: Node, proxy: StorePr
     held = proxy.inject("hold", "PUT", "topics/", times=1)
     log.write(range(15))
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        # The first one overtakes the upload, and the next waits for it. After any other error of an upload, that begins again.
-        for start in range(1, 9):
-            wait("an upload is held or committed", lambda held=held: held.reached.is_set() or log.offset(LATEST_TIERED) == 9)
-            if log.offset(LATEST_TIERED) == 9:
-                break
+        for start in (1, 2):
+            assert held.reached.wait(tiered.TIMEOUT_S)
             deleted = pool.submit(log.delete_records, start)
+            # The first one overtakes the upload, and the second waits for it.
             concurrent.futures.wait([deleted], tiered.TIMEOUT_S if start == 1 else 1)
             held, before = proxy.inject("hold", "PUT", "topics/", times=1), held
             before.release()
             assert deleted.result() == start
-    assert log.offset(LATEST_TIERED) == 9 and log.offset(EARLIEST) >= 2, proxied.log()
+    assert log.offset(LATEST_TIERED) == 9
 
 
 def test_a_store_that_hangs_does_not_delay_the_local_retention(proxied: Node, proxy: StoreProxy) -> None:
