@@ -6,6 +6,7 @@ pub(super) mod request;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use dohle_client::{ClientError, Connection, ConnectionConfig};
@@ -274,14 +275,18 @@ impl Fetcher {
         Ok(self.connection.as_ref().expect("it was just opened"))
     }
 
-    async fn fetch(&mut self) -> Result<FetchResponse, ClientError> {
-        let now = Instant::now();
+    /// How long the leader may hold the next request.
+    fn fetch_wait_max(&self, now: Instant) -> Duration {
         // A partition that moves here has to wait for a fetch that cannot be abandoned.
         let wait_max = match now < self.expects_moves_until && !self.may_abandon_fetch() {
             true => limits::REPLICA_FETCH_BACKOFF,
             false => limits::REPLICA_FETCH_WAIT_MAX,
         };
-        let wait_max = self.next_due().map_or(wait_max, |due| due.duration_since(now).min(wait_max));
+        self.next_due().map_or(wait_max, |due| due.duration_since(now).min(wait_max))
+    }
+
+    async fn fetch(&mut self) -> Result<FetchResponse, ClientError> {
+        let wait_max = self.fetch_wait_max(Instant::now());
         // First, so that no request is built for a leader that is down.
         self.connect().await?;
         loop {
@@ -428,3 +433,6 @@ impl Fetcher {
 fn key(replica: &LocalReplica) -> PartitionId {
     (replica.topic_id, replica.partition)
 }
+
+#[cfg(test)]
+mod tests;

@@ -22,7 +22,7 @@ use crate::{
     TopicAssignment, TopicSettings, isr_sender,
 };
 
-const ME: BrokerId = BrokerId(1);
+pub(crate) const ME: BrokerId = BrokerId(1);
 const FOLLOWER: FollowingBroker = FollowingBroker {
     id: BrokerId(2),
     epoch: 7,
@@ -31,7 +31,7 @@ const FOLLOWER: FollowingBroker = FollowingBroker {
 const MEMORY_BYTES: usize = 1 << 20;
 
 /// A node whose log directories are not attached yet.
-async fn node() -> Arc<ReplicaNode> {
+pub(crate) async fn node() -> Arc<ReplicaNode> {
     let (config, _) = NodeConfig::load(None, &Overrides::default()).unwrap();
     let quorum = QuorumConfig {
         node_id: config.quorum_id(),
