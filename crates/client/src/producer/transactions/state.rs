@@ -76,9 +76,13 @@ enum Stage {
 pub(in crate::producer) struct TransactionState {
     stage: Stage,
     identity: Option<Identity>,
-    /// Of the open transaction, and of the next one.
+    /// Of the open transaction's writes, and of its EndTxn.
     protocol: Protocol,
+    end_protocol: Protocol,
+    /// What the servers support.
     next_protocol: Protocol,
+    /// A transaction has ended in this epoch, and its markers may still be in flight.
+    is_epoch_used: bool,
     /// The coordinator may know of the open transaction.
     is_begun: bool,
     /// Records or answers may be missing, so that the sequence numbers of this epoch are of no use.
@@ -103,7 +107,9 @@ impl TransactionState {
             stage: Stage::New,
             identity: None,
             protocol: Protocol::V1,
+            end_protocol: Protocol::V1,
             next_protocol: Protocol::V1,
+            is_epoch_used: false,
             is_begun: false,
             has_lost_count: false,
             added: BTreeSet::new(),
@@ -132,7 +138,10 @@ impl TransactionState {
             _ => return Err(TransactionError::OutOfTurn("The previous transaction has not completed.")),
         }
         self.stage = Stage::Open;
-        self.protocol = self.next_protocol;
+        // A v2 write in a used epoch could overtake a marker and join the previous transaction. So after an upgrade, one more transaction
+        // writes with v1, and gets a new epoch by ending with v2.
+        self.protocol = if self.is_epoch_used { Protocol::V1 } else { self.next_protocol };
+        self.end_protocol = self.next_protocol;
         Ok(())
     }
 
@@ -216,7 +225,8 @@ impl TransactionState {
         match self.stage {
             Stage::Committing { .. } if self.is_begun => {
                 self.stage = Stage::Committing { asked: true };
-                Ok(Some(self.speak()))
+                let (identity, _) = self.speak();
+                Ok(Some((identity, self.end_protocol)))
             }
             Stage::Committing { .. } => {
                 self.ended(None);
@@ -247,7 +257,7 @@ impl TransactionState {
         match self.stage {
             Stage::Aborting => Ok(Some(Abort {
                 identity: self.identity.expect("an open transaction has an id"),
-                protocol: self.protocol,
+                protocol: self.end_protocol,
                 is_begun: self.is_begun,
             })),
             Stage::Fenced => Err(TransactionError::Fenced),
@@ -262,6 +272,7 @@ impl TransactionState {
 
     /// The next transaction may begin, under a new id or epoch if there is one.
     pub(super) fn ended(&mut self, identity: Option<Identity>) {
+        self.is_epoch_used = identity.is_none() && (self.is_epoch_used || self.is_begun);
         self.identity = identity.or(self.identity);
         self.stage = Stage::Idle;
         self.is_begun = false;
@@ -393,6 +404,35 @@ mod tests {
             state.check_new(),
         ] {
             assert!(matches!(outcome, Err(TransactionError::Fenced)));
+        }
+    }
+
+    #[test]
+    fn v2_writes_begin_with_a_new_epoch() {
+        for commits in [true, false] {
+            let mut state = open();
+            state.note_sent();
+            state.note_protocol(Protocol::V2);
+            state.start_commit().unwrap();
+            assert_eq!(state.finish_commit().unwrap(), Some((identity(0), Protocol::V1)));
+            state.ended(None);
+            // An empty transaction sends no EndTxn, so the epoch stays.
+            state.begin().unwrap();
+            state.start_commit().unwrap();
+            assert_eq!(state.finish_commit().unwrap(), None);
+
+            state.begin().unwrap();
+            assert_eq!(state.speak(), (identity(0), Protocol::V1));
+            if commits {
+                state.start_commit().unwrap();
+                assert_eq!(state.finish_commit().unwrap(), Some((identity(0), Protocol::V2)));
+            } else {
+                state.start_abort().unwrap();
+                assert_eq!(state.finish_abort().unwrap().unwrap().protocol, Protocol::V2);
+            }
+            state.ended(Some(identity(1)));
+            state.begin().unwrap();
+            assert_eq!(state.speak(), (identity(1), Protocol::V2));
         }
     }
 
