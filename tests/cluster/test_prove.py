@@ -52,6 +52,7 @@ def prove(address, schedules, not_applicable, *options):
     """Nothing may be broken, and only what is named here left out."""
     done = dohle("prove", address, "--only", ",".join(schedules), "--timeout", str(TIMEOUT_S), *options, check=False, timeout=400)
     print(done.stdout, done.stderr)
+    assert "BROKEN" not in done.stdout, "\n".join(line for line in done.stdout.splitlines() if "BROKEN" in line)
     verdicts = re.findall(r"^(T\d+) +(v\d) +(held|BROKEN|not applicable) ", done.stdout, re.MULTILINE)
     expected = [
         (name, generation, "not applicable" if name in not_applicable else "held") for name in schedules for generation in ("v1", "v2")
