@@ -472,12 +472,16 @@ impl Committer {
     }
 
     async fn commit_on(&self, connection: &mut Client, offset: i64) -> ErrorCode {
+        self.commit_with(connection, 3, "id", offset).await
+    }
+
+    async fn commit_with(&self, connection: &mut Client, version: i16, id: &str, offset: i64) -> ErrorCode {
         let partition = TxnOffsetCommitRequestPartition {
             committed_offset: offset,
             ..TxnOffsetCommitRequestPartition::default()
         };
         let request = TxnOffsetCommitRequest {
-            transactional_id: "id".to_owned(),
+            transactional_id: id.to_owned(),
             group_id: "group".to_owned(),
             producer_id: self.producer.0,
             producer_epoch: self.producer.1,
@@ -488,7 +492,7 @@ impl Committer {
             }],
             ..TxnOffsetCommitRequest::default()
         };
-        error_of(connection.call(3, &request).await.topics[0].partitions[0].error_code)
+        error_of(connection.call(version, &request).await.topics[0].partitions[0].error_code)
     }
 
     /// Returns what the group has committed then.
@@ -542,5 +546,25 @@ async fn offsets_that_were_given_up_do_not_set_a_group_back() {
         }
         assert_eq!(committer.commit_on(&mut last, 30).await, ErrorCode::None);
         assert_eq!(committer.end(true).await, 30);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn t11_offsets_of_v2_are_verified_while_a_v1_transaction_is_open() {
+    let (broker, mut coordinator) = start(&[]).await;
+    let mut group = broker.connect().await;
+    let producer = init(&mut coordinator, "id").await;
+    let mut committer = Committer { producer, coordinator };
+    committer.begin().await;
+    while committer.commit_on(&mut group, 10).await.is_retriable() {}
+    // Only a verification notices a wrong transactional id.
+    init(&mut committer.coordinator, "other").await;
+    for (version, id, expected) in [
+        (4, "other", ErrorCode::None),
+        (5, "other", ErrorCode::InvalidProducerIdMapping),
+        (5, "id", ErrorCode::None),
+        (5, "other", ErrorCode::None),
+    ] {
+        assert_eq!(committer.commit_with(&mut group, version, id, 20).await, expected, "{version} {id}");
     }
 }

@@ -27,6 +27,7 @@ pub enum Difference {
     StreamsEndpoints,
     StreamsLateCommit,
     StreamsResendTasks,
+    TransactionUpgrade,
 }
 
 /// One difference, as the manual describes it.
@@ -230,6 +231,19 @@ pub const ROWS: &[Row] = &[
         dohle: "It is told again whenever it reports other tasks than its assigned ones.",
         reason: "If that one response is lost, a new task is never started, and a revoked one is held until the rebalance timeout.",
         test: (STREAMS_GROUPS, "test_a_rebalance_survives_a_lost_response"),
+    },
+    Row {
+        difference: Difference::TransactionUpgrade,
+        name: "transaction-upgrade",
+        is_default: true,
+        kafka: "If a producer switches to transaction protocol v2 and keeps its epoch, a write that overtakes the marker of its previous transaction \
+                becomes part of that one.",
+        dohle: "The write gets a retriable error until the marker has arrived: see [switching protocols](../internals/transactions.md#switching-protocols).",
+        reason: "A committed record would be lost, or an aborted one committed. franz-go and `dohle-client` 0.2.0 can switch in this way.",
+        test: (
+            "tests/cluster/test_transaction_upgrade.py",
+            "test_a_record_does_not_join_the_transaction_before_the_upgrade",
+        ),
     },
 ];
 

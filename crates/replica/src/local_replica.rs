@@ -23,7 +23,7 @@ use std::sync::{Arc, Weak};
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset, PartitionIndex, TopicId};
-use dohle_replication::{Acks, Appended, Assignment, CheckpointReason, Partition, Replica, ReplicaLog, TransactionGate};
+use dohle_replication::{Acks, Appended, Assignment, CheckpointReason, JoinRule, Partition, Replica, ReplicaLog, TransactionGate};
 use dohle_service::clock;
 use dohle_storage::{
     AppendError, AppendInfo, AppendOrigin, LogError, LogPositions, NewBatch, PartitionLog, SyncState, SyncTarget, Syncable,
@@ -110,6 +110,8 @@ pub struct ProduceContext {
     pub connection: Option<u64>,
     /// With transaction protocol v2 every epoch begins at sequence 0, also for a producer that the log does not know.
     pub starts_at_zero: bool,
+    /// When a transactional batch needs no verification.
+    pub join_rule: JoinRule,
     /// A transaction marker, which makes earlier records visible to `read_committed` consumers.
     pub ends_transaction: bool,
     pub now_ms: i64,
@@ -130,6 +132,7 @@ impl ProduceContext {
             verified: None,
             connection: None,
             starts_at_zero: false,
+            join_rule: JoinRule::SameEpoch,
             ends_transaction: false,
             now_ms,
             now: Instant::now(),

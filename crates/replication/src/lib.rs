@@ -48,5 +48,5 @@ pub use rejected_batches::{Refusal, RejectedBatches, Sender, SentBatch};
 pub use replica::{Assigned, FetcherStep, ReadRequest, ReadResult, Replica};
 pub use replica_log::{AppendFailure, Appended, CheckpointReason, ReplicaLog, Truncation, WriteError};
 pub use session_watch::SessionWatch;
-pub use transaction_gate::{BatchFate, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
+pub use transaction_gate::{BatchFate, JoinRule, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
 pub use waiters::{ParkedFetch, Reader, WaitKey};

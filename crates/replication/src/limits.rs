@@ -37,3 +37,6 @@ pub const REPLICA_LAG_TIME_MS_MAX: i64 = 30_000;
 
 /// Producers of which a leader remembers on which connection their last marker came. With more, coordinators connect again now and then.
 pub const MARKED_PRODUCERS_MAX: usize = 100_000;
+
+/// Open v2 transactions that a partition leader remembers having verified. One that is evicted is verified again.
+pub const ADDED_TRANSACTIONS_MAX: usize = 100_000;

@@ -23,9 +23,22 @@ pub struct ProducerInLog {
     pub coordinator_epoch: i32,
 }
 
+/// What shows that a write belongs to the transaction that is open in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JoinRule {
+    /// Its epoch. That suffices with v1: a producer adds the partition first, which waits for the markers of its previous transaction.
+    SameEpoch,
+    /// Its epoch, and that this leader has added the partition to the transaction. A producer that has just switched to v2 waits for nothing,
+    /// and may still have the epoch of a v1 transaction whose marker has not arrived.
+    AddedByLeader,
+}
+
 /// Identifies a verification request to a coordinator.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ticket(u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ticket {
+    number: u64,
+    rule: JoinRule,
+}
 
 /// What becomes of a batch of a transaction that is no duplicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,8 +88,11 @@ pub struct Marker {
 /// What one leader of one partition knows of transactions beside the log; replaced in each leader epoch.
 #[derive(Debug)]
 pub struct TransactionGate {
-    asked: BTreeMap<Ticket, (ProducerId, ProducerEpoch)>,
+    /// Verifications in flight, by ticket number.
+    asked: BTreeMap<u64, (ProducerId, ProducerEpoch)>,
     verifications: u64,
+    /// Transactions that meet [`JoinRule::AddedByLeader`], until their markers.
+    added: BTreeMap<ProducerId, ProducerEpoch>,
     /// A marker on a connection up to this one may have been given up.
     newest_connection: u64,
     /// Coordinator epoch and connection of each producer's last marker.
@@ -94,6 +110,7 @@ impl TransactionGate {
         TransactionGate {
             asked: BTreeMap::new(),
             verifications: 0,
+            added: BTreeMap::new(),
             newest_connection,
             marked: BTreeMap::new(),
             delayed_offsets: DelayedWrites::new(newest_connection),
@@ -138,38 +155,54 @@ impl TransactionGate {
         self.hanging.contains(&producer_id)
     }
 
-    pub fn on_batch(&mut self, producer_id: ProducerId, epoch: ProducerEpoch, in_log: Option<ProducerInLog>) -> BatchFate {
+    pub fn on_batch(&mut self, producer_id: ProducerId, epoch: ProducerEpoch, rule: JoinRule, in_log: Option<ProducerInLog>) -> BatchFate {
+        let may_join = rule == JoinRule::SameEpoch || self.added.get(&producer_id) == Some(&epoch);
         match in_log {
             Some(known) if epoch < known.epoch => BatchFate::Refuse(ErrorCode::InvalidProducerEpoch),
-            Some(known) if epoch == known.epoch && known.is_open => BatchFate::Append,
+            Some(known) if epoch == known.epoch && known.is_open && may_join => BatchFate::Append,
             _ => {
                 self.verifications += 1;
-                let ticket = Ticket(self.verifications);
-                self.asked.insert(ticket, (producer_id, epoch));
-                BatchFate::Ask(ticket)
+                let number = self.verifications;
+                self.asked.insert(number, (producer_id, epoch));
+                BatchFate::Ask(Ticket { number, rule })
             }
         }
     }
 
     /// The coordinator has said what it thinks of the producer's transaction and this partition.
     pub fn on_answer(&mut self, ticket: Ticket, epoch: ProducerEpoch, response: ErrorCode, in_log: Option<ProducerInLog>) -> VerifiedFate {
-        let asked = self.asked.remove(&ticket);
+        let asked = self.asked.remove(&ticket.number);
+        let adds = ticket.rule == JoinRule::AddedByLeader;
         match in_log {
             // Also if the marker has come while the coordinator was asked: Kafka Streams survives only this error.
             Some(known) if epoch < known.epoch => VerifiedFate::Refuse(ErrorCode::InvalidProducerEpoch),
+            // A v1 marker has arrived, most likely that of the previous transaction. The retry is verified again.
+            _ if asked.is_none() && adds => VerifiedFate::Refuse(ErrorCode::NotEnoughReplicas),
             _ if asked.is_none() => VerifiedFate::Refuse(ErrorCode::TransactionAbortable),
             _ if !response.is_none() => VerifiedFate::Refuse(response),
             Some(known) if epoch > known.epoch && known.is_open => {
                 self.hanging.extend(asked.map(|(producer_id, _)| producer_id));
                 VerifiedFate::Hanging
             }
-            _ => VerifiedFate::Append,
+            _ => {
+                if let Some((producer_id, epoch)) = asked.filter(|_| adds) {
+                    self.on_added(producer_id, epoch);
+                }
+                VerifiedFate::Append
+            }
         }
+    }
+
+    fn on_added(&mut self, producer_id: ProducerId, epoch: ProducerEpoch) {
+        if self.added.len() >= limits::ADDED_TRANSACTIONS_MAX {
+            self.added.pop_first();
+        }
+        self.added.insert(producer_id, epoch);
     }
 
     /// Nobody waits for the response any more.
     pub fn withdraw(&mut self, ticket: Ticket) {
-        self.asked.remove(&ticket);
+        self.asked.remove(&ticket.number);
     }
 
     /// Whoever has asked about the transaction that ends here has to ask again.
@@ -237,6 +270,7 @@ impl TransactionGate {
         let is_ended = |epoch: ProducerEpoch| epoch < marker.epoch || epoch == marker.epoch && !marker.has_own_epoch;
         self.asked
             .retain(|_, (producer_id, epoch)| *producer_id != marker.producer_id || !is_ended(*epoch));
+        self.added.remove(&marker.producer_id);
     }
 }
 

@@ -20,7 +20,7 @@ import (
 type door struct {
 	Address, Topic, Authority, Certificate, Mechanism, Password, Token string
 	ServerSideBalancer                                                 bool
-	Registry                                                           string
+	Registry, TransactionalID                                          string
 	ShareDeliveries                                                    int
 }
 
@@ -57,6 +57,10 @@ func main() {
 	check(json.Unmarshal([]byte(os.Args[1]), &d))
 	if d.Registry != "" {
 		d.registry()
+		return
+	}
+	if d.TransactionalID != "" {
+		d.transactions()
 		return
 	}
 	if d.ShareDeliveries > 0 {

@@ -30,6 +30,7 @@ use crate::limits;
 use crate::state::BrokerState;
 
 use schema_lookup::AwaitingLookup;
+pub(super) use verification::join_rule;
 use verification::{RequestTransaction, Unverified};
 
 /// From this version on zstd is allowed (KIP-110).
@@ -122,6 +123,7 @@ struct Produce<'a> {
 impl Produce<'_> {
     fn new<'a>(broker: &'a Arc<BrokerState>, ctx: &RequestContext, request: &ProduceRequest) -> Produce<'a> {
         let zstd_allowed = ctx.api_version >= ZSTD_FROM;
+        let is_v2 = ctx.api_version >= verification::SECOND_PROTOCOL_FROM;
         let context = match Acks::try_from(request.acks) {
             Ok(acks) => Ok(ProduceContext {
                 origin: AppendOrigin::Client,
@@ -137,7 +139,8 @@ impl Produce<'_> {
                 patience_ms: patience_ms(request.timeout_ms),
                 verified: None,
                 connection: verification::fenced_connection(broker, ctx, request),
-                starts_at_zero: ctx.api_version >= verification::SECOND_PROTOCOL_FROM,
+                starts_at_zero: is_v2,
+                join_rule: join_rule(broker, is_v2 && request.transactional_id.is_some()),
                 ends_transaction: false,
                 now_ms: clock::now_ms(),
                 now: ctx.begun,

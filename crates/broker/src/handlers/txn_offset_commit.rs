@@ -19,7 +19,7 @@ use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_replica::{ProduceError, TransactionalCommitter};
 use dohle_server::RequestContext;
 
-use crate::handlers::offset_commit;
+use crate::handlers::{offset_commit, produce};
 use crate::state::BrokerState;
 
 /// From this version on clients handle COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
@@ -74,6 +74,7 @@ async fn ask(broker: &Arc<BrokerState>, ctx: &RequestContext, id: &str, producer
     let committer = TransactionalCommitter {
         producer: (producer.id, producer.epoch),
         connection: tells.then_some(ctx.connection.number),
+        join_rule: produce::join_rule(broker, is_of_epoch),
         verified: None,
     };
     let question = match broker.groups.begin_in_transaction(&caller, committer, commit.clone()) {

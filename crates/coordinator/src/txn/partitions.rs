@@ -38,7 +38,9 @@ impl<'a> Turn<'a> {
         if transaction.is_ending() {
             return None;
         }
-        if partitions.is_empty() || transaction.is_open() && transaction.partitions.contains_all(partitions) {
+        // A deposed coordinator may not know that the v1 transaction has ended. It cannot commit a record, so a switch to v2 always writes one.
+        let switches = (transaction.protocol, protocol) == (Protocol::V1, Protocol::V2);
+        if partitions.is_empty() || transaction.is_open() && transaction.partitions.contains_all(partitions) && !switches {
             return Some(ErrorCode::None);
         }
         let mut changed: Transaction = transaction.clone();

@@ -34,6 +34,18 @@ fn the_next_transaction_waits_for_the_markers_of_the_last() {
 }
 
 #[test]
+fn adding_a_partition_again_writes_a_record_only_on_a_switch_to_v2() {
+    let mut world = World::new();
+    let first = world.init(None).unwrap();
+    let records = [Protocol::V1, Protocol::V1, Protocol::V2, Protocol::V2, Protocol::V1].map(|protocol| {
+        let before = world.log.len();
+        assert_eq!(world.add(first, protocol), ErrorCode::None);
+        world.log.len() - before
+    });
+    assert_eq!(records, [1, 0, 1, 0, 0]);
+}
+
+#[test]
 fn who_waits_for_too_long_is_to_ask_again() {
     let mut world = World::new();
     let first = world.init(None).unwrap();

@@ -66,6 +66,7 @@ fn append(cell: &Arc<LocalReplica>, now: Instant) -> Result<Offset, ProduceError
         verified: None,
         connection: None,
         starts_at_zero: false,
+        join_rule: JoinRule::SameEpoch,
         ends_transaction: false,
         now_ms: 1,
         now,

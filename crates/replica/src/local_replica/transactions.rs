@@ -8,7 +8,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
-use dohle_replication::{Acks, BatchFate, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
+use dohle_replication::{Acks, BatchFate, JoinRule, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
 use dohle_service::clock;
 use dohle_storage::producer_state::{Admission, OpenTxn, ProducerError, ProducerState};
 use dohle_storage::{AppendInfo, AppendOrigin};
@@ -66,6 +66,7 @@ pub struct TransactionalCommitter {
     pub producer: (ProducerId, ProducerEpoch),
     /// By which it does; `None` if that says nothing, or if the epoch says which transaction is meant.
     pub connection: Option<u64>,
+    pub join_rule: JoinRule,
     pub verified: Option<Verified>,
 }
 
@@ -166,7 +167,7 @@ impl LocalReplica {
             return Ok(());
         }
         let producer = (batch.producer_id, batch.producer_epoch);
-        self.enter(state, producer, context.verified, records)?;
+        self.enter(state, producer, context.join_rule, context.verified, records)?;
         let producers = state.storage.log.producers();
         if context.starts_at_zero && batch.base_sequence != 0 && in_log(producers, batch.producer_id).is_none() {
             let error = ProducerError::OutOfOrder {
@@ -192,6 +193,7 @@ impl LocalReplica {
         TransactionalCommitter {
             producer,
             connection,
+            join_rule,
             verified,
         }: TransactionalCommitter,
     ) -> Result<(), ProduceError> {
@@ -200,7 +202,7 @@ impl LocalReplica {
         if let Some(connection) = connection {
             state.gate.check_offsets(producer, connection)?;
         }
-        self.enter(&mut state, producer, verified, &mut Bytes::new())?;
+        self.enter(&mut state, producer, join_rule, verified, &mut Bytes::new())?;
         if let Some(connection) = connection {
             state.gate.on_offsets(producer, connection);
         }
@@ -213,6 +215,7 @@ impl LocalReplica {
         self: &Arc<LocalReplica>,
         state: &mut State,
         (producer_id, epoch): (ProducerId, ProducerEpoch),
+        join_rule: JoinRule,
         verified: Option<Verified>,
         records: &mut Bytes,
     ) -> Result<(), ProduceError> {
@@ -221,7 +224,7 @@ impl LocalReplica {
         let fate = match verified {
             Some(verified) if verified.leader_epoch != leader_epoch => VerifiedFate::Refuse(ErrorCode::NotLeaderOrFollower),
             Some(verified) => state.gate.on_answer(verified.ticket, epoch, verified.answer, known),
-            None => match state.gate.on_batch(producer_id, epoch, known) {
+            None => match state.gate.on_batch(producer_id, epoch, join_rule, known) {
                 BatchFate::Append => VerifiedFate::Append,
                 BatchFate::Refuse(error) => VerifiedFate::Refuse(error),
                 BatchFate::Ask(ticket) => {

@@ -25,7 +25,7 @@ fn marker(epoch: i16, coordinator_epoch: i32, has_own_epoch: bool) -> Marker {
 /// After a yes of the coordinator, if it has to be asked.
 fn fate_of_batch(known: Option<ProducerInLog>, epoch: i16) -> String {
     let mut gate = TransactionGate::new(0);
-    match gate.on_batch(PRODUCER, ProducerEpoch(epoch), known) {
+    match gate.on_batch(PRODUCER, ProducerEpoch(epoch), JoinRule::SameEpoch, known) {
         BatchFate::Ask(ticket) => format!("Ask, {:?}", gate.on_answer(ticket, ProducerEpoch(epoch), ErrorCode::None, known)),
         fate => format!("{fate:?}"),
     }
@@ -51,7 +51,7 @@ fn the_first_batch_of_a_transaction_is_asked_about() {
 fn t2_an_answer_counts_no_more_once_a_marker_has_come() {
     for has_own_epoch in [false, true] {
         let mut gate = TransactionGate::new(0);
-        let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), None) else {
+        let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), JoinRule::SameEpoch, None) else {
             panic!("not asked")
         };
         let fate = gate.on_marker(&marker(5 + i16::from(has_own_epoch), 2, has_own_epoch), None);
@@ -71,7 +71,7 @@ fn t2_an_answer_counts_no_more_once_a_marker_has_come() {
 fn t2_nor_if_the_transaction_has_written_nothing() {
     let mut gate = TransactionGate::new(0);
     let earlier = in_log(5, false);
-    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), earlier) else {
+    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), JoinRule::SameEpoch, earlier) else {
         panic!("not asked")
     };
     assert_eq!(gate.on_marker(&marker(5, 2, false), earlier), MarkerFate::Write);
@@ -84,7 +84,7 @@ fn t2_nor_if_the_transaction_has_written_nothing() {
 #[test]
 fn a_late_marker_does_not_concern_the_next_transaction() {
     let mut gate = TransactionGate::new(0);
-    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(6), in_log(5, true)) else {
+    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(6), JoinRule::SameEpoch, in_log(5, true)) else {
         panic!("not asked")
     };
     assert_eq!(gate.on_marker(&marker(6, 2, true), in_log(5, true)), MarkerFate::Write);
@@ -97,7 +97,7 @@ fn a_late_marker_does_not_concern_the_next_transaction() {
 #[test]
 fn what_the_coordinator_refuses_is_refused() {
     let mut gate = TransactionGate::new(0);
-    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), None) else {
+    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, ProducerEpoch(5), JoinRule::SameEpoch, None) else {
         panic!("not asked")
     };
     assert_eq!(
@@ -238,4 +238,56 @@ fn the_marker_of_a_later_transaction_does_not_end_one_that_hangs() {
     assert_eq!(gate.on_repair(&marker(5, 2, false)), MarkerFate::Write);
     assert!(!gate.is_hanging(PRODUCER));
     assert_eq!(gate.on_marker(&marker(7, 2, true), in_log(5, false)), MarkerFate::Write);
+}
+
+/// The ticket of a v2 batch with epoch 5, unless it is appended at once.
+fn ticket_of_v2_batch(gate: &mut TransactionGate, producer_id: ProducerId, known: Option<ProducerInLog>) -> Option<Ticket> {
+    match gate.on_batch(producer_id, ProducerEpoch(5), JoinRule::AddedByLeader, known) {
+        BatchFate::Ask(ticket) => Some(ticket),
+        BatchFate::Append => None,
+        BatchFate::Refuse(error) => panic!("{error}"),
+    }
+}
+
+#[test]
+fn t11_a_v2_batch_waits_for_the_marker_of_a_v1_transaction_with_its_epoch() {
+    let (epoch, open, ended) = (ProducerEpoch(5), in_log(5, true), in_log(5, false));
+    let mut gate = TransactionGate::new(0);
+    let BatchFate::Ask(ticket) = gate.on_batch(PRODUCER, epoch, JoinRule::SameEpoch, None) else {
+        panic!("not verified")
+    };
+    assert_eq!(gate.on_answer(ticket, epoch, ErrorCode::None, None), VerifiedFate::Append);
+
+    let retry = VerifiedFate::Refuse(ErrorCode::NotEnoughReplicas);
+    let ticket = ticket_of_v2_batch(&mut gate, PRODUCER, open).unwrap();
+    assert_eq!(gate.on_answer(ticket, epoch, ErrorCode::NotEnoughReplicas, open), retry);
+    let ticket = ticket_of_v2_batch(&mut gate, PRODUCER, open).unwrap();
+    assert_eq!(gate.on_marker(&marker(5, 2, false), open), MarkerFate::Write);
+    assert_eq!(gate.on_answer(ticket, epoch, ErrorCode::None, ended), retry);
+    let ticket = ticket_of_v2_batch(&mut gate, PRODUCER, ended).unwrap();
+    assert_eq!(gate.on_answer(ticket, epoch, ErrorCode::None, ended), VerifiedFate::Append);
+}
+
+#[test]
+fn a_new_leader_verifies_an_open_v2_transaction_once() {
+    let open = in_log(5, true);
+    let mut gate = TransactionGate::new(7);
+    let ticket = ticket_of_v2_batch(&mut gate, PRODUCER, open).unwrap();
+    assert_eq!(
+        gate.on_answer(ticket, ProducerEpoch(5), ErrorCode::None, open),
+        VerifiedFate::Append
+    );
+    assert_eq!(ticket_of_v2_batch(&mut gate, PRODUCER, open), None);
+    assert_eq!(gate.on_marker(&marker(6, 2, true), open), MarkerFate::Write);
+    assert!(gate.added.is_empty());
+}
+
+#[test]
+fn what_a_leader_remembers_of_v2_transactions_is_bounded() {
+    let mut gate = TransactionGate::new(0);
+    for producer in 0..=limits::ADDED_TRANSACTIONS_MAX as i64 {
+        let ticket = ticket_of_v2_batch(&mut gate, ProducerId(producer), None).unwrap();
+        gate.on_answer(ticket, ProducerEpoch(5), ErrorCode::None, None);
+    }
+    assert_eq!(gate.added.len(), limits::ADDED_TRANSACTIONS_MAX);
 }

@@ -11,6 +11,7 @@ use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
 use dohle_protocol::messages::produce::{PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceResponse};
 use dohle_replica::PendingVerification;
+use dohle_replication::JoinRule;
 use dohle_server::RequestContext;
 use uuid::Uuid;
 
@@ -75,6 +76,15 @@ pub(super) fn fenced_connection(broker: &BrokerState, ctx: &RequestContext, requ
     let is_of_first_protocol = request.transactional_id.is_some() && ctx.api_version < SECOND_PROTOCOL_FROM;
     let is_fenced = is_of_first_protocol && broker.settings.load().differences.has(Difference::ConnectionFencing);
     is_fenced.then_some(ctx.connection.number)
+}
+
+/// The rule for a transactional Produce or TxnOffsetCommit.
+pub(crate) fn join_rule(broker: &BrokerState, is_v2: bool) -> JoinRule {
+    if is_v2 && broker.settings.load().differences.has(Difference::TransactionUpgrade) {
+        JoinRule::AddedByLeader
+    } else {
+        JoinRule::SameEpoch
+    }
 }
 
 impl Produce<'_> {

@@ -6,7 +6,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset, TopicId};
 use dohle_quorum::MetadataVersion;
-use dohle_replication::{Acks, Assignment};
+use dohle_replication::{Acks, Assignment, JoinRule};
 use dohle_storage::{AppendOrigin, FaultyDisk, LogDir, ReadRequest};
 
 use super::*;
@@ -73,6 +73,7 @@ fn append(replica: &Arc<LocalReplica>, count: usize) {
             verified: None,
             connection: None,
             starts_at_zero: false,
+            join_rule: JoinRule::SameEpoch,
             ends_transaction: false,
             now_ms: clock::now_ms(),
             now: Instant::now(),
