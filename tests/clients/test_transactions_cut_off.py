@@ -175,6 +175,34 @@ def test_a_replaced_producer_does_not_fence_its_successor(doors: tuple[Node, Doo
         Java.end()
 
 
+@pytest.mark.parametrize("doors,is_fenced", [({}, True), ({"kafka.differences.disable": "stale-end-txn"}, False)], indirect=["doors"])
+def test_a_replaced_producer_does_not_get_the_epoch_of_its_successor(doors: tuple[Node, Door, Door], is_fenced: bool) -> None:
+    """Java uses v2, and kafka-python v1."""
+    node, _, _ = doors
+    with contextlib.ExitStack() as made:
+        made.callback(Java.end)
+        replaced = Java(node.address, "x")
+        replaced.init()
+        successor = KafkaPython(node.address, "x")
+        made.callback(successor.close)
+        successor.init()
+        successor.begin()
+        successor.send("t", "aborted")
+        successor.abort()
+        eventually(lambda: states(node) == {"x": "CompleteAbort"})
+        replaced.begin()
+        with pytest.raises(Refused, match="InvalidProducerEpoch"):
+            replaced.send("t", "rejected")
+        with pytest.raises(Refused, match="ProducerFenced") if is_fenced else contextlib.nullcontext():
+            replaced.abort()
+        dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", "other")
+        writer = successor if is_fenced else replaced
+        writer.begin()
+        writer.send("other", "committed")
+        writer.commit()
+        eventually(lambda: list(read_back(node.address, "other", 1).values()) == ["committed"])
+
+
 def test_who_is_kept_out_by_a_limit_is_not_gone(doors):
     node, door, _ = doors
     producer = Librdkafka(door.address, "x", **{"reconnect.backoff.max.ms": 500})

@@ -22,6 +22,7 @@ pub enum Difference {
     ParkedHeartbeats,
     ScramBothMechanisms,
     ShareLockLimit,
+    StaleEndTxn,
     StaleInit,
     StickyUpgrade,
     StreamsEndpoints,
@@ -183,6 +184,16 @@ pub const ROWS: &[Row] = &[
             "tests/clients/groups/test_share_consumers.py",
             "test_one_held_record_stalls_the_partition_only_without_the_difference",
         ),
+    },
+    Row {
+        difference: Difference::StaleEndTxn,
+        name: "stale-end-txn",
+        is_default: true,
+        kafka: "After a v1 producer has taken over an id and ended a transaction, an EndTxn of the replaced v2 producer counts as a retry. With the \
+                same outcome it succeeds, and returns the successor's epoch.",
+        dohle: "It gets PRODUCER_FENCED.",
+        reason: "The replaced producer could write and commit again, and would fence its successor.",
+        test: (CUT_OFF, "test_a_replaced_producer_does_not_get_the_epoch_of_its_successor"),
     },
     Row {
         difference: Difference::StaleInit,

@@ -3,6 +3,7 @@
 use dohle_protocol::ErrorCode;
 use dohle_protocol::transaction_records::TransactionStatus;
 
+use crate::differences::Difference;
 use crate::machine::Producer;
 use crate::txn::identity::Standing;
 use crate::txn::request::{ABORTED_EARLY, Protocol};
@@ -32,7 +33,9 @@ impl<'a> Turn<'a> {
         }
         let outcome = transaction.last_committed();
         let is_retry = protocol == Protocol::V2 && outcome.is_some() && transaction.standing(producer) == Standing::Previous;
-        if !is_retry {
+        // A successor that uses v1 stays one epoch ahead, however many transactions it ends.
+        let is_replaced = !transaction.identity.was_last_given_to(producer) && self.config.differences.has(Difference::StaleEndTxn);
+        if !is_retry || is_replaced {
             transaction.check_current(producer)?;
         }
         if transaction.is_open() {

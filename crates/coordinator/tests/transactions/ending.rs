@@ -19,6 +19,20 @@ fn a_commit_that_is_repeated_has_one_result() {
 }
 
 #[test]
+fn a_replaced_producer_cannot_retry_the_v1_end_of_its_successor() {
+    for committed in [true, false] {
+        let mut world = World::new();
+        let replaced = world.init(None).unwrap();
+        let successor = world.init(None).unwrap();
+        world.add(successor, Protocol::V1);
+        world.end(successor, committed, Protocol::V1).unwrap();
+        assert_eq!(world.end(replaced, committed, Protocol::V2), Err(ErrorCode::ProducerFenced));
+        world.report_markers(Markers::Written);
+        assert_eq!(world.end(replaced, committed, Protocol::V2), Err(ErrorCode::ProducerFenced));
+    }
+}
+
+#[test]
 fn the_next_transaction_waits_for_the_markers_of_the_last() {
     for protocol in [Protocol::V1, Protocol::V2] {
         let mut world = World::new();
