@@ -85,6 +85,13 @@ impl Client {
         }
     }
 
+    pub(super) fn switch_protocol(&mut self) {
+        self.protocol = match self.protocol {
+            Protocol::V1 => Protocol::V2,
+            Protocol::V2 => Protocol::V1,
+        };
+    }
+
     pub(super) fn begin(&mut self, now_ms: i64, plan: Vec<usize>, commits: bool) {
         self.transaction += 1;
         self.begun_ms = now_ms;

@@ -27,10 +27,12 @@ pub enum Mutant {
     MarkerLostWithLeader,
     /// Offsets count in whatever transaction is open when they come.
     LateOffsets,
+    /// The first v2 batch of a producer joins its last v1 transaction.
+    JoinsAcrossProtocols,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 11] = [
+    pub const ALL: [Mutant; 12] = [
         Mutant::MarkerBeforeDecision,
         Mutant::EpochNotRaised,
         Mutant::DuplicateOfEarlierEpoch,
@@ -42,6 +44,7 @@ impl Mutant {
         Mutant::RepeatedMarkerRefused,
         Mutant::MarkerLostWithLeader,
         Mutant::LateOffsets,
+        Mutant::JoinsAcrossProtocols,
     ];
 }
 

@@ -8,7 +8,7 @@ use dohle_protocol::batch::{BatchHeader, NO_SEQUENCE};
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::coordinator_records::{GroupRecord, OffsetCommitValue};
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
-use dohle_replication::{BatchFate, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
+use dohle_replication::{BatchFate, JoinRule, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};
 use dohle_storage::AppendOrigin;
 use dohle_storage::producer_snapshot::ProducerSnapshotEntry;
 use dohle_storage::producer_state::{Admission, ProducerState};
@@ -118,13 +118,13 @@ impl Partition {
         })
     }
 
-    pub(super) fn produce(&mut self, batch: Batch, mutant: Option<Mutant>) -> Answer {
+    pub(super) fn produce(&mut self, batch: Batch, rule: JoinRule, mutant: Option<Mutant>) -> Answer {
         if let Some(answer) = self.known_or_refused(batch, mutant) {
             return answer;
         }
         match self
             .gate
-            .on_batch(batch.producer.id, batch.producer.epoch, self.known(batch.producer.id))
+            .on_batch(batch.producer.id, batch.producer.epoch, rule, self.known(batch.producer.id))
         {
             BatchFate::Append => self.append_batch(batch),
             BatchFate::Ask(_) if mutant == Some(Mutant::NotVerified) => self.append_batch(batch),

@@ -10,6 +10,8 @@ pub(super) struct Plan {
     pub(super) partitions: usize,
     pub(super) ids: usize,
     pub(super) protocols: Vec<Protocol>,
+    /// A client switches protocols between two transactions, and keeps its epoch.
+    pub(super) switch_per_mille: u32,
     pub(super) timeout_ms: i32,
     pub(super) chaos_ms: i64,
     /// The usual delay of a message.
@@ -35,6 +37,7 @@ impl Plan {
             protocols: (0..ids)
                 .map(|_| if random.chance(500) { Protocol::V1 } else { Protocol::V2 })
                 .collect(),
+            switch_per_mille: *random.pick(&[0, 0, 300]),
             timeout_ms: *random.pick(&[1_000, 3_000, 10_000]),
             chaos_ms: random.between(5_000..=20_000),
             delay_ms_max: *random.pick(&[1, 5, 50]),

@@ -312,6 +312,9 @@ impl World {
 
     fn wake(&mut self, index: usize) {
         if self.clients[index].step == Step::Idle {
+            if self.random.chance(self.plan.switch_per_mille) {
+                self.clients[index].switch_protocol();
+            }
             let places = self.partitions.len();
             let plan = (0..1 + self.random.below(4)).map(|_| self.random.below(places)).collect();
             let commits = self.random.chance(800);

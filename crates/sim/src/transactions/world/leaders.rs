@@ -3,7 +3,7 @@
 use dohle_coordinator::Producer;
 use dohle_coordinator::txn::{Markers, Partitions, Protocol, TxnRequest};
 use dohle_protocol::ErrorCode;
-use dohle_replication::{Marker, Ticket};
+use dohle_replication::{JoinRule, Marker, Ticket};
 
 use super::{Asker, Event, MarkerCall, Produce, REQUEST_TIMEOUT_MS, Waiter, World, offsets, place};
 use crate::transactions::Mutant;
@@ -90,7 +90,11 @@ impl World {
             let error = ErrorCode::NotLeaderOrFollower;
             return self.send(Event::Produced { call: produce.call, error });
         }
-        let answer = partition.produce(produce.batch, self.mutant);
+        let rule = match produce.protocol {
+            Protocol::V2 if self.mutant != Some(Mutant::JoinsAcrossProtocols) => JoinRule::AddedByLeader,
+            _ => JoinRule::SameEpoch,
+        };
+        let answer = partition.produce(produce.batch, rule, self.mutant);
         self.on_admitted(produce, answer);
     }
 
