@@ -30,8 +30,8 @@ pub(crate) fn make(source: &Source, to: &Path) -> Result<()> {
             let messages = messages(build)?;
             link_again(&messages, to, None)?;
             if name == "release" && link_order::is_available() {
-                let order = link_order::record(to, &root().join("target/link-order"))?;
-                link_again(&messages, to, Some(&order))?;
+                let order = link_order::record(to, &root().join("target/link-order"));
+                link_order::apply(order, |option| link_again(&messages, to, option))?;
             }
             to.to_owned()
         }

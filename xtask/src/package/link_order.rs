@@ -19,9 +19,23 @@ const RUN_SECONDS_MAX: &str = "300";
 pub(super) fn is_available() -> bool {
     let has_valgrind = output(command("valgrind", &["--version"])).is_ok();
     if cfg!(target_arch = "x86_64") && !has_valgrind {
-        eprintln!("valgrind is not installed, so the functions stay unordered: an idle node will take about 6 MiB more memory");
+        warn_unordered("valgrind is not installed");
     }
     cfg!(target_arch = "x86_64") && has_valgrind
+}
+
+/// Links without the order if that fails: a distribution's Rust may use GNU ld, and valgrind cannot run AVX-512 code.
+pub(super) fn apply(order: Result<String>, mut link: impl FnMut(Option<&str>) -> Result<()>) -> Result<()> {
+    order.and_then(|order| link(Some(&order))).or_else(|error| {
+        eprintln!("{error:#}");
+        warn_unordered("profiling or linking has failed");
+        // A linker that fails may remove its output.
+        link(None)
+    })
+}
+
+fn warn_unordered(reason: &str) {
+    eprintln!("{reason}, so the functions stay unordered: an idle node will take about 6 MiB more memory");
 }
 
 /// Runs `binary`, which must have its symbols, in a new `folder`. Returns the linker's option.
@@ -89,6 +103,20 @@ fn functions(profile: &str) -> BTreeSet<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_profile_or_link_falls_back_to_the_usual_order() {
+        for (is_profiled, is_lld, expected) in [(true, true, true), (true, false, false), (false, true, false)] {
+            let mut is_ordered = None;
+            let order = is_profiled.then(String::new).context("illegal instruction");
+            let linked = apply(order, |option| {
+                ensure!(is_lld || option.is_none(), "unrecognized option");
+                is_ordered = Some(option.is_some());
+                Ok(())
+            });
+            assert_eq!((linked.is_ok(), is_ordered), (true, Some(expected)));
+        }
+    }
 
     #[test]
     fn each_function_that_has_run_is_named_once() {
