@@ -201,11 +201,12 @@ impl Transaction {
         let current = Producer { id, epoch };
         let previous_id = ProducerId(value.previous_producer_id);
         let status = TransactionStatus::from_code(value.transaction_status)?;
-        let has_ended = !matches!(status, TransactionStatus::Empty | TransactionStatus::Ongoing);
+        let is_v2 = value.client_transaction_version >= 2;
+        let has_ended_with_v2 = is_v2 && !matches!(status, TransactionStatus::Empty | TransactionStatus::Ongoing);
         let owner = match (ProducerId(value.owner_producer_id), epoch) {
             // Kafka does not say who owns the id: whoever has it now, and in the new protocol had it before the last end.
-            (ProducerId::NONE, ProducerEpoch(0)) if has_ended && !previous_id.is_none() => last_of(previous_id),
-            (ProducerId::NONE, ProducerEpoch(1..)) if has_ended && value.client_transaction_version >= 2 => Producer {
+            (ProducerId::NONE, ProducerEpoch(0)) if has_ended_with_v2 && !previous_id.is_none() => last_of(previous_id),
+            (ProducerId::NONE, ProducerEpoch(1..)) if has_ended_with_v2 => Producer {
                 id,
                 epoch: ProducerEpoch(epoch.0 - 1),
             },
@@ -228,11 +229,7 @@ impl Transaction {
             partitions: Partitions(value.transaction_partitions.iter().flatten().map(indexes).collect()),
             started_ms: value.transaction_start_timestamp_ms,
             updated_ms: value.transaction_last_update_timestamp_ms,
-            protocol: if value.client_transaction_version >= 2 {
-                Protocol::V2
-            } else {
-                Protocol::V1
-            },
+            protocol: if is_v2 { Protocol::V2 } else { Protocol::V1 },
         })
     }
 }

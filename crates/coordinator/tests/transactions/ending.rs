@@ -1,7 +1,8 @@
 //! EndTxn, and requests that come late.
 
-use dohle_coordinator::txn::{Markers, Protocol, TxnRequest, TxnResponse};
+use dohle_coordinator::txn::{Markers, Protocol, TxnConfig, TxnRequest, TxnResponse};
 use dohle_protocol::ErrorCode;
+use dohle_protocol::transaction_records::{TransactionLogValue, TransactionRecord, TransactionStatus};
 
 use crate::transactions::world::{World, add, end, producer};
 
@@ -29,6 +30,31 @@ fn a_replaced_producer_cannot_retry_the_v1_end_of_its_successor() {
         assert_eq!(world.end(replaced, committed, Protocol::V2), Err(ErrorCode::ProducerFenced));
         world.report_markers(Markers::Written);
         assert_eq!(world.end(replaced, committed, Protocol::V2), Err(ErrorCode::ProducerFenced));
+    }
+}
+
+/// Kafka's records do not name the owner.
+#[test]
+fn an_adopted_commit_can_be_retried_with_the_previous_epoch_only_if_it_was_v2() {
+    for (previous, current, error) in [
+        (producer(7, 4), producer(7, 5), ErrorCode::ProducerFenced),
+        (producer(7, i16::MAX - 1), producer(8, 0), ErrorCode::InvalidProducerIdMapping),
+    ] {
+        for (client_transaction_version, expected) in [(2, Ok(current)), (0, Err(error))] {
+            let record = TransactionRecord {
+                transactional_id: crate::transactions::world::ID.into(),
+                value: Some(TransactionLogValue {
+                    producer_id: current.id.0,
+                    producer_epoch: current.epoch.0,
+                    previous_producer_id: previous.id.0,
+                    transaction_status: TransactionStatus::CompleteCommit.code(),
+                    client_transaction_version,
+                    ..Default::default()
+                }),
+            };
+            let mut world = World::with(TxnConfig::default(), &[record]);
+            assert_eq!(world.end(previous, true, Protocol::V2), expected);
+        }
     }
 }
 
