@@ -7,10 +7,11 @@ import time
 import pytest
 import requests
 from confluent_kafka import Consumer, Producer, TopicPartition
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaProducer
 
 from harness import kafka as apache
 from harness.cluster import DohleCluster
+from harness.kafka_python import standalone_consumer
 from harness.node import Node, dohle
 from harness.ports import free_port
 
@@ -117,7 +118,7 @@ def test_kafka_python_is_slowed_down_and_loses_nothing(limited, topic):
     with contextlib.closing(KafkaProducer(**settings)) as producer, held_to_the_rate():
         assert [producer.send(topic, value).get(90).offset for value in VALUES] == list(range(len(VALUES)))
     with held_to_the_rate():
-        consumer = KafkaConsumer(topic, **settings, auto_offset_reset="earliest", consumer_timeout_ms=90_000)
+        consumer = standalone_consumer(topic, **settings, consumer_timeout_ms=90_000)
         assert [next(consumer).value for _ in VALUES] == VALUES
     consumer.close()
 

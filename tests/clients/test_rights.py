@@ -1,7 +1,7 @@
 """Users with passwords and rights, managed by Kafka's own tools, kafka-python and ours."""
 
 import pytest
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaProducer
 from kafka.admin import (
     ACL,
     ACLFilter,
@@ -17,6 +17,7 @@ from kafka.admin import (
 from kafka.errors import TopicAuthorizationFailedError
 
 from harness import kafka as apache
+from harness.kafka_python import standalone_consumer
 from harness.node import Node, dohle
 from harness.ports import free_port
 
@@ -85,7 +86,7 @@ def test_rights_come_and_go_by_every_tool(guarded):
         resource_pattern=ResourcePattern(ResourceType.TOPIC, "orders"),
     )  # fmt: skip
     assert admin.create_acls([reads])["succeeded"] == [reads]
-    consumer = KafkaConsumer("orders", **alice, group_id=None, auto_offset_reset="earliest", consumer_timeout_ms=30_000)
+    consumer = standalone_consumer("orders", **alice, consumer_timeout_ms=30_000)
     assert next(consumer).value == b"v"
     assert consumer.topics() == {"orders"}
     consumer.close()

@@ -16,13 +16,14 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.abc import AbstractTokenProvider as AsyncTokenProvider
 from aiokafka.helpers import create_ssl_context
 from confluent_kafka import Consumer, KafkaError, Producer
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaProducer
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
 from harness import franz_go
 from harness import kafka as apache
 from harness.certificates import Authority, openssl
 from harness.group_member import NODE_MODULES
+from harness.kafka_python import standalone_consumer
 from harness.load import eventually
 from harness.node import BINARY, Node, dohle
 from harness.ports import free_port
@@ -195,7 +196,7 @@ def test_kafka_python(door, topic):
     for line in lines_of(100):
         producer.send(topic, line, partition=0)
     producer.close()
-    consumer = KafkaConsumer(topic, **door.python(), **more, auto_offset_reset="earliest", consumer_timeout_ms=WAIT_S * 1000)
+    consumer = standalone_consumer(topic, **door.python(), **more, consumer_timeout_ms=WAIT_S * 1000)
     records = [next(consumer).value for _ in range(100)]
     consumer.close()
     assert records == lines_of(100)

@@ -3,6 +3,7 @@
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -15,6 +16,7 @@ SDIST = ROOT / "target/clients-venv/sdist"
 # The newest version that the client knows: it then asks for everything.
 KAFKA_VERSION = "4.3"
 TIMEOUT_S = 600
+PLUGIN = "kafka_python_metadata_race"
 # One of the tests creates and deletes ACLs.
 AUTHORIZER = {"authorizer_class_name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super_users": "User:ANONYMOUS"}
 # The control's only node is number 1, and the test wants a number 0.
@@ -33,19 +35,8 @@ def unpack(folder):
         "class ExternalService:\n    def __init__(self, host, port):\n        pass\n    def open(self):\n        pass\n    stop = open\n\n\n"
         "class SpawnedService:\n    pass\n"
     )
+    shutil.copy(HERE / f"{PLUGIN}.py", folder / root)
     return folder / root
-
-
-def named(file):
-    lines = (HERE / file).read_text().splitlines()
-    return [line.split()[0] for line in lines if line and not line.startswith("#")]
-
-
-def tried_again(printed):
-    """The tests that failed, if all of them are known to do so by the client's own fault."""
-    failed = re.findall(r"^(?:FAILED|ERROR) test/integration/(\S+)", printed, re.MULTILINE)
-    known = named("kafka_python_tried_again.txt")
-    return failed if all(name.partition("[")[0] in known for name in failed) else []
 
 
 def test_published_integration_tests(tmp_path):
@@ -53,7 +44,7 @@ def test_published_integration_tests(tmp_path):
     if not IS_CONTROL:
         server.settings |= {"node.id": 0, "advertised.listeners": f"PLAINTEXT://{server.address}"}
     pytest = [sys.executable, "-m", "pytest", "-q", "--timeout", "180", "-p", "no:cacheprovider", "-o", "log_level=ERROR"]
-    command = [*pytest, "test/integration"]
+    command = [*pytest, "-p", PLUGIN, "--tb=short", "test/integration"]
     for name in ("ssl", "sasl"):
         command.append(f"--ignore=test/integration/test_{name}_integration.py")
     for name in CONTROL_DESELECTED if IS_CONTROL else []:
@@ -63,11 +54,7 @@ def test_published_integration_tests(tmp_path):
     server.start()
     try:
         run = subprocess.run(command, **how)
-        if again := tried_again(run.stdout):
-            more = subprocess.run([*pytest, *(f"test/integration/{name}" for name in again)], **how)
-            assert more.returncode == 0, run.stdout[-20_000:] + more.stdout[-20_000:]
-        else:
-            assert run.returncode == 0, run.stdout[-20_000:]
+        assert run.returncode == 0, run.stdout[-20_000:]
     finally:
         server.kill()
     passed = int(re.search(r"(\d+) passed", run.stdout)[1])
