@@ -3,12 +3,15 @@
 Packets vanish without an error, in one direction or both (harness/network.py). Loss of single packets, delay and reordering need
 tools that a plain kernel does not have; short cuts at random moments stand for them here."""
 
+import socket
+import subprocess
+import sys
 import time
 
 import pytest
 
 from harness.cluster import NEVER_MS, DohleCluster
-from harness.network import CAN_BE_MADE, CLIENTS, Network
+from harness.network import CAN_BE_MADE, CLIENTS, Network, devices_and_namespaces
 from harness.stand import SESSION_S, Stand, chance
 from harness.wire import Connection
 
@@ -35,6 +38,18 @@ def rounds(request):
 
 def others(cluster, *numbers):
     return [number for number in cluster.members if number not in numbers]
+
+
+def test_a_network_is_removed_while_a_socket_still_retransmits(network: Network) -> None:
+    with socket.create_server((network.address(CLIENTS), 0)) as listener:
+        listener.settimeout(60)
+        program = f"import socket, sys; connection = socket.create_connection({listener.getsockname()}); sys.stdin.read()"
+        with subprocess.Popen([*network.wrapper(1), sys.executable, "-c", program], stdin=subprocess.PIPE) as client, listener.accept()[0]:
+            network.cut(1, CLIENTS)
+            client.communicate()
+            assert devices_and_namespaces(network.number)
+            network.kill()
+            assert devices_and_namespaces(network.number) == []
 
 
 def test_the_cuts_cut(cluster, network):

@@ -2,40 +2,72 @@
 
 What vanishes is sent to a hardware address that nobody has: no error, no firewall, each direction by itself. Needs root."""
 
+import contextlib
+import glob
 import itertools
 import os
+import socket
 import subprocess
 
 CAN_BE_MADE = os.geteuid() == 0
 NOBODY = "02:00:00:00:99:99"
 # The end of the bridge in the namespace of the tests, where clients live.
 CLIENTS = 254
-_numbers = itertools.count(os.getpid() % 200)
+NETWORKS = 250
+
+_reservations: list[socket.socket] = []
 
 
 def ip(*words):
-    subprocess.run(["ip", *map(str, words)], check=True, capture_output=True, text=True)
+    done = subprocess.run(["ip", *map(str, words)], check=False, capture_output=True, text=True)
+    assert done.returncode == 0, f"{' '.join(done.args)}: {done.stderr}"
+
+
+def _reserve_number() -> int:
+    """A number stays reserved until the process ends, like a block of ports. Those that a killed run has left in use are skipped."""
+    start = os.getpid() % NETWORKS
+    for number in (*range(start, NETWORKS), *range(start)):
+        reservation = socket.socket(socket.AF_UNIX)
+        try:
+            reservation.bind(f"\0dohle-test-network-{number}")
+        except OSError:
+            reservation.close()
+            continue
+        _reservations.append(reservation)
+        if not devices_and_namespaces(number):
+            return number
+    raise RuntimeError(f"all {NETWORKS} network numbers are in use; see `ip link` and `ip netns`")
+
+
+def devices_and_namespaces(number: int) -> list[str]:
+    patterns = (f"/sys/class/net/dohle{number}", f"/sys/class/net/d{number}n*", f"/run/netns/dohle{number}-*")
+    return [path for pattern in patterns for path in glob.glob(pattern)]
 
 
 class Network:
     """Nodes are numbered from 1; number `CLIENTS` is the tests themselves."""
 
     def __init__(self, count):
-        # Not one that another run has, or has left.
-        self.number = next(number for number in (number % 250 for number in _numbers) if not os.path.exists(f"/sys/class/net/dohle{number}"))
+        self.number = _reserve_number()
         self.bridge = f"dohle{self.number}"
         self.nodes = range(1, count + 1)
-        ip("link", "add", self.bridge, "address", self._hardware(CLIENTS), "type", "bridge")
-        ip("address", "add", f"{self.address(CLIENTS)}/24", "dev", self.bridge)
-        ip("link", "set", self.bridge, "up")
-        for node in self.nodes:
-            self._join(node)
-        self.heal()
+        with contextlib.ExitStack() as cleanup:
+            ip("link", "add", self.bridge, "address", self._hardware(CLIENTS), "type", "bridge")
+            cleanup.callback(ip, "link", "delete", self.bridge)
+            ip("address", "add", f"{self.address(CLIENTS)}/24", "dev", self.bridge)
+            ip("link", "set", self.bridge, "up")
+            for node in self.nodes:
+                self._join(node, cleanup)
+            self.heal()
+            self._cleanup = cleanup.pop_all()
 
-    def _join(self, node):
+    def _join(self, node: int, cleanup: contextlib.ExitStack) -> None:
         space, outside = self.space(node), f"d{self.number}n{node}"
         ip("netns", "add", space)
+        cleanup.callback(ip, "netns", "delete", space)
         ip("link", "add", outside, "type", "veth", "peer", "name", "eth0", "address", self._hardware(node), "netns", space)
+        # A deleted namespace keeps its devices for as long as one of its sockets retransmits.
+        cleanup.callback(ip, "link", "delete", outside)
         ip("link", "set", outside, "master", self.bridge, "up")
         ip("-n", space, "address", "add", f"{self.address(node)}/24", "dev", "eth0")
         ip("-n", space, "link", "set", "eth0", "up")
@@ -82,6 +114,4 @@ class Network:
 
     # Under the name that the cleanup of the tests knows.
     def kill(self):
-        for node in self.nodes:
-            ip("netns", "delete", self.space(node))
-        ip("link", "delete", self.bridge)
+        self._cleanup.close()
