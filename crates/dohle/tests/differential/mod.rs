@@ -7,6 +7,7 @@
 //! `DOHLE_DIFFERENTIAL=cases,transactions` runs only those suites. `DOHLE_DIFFERENTIAL_SEEDS=7` or `=100..400` chooses the seeds.
 //! `DOHLE_DIFFERENTIAL_CASES=share,consumer` runs only the fixed cases whose names begin so.
 
+mod barrier;
 mod cases;
 mod peer;
 mod render;

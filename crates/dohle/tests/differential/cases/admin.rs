@@ -1,6 +1,7 @@
 //! Versions, metadata, topics, configurations, log directories, cluster and quorum.
 
 use super::Definition;
+use crate::differential::barrier::wait_for_metadata;
 use crate::differential::peer::Peer;
 use crate::differential::render::show;
 use dohle_protocol::ApiKey;
@@ -485,6 +486,7 @@ fn alter_configs(peer: &mut Peer, version: i16) -> String {
             },
         ));
     }
+    wait_for_metadata(peer);
     answers + &describe(peer, 4, (TOPIC, &topic), Some(&["retention.ms", "segment.ms"]))
 }
 
@@ -521,6 +523,7 @@ fn incremental_alter_configs(peer: &mut Peer, version: i16) -> String {
         };
         answers += &show(&peer.call(version, &request));
     }
+    wait_for_metadata(peer);
     answers + &describe(peer, 4, (TOPIC, &topic), Some(&["retention.ms", "segment.ms", "cleanup.policy"]))
 }
 

@@ -5,6 +5,7 @@ mod partitions;
 mod users;
 
 use super::run::{Run, Topic};
+use crate::differential::barrier::wait_for_metadata_with;
 use crate::differential::cases::topic_id;
 use dohle_protocol::ApiKey;
 use dohle_protocol::messages::create_partitions::{CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic};
@@ -37,10 +38,7 @@ const STEPS: usize = 70;
 const TIMEOUT_MS: i32 = 30_000;
 
 pub(super) fn generate(run: &mut Run) {
-    let mut barrier = Barrier {
-        topic: run.create_topic("barrier", 1).name,
-        count: 1_000_000,
-    };
+    let barrier = run.create_topic("barrier", 1).name;
     run.create_topic("a", 2);
     for _ in 0..STEPS {
         let step: fn(&mut Run) = match run.below(120) {
@@ -58,7 +56,7 @@ pub(super) fn generate(run: &mut Run) {
             }
         };
         step(run);
-        barrier.pass(run);
+        wait_for_metadata_with(&mut run.peer, &barrier);
     }
 }
 
@@ -75,26 +73,6 @@ fn read_or_write(run: &mut Run) {
         53..55 => partitions::list_reassignments(run),
         55..61 => users::describe_quotas(run),
         _ => users::describe_credentials(run),
-    }
-}
-
-/// Kafka's controller responds before its broker has applied the change. A later change that the broker shows proves that it has.
-struct Barrier {
-    topic: String,
-    count: u64,
-}
-
-impl Barrier {
-    fn pass(&mut self, run: &mut Run) {
-        // The broker shows a batch of changes before it acts on them, and the first change may share a batch with the step's.
-        for _ in 0..2 {
-            self.count += 1;
-            let value = self.count.to_string();
-            run.peer.set_topic_config(&self.topic, "retention.ms", &value);
-            run.wait_until("the broker has the metadata", |run| {
-                run.peer.topic_config(&self.topic, "retention.ms") == value
-            });
-        }
     }
 }
 

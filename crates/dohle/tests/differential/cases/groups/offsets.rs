@@ -416,6 +416,7 @@ fn fetch_deleted_topic(peer: &mut Peer, version: i16) -> String {
     script.ask(&request);
     tell_offsets(&mut script, Some(&[(&topic, &[0])]));
     peer.delete_topic(&topic);
+    script.wait_for_metadata();
     let group = script.group.clone();
     let request = fetch_request(&mut script, &group, Some(&[(&topic, &[0])]));
     while committed(&mut script, &request) {}

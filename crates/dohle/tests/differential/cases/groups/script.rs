@@ -1,6 +1,7 @@
 //! A conversation about one group over several connections, collected as text in which member ids have names.
 
 use super::super::admin::{create_topic, topic_id};
+use crate::differential::barrier::wait_for_metadata;
 use crate::differential::peer::Peer;
 use crate::differential::render::{MemberIds, TIMED_OUT, show};
 use bytes::Bytes;
@@ -48,7 +49,9 @@ impl Script {
             ids: MemberIds::default(),
             answers: String::new(),
         };
-        create_topic(&mut script.peer, TOPIC, 3, &[]);
+        if create_topic(&mut script.peer, TOPIC, 3, &[]) {
+            script.wait_for_metadata();
+        }
         script.wait_for_coordinator();
         script
     }
@@ -129,12 +132,8 @@ impl Script {
         }
     }
 
-    /// Returns when the node has applied all earlier metadata changes. Kafka responds to a change before its coordinators know it.
     pub(super) fn wait_for_metadata(&mut self) {
-        let mut number = 0;
-        while !create_topic(&mut self.peer, &format!("{}-barrier-{number}", self.group), 1, &[]) {
-            number += 1;
-        }
+        wait_for_metadata(&mut self.peer);
     }
 
     /// Creates a topic of one partition unless it exists, and waits until the coordinators know it.
