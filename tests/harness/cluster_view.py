@@ -62,7 +62,21 @@ def settled(admin: api.AdminClient) -> api.ClusterMetadata:
         back_off(begin)
 
 
+def wait_for_coordinators(admin: api.AdminClient) -> None:
+    """Until Kafka begins to load a partition of the offsets topic, ListGroups omits its groups without an error. DescribeGroups fails."""
+    topic = admin.list_topics(timeout=TIMEOUT_S).topics.get("__consumer_offsets")
+    begin = time.monotonic()
+    # Consecutive last characters give consecutive hash codes: one group for each partition.
+    groups = [f"probe-{chr(ord('A') + index)}" for index in topic.partitions] if topic else []
+    while groups:
+        errors = {group: future.exception() for group, future in admin.describe_consumer_groups(groups).items()}
+        groups = [group for group, error in errors.items() if error]
+        assert time.monotonic() - begin < TIMEOUT_S, errors
+        back_off(begin)
+
+
 def group_offsets(admin: api.AdminClient) -> dict[str, list[tuple[str, int, int]]]:
+    wait_for_coordinators(admin)
     begin = time.monotonic()
     # A coordinator that is loading fails the listing.
     while (listing := admin.list_consumer_groups().result()).errors:
