@@ -9,12 +9,13 @@ from collections.abc import Callable, Iterator
 
 import pytest
 import requests
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import rest
 from harness.agent import Agent, pipeline
 from harness.node import BINARY, Node
+from harness.offsets import committed_offsets
 from harness.ports import free_port
 from harness.search import Search, Trouble
 
@@ -91,11 +92,7 @@ class Topic:
 
     def uncommitted(self) -> int | None:
         """Of the group that has the topic's name. None until it has an offset for every partition."""
-        try:
-            found = self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(self.name)])[self.name].result()
-        except KafkaException:
-            return None
-        offsets = [partition.offset for partition in found.topic_partitions if partition.offset >= 0]
+        offsets = committed_offsets(self.address, self.name, self.name, len(self.ends)).values()
         return sum(self.ends) - sum(offsets) if len(offsets) == len(self.ends) else None
 
 

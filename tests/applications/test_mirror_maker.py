@@ -4,13 +4,14 @@ import pathlib
 import re
 
 import pytest
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Message, Producer
+from confluent_kafka import Consumer, Message, Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource
 
 from connect import FAST_START, RELEASE, write_properties
 from harness.kafka import Kafka
 from harness.load import QUIET
 from harness.node import Node
+from harness.offsets import committed_offsets
 from harness.ports import free_port
 from jvm import WAIT_S, Launch, wait_until
 from topics import Record, Topic, batch, by_key, decode
@@ -89,9 +90,7 @@ def overrides(topic: Topic) -> dict[str, str]:
 
 
 def group_offsets(topic: Topic, group: str) -> dict[int, int]:
-    admin = AdminClient({"bootstrap.servers": topic.address})
-    listed = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(WAIT_S)
-    return {at.partition: at.offset for at in listed.topic_partitions if at.topic == topic.name}
+    return committed_offsets(topic.address, group, topic.name, topic.partitions)
 
 
 def contents(messages: list[Message]) -> list[tuple]:

@@ -7,12 +7,12 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 from harness.cluster import Cluster, make_cluster
 from harness.load import Load, read_back
 from harness.node import dohle
+from harness.offsets import committed_offsets
 from harness.worker_history import Accepted, Committed, Delivered, Fault, check_consumer_group, check_share_group
 from harness.workers import Client, Kind, Worker
 
@@ -133,8 +133,7 @@ class Groups:
             self.cluster.wait_in_sync(topic)
 
     def committed_offsets(self) -> dict[int, int]:
-        listed = self.cluster.admin().list_consumer_group_offsets([ConsumerGroupTopicPartitions("consumer")])["consumer"].result()
-        return {at.partition: at.offset for at in listed.topic_partitions}
+        return committed_offsets(self.cluster.bootstrap, "consumer", TOPIC, PARTITIONS)
 
     def share_start_offsets(self) -> dict[int, int]:
         table = dohle("share-groups", "--bootstrap-server", self.cluster.bootstrap, "--describe", "--group", "share").stdout
