@@ -178,8 +178,10 @@ def write_keys(address, topic):
             producer.send(topic, noise.randbytes(400).hex().encode(), key=key, partition=0)
         for key in range(20):
             producer.send(topic, None, key=b"gone %d %d" % (number, key), partition=0)
+        # These keep the codec in the log. The client sends a batch uncompressed unless compression shrinks it.
+        producer.flush()
         for key in range(20):
-            producer.send(topic, b"x", key=b"only in %s %d" % (codec.encode(), key), partition=0)
+            producer.send(topic, b"x" * 200, key=b"only in %s %d" % (codec.encode(), key), partition=0)
         producer.close()
 
 
