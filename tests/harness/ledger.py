@@ -118,6 +118,9 @@ class PatientWriter(Writer):
 class JavaWriter:
     """Apache's producer: `VerifiableProducer`, with as many retries as an application has that sets nothing."""
 
+    # Its shutdown hook can close the producer during the last `send`. That record never leaves the process.
+    CLOSED = ("Producer closed while send in progress", "Cannot perform operation after producer has been closed")
+
     def __init__(self, folder, bootstrap, topic, number, per_second, **config):
         settings = {"retries": 2147483647, **{key.replace("_", "."): value for key, value in config.items()}}
         self.number, self.output = number, folder / f"java-{number}.out"
@@ -152,7 +155,7 @@ class JavaWriter:
             if event["name"] == "producer_send_success":
                 sequence = int(event["value"].rpartition(".")[2])
                 ledger.acked[sequence] = Ack(event["partition"], event["offset"], event["timestamp"] / 1000)
-            elif event["name"] == "producer_send_error":
+            elif event["name"] == "producer_send_error" and event["message"] not in self.CLOSED:
                 ledger.failed[int(event["value"].rpartition(".")[2])] = event["exception"]
         return ledger
 
