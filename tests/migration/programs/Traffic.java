@@ -84,9 +84,13 @@ public class Traffic {
                 if (acknowledged.contains(record.value())) throw new AssertionError("delivered after its acknowledgement: " + record);
                 if (seen.add(record.value())) distinct.incrementAndGet();
             }
-            consumer.commitSync(Duration.ofSeconds(10)).forEach((partition, error) -> {
-                if (error.isEmpty()) records.records(partition.topicPartition()).forEach(record -> acknowledged.add(record.value()));
-            });
+            try {
+                consumer.commitSync(Duration.ofSeconds(10)).forEach((partition, error) -> {
+                    if (error.isEmpty()) records.records(partition.topicPartition()).forEach(record -> acknowledged.add(record.value()));
+                });
+            } catch (org.apache.kafka.common.errors.TimeoutException expired) {
+                // The whole cluster is down during a switch. As after a returned error, the records may be delivered again.
+            }
         }
     }
 
