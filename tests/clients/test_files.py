@@ -169,7 +169,7 @@ def write_keys_and_wait(address, topic):
 
 
 def write_keys(address, topic):
-    """10,000 records of 300 keys, in every codec; then tombstones, and keys that come only once."""
+    """10,000 records of 300 keys, in every codec; then tombstones, and keys that only one codec has."""
     noise = random.Random(5)
     for number, codec in enumerate(CODECS):
         producer = KafkaProducer(bootstrap_servers=address, compression_type=None if codec == "none" else codec, linger_ms=5)
@@ -181,7 +181,9 @@ def write_keys(address, topic):
         # These keep the codec in the log. The client sends a batch uncompressed unless compression shrinks it.
         producer.flush()
         for key in range(20):
-            producer.send(topic, b"x" * 200, key=b"only in %s %d" % (codec.encode(), key), partition=0)
+            # The cleaner removes the first of each pair, so it has to compress the batch again.
+            for _ in range(2):
+                producer.send(topic, b"x" * 200, key=b"only in %s %d" % (codec.encode(), key), partition=0)
         producer.close()
 
 
