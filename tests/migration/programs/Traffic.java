@@ -82,11 +82,14 @@ public class Traffic {
             var records = consumer.poll(Duration.ofMillis(200));
             for (var record : records) {
                 if (acknowledged.contains(record.value())) throw new AssertionError("delivered after its acknowledgement: " + record);
-                if (seen.add(record.value())) distinct.incrementAndGet();
+                seen.add(record.value());
             }
             try {
                 consumer.commitSync(Duration.ofSeconds(10)).forEach((partition, error) -> {
-                    if (error.isEmpty()) records.records(partition.topicPartition()).forEach(record -> acknowledged.add(record.value()));
+                    if (error.isPresent()) return;
+                    records.records(partition.topicPartition()).forEach(record -> acknowledged.add(record.value()));
+                    // Progress counts only when an acknowledgement succeeds.
+                    distinct.set(seen.size());
                 });
             } catch (org.apache.kafka.common.errors.TimeoutException expired) {
                 // The whole cluster is down during a switch. As after a returned error, the records may be delivered again.
