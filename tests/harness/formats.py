@@ -13,6 +13,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from harness.node import Node
+from harness.offsets import committed_offsets
 from harness.ports import free_port
 from harness.relay import Relay
 from harness.rest import wait_until_ready
@@ -92,10 +93,7 @@ class RegistryNode(Node):
         return records
 
     def committed(self, group: str, topic: str) -> int | None:
-        consumer = Consumer({"bootstrap.servers": self.address, "group.id": group})
-        offset = consumer.committed([TopicPartition(topic, 0)], WAIT_S)[0].offset
-        consumer.close()
-        return offset if offset >= 0 else None
+        return committed_offsets(self.address, group, topic, 1).get(0)
 
 
 class Gateway(Relay):

@@ -6,16 +6,15 @@ import contextlib
 import glob
 import itertools
 import os
-import socket
 import subprocess
+
+from harness.ports import reserve
 
 CAN_BE_MADE = os.geteuid() == 0
 NOBODY = "02:00:00:00:99:99"
 # The end of the bridge in the namespace of the tests, where clients live.
 CLIENTS = 254
 NETWORKS = 250
-
-_reservations: list[socket.socket] = []
 
 
 def ip(*words):
@@ -24,16 +23,8 @@ def ip(*words):
 
 
 def _reserve_number() -> int:
-    """A number stays reserved until the process ends, like a block of ports. Those that a killed run has left in use are skipped."""
-    start = os.getpid() % NETWORKS
-    for number in (*range(start, NETWORKS), *range(start)):
-        reservation = socket.socket(socket.AF_UNIX)
-        try:
-            reservation.bind(f"\0dohle-test-network-{number}")
-        except OSError:
-            reservation.close()
-            continue
-        _reservations.append(reservation)
+    """Skips the numbers that a killed run has left in use."""
+    for number in reserve("network", NETWORKS):
         if not devices_and_namespaces(number):
             return number
     raise RuntimeError(f"all {NETWORKS} network numbers are in use; see `ip link` and `ip netns`")

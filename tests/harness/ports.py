@@ -6,6 +6,7 @@ to itself."""
 
 import os
 import socket
+from collections.abc import Iterator
 
 FIRST, BLOCK, BLOCKS = 11_000, 125, 144
 
@@ -30,17 +31,22 @@ def free_ports(count):
             return first
 
 
-def _take_block():
-    """The owner of a block is who has bound its name."""
-    start = os.getpid() % BLOCKS
-    for number in (*range(start, BLOCKS), *range(start)):
+def reserve(kind: str, count: int) -> Iterator[int]:
+    """Yields numbers below `count`, each reserved until this process ends. The owner of a number is who has bound its name."""
+    start = os.getpid() % count
+    for number in (*range(start, count), *range(start)):
         owner = socket.socket(socket.AF_UNIX)
         try:
-            owner.bind(f"\0dohle-test-ports-{number}")
+            owner.bind(f"\0dohle-test-{kind}-{number}")
         except OSError:
             owner.close()
             continue
         _owners.append(owner)
+        yield number
+
+
+def _take_block():
+    for number in reserve("ports", BLOCKS):
         return range(FIRST + number * BLOCK, FIRST + (number + 1) * BLOCK)
     raise RuntimeError(f"other tests have all {BLOCKS} blocks of ports")
 
