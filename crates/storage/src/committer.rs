@@ -12,7 +12,7 @@ use std::thread;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use crate::disk::{self, Disk};
+use crate::disk::{self, Disk, Scheduler};
 use crate::limits;
 use crate::log_file::WriteMode;
 use crate::sync_target::{SyncError, SyncTarget, unless_deleted};
@@ -71,6 +71,8 @@ pub struct Committer {
 }
 
 struct Shared {
+    /// Replaces the threads in a simulation.
+    scheduler: Option<Arc<dyn Scheduler>>,
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     /// Called once, with the error that takes the directory offline.
@@ -95,9 +97,29 @@ struct Queue {
     failed: Option<Arc<io::Error>>,
 }
 
+impl Queue {
+    /// One log, or all that wait if they are many.
+    fn take(&mut self) -> Vec<Arc<dyn Syncable>> {
+        let taken = if self.logs.len() >= limits::SYNCFS_FROM_LOGS {
+            self.logs.len()
+        } else {
+            1
+        };
+        self.logs.drain(..taken).collect()
+    }
+}
+
+/// The logs that share one sync.
+struct Round {
+    logs: Vec<Arc<dyn Syncable>>,
+    /// What to sync, with the index of its log.
+    targets: Vec<(usize, SyncTarget)>,
+}
+
 impl Committer {
     pub fn new(disk: Arc<dyn Disk>, dir: PathBuf, on_failure: impl Fn(&io::Error) + Send + Sync + 'static) -> Committer {
         let shared = Shared {
+            scheduler: disk.scheduler(),
             disk,
             dir,
             on_failure: Box::new(on_failure),
@@ -124,6 +146,9 @@ impl Committer {
 
     /// Waits until every sync that was asked for is over. Blocks.
     pub fn drain(&self) {
+        if let Some(scheduler) = &self.shared.scheduler {
+            return scheduler.run_deferred();
+        }
         let mut queue = self.shared.queue.lock();
         while queue.threads > 0 && (!queue.logs.is_empty() || queue.idle_threads < queue.threads) {
             self.shared.rest.wait(&mut queue);
@@ -187,6 +212,11 @@ impl Shared {
         if queue.logs.len() <= queue.idle_threads || queue.threads >= limits::SYNC_THREADS_MAX {
             return None;
         }
+        if self.scheduler.is_some() {
+            queue.threads += 1;
+            self.defer(Shared::run_simulated);
+            return None;
+        }
         let shared = Arc::clone(self);
         let spawned = thread::Builder::new().name("committer".into()).spawn(move || shared.run());
         queue.threads += usize::from(spawned.is_ok());
@@ -195,16 +225,38 @@ impl Shared {
 
     fn run(self: Arc<Self>) {
         while let Some(logs) = self.next() {
-            self.sync(&logs);
-            for log in logs {
-                if log.sync_state().finish() {
-                    self.push(log);
-                }
-            }
+            let round = self.begin(logs);
+            let result = self.sync(&round);
+            self.finish(round, result);
         }
     }
 
-    /// Waits for work: one log, or all that wait if they are many. `None` when the committer has been dropped.
+    /// The steps of [`Shared::run`], between which the rest of the node may run.
+    fn run_simulated(self: &Arc<Self>) {
+        let mut queue = self.queue.lock();
+        assert_eq!(queue.holds, 0, "a hold ends before its owner waits");
+        if queue.logs.is_empty() {
+            queue.threads -= 1;
+            return;
+        }
+        let logs = queue.take();
+        drop(queue);
+        let round = self.begin(logs);
+        self.defer(move |shared| {
+            let result = shared.sync(&round);
+            shared.defer(move |shared| {
+                shared.finish(round, result);
+                shared.run_simulated();
+            });
+        });
+    }
+
+    fn defer(self: &Arc<Self>, step: impl FnOnce(&Arc<Shared>) + Send + 'static) {
+        let (scheduler, shared) = (self.scheduler.as_ref().expect("only a simulation defers"), Arc::clone(self));
+        scheduler.defer(Box::new(move || step(&shared)));
+    }
+
+    /// Waits for work. `None` when the committer has been dropped.
     fn next(&self) -> Option<Vec<Arc<dyn Syncable>>> {
         let mut queue = self.queue.lock();
         while queue.logs.is_empty() || queue.holds > 0 {
@@ -217,37 +269,47 @@ impl Shared {
             self.work.wait(&mut queue);
             queue.idle_threads -= 1;
         }
-        let taken = if queue.logs.len() >= limits::SYNCFS_FROM_LOGS {
-            queue.logs.len()
-        } else {
-            1
-        };
-        Some(queue.logs.drain(..taken).collect())
+        Some(queue.take())
     }
 
-    fn sync(&self, logs: &[Arc<dyn Syncable>]) {
+    fn begin(&self, logs: Vec<Arc<dyn Syncable>>) -> Round {
         // From here on, what is appended asks for another sync; what was appended before is in the target.
-        for log in logs {
+        for log in &logs {
             log.sync_state().start();
         }
         let failed = self.queue.lock().failed.clone();
         if let Some(error) = failed {
-            return logs.iter().for_each(|log| log.on_sync_failed(&error));
+            logs.iter().for_each(|log| log.on_sync_failed(&error));
+            return Round { logs, targets: Vec::new() };
         }
-        let targets: Vec<_> = logs.iter().filter_map(|log| Some((log, log.take_sync_target()?))).collect();
-        let result = match &targets[..] {
-            [] => return,
+        let indexed = logs.iter().enumerate();
+        let targets = indexed.filter_map(|(index, log)| Some((index, log.take_sync_target()?))).collect();
+        Round { logs, targets }
+    }
+
+    fn sync(&self, round: &Round) -> Result<(), SyncError> {
+        match &round.targets[..] {
+            [] => Ok(()),
             [(_, target)] => target.sync(&*self.disk),
             many => self.sync_file_system(many.iter().map(|(_, target)| target)),
-        };
+        }
+    }
+
+    fn finish(self: &Arc<Self>, Round { logs, targets }: Round, result: Result<(), SyncError>) {
         match result {
-            Ok(()) => targets.iter().for_each(|(log, target)| log.on_synced(target)),
+            Ok(()) => targets.iter().for_each(|(index, target)| logs[*index].on_synced(target)),
             Err(SyncError::Postponed(error)) => {
                 // Before it can be noticed that the trouble is over.
                 self.queue.lock().postponed.extend(logs.iter().cloned());
                 self.disk.report(&error);
             }
-            Err(SyncError::Failed(error)) => self.fail(error, logs),
+            Err(SyncError::Failed(error)) => self.fail(error, &logs),
+        }
+        drop(targets);
+        for log in logs {
+            if log.sync_state().finish() {
+                self.push(log);
+            }
         }
     }
 

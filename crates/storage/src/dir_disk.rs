@@ -211,6 +211,10 @@ impl DirDisk {
 }
 
 impl Disk for DirDisk {
+    fn scheduler(&self) -> Option<Arc<dyn crate::disk::Scheduler>> {
+        self.disk.scheduler()
+    }
+
     fn file(&self, path: PathBuf) -> Arc<dyn DiskFile> {
         self.disk.file(path)
     }

@@ -91,6 +91,20 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Takes the exclusive lock of a file, created if need be; `None` if another process has it. Dropping the guard unlocks.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>>;
+
+    /// Only a simulated disk has a scheduler.
+    fn scheduler(&self) -> Option<Arc<dyn Scheduler>> {
+        None
+    }
+}
+
+/// Runs the steps of a [`crate::Committer`] in a simulation, in place of its threads.
+pub trait Scheduler: Send + Sync + fmt::Debug {
+    /// Runs `step` later, never within this call.
+    fn defer(&self, step: Box<dyn FnOnce() + Send>);
+
+    /// Runs all deferred steps now, and those that they defer.
+    fn run_deferred(&self);
 }
 
 /// One regular file; opened when it is used, closed when too many are open.

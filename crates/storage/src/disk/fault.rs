@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{DirEntry, Disk, DiskFile, EntryKind};
+use super::{DirEntry, Disk, DiskFile, EntryKind, Scheduler};
 use crate::blocks::BLOCK_BYTES;
 
 const SECTOR_BYTES: usize = 512;
@@ -51,6 +51,9 @@ struct World {
     reserved: BTreeMap<PathBuf, u64>,
     interruption: Option<Interruption>,
     locked: Vec<PathBuf>,
+    /// Directories that were renamed, or removed (`None`), and whose durable entries still have the old path.
+    moved_dirs: Vec<(PathBuf, Option<PathBuf>)>,
+    scheduler: Option<Arc<dyn Scheduler>>,
 }
 
 #[derive(Debug, Clone)]
@@ -108,6 +111,13 @@ struct Interruption {
 impl FaultyDisk {
     pub fn new() -> FaultyDisk {
         FaultyDisk::default()
+    }
+
+    /// Hands the disk to a new simulated process, and releases the locks of the previous one.
+    pub fn attach(&self, scheduler: Arc<dyn Scheduler>) {
+        let mut world = self.world.lock();
+        world.locked.clear();
+        world.scheduler = Some(scheduler);
     }
 
     /// The next `times` operations on paths that contain `path_contains` fail. A failing write leaves half of its data behind.
@@ -338,6 +348,9 @@ impl World {
         if moved.is_empty() {
             return Err(io::ErrorKind::NotFound.into());
         }
+        if matches!(self.names.get(from), Some(Node::Directory)) {
+            self.moved_dirs.push((from.to_owned(), Some(to.to_owned())));
+        }
         for path in moved {
             let node = self.names.remove(&path).expect("the name was listed above");
             let rest = path.strip_prefix(from).expect("the path starts with the prefix it was chosen by");
@@ -351,7 +364,28 @@ impl World {
         Ok(())
     }
 
+    /// A directory takes its durable entries along. As in a journal, a sync that depends on one move makes all of them durable.
+    fn sync_moved_dirs(&mut self, dir: &Path) {
+        let is_affected = |path: &PathBuf| path.parent() == Some(dir) || dir.starts_with(path);
+        if !self
+            .moved_dirs
+            .iter()
+            .any(|(from, to)| is_affected(from) || to.iter().any(is_affected))
+        {
+            return;
+        }
+        for (from, to) in std::mem::take(&mut self.moved_dirs) {
+            let moved: Vec<_> = self.durable_names.extract_if(.., |path, _| path.starts_with(&from)).collect();
+            let Some(to) = to else { continue };
+            for (path, node) in moved {
+                let path = to.iter().chain(path.iter().skip(from.iter().count())).collect();
+                self.durable_names.insert(path, node);
+            }
+        }
+    }
+
     fn sync_names(&mut self, dir: &Path) {
+        self.sync_moved_dirs(dir);
         self.durable_names.retain(|path, _| path.parent() != Some(dir));
         let now = self.names.iter().filter(|(path, _)| path.parent() == Some(dir));
         self.durable_names.extend(now.map(|(path, node)| (path.clone(), node.clone())));
@@ -359,6 +393,10 @@ impl World {
 }
 
 impl Disk for FaultyDisk {
+    fn scheduler(&self) -> Option<Arc<dyn Scheduler>> {
+        self.world.lock().scheduler.clone()
+    }
+
     fn file(&self, path: PathBuf) -> Arc<dyn DiskFile> {
         Arc::new(FaultyFile {
             disk: self.clone(),
@@ -464,6 +502,7 @@ impl Disk for FaultyDisk {
         let mut world = self.world.lock();
         world.begin(Operation::Remove, dir)?;
         world.names.retain(|path, _| !path.starts_with(dir));
+        world.moved_dirs.push((dir.to_owned(), None));
         Ok(())
     }
 
@@ -484,6 +523,7 @@ impl Disk for FaultyDisk {
             }
         }
         world.durable_names = world.names.clone();
+        world.moved_dirs.clear();
         Ok(())
     }
 
