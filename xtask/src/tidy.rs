@@ -6,6 +6,7 @@ mod links;
 mod module_arrows;
 mod modules;
 mod purity;
+mod seam;
 mod unreached_tests;
 mod words;
 
@@ -46,6 +47,7 @@ pub(crate) fn run() -> Result<()> {
     found.extend(links::check(&sources, |path| root().join(path).exists()));
     found.extend(modules::check(&sources));
     found.extend(purity::check(&sources));
+    found.extend(seam::check(&sources));
     found.extend(unreached_tests::check(&sources));
     found.extend(words::check(&sources));
     if found.is_empty() {

@@ -6,6 +6,7 @@ use anyhow::{Result, anyhow};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replica::LocalReplica;
+use dohle_service::system;
 use dohle_storage::{ReadRequest, ReadResult};
 
 use crate::limits::CHUNK_BYTES;
@@ -14,7 +15,7 @@ use crate::limits::CHUNK_BYTES;
 pub(crate) async fn read(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, from: Offset, to: Offset) -> Result<ReadResult> {
     let replica = Arc::clone(replica);
     let not_leader = |code: ErrorCode| anyhow!("the partition is unavailable: {code}");
-    let reading = tokio::task::spawn_blocking(move || {
+    let reading = system::spawn_blocking(move || {
         let view = replica.view(epoch).map_err(not_leader)?;
         let read = view.log.read(ReadRequest {
             offset: from.max(view.log_start_offset),

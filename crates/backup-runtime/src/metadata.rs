@@ -8,6 +8,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_node::config::may_be_secret;
 use dohle_remote_store::{Listed, Store};
 use dohle_service::clock::now_ms;
+use dohle_service::system;
 use uuid::Uuid;
 
 use crate::limits::LEFTOVER_AGE_MS_MAX;
@@ -25,7 +26,7 @@ impl MetadataWriter {
             return Ok(());
         }
         let (taken, secret, taken_ms) = (Arc::clone(image), secret.map(str::to_owned), now_ms());
-        let encoding = tokio::task::spawn_blocking(move || {
+        let encoding = system::spawn_blocking(move || {
             let salt = Uuid::new_v4().into_bytes();
             let encryption = secret.as_deref().map(|secret| Encryption { secret, salt });
             let backup = MetadataBackup::new(&taken.to_records(), taken_ms, may_be_secret, encryption)?;

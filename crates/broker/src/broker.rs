@@ -21,6 +21,7 @@ use dohle_quorum::{Quorum, QuorumConfig};
 use dohle_registry_runtime::SchemaRegistry;
 use dohle_replica::{LogDirectory, RejectedBatches, ReplicaNode, cleaner, fetcher, housekeeping, isr_sender, mover, repairer, scrubber};
 use dohle_server::{Authorizer, BoundListener, ConnectionServices, ListenError, Quotas, ServerMetrics, acceptor};
+use dohle_service::system;
 use dohle_share_runtime::ShareManager;
 use dohle_storage::limits::TROUBLE_LOOK_PAUSE;
 use dohle_storage::{Disk, LogDir, LogDirError, METADATA_LOG_DIR, MetaProperties, RealDisk};
@@ -379,7 +380,7 @@ impl Broker {
                 .for_each(|directory| state.replicas.remember(directory, &version));
             state.replicas.close(state.epoch.get());
         };
-        let closed = tokio::task::spawn_blocking(close).await;
+        let closed = system::spawn_blocking(close).await;
         if let Err(error) = closed {
             tracing::error!(%error, "failed to close the logs");
         }

@@ -15,6 +15,7 @@ use dohle_controller_client::ControllerClient;
 use dohle_node::config::NodeConfig;
 use dohle_replica::ReplicaNode;
 use dohle_server::{Authorizer, ListenError};
+use dohle_service::system;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -78,7 +79,7 @@ async fn metrics(State(port): State<Arc<Port>>, Extension(peer): Extension<HttpP
     let rooms = rooms(&port.parts.node).await;
     // Scrapes run one at a time, so they hold at most one thread.
     let turn = Arc::clone(&port.scraping).lock_owned().await;
-    let rendered = tokio::task::spawn_blocking(move || {
+    let rendered = system::spawn_blocking(move || {
         let _turn = turn;
         port.parts.metrics.render(rooms)
     });

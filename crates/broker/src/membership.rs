@@ -22,6 +22,7 @@ use dohle_quorum::{Leader, MetadataVersion};
 use dohle_replica::ReplicaNode;
 use dohle_server::BoundListener;
 use dohle_service::clock::steady_ms;
+use dohle_service::system;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -142,7 +143,7 @@ impl Member {
             self.controller.applied_offset.reaches(offset).await;
         }
         let replicas = Arc::clone(&self.node.replicas);
-        if let Err(error) = tokio::task::spawn_blocking(move || replicas.settle()).await {
+        if let Err(error) = system::spawn_blocking(move || replicas.settle()).await {
             tracing::error!(%error, "failed to sync the recovered logs");
         }
         Ok(())

@@ -16,6 +16,7 @@ use dohle_quorum::{MetadataChange, MetadataVersion};
 use dohle_registry_runtime::SchemaRegistry;
 use dohle_replica::ReplicaNode;
 use dohle_server::{Authorizer, Quotas};
+use dohle_service::system;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -101,7 +102,7 @@ fn note_fenced(node: &ReplicaNode, before: &ClusterImage, change: &MetadataChang
 
 async fn blocking(node: &Arc<ReplicaNode>, work: impl FnOnce(&ReplicaNode) + Send + 'static) {
     let node = Arc::clone(node);
-    if let Err(error) = tokio::task::spawn_blocking(move || work(&node)).await {
+    if let Err(error) = system::spawn_blocking(move || work(&node)).await {
         tracing::error!(%error, "failed to apply a metadata change");
     }
 }

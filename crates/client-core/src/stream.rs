@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use dohle_service::host_port;
+use dohle_service::system::{self, Socket};
 use dohle_tls::tokio_rustls::client::TlsStream;
 use dohle_tls::tokio_rustls::rustls::pki_types::CertificateDer;
 use dohle_tls::{ClientTls, ServerTls, TlsError};
@@ -31,6 +32,21 @@ pub enum Stream {
     Tls(Box<TlsStream<ReadAhead<TcpStream>>>),
     /// From a client, with TLS.
     Accepted(Box<Accepted<TcpStream>>),
+    #[cfg(feature = "simulation")]
+    Simulated(Box<dyn system::SimulatedStream>),
+}
+
+impl From<Socket> for Stream {
+    /// A plaintext stream.
+    fn from(socket: Socket) -> Stream {
+        match socket {
+            Socket::Tcp(stream) => Stream::Plain(stream),
+            #[cfg(feature = "simulation")]
+            Socket::Simulated(stream) => Stream::Simulated(stream),
+            #[cfg(not(feature = "simulation"))]
+            Socket::Simulated(_) => unreachable!("the simulator enables the feature"),
+        }
+    }
 }
 
 impl Stream {
@@ -43,20 +59,19 @@ impl Stream {
         let too_late = |_| unreachable(format!("connection timed out after {} ms", timeout.as_millis()));
         let deadline = Instant::now() + timeout;
         let target = host_port::split(address).ok_or_else(|| unreachable("it is not of the form host:port".to_owned()))?;
-        let connected = timeout_at(deadline, TcpStream::connect(target)).await.map_err(too_late)?;
+        let connected = timeout_at(deadline, system::connect(target)).await.map_err(too_late)?;
         let stream = connected.map_err(|error| unreachable(error.to_string()))?;
         if stream.local_addr().ok() == stream.peer_addr().ok() {
             // The system may choose the very port that is dialled for this end, and connects a socket to itself.
             return Err(unreachable("connection refused".to_owned()));
         }
         stream.set_nodelay(true).map_err(|error| unreachable(error.to_string()))?;
-        match tls {
-            None => Ok(Stream::Plain(stream)),
-            // In a box: few connections are in the middle of this.
-            Some(tls) => timeout_at(deadline, Box::pin(encrypt(stream, address, target.0, tls)))
-                .await
-                .map_err(too_late)?,
-        }
+        let Some(tls) = tls else { return Ok(stream.into()) };
+        let stream = stream.into_tcp().map_err(|error| unreachable(error.to_string()))?;
+        // In a box: few connections are in the middle of this.
+        timeout_at(deadline, Box::pin(encrypt(stream, address, target.0, tls)))
+            .await
+            .map_err(too_late)?
     }
 
     /// Performs the server side of the TLS handshake with a connected client.
@@ -72,6 +87,8 @@ impl Stream {
     pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
         match self {
             Stream::Plain(_) => None,
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(_) => None,
             Stream::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
             Stream::Accepted(stream) => stream.tls.get_ref().1.peer_certificates()?.first(),
         }
@@ -81,6 +98,8 @@ impl Stream {
     pub fn encrypted_socket(&self) -> Option<&TcpStream> {
         match self {
             Stream::Plain(_) => None,
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(_) => None,
             Stream::Tls(stream) => Some(&stream.get_ref().0.socket),
             Stream::Accepted(stream) => Some(&stream.tls.get_ref().0.socket),
         }
@@ -92,6 +111,8 @@ impl Stream {
             Stream::Plain(stream) => stream.poll_read_ready(cx),
             Stream::Tls(stream) => Pin::new(&mut **stream).poll_fill_buf(cx).map_ok(|_| ()),
             Stream::Accepted(stream) => stream.poll_read_ready(cx),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => stream.poll_read_ready(cx).map(Ok),
         }
     }
 
@@ -142,7 +163,7 @@ async fn encrypt(stream: TcpStream, address: &str, host: &str, tls: &Arc<ClientT
 
 /// Reads certificates again, away from the threads that serve connections.
 async fn renew(renew: impl FnOnce() -> Result<(), TlsError> + Send + 'static) {
-    match tokio::task::spawn_blocking(renew).await {
+    match system::spawn_blocking(renew).await {
         Ok(Ok(())) => tracing::info!(target: "dohle_client::stream", "reloaded the certificates because their files changed"),
         Ok(Err(error)) => {
             tracing::warn!(target: "dohle_client::stream", "keeping the current certificates because the changed files are not usable: {error}")
@@ -158,6 +179,8 @@ impl AsyncRead for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
             Stream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
             Stream::Accepted(stream) => Pin::new(stream).poll_read(cx, buffer),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => Pin::new(stream).poll_read(cx, buffer),
         }
     }
 }
@@ -169,6 +192,8 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
             Stream::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
             Stream::Accepted(stream) => Pin::new(stream).poll_write(cx, bytes),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
 
@@ -177,6 +202,8 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Stream::Accepted(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
         }
     }
 
@@ -185,6 +212,8 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => stream.is_write_vectored(),
             Stream::Tls(stream) => stream.is_write_vectored(),
             Stream::Accepted(stream) => stream.is_write_vectored(),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => stream.is_write_vectored(),
         }
     }
 
@@ -193,6 +222,8 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_flush(cx),
             Stream::Tls(stream) => Pin::new(stream).poll_flush(cx),
             Stream::Accepted(stream) => Pin::new(stream).poll_flush(cx),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
@@ -201,6 +232,8 @@ impl AsyncWrite for Stream {
             Stream::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
             Stream::Accepted(stream) => Pin::new(stream).poll_shutdown(cx),
+            #[cfg(feature = "simulation")]
+            Stream::Simulated(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

@@ -15,6 +15,7 @@ use dohle_protocol::messages::renew_delegation_token::{RenewDelegationTokenReque
 use dohle_server::ClientIdentity;
 use dohle_server::delegation_tokens::{create_response, has_user_principals, owner};
 use dohle_service::clock::now_ms;
+use dohle_service::system;
 use dohle_text::date_format::readable_ms;
 
 use crate::client::ControllerClient;
@@ -102,7 +103,7 @@ fn key_and_client<'a>(
 /// HMACs are not stored, so this computes one for each token.
 async fn find_by_hmac(controller: &ControllerClient, key: &Arc<DelegationKey>, hmac: Bytes) -> Option<String> {
     let (image, key) = (controller.quorum.image(), Arc::clone(key));
-    let search = tokio::task::spawn_blocking(move || {
+    let search = system::spawn_blocking(move || {
         let found = image.delegation_tokens().iter().find(|token| key.verifies(&token.token_id, &hmac));
         found.map(|token| token.token_id.clone())
     });

@@ -1,6 +1,6 @@
 //! Detects that a process has exited after its connection broke: its host refuses a new connection at once.
 
-use tokio::net::TcpStream;
+use dohle_service::{host_port, system};
 use tokio::time::timeout;
 
 use crate::limits;
@@ -21,7 +21,8 @@ pub(super) async fn is_gone(suspect: impl Fn() -> Option<String>) -> bool {
 
 /// Only a refusal proves an exit; a timeout may have other causes.
 async fn refuses(address: &str) -> bool {
-    let connected = timeout(limits::PROBE_TIMEOUT, TcpStream::connect(address)).await;
+    let Some(target) = host_port::split(address) else { return false };
+    let connected = timeout(limits::PROBE_TIMEOUT, system::connect(target)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
 }
 

@@ -10,6 +10,7 @@ use dohle_protocol::messages::look_up_transactions::{
     COMMITTED, IN_PROGRESS, LookUpTransactionsRequest, LookUpTransactionsResponse, NOT_COMMITTED,
 };
 use dohle_protocol::transaction_records::TransactionRecord;
+use dohle_service::system;
 
 use crate::loader::{Loader, Replay};
 use crate::shard_runtime::{INTERNAL_CALLER, Shard};
@@ -87,7 +88,7 @@ async fn search_log(shard: Arc<Shard<TxnShard>>, searches: Vec<OutcomeSearch>) -
             .inspect_err(|error| tracing::debug!("cannot search the transaction log: {error}"));
         searched.ok().map(|(Searches(searches), _)| searches)
     };
-    let searched = tokio::task::spawn_blocking(search).await;
+    let searched = system::spawn_blocking(search).await;
     searched.ok().flatten().ok_or(ErrorCode::CoordinatorNotAvailable)
 }
 

@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use dohle_service::system;
 pub use openraft::AsyncRuntime;
 use openraft_rt_tokio::TokioRuntime;
 use tokio::sync::oneshot;
@@ -51,7 +52,7 @@ impl Runtime for Tokio {
 
     fn run_blocking(job: Box<dyn FnOnce() + Send>) {
         // Whoever waits for the job holds the other end of a channel; the handle says nothing more.
-        drop(tokio::task::spawn_blocking(job));
+        drop(system::spawn_blocking(job));
     }
 
     fn now_ms() -> i64 {

@@ -10,6 +10,7 @@ use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::schema_log::{APPEND, FIND_OTHER_REGISTRY, READ, SchemaLogRequest, SchemaLogResponse};
 use dohle_replica::{LocalReplica, PartitionView, ProduceContext, ProduceWait, ReplicaNode};
 use dohle_service::clock;
+use dohle_service::system;
 use dohle_storage::{ReadError, ReadRequest};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -85,7 +86,7 @@ impl LogServer {
         };
         if offset < view.high_watermark {
             let local = Arc::clone(&replica);
-            let read = tokio::task::spawn_blocking(move || read_batches(&local, &view, offset, response)).await;
+            let read = system::spawn_blocking(move || read_batches(&local, &view, offset, response)).await;
             response = read.unwrap_or(Err(ErrorCode::UnknownServerError))?;
             // A follower's log may have been truncated during the read.
             replica.view(epoch)?;

@@ -11,6 +11,7 @@ use dohle_protocol::messages::schema_log::{SchemaLogRequest, SchemaLogResponse};
 use dohle_registry::{ApiError, Decision, Environment, Level, Registry, Request};
 use dohle_replica::ReplicaNode;
 use dohle_server::{Authorizer, ClientIdentity, Principal};
+use dohle_service::system;
 use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -191,7 +192,7 @@ impl SchemaRegistry {
         let executions = &self.executions[usize::from(call.request.route().0 == "POST")];
         let permit = Arc::clone(executions).acquire_owned().await;
         let (call, image, default_level) = (Arc::clone(call), self.node.quorum.image(), self.default_level);
-        let executed = tokio::task::spawn_blocking(move || {
+        let executed = system::spawn_blocking(move || {
             let _permit = permit;
             let environment = Environment {
                 default_level,

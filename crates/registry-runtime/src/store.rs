@@ -13,6 +13,7 @@ use dohle_protocol::messages::schema_log::{APPEND, READ, SchemaLogRequest, Schem
 use dohle_protocol::record::DecodeLimits;
 use dohle_registry::{ApiError, Decision, Record, RecordError, Registry};
 use dohle_service::clock;
+use dohle_service::system;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -163,7 +164,7 @@ impl Store {
     }
 
     async fn apply(&self, mut position: Position, read: SchemaLogResponse) -> Result<Position, StoreError> {
-        let replayed = tokio::task::spawn_blocking(move || {
+        let replayed = system::spawn_blocking(move || {
             let (mut records, mut skipped) = (Vec::new(), Vec::new());
             if read.records.is_empty() && read.next_offset > position.offset {
                 // Compaction has removed the last records, which may have been of a later epoch.

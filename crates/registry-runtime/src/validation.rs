@@ -19,6 +19,7 @@ use dohle_protocol::schema_ids::SchemaIds;
 use dohle_registry::{Registry, SubjectName};
 use dohle_schema::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
 use dohle_schema::{Schema, SpareSteps};
+use dohle_service::system;
 use dohle_storage::batch_validator::{RecordRejection, RejectionReason};
 use dohle_storage::record_check::{CheckOutcome, RecordCheck};
 use futures_util::future::BoxFuture;
@@ -182,7 +183,7 @@ impl TopicValidator {
     /// Adds those of `new` that are valid to the accepted ids, and drops those that no longer are. Returns the others of `new`.
     async fn accept(self: &Arc<TopicValidator>, new: BTreeSet<Named>) -> BTreeMap<Named, String> {
         let topic = Arc::clone(self);
-        tokio::task::spawn_blocking(move || topic.accept_now(new)).await.unwrap_or_default()
+        system::spawn_blocking(move || topic.accept_now(new)).await.unwrap_or_default()
     }
 
     fn accept_now(&self, new: BTreeSet<Named>) -> BTreeMap<Named, String> {

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dohle_service::clock;
+use dohle_service::system;
 use dohle_storage::{CleanError, CleanerControl, CleanerLimits, Cleaning, Dirtiness, LogConfig};
 use parking_lot::Mutex;
 use tokio::task::{JoinError, JoinSet};
@@ -112,7 +113,7 @@ impl Cleaner {
             return;
         }
         let backoff = self.broker.settings.load().cleaner.backoff;
-        let checked = tokio::task::spawn_blocking(move || {
+        let checked = system::spawn_blocking(move || {
             let now_ms = clock::now_ms();
             let check = |replica: Arc<LocalReplica>| {
                 let next = check(&replica, now_ms, backoff);
@@ -140,7 +141,7 @@ impl Cleaner {
         for (at, (_, replica)) in due.into_iter().enumerate() {
             if at < rounds_max {
                 let (broker, throttle) = (Arc::clone(&self.broker), Arc::clone(&self.throttle));
-                self.rounds.spawn_blocking(move || clean(&broker, &throttle, replica));
+                system::spawn_blocking_in(&mut self.rounds, move || clean(&broker, &throttle, replica));
             } else {
                 self.schedule_check(Arc::downgrade(&replica), now);
             }

@@ -17,6 +17,7 @@ use dohle_protocol::messages::fetch::FetchResponse;
 use dohle_replication::limits::{RECHECK_PARTITIONS_PER_STEP, RECHECK_STEPS_MAX};
 use dohle_replication::{FetchResult, FetcherStep, FollowerSession, PartitionId, SessionResult};
 use dohle_service::bulk;
+use dohle_service::system;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -388,7 +389,7 @@ impl Fetcher {
 
     async fn finish_truncations(&mut self, replicas: Vec<Arc<LocalReplica>>) {
         let broker = Arc::clone(&self.broker);
-        let corrected = tokio::task::spawn_blocking(move || broker.replicas.correct_checkpoints()).await;
+        let corrected = system::spawn_blocking(move || broker.replicas.correct_checkpoints()).await;
         if let Err(error) = corrected {
             tracing::error!(%error, "failed to rewrite the checkpoints after a truncation");
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dohle_service::clock;
+use dohle_service::system;
 use dohle_storage::Disk;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +38,7 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
             blocking => {
                 let broker = Arc::clone(&broker);
                 // Other tasks wait meanwhile: blocking ones are rare, and short compared to their interval.
-                let done = tokio::task::spawn_blocking(move || run_blocking(&broker, blocking)).await;
+                let done = system::spawn_blocking(move || run_blocking(&broker, blocking)).await;
                 if let Err(error) = done {
                     tracing::error!(%error, "log maintenance task failed");
                 }

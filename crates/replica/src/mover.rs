@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_service::system;
 use dohle_storage::{AppendError, ReadError, Trouble};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -95,7 +96,7 @@ impl Mover {
             let step = {
                 let _permit = self.permits.acquire().await.expect("it is never closed");
                 let (this, job) = (Arc::clone(&self), job.clone());
-                tokio::task::spawn_blocking(move || this.step(&job, &mut is_logged).map(|step| (step, is_logged))).await
+                system::spawn_blocking(move || this.step(&job, &mut is_logged).map(|step| (step, is_logged))).await
             };
             match step {
                 Ok(Some((Step::Copied(bytes), logged))) => {

@@ -14,6 +14,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{self, BatchError, RecordBatch};
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use dohle_service::system;
 use dohle_storage::{Damage, DamagedRange, PartitionLog, PatchError, RepairNeed};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -120,7 +121,7 @@ async fn repair(broker: &ReplicaNode, replica: &Arc<LocalReplica>, source: Repai
 
 async fn repair_need(replica: &LocalReplica) -> io::Result<RepairNeed> {
     let view = replica.inspect(PartitionLog::read_view);
-    tokio::task::spawn_blocking(move || view.repair_need()).await?
+    system::spawn_blocking(move || view.repair_need()).await?
 }
 
 /// The leader of the damaged replica.
@@ -142,7 +143,7 @@ impl Leader<'_> {
                 return Ok(false);
             };
             let (replica, damage) = (Arc::clone(self.replica), range.damage.clone());
-            match tokio::task::spawn_blocking(move || replica.patch(&range, &batches))
+            match system::spawn_blocking(move || replica.patch(&range, &batches))
                 .await
                 .map_err(io::Error::from)?
             {

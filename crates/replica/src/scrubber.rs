@@ -6,6 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use dohle_service::system;
 use dohle_storage::{Scrub, ScrubStep};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -70,7 +71,7 @@ async fn scrub_log(broker: &ReplicaNode, replica: &Weak<LocalReplica>) -> Option
         }
         let began = Instant::now();
         let mut scrub: Scrub = progress.take().unwrap_or_else(|| Scrub::new(&view));
-        let step = match tokio::task::spawn_blocking(move || (scrub.step(&view), scrub)).await {
+        let step = match system::spawn_blocking(move || (scrub.step(&view), scrub)).await {
             Ok((Some(step), scrub)) => {
                 progress = Some(scrub);
                 step

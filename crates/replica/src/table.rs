@@ -528,6 +528,7 @@ impl ReplicaTable {
         let held = self.directories().iter().filter(|_| at_start);
         let holds: Vec<_> = held.map(|directory| directory.committer().hold()).collect();
         let threads = (wanted.len() / limits::LOGS_PER_OPEN_THREAD_MIN).min(limits::OPEN_THREADS_MAX);
+        let threads = if dohle_service::system::is_simulated() { 1 } else { threads };
         std::thread::scope(|scope| {
             // Without another thread it takes longer.
             let spawn = || std::thread::Builder::new().spawn_scoped(scope, work);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use dohle_service::system;
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -99,7 +100,7 @@ impl Volumes {
         let turn = Arc::clone(self.0.lock().entry(path.to_owned()).or_default());
         let asked = async {
             let turn = turn.lock_owned().await;
-            let reading = tokio::task::spawn_blocking(move || {
+            let reading = system::spawn_blocking(move || {
                 let _turn = turn;
                 read()
             });

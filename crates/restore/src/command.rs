@@ -28,17 +28,21 @@ struct Restore<'a> {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let config = load(arguments)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("cannot start the runtime")?;
+    runtime.block_on(restore(arguments, config))
+}
+
+pub(crate) async fn restore(arguments: &Arguments, config: NodeConfig) -> Result<()> {
     let settings = store_settings(&config).map_err(|reason| anyhow!(reason))?;
     let store = Store::open(&settings.context("remote.log.storage.url is not set: it names the store to restore from")?)?;
     if arguments.execute {
         node_files::check_empty(&config)?;
     }
     let restore = Restore { arguments, config, store };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("cannot start the runtime")?;
     match &arguments.cluster_id {
-        Some(cluster_id) => runtime.block_on(restore.join(cluster_id)),
-        None => runtime.block_on(restore.found()),
+        Some(cluster_id) => restore.join(cluster_id).await,
+        None => restore.found().await,
     }
 }
 

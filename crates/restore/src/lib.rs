@@ -22,6 +22,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::Parser;
+use dohle_node::config::NodeConfig;
 
 use arguments::Arguments;
 
@@ -36,4 +37,10 @@ pub fn main_restore(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Like [`main_restore`], on the caller's runtime and with a loaded configuration. The simulator calls this.
+pub async fn restore(flags: &[&str], config: NodeConfig) -> anyhow::Result<()> {
+    let arguments = Arguments::try_parse_from(["dohle restore"].iter().chain(flags))?;
+    command::restore(&arguments, config).await
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use crate::system;
 
 /// Splits at the last colon, and removes the brackets around the host. Like Kafka's clients, it also accepts an IPv6 address without
 /// brackets. The host may be empty.
@@ -57,7 +59,7 @@ pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         "" => both(Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED),
         "localhost" => both(Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST),
         host => {
-            let resolved: BTreeSet<SocketAddr> = (host, port).to_socket_addrs()?.collect();
+            let resolved = BTreeSet::from_iter(system::resolve_blocking((host, port))?);
             Ok(resolved.into_iter().collect())
         }
     }

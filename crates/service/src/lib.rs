@@ -1,6 +1,6 @@
 //! Infrastructure that the broker, the REST proxy, the agent, keeper and the tools share. It knows none of their protocols.
 //!
-//! [`backoff`], [`clock`] and [`host_port`] use only the standard library. The other modules need the feature `runtime`, which the client
+//! [`backoff`], [`clock`], [`host_port`] and [`system`] need at most tokio. The other modules need the feature `runtime`, which the client
 //! libraries leave off so that applications do not link an HTTP server or a log subscriber.
 
 pub mod backoff;
@@ -20,3 +20,4 @@ pub mod logging;
 pub mod process;
 #[cfg(feature = "runtime")]
 pub mod signals;
+pub mod system;

@@ -28,12 +28,13 @@ pub use error::TierError;
 pub use service::{TieredStorage, open_store, store_settings};
 
 use dohle_protocol::id::{PartitionIndex, TopicId};
+use dohle_service::system;
 
 type PartitionId = (TopicId, PartitionIndex);
 
 /// Runs disk access or a long computation off the async threads.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    match system::spawn_blocking(work).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The runtime is shutting down, and drops the caller too.

@@ -119,7 +119,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("dohle-remote-store", &["dohle-client-core", "dohle-tls"]),
-    ("dohle-raft", &["dohle-protocol", "dohle-storage"]),
+    ("dohle-raft", &["dohle-protocol", "dohle-service", "dohle-storage"]),
     (
         "dohle-keeper-server",
         &[

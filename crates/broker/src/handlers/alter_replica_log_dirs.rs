@@ -9,6 +9,7 @@ use dohle_protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };
 use dohle_server::RequestContext;
+use dohle_service::system;
 
 use crate::handlers::audit;
 use crate::state::BrokerState;
@@ -19,7 +20,7 @@ pub(crate) async fn handle(
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
     let working = Arc::clone(broker);
-    let altered = tokio::task::spawn_blocking(move || alter(&working, &request)).await;
+    let altered = system::spawn_blocking(move || alter(&working, &request)).await;
     let results = altered.unwrap_or_else(|error| {
         tracing::error!(%error, "AlterReplicaLogDirs failed");
         Vec::new()

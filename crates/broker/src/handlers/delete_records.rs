@@ -11,6 +11,7 @@ use dohle_protocol::messages::delete_records::{
 };
 use dohle_replica::{LocalReplica, LogDirectory, not_leader};
 use dohle_server::RequestContext;
+use dohle_service::system;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
@@ -24,7 +25,7 @@ const HIGH_WATERMARK: i64 = -1;
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + request_timeout(request.timeout_ms);
     let deleting = Arc::clone(broker);
-    match tokio::task::spawn_blocking(move || delete_all(&deleting, request)).await {
+    match system::spawn_blocking(move || delete_all(&deleting, request)).await {
         Ok((mut topics, changed, tiered)) => {
             delete_tiered(broker, tiered, &mut topics, deadline).await;
             wait_for_followers(broker, changed, &mut topics, deadline).await;

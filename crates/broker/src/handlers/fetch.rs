@@ -11,6 +11,7 @@ use dohle_replica::limits::{FETCH_BYTES_MAX, RESPONSE_MEMORY_BYTES_MIN};
 use dohle_replica::{FetchLimits, FetchOrigin, FetchPass, FollowingBroker, Isolation, ParkedPartitions};
 use dohle_replication::{FetchPartition, PartitionKey, SessionRequest, TopicRef};
 use dohle_server::{HandlerResponse, Meter, RequestContext};
+use dohle_service::system;
 use dohle_service::{bulk, clock};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -214,7 +215,7 @@ async fn read(mut pass: FetchPass) -> FetchPass {
     if bulk::run(pass.partition_count(), || pass.read_memory()) {
         return pass;
     }
-    let blocking = tokio::task::spawn_blocking(move || {
+    let blocking = system::spawn_blocking(move || {
         pass.read_files();
         pass
     });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::get_telemetry_subscriptions::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 use dohle_server::RequestContext;
+use dohle_service::system;
 use uuid::Uuid;
 
 use crate::metrics::clients::Sender;
@@ -19,7 +20,7 @@ pub(crate) async fn handle(
         .filter(|id| !id.is_nil())
         .unwrap_or_else(Uuid::new_v4);
     let (metrics, image, sender) = (Arc::clone(&broker.client_metrics), broker.quorum.image(), Sender::of(ctx));
-    let response = tokio::task::spawn_blocking(move || metrics.subscribe(&image, &sender, instance_id)).await;
+    let response = system::spawn_blocking(move || metrics.subscribe(&image, &sender, instance_id)).await;
     response.unwrap_or_else(|error| {
         tracing::error!(%error, "GetTelemetrySubscriptions failed");
         GetTelemetrySubscriptionsResponse {

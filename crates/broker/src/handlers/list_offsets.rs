@@ -11,6 +11,7 @@ use dohle_protocol::messages::list_offsets::{
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_replica::{Isolation, LocalReplica, PartitionView, not_leader};
 use dohle_server::RequestContext;
+use dohle_service::system;
 use futures_util::future::join_all;
 
 use crate::handlers::duplicates;
@@ -48,7 +49,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let topics = if searches.is_empty() {
         lookup.all(request.topics)
     } else {
-        let local = tokio::task::spawn_blocking(move || lookup.all(request.topics)).await;
+        let local = system::spawn_blocking(move || lookup.all(request.topics)).await;
         let mut topics = local.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
         let timeout = match u64::try_from(request.timeout_ms) {
             Ok(timeout_ms @ 1..) => Duration::from_millis(timeout_ms),

@@ -11,6 +11,7 @@ use dohle_protocol::messages::produce::ProduceRequest;
 use dohle_protocol::node_report::{NodeQuestion, NodeReport, TopicUse};
 use dohle_protocol::version;
 use dohle_server::RequestContext;
+use dohle_service::system;
 
 use crate::limits::SENDERS_WATCH_MAX;
 use crate::metrics::process;
@@ -29,7 +30,7 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
         report.damaged_replicas += topic.replicas().filter(|cell| cell.has_damage()).count() as i32;
     }
     let tier = Arc::clone(&broker.tier);
-    report.tiered_topics = tokio::task::spawn_blocking(move || tier.topics()).await.unwrap_or_default();
+    report.tiered_topics = system::spawn_blocking(move || tier.topics()).await.unwrap_or_default();
     report.tier_error = broker.tier.store_error();
     if question.with_use {
         let topics = broker.replicas.topics().into_iter().map(|topic| TopicUse {

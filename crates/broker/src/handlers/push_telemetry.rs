@@ -5,13 +5,14 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::push_telemetry::{PushTelemetryRequest, PushTelemetryResponse};
 use dohle_server::RequestContext;
+use dohle_service::system;
 
 use crate::metrics::clients::Sender;
 use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: PushTelemetryRequest) -> PushTelemetryResponse {
     let (metrics, image, sender) = (Arc::clone(&broker.client_metrics), broker.quorum.image(), Sender::of(ctx));
-    let outcome = tokio::task::spawn_blocking(move || metrics.push(&image, &sender, &request)).await;
+    let outcome = system::spawn_blocking(move || metrics.push(&image, &sender, &request)).await;
     let error = outcome.unwrap_or_else(|error| {
         tracing::error!(%error, "PushTelemetry failed");
         ErrorCode::UnknownServerError

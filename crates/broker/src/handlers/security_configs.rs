@@ -9,6 +9,7 @@ use dohle_node::config::dynamic_stores::{Rotation, StoreChanges};
 use dohle_node::config::{NodeConfig, altered, dynamic_stores, not_enforced};
 use dohle_protocol::ErrorCode;
 use dohle_server::RequestContext;
+use dohle_service::system;
 use dohle_tls::ServerTls;
 
 use super::audit;
@@ -188,7 +189,7 @@ impl SecurityChanges {
 }
 
 async fn renew(listener: &str, tls: Arc<ServerTls>) -> Result<(), Refusal> {
-    let renewed = tokio::task::spawn_blocking(move || tls.renew()).await;
+    let renewed = system::spawn_blocking(move || tls.renew()).await;
     renewed.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?.map_err(|error| {
         let message = format!("the certificates of the listener {listener} are unchanged: {error}");
         tracing::warn!("{message}");
@@ -197,7 +198,7 @@ async fn renew(listener: &str, tls: Arc<ServerTls>) -> Result<(), Refusal> {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Refusal> + Send + 'static) -> Result<T, Refusal> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = system::spawn_blocking(work).await;
     done.map_err(|_| Refusal::from(ErrorCode::UnknownServerError))?
 }
 

@@ -16,6 +16,7 @@ use dohle_replica::ReplicaNode;
 use dohle_server::limits::UNAUTHENTICATED_TEXT_MAX;
 use dohle_server::{Authorizer, ClientIdentity, Principal, RateLimitedLog};
 use dohle_service::clock::now_ms;
+use dohle_service::system;
 use dohle_tls::ServerTls;
 use tokio::sync::Mutex;
 
@@ -109,7 +110,7 @@ impl HttpAuth {
                 let name: String = user.escape_debug().take(UNAUTHENTICATED_TEXT_MAX).collect();
                 let turn = Arc::clone(&self.hashing).lock_owned().await;
                 let (rules, image) = (Arc::clone(rules), self.node.quorum.image());
-                let checked = tokio::task::spawn_blocking(move || {
+                let checked = system::spawn_blocking(move || {
                     let _turn = turn;
                     is_password(&rules, &image, &user, &password).then_some(user)
                 });

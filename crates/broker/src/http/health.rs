@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dohle_controller_client::limits::HEALTH_TIMEOUT;
 use dohle_controller_client::{ControllerClient, reaches_majority};
 use dohle_replica::ReplicaNode;
+use dohle_service::system;
 use dohle_storage::MetaProperties;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
@@ -70,7 +71,7 @@ async fn examine(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>) -> (
     if node.config.roles.broker && node.quorum.image().broker(node.services.me).is_none_or(|broker| broker.fenced) {
         problems.push("this broker is fenced");
     }
-    let of_disks = tokio::task::spawn_blocking(move || problem_of_disks(&node)).await;
+    let of_disks = system::spawn_blocking(move || problem_of_disks(&node)).await;
     problems.extend(of_disks.unwrap_or(Some(DISK_TIMED_OUT)));
     (problems, Instant::now())
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_service::host_port;
+use dohle_service::{host_port, system};
 use futures_util::FutureExt;
 use tokio::time::Instant;
 
@@ -74,7 +74,7 @@ async fn find_any(config: &ClientConfig) -> Result<(), ClientError> {
 
 async fn find(server: &str, wait_max: Duration) -> Result<(), String> {
     let target = host_port::split(server).ok_or_else(|| format!("{server} (it is not of the form host:port)"))?;
-    match tokio::time::timeout(wait_max, tokio::net::lookup_host(target)).await {
+    match tokio::time::timeout(wait_max, system::resolve(target)).await {
         // Never none.
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(format!("{server} ({error})")),

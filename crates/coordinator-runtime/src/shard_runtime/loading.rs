@@ -7,6 +7,7 @@ use std::time::Instant;
 use dohle_coordinator::{Machine, MetadataChange};
 use dohle_protocol::id::Offset;
 use dohle_service::clock;
+use dohle_service::system;
 
 use super::{Active, PanicGuard, Shard, State};
 use crate::limits;
@@ -54,7 +55,7 @@ impl<M: Machine> Shard<M> {
         self.services.tasks.spawn(async move {
             let Ok(_turn) = shard.services.loads.acquire().await else { return };
             let loading = Arc::clone(&shard);
-            let loaded = tokio::task::spawn_blocking(move || {
+            let loaded = system::spawn_blocking(move || {
                 let begun = Instant::now();
                 let loaded = loading.load();
                 loading.services.environment.loaded(begun.elapsed());

@@ -13,6 +13,7 @@ use dohle_metadata::topic_name;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_replica::ReplicaNode;
+use dohle_service::system;
 use futures_util::future::join_all;
 use prometheus_client::registry::Registry;
 use tokio::runtime::Handle;
@@ -63,8 +64,13 @@ impl Environment<StateShard> for ShareEnvironment {
 
     fn act(&self, shard_id: ShardId, action: StateAction, outcome: Result<(), ErrorCode>) {
         if let (Some(coordinator), Ok(())) = (self.coordinator.upgrade(), outcome) {
-            let tasks = coordinator.shards.services.tasks.clone();
-            tasks.spawn_blocking_on(move || coordinator.execute(shard_id, action), &self.runtime);
+            let tracked = coordinator.shards.services.tasks.token();
+            // The caller may be a thread of the committer.
+            let _runtime = self.runtime.enter();
+            system::spawn_blocking(move || {
+                coordinator.execute(shard_id, action);
+                drop((coordinator, tracked));
+            });
         }
     }
 

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use thiserror::Error;
 
 use super::Roles;
 use super::registry::broker_key;
 use super::security::ListenerSecurity;
 use dohle_client::SecurityProtocol;
-use dohle_service::host_port;
+use dohle_service::{host_port, system};
 
 /// An address as a person writes it: the host may be a name, or empty for "every interface".
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +48,7 @@ impl Endpoint {
 
     /// Whether the host resolves to addresses of this machine only. No other address can be bound.
     pub(crate) fn is_local(&self) -> bool {
-        let can_bind = |address: &SocketAddr| UdpSocket::bind((address.ip(), 0)).is_ok();
+        let can_bind = |address: &SocketAddr| system::is_local(address.ip());
         let addresses = self.socket_addresses().unwrap_or_default();
         // A name may have an address of a family that this machine lacks.
         let of_family = |is_ipv4: bool| addresses.iter().filter(move |address| address.is_ipv4() == is_ipv4);

@@ -16,6 +16,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use dohle_service::system;
 use dohle_storage::{LogDir, METADATA_LOG_DIR, MetaProperties, RealDisk, SECURITY_DIR};
 use parking_lot::Mutex;
 
@@ -220,7 +221,7 @@ impl Secured {
             tokio::time::sleep(JOIN_TOKEN_RENEWAL).await;
             let secured = Arc::clone(&self);
             // An error: the process ends.
-            let _ = tokio::task::spawn_blocking(move || secured.renew_all(SystemTime::now())).await;
+            let _ = system::spawn_blocking(move || secured.renew_all(SystemTime::now())).await;
         }
     }
 

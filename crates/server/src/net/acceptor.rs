@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use dohle_node::config::Listener;
-use dohle_service::listener;
-use tokio::net::{TcpListener, TcpStream};
+use dohle_service::system::{ListeningPort, Socket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -54,7 +53,7 @@ struct Acceptor<S> {
 }
 
 impl<S: Service> Acceptor<S> {
-    async fn run(self, socket: &TcpListener) {
+    async fn run(self, socket: &ListeningPort) {
         loop {
             let on_error = |error: io::Error| {
                 self.service.connection_limited();
@@ -62,7 +61,7 @@ impl<S: Service> Acceptor<S> {
                     tracing::warn!(listener = %self.listener.name, %error, "cannot accept a connection");
                 }
             };
-            let (stream, peer_addr) = listener::accept(socket, on_error).await;
+            let (stream, peer_addr) = socket.accept(on_error).await;
             self.wait_for_slot(peer_addr).await;
             self.accept(stream, peer_addr).await;
         }
@@ -84,7 +83,7 @@ impl<S: Service> Acceptor<S> {
     }
 
     /// Closes a connection after a while, which slows down a client that would try again at once.
-    fn refuse_for_rate(&self, stream: TcpStream, peer_addr: SocketAddr) {
+    fn refuse_for_rate(&self, stream: Socket, peer_addr: SocketAddr) {
         self.service.connection_limited();
         let what = "connection refused: its address is over its connection_creation_rate";
         if self.services.rate_limited_log.should_log(what, peer_addr.ip()) {
@@ -133,7 +132,7 @@ impl<S: Service> Acceptor<S> {
         self.services.counts.open(peer.ip(), half_of_open_files(), per_ip_max)
     }
 
-    async fn accept(&self, stream: TcpStream, peer_addr: SocketAddr) {
+    async fn accept(&self, stream: Socket, peer_addr: SocketAddr) {
         let turn = match self.listener.is_controller {
             true => ConnectionAdmission::Now,
             false => self.services.quotas.connection_from(peer_addr.ip()),

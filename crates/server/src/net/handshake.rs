@@ -9,9 +9,9 @@ use dohle_protocol::ApiKey;
 use dohle_protocol::frame::{self, FrameError, LENGTH_BYTES};
 use dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest;
 use dohle_protocol::wire::Rope;
+use dohle_service::system::Socket;
 use dohle_tls::{ServerTls, UnmappedSubject};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -77,7 +77,7 @@ impl HandshakeError {
 
 /// Completes the TLS handshake and the authentication that the listener requires.
 pub(super) async fn admit<S: Service>(
-    stream: TcpStream,
+    stream: Socket,
     info: ConnectionInfo,
     service: &Arc<S>,
     services: &ConnectionServices,
@@ -85,7 +85,7 @@ pub(super) async fn admit<S: Service>(
 ) -> Result<(Stream, ConnectionInfo), HandshakeError> {
     let security = &info.listener.security;
     if security.tls.is_none() && security.sasl.is_none() {
-        return Ok((Stream::Plain(stream), info));
+        return Ok((Stream::from(stream), info));
     }
     // A separate limit, so that clients cannot crowd out the quorum.
     let unauthenticated = match info.listener.is_controller {
@@ -106,14 +106,14 @@ pub(super) async fn admit<S: Service>(
 }
 
 async fn authenticate<S: Service>(
-    stream: TcpStream,
+    stream: Socket,
     info: ConnectionInfo,
     service: &Arc<S>,
     memory: &Semaphore,
 ) -> Result<(Stream, ConnectionInfo), HandshakeError> {
     let (mut stream, principal) = match &info.listener.security.tls {
         Some(tls) => accept_tls(stream, tls).await?,
-        None => (Stream::Plain(stream), Principal::ANONYMOUS),
+        None => (Stream::from(stream), Principal::ANONYMOUS),
     };
     let Some(sasl) = info.sasl.clone() else {
         return Ok((stream, info.with_principal(principal)));
@@ -127,8 +127,8 @@ async fn authenticate<S: Service>(
     authenticated.map(|user| (stream, info.with_principal(Principal::user(&user))))
 }
 
-async fn accept_tls(stream: TcpStream, tls: &Arc<ServerTls>) -> Result<(Stream, Principal), HandshakeError> {
-    let accepted = Stream::accept(stream, tls).await;
+async fn accept_tls(stream: Socket, tls: &Arc<ServerTls>) -> Result<(Stream, Principal), HandshakeError> {
+    let accepted = Stream::accept(stream.into_tcp().map_err(HandshakeError::Io)?, tls).await;
     let stream = accepted.map_err(|error| match dohle_tls::explain(&error) {
         Some(failure) => HandshakeError::Handshake(failure.reason),
         None => HandshakeError::Io(error),

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use dohle_node::config::{Endpoint, Listener};
-use dohle_service::listener::{BoundSocket, is_address_unavailable};
-use tokio::net::TcpListener;
+use dohle_service::listener::is_address_unavailable;
+use dohle_service::system::{BoundPort, ListeningPort};
 
 use crate::limits;
 
@@ -26,7 +26,7 @@ pub struct ListenError {
 #[derive(Debug)]
 pub struct BoundListener {
     pub listener: Arc<Listener>,
-    sockets: Vec<BoundSocket>,
+    sockets: Vec<BoundPort>,
 }
 
 impl BoundListener {
@@ -51,13 +51,13 @@ impl BoundListener {
 
     /// Starts to queue connections in the backlog.
     pub fn listen(&self) -> Result<(), ListenError> {
-        let listening = self.sockets.iter().try_for_each(BoundSocket::listen);
+        let listening = self.sockets.iter().try_for_each(BoundPort::listen);
         listening.map_err(|source| failed(&self.listener, source))
     }
 
     /// The listening sockets, for the acceptor.
-    pub(super) fn into_sockets(self) -> Result<Vec<TcpListener>, ListenError> {
-        let sockets = self.sockets.into_iter().map(BoundSocket::into_listener);
+    pub(super) fn into_sockets(self) -> Result<Vec<ListeningPort>, ListenError> {
+        let sockets = self.sockets.into_iter().map(BoundPort::into_listener);
         sockets.collect::<io::Result<_>>().map_err(|source| failed(&self.listener, source))
     }
 
@@ -83,13 +83,13 @@ fn failed(listener: &Listener, source: io::Error) -> ListenError {
     }
 }
 
-fn bind_all(addresses: &[SocketAddr]) -> io::Result<Vec<BoundSocket>> {
-    let mut sockets: Vec<BoundSocket> = Vec::new();
+fn bind_all(addresses: &[SocketAddr]) -> io::Result<Vec<BoundPort>> {
+    let mut sockets: Vec<BoundPort> = Vec::new();
     for mut address in addresses.iter().copied() {
         if let (0, Some(first)) = (address.port(), sockets.first()) {
             address.set_port(first.local_addr()?.port());
         }
-        match BoundSocket::bind(address) {
+        match BoundPort::bind(address) {
             Ok(socket) => sockets.push(socket),
             Err(error) if !sockets.is_empty() && is_address_unavailable(&error) => {
                 tracing::debug!(%address, "this machine has no such address");

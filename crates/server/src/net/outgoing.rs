@@ -12,6 +12,7 @@ use bytes::{Buf, Bytes};
 use dohle_client::Stream;
 use dohle_node::{StoredRecords, TruncatedResponse};
 use dohle_protocol::wire::Rope;
+use dohle_service::system;
 use tokio::io::AsyncWrite;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
@@ -127,7 +128,7 @@ impl Outgoing {
                             self.later.push_front(Later::Records(records));
                         }
                     } else {
-                        self.reading = Some(tokio::task::spawn_blocking(move || {
+                        self.reading = Some(system::spawn_blocking(move || {
                             let piece = records.read();
                             (records, piece)
                         }));

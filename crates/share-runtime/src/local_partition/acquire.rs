@@ -8,6 +8,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_replica::PartitionView;
 use dohle_service::clock;
+use dohle_service::system;
 use dohle_share::{AcquireLimits, AcquiredRange, Acquisition};
 use dohle_storage::ReadRequest;
 
@@ -248,7 +249,7 @@ impl LocalSharePartition {
                 }
             }
         }
-        let read = tokio::task::spawn_blocking(move || {
+        let read = system::spawn_blocking(move || {
             if let Some(read) = tiered {
                 let buffered_bytes = &local.services.buffered_bytes;
                 // A copy, because an idle share partition must not hold on to the memory for downloads.

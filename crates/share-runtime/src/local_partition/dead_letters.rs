@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_replica::PartitionView;
 use dohle_service::clock;
+use dohle_service::system;
 use dohle_share::DeadLetters;
 
 use super::LocalSharePartition;
@@ -67,7 +68,7 @@ impl LocalSharePartition {
             bytes_max: limits::DEAD_LETTER_BATCH_BYTES,
         };
         loop {
-            let building = tokio::task::spawn_blocking(move || batch.build().map(|built| (batch, built)));
+            let building = system::spawn_blocking(move || batch.build().map(|built| (batch, built)));
             let built;
             (batch, built) = joined(building.await).map_err(DeadLetterError::Read)?;
             match self.services.dead_letters.produce(&destination, built.records).await {

@@ -9,6 +9,7 @@ use dohle_metadata::config::group_config::OffsetReset;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_service::clock;
+use dohle_service::system;
 use dohle_share::{DeliveryState, SharePartition, StateBatch, StateWrite, WriteId};
 use tokio::task::JoinError;
 use tokio::time::Instant;
@@ -176,7 +177,7 @@ impl LocalSharePartition {
                         return Ok(found.offset);
                     }
                 }
-                let search = tokio::task::spawn_blocking(move || {
+                let search = system::spawn_blocking(move || {
                     let found = view.log.offset_for_timestamp(timestamp, end).map_err(|error| error.error_code())?;
                     Ok(found.map_or(end, |found| found.offset.max(view.log_start_offset)))
                 });

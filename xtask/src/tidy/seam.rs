@@ -1,0 +1,108 @@
+//! The crates that the simulator runs reach sockets, host names and threads only through `dohle_service::system`.
+
+use super::Source;
+
+/// Pure crates have a stricter rule.
+const SIMULATED: &[&str] = &[
+    "backup-runtime",
+    "broker",
+    "client",
+    "client-core",
+    "controller-client",
+    "coordinator-runtime",
+    "node",
+    "quorum",
+    "raft",
+    "registry-runtime",
+    "remote-store",
+    "replica",
+    "restore",
+    "server",
+    "share-runtime",
+    "storage",
+    "tier-runtime",
+];
+
+const BYPASSES: &[&str] = &[
+    "spawn_blocking",
+    "block_on(",
+    "thread::Builder",
+    "thread::spawn",
+    "thread::scope",
+    "TcpStream::connect",
+    "TcpListener::bind",
+    "TcpSocket",
+    "BoundSocket",
+    "UdpSocket",
+    "lookup_host",
+    "to_socket_addrs",
+];
+
+/// Files under `crates`, and the prefix of the calls that each may make.
+const EXCEPTIONS: &[(&str, &str)] = &[
+    // These start no thread in a simulation.
+    ("storage/src/committer.rs", "thread::"),
+    ("replica/src/table.rs", "thread::"),
+    // These own the runtime of a process.
+    ("broker/src/start.rs", "block_on"),
+    ("restore/src/command.rs", "block_on"),
+    ("node/src/config/secure/join_handshake.rs", "block_on"),
+    // Not simulated: HTTP, several log directories, share groups that read from the remote store, and a directory as the store.
+    ("broker/src/http.rs", "TcpListener"),
+    ("replica/src/volumes.rs", "thread::"),
+    ("replica/src/local_replica/share_reads.rs", "block_on"),
+    ("remote-store/src/store.rs", "spawn_blocking"),
+];
+
+pub(super) fn check(sources: &[Source]) -> Vec<String> {
+    let mut found = Vec::new();
+    for source in sources.iter().filter(|source| is_simulated(source)) {
+        let is_excepted = |call: &str| {
+            EXCEPTIONS
+                .iter()
+                .any(|(file, prefix)| source.path.ends_with(file) && call.starts_with(prefix))
+        };
+        let code = source.text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let code = code.replace("system::spawn_blocking", "");
+        for (line, number) in code.lines().zip(1..).filter(|(line, _)| !line.trim_start().starts_with("//")) {
+            for call in BYPASSES.iter().filter(|call| line.contains(**call) && !is_excepted(call)) {
+                let path = source.path.display();
+                found.push(format!(
+                    "{path}:{number}: the simulator cannot run `{call}`: use dohle_service::system"
+                ));
+            }
+        }
+    }
+    found
+}
+
+fn is_simulated(source: &Source) -> bool {
+    let is_test = source
+        .path
+        .iter()
+        .any(|part| part == "tests" || part.to_string_lossy().ends_with("tests.rs"));
+    source.is_rust() && !is_test && SIMULATED.iter().any(|name| source.is_under(&format!("crates/{name}/src")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_simulated_product_code_must_use_the_seam() {
+        for (path, text, findings) in [
+            ("crates/replica/src/a.rs", "tokio::task::spawn_blocking(f)", 1),
+            ("crates/replica/src/a.rs", "#[cfg(test)]\nmod tests;\nset.spawn_blocking(f)", 1),
+            ("crates/replica/src/a.rs", "system::spawn_blocking(f)", 0),
+            ("crates/replica/src/tests/a.rs", "thread::spawn(f)", 0),
+            ("crates/agent/src/a.rs", "thread::spawn(f)", 0),
+            ("crates/storage/src/committer.rs", "thread::spawn(f)\nTcpStream::connect(a)", 1),
+        ] {
+            let source = Source {
+                path: path.into(),
+                text: text.into(),
+            };
+            assert_eq!(check(&[source]).len(), findings, "{path}: {text}");
+        }
+    }
+}
