@@ -1,13 +1,14 @@
 """What released versions have stored opens whole, whether the node had ended in order or been killed."""
 
 import pathlib
-from collections.abc import Callable
+import shutil
+from collections.abc import Callable, Iterator
 
 import pytest
 
 from harness.node import Node
 from harness.ports import free_port
-from released import content, file_channel, keeper, security, transactions
+from released import content, file_channel, keeper, security, since_0_3, transactions
 
 
 @pytest.mark.parametrize("end", ["stopped", "killed"])
@@ -58,3 +59,23 @@ def test_the_keeper_directory_of_a_released_version(tmp_path: pathlib.Path, vers
 def test_the_file_channel_of_a_released_version(tmp_path: pathlib.Path, version: str) -> None:
     content.unpack(version, "file-channel", tmp_path)
     file_channel.check(tmp_path)
+
+
+@pytest.fixture(params=content.names_since_0_3())
+def installation(tmp_path: pathlib.Path, request: pytest.FixtureRequest) -> Iterator[since_0_3.Installation]:
+    content.unpack(request.param, since_0_3.ARCHIVE, tmp_path)
+    unpacked = since_0_3.Installation(tmp_path)
+    yield unpacked
+    unpacked.node.kill()
+
+
+def test_tiered_records_schemas_groups_and_tokens_of_a_released_version(installation: since_0_3.Installation) -> None:
+    installation.start()
+    installation.check()
+
+
+def test_a_cluster_is_restored_from_the_bucket_of_a_released_version(installation: since_0_3.Installation) -> None:
+    shutil.rmtree(installation.node.data)
+    installation.restore()
+    installation.start()
+    installation.check_restorable(since_0_3.RECORDS - 1)

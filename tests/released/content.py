@@ -44,6 +44,10 @@ def names_since_0_2() -> list[str]:
     return [name for name in names() if name != "0.1.0"]
 
 
+def names_since_0_3() -> list[str]:
+    return [name for name in names_since_0_2() if name != "0.2.0"]
+
+
 def unpack(version, name, folder):
     """An archive's content, as it was when the node had ended."""
     with tarfile.open(HERE / version / f"{name}.tar.xz") as archive:

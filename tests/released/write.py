@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
 
 from harness.node import Node
-from released import content, file_channel, keeper, security, transactions
+from released import content, file_channel, keeper, security, since_0_3, transactions
 
 SETTINGS = security.SETTINGS | transactions.SETTINGS
 
@@ -72,9 +72,21 @@ def write_keeper(version: str, folder: pathlib.Path) -> None:
     pack(version, "keeper", member.folder, ["data"])
 
 
+def write_installation(version: str, folder: pathlib.Path) -> None:
+    installation = since_0_3.Installation(folder)
+    installation.store.mkdir(parents=True)
+    try:
+        installation.start()
+        installation.write()
+    finally:
+        installation.node.kill()
+    pack(version, since_0_3.ARCHIVE, folder, ["data", "store"])
+
+
 def main(version):
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
+        write_installation(version, folder / "installation")
         write_node(version, folder / "node")
         write_cluster(version, folder / "cluster")
         write_keeper(version, folder / "keeper")

@@ -3,6 +3,7 @@
 import os
 import pathlib
 import shutil
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -20,6 +21,12 @@ def released() -> str:
         remedy = "Run `cargo xtask test --only upgrade`, which builds the latest release and sets it."
         pytest.fail(f"DOHLE_RELEASED_BINARY {problem}. {remedy}", pytrace=False)
     return os.path.abspath(found)
+
+
+@pytest.fixture(scope="session")
+def is_before_0_3(released: str) -> bool:
+    """Such a release forms its clusters below `dohle.metadata=3`. Both print 0.1.0 as their version."""
+    return subprocess.check_output([released, "--version"], text=True).split()[1] == "0.1.0"
 
 
 @pytest.fixture

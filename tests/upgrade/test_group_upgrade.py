@@ -14,7 +14,9 @@ PARTITIONS = 4
 FEATURES = ("group.version=1", "share.version=2", "streams.version=1")
 
 
-def test_a_group_survives_the_upgrade_and_then_changes_its_protocol(cluster: DohleCluster, tmp_path: pathlib.Path) -> None:
+def test_a_group_survives_the_upgrade_and_then_changes_its_protocol(
+    cluster: DohleCluster, tmp_path: pathlib.Path, is_before_0_3: bool
+) -> None:
     cluster.create("t", PARTITIONS)
     server, load = ("--bootstrap-server", cluster.bootstrap), Load(cluster.bootstrap)
     upgrade = ("features", "upgrade", *server, *(word for feature in FEATURES for word in ("--feature", feature)))
@@ -33,7 +35,8 @@ def test_a_group_survives_the_upgrade_and_then_changes_its_protocol(cluster: Doh
         exchange_records()
         for node in cluster.members.values():
             # Whichever release the controller runs, it writes nothing that the older one cannot read.
-            assert dohle(*upgrade, check=False).returncode == dohle(*configure, check=False).returncode == 1
+            expected = 1 if is_before_0_3 else 0
+            assert dohle(*upgrade, check=False).returncode == dohle(*configure, check=False).returncode == expected
             assert node.stop() == 0
             node.command[0] = BINARY
             node.start()

@@ -7,7 +7,7 @@ from harness.registry import INVALID_RECORD, Registry, framed, numbered, produce
 from harness.rest import wait_until_ready
 
 
-def test_the_registry_and_validation_wait_for_the_last_node(cluster: DohleCluster) -> None:
+def test_the_registry_and_validation_wait_until_all_nodes_support_them(cluster: DohleCluster, is_before_0_3: bool) -> None:
     cluster.create("t")
     server = ("--bootstrap-server", cluster.bootstrap)
     validate = ("configs", *server, "--alter", "--topic", "t", "--add-config", "confluent.value.schema.validation=true")
@@ -18,6 +18,9 @@ def test_the_registry_and_validation_wait_for_the_last_node(cluster: DohleCluste
         node.start()
         wait_until_ready(registry.url)
         cluster.wait_in_sync("t")
+        if not is_before_0_3:
+            cluster.wait("the registry accepts writes", lambda at=registry: at.register("t-value", numbered(1)) == 1)
+            continue
         assert registry.json("GET", "/subjects") == []
         assert "dohle.metadata=3" in registry.call("POST", "/subjects/t-value/versions", numbered(1)).json()["message"]
         assert dohle(*validate, check=False).returncode == 1

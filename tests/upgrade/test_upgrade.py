@@ -1,6 +1,6 @@
 """Nodes of a release and of this version in one cluster, whichever of them is the active controller.
 
-`DOHLE_RELEASED_BINARY` names the binary of 0.2.0 (commit bf7755f) or of 0.1.0 (commit 26cad3e)."""
+`DOHLE_RELEASED_BINARY` names the binary of a release in xtask/src/released.rs."""
 
 import json
 import subprocess
@@ -43,6 +43,11 @@ def has_status(binary: str) -> bool:
     return subprocess.run([binary, "status", "--help"], capture_output=True, check=False).returncode == 0
 
 
+def version_and_commit(binary: str) -> tuple[str, str | None]:
+    _, version, *commit = subprocess.check_output([binary, "--version"], text=True).split()
+    return version, commit[0].strip("()") if commit else None
+
+
 def status(cluster: DohleCluster, binary: str) -> dict[int, tuple[str | None, str | None]]:
     """The version and the commit of each node, according to this binary's `status`."""
     command = [binary, "status", "--bootstrap-server", cluster.bootstrap, "--format", "json"]
@@ -70,10 +75,11 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster) ->
     stand.judge()
 
 
-def test_the_level_of_delegation_tokens_waits_for_the_last_node(cluster: DohleCluster, released: str) -> None:
+def test_the_level_of_delegation_tokens_waits_for_the_last_node(cluster: DohleCluster, released: str, is_before_0_3: bool) -> None:
     cluster.create("t", 1)
     upgrade = ("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=3")
-    for number in UPGRADE_ORDER:
+    # A cluster of a later release has that level from the start.
+    for number in UPGRADE_ORDER if is_before_0_3 else ():
         for binary in binaries(cluster):
             make_active(cluster, binary)
             refused = dohle(*upgrade, check=False)
@@ -82,12 +88,11 @@ def test_the_level_of_delegation_tokens_waits_for_the_last_node(cluster: DohleCl
     dohle(*upgrade)
 
 
-def test_status_shows_which_nodes_are_upgraded(cluster: DohleCluster, released: str) -> None:
+def test_status_shows_which_nodes_are_upgraded(cluster: DohleCluster, released: str, is_before_0_3: bool) -> None:
     cluster.create("t", 1)
     restart(cluster, cluster.members[3], BINARY)
-    _, version, *commit = dohle("--version").stdout.split()
-    old = ("0.2.0" if has_status(released) else None, None)
-    expected = {1: old, 2: old, 3: (version, commit[0].strip("()") if commit else None)}
+    old = ("0.2.0" if has_status(released) else None, None) if is_before_0_3 else version_and_commit(released)
+    expected = {1: old, 2: old, 3: version_and_commit(BINARY)}
     cluster.wait(f"status shows {expected}", lambda: status(cluster, BINARY) == expected)
     if has_status(released):
-        cluster.wait("the release's status reads the new node's report", lambda: status(cluster, released)[3][0] == version)
+        cluster.wait("the release's status reads the new node's report", lambda: status(cluster, released)[3][0] == expected[3][0])

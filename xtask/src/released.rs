@@ -24,6 +24,10 @@ pub(crate) const ALL: &[Release] = &[
         version: "0.2.0",
         commit: "bf7755f",
     },
+    Release {
+        version: "0.3.0",
+        commit: "1ab823b",
+    },
 ];
 
 pub(crate) const LATEST: &Release = &ALL[ALL.len() - 1];
@@ -56,7 +60,7 @@ pub(crate) fn build(release: &Release) -> Result<()> {
     for setting in ["debug=false", "incremental=false", "package.zstd-sys.opt-level=0"] {
         build.arg(format!("--config=profile.dev.{setting}"));
     }
-    build.current_dir(&folder);
+    build.current_dir(&folder).env("DOHLE_COMMIT", commit);
     run(build)?;
     // Another checkout may be doing the same.
     let copy = binary.with_added_extension(std::process::id().to_string());
