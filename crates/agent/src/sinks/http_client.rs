@@ -33,7 +33,7 @@ pub(super) struct Server {
 }
 
 /// Name and password as HTTP's Basic scheme has them.
-pub(super) fn basic_login(name_and_password: &str) -> HeaderValue {
+pub(super) fn basic_login(name_and_password: impl AsRef<[u8]>) -> HeaderValue {
     let mut value = HeaderValue::try_from(format!("Basic {}", STANDARD.encode(name_and_password))).expect("base64 is plain text");
     value.set_sensitive(true);
     value
@@ -79,7 +79,10 @@ impl Server {
             _ => return Err(format!("{text:?} is not a valid URL; it must be of the form http://host:port")),
         }
         let authority = uri.authority().ok_or_else(|| format!("{text:?} names no host"))?;
-        let login = authority.as_str().rsplit_once('@').map(|(login, _)| basic_login(login));
+        let login = authority
+            .as_str()
+            .rsplit_once('@')
+            .map(|(login, _)| basic_login(Vec::from_iter(percent_encoding::percent_decode_str(login))));
         if authority.host().is_empty() {
             return Err(format!("{text:?} names no host"));
         }
@@ -208,7 +211,7 @@ impl HttpClient {
         client.encryption = Encryption::of_sink(settings, is_encrypted);
         let password = settings.text_or("password", "");
         if let Some(name) = settings.optional("username") {
-            client.headers.insert(AUTHORIZATION, basic_login(&format!("{name}:{password}")));
+            client.headers.insert(AUTHORIZATION, basic_login(format!("{name}:{password}")));
         }
         client
     }
@@ -352,6 +355,18 @@ mod tests {
         }
         assert_eq!(statuses, [502, 200, 200]);
         assert_eq!(asked.lock().len(), 1);
+    }
+
+    #[test]
+    fn credentials_in_a_url_are_percent_decoded() {
+        for (written, meant) in [
+            ("ann%40corp:p%2Fss%25", "ann@corp:p/ss%"),
+            ("ann:a+b", "ann:a+b"),
+            ("ann:100%", "ann:100%"),
+        ] {
+            let server = Server::parse(&format!("http://{written}@h"), 80).unwrap();
+            assert_eq!(server.login, Some(basic_login(meant)));
+        }
     }
 
     #[test]
