@@ -79,6 +79,12 @@ pub(super) fn read(data_dir: &Path, log_dir: &Path, accepts_loss: bool) -> Resul
             .notes
             .push(format!("{lost} nodes are skipped: their session or their parent no longer exists"));
     }
+    let renumbered = found.nodes.renumber_ambiguous_sessions();
+    if renumbered > 0 {
+        found.notes.push(format!(
+            "{renumbered} sessions cannot be resumed, because their ids begin with 0xff: they expire with their ephemeral nodes"
+        ));
+    }
     if let Some(path) = found.nodes.unresolved_acl() {
         return Err(ImportError::UnknownAcl(if path.is_empty() { "/" } else { path }.to_owned()));
     }

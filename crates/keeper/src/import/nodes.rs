@@ -11,6 +11,7 @@ use crate::acl::open_acl;
 use crate::id::Zxid;
 use crate::messages::Acl;
 use crate::placed::PlacedNode;
+use crate::tree::Lifetime;
 
 /// See `ephemeralOwner`.
 pub(super) const CONTAINER: i64 = i64::MIN;
@@ -73,12 +74,6 @@ pub struct Moment {
     pub time_ms: i64,
 }
 
-/// Containers and nodes with a time to live have no session there, but a special highest byte.
-fn session_of(owner: i64) -> Option<i64> {
-    let is_special = owner == 0 || owner == CONTAINER || owner & TTL == TTL;
-    (!is_special).then_some(owner)
-}
-
 fn parent_of(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(above, _)| above)
 }
@@ -107,8 +102,33 @@ impl Nodes {
         Nodes { zxid, ..Nodes::default() }
     }
 
+    /// The session of a node with this `ephemeralOwner`. The session ids of server 255 or -1 begin like a time to live.
+    fn session_of(&self, owner: i64) -> Option<i64> {
+        let is_ttl = owner & !Lifetime::TTL_MS_MAX == TTL && !self.sessions.contains_key(&owner);
+        (owner != 0 && owner != CONTAINER && !is_ttl).then_some(owner)
+    }
+
+    /// Gives new ids to the sessions that begin with 0xff, since keeper would store their ephemeral nodes as nodes with a time to live.
+    /// Their clients cannot resume them, so they expire. Returns how many there were.
+    pub fn renumber_ambiguous_sessions(&mut self) -> usize {
+        let ambiguous = Vec::from_iter(self.sessions.extract_if(TTL..0, |_, _| true));
+        for (old, timeout_ms) in &ambiguous {
+            let mut new = old + TTL;
+            while self.sessions.contains_key(&new) {
+                new -= 1;
+            }
+            self.sessions.insert(new, *timeout_ms);
+            for path in self.ephemerals.remove(old).unwrap_or_default() {
+                if let Some(node) = self.nodes.remove(&path) {
+                    self.put(PlacedNode { owner: new, ..node });
+                }
+            }
+        }
+        ambiguous.len()
+    }
+
     pub(super) fn put(&mut self, node: PlacedNode) {
-        if let Some(session) = session_of(node.owner) {
+        if let Some(session) = self.session_of(node.owner) {
             self.ephemerals.entry(session).or_default().insert(node.path.clone());
         }
         self.nodes.insert(node.path.clone(), node);
@@ -128,7 +148,11 @@ impl Nodes {
         for (path, node) in &self.nodes {
             let above = parent_of(path);
             let is_orphan = !path.is_empty() && (!self.nodes.contains_key(above) || lost.contains(above));
-            if is_orphan || session_of(node.owner).is_some_and(|session| !self.sessions.contains_key(&session)) {
+            if is_orphan
+                || self
+                    .session_of(node.owner)
+                    .is_some_and(|session| !self.sessions.contains_key(&session))
+            {
                 lost.insert(path.clone());
             }
         }
@@ -208,9 +232,34 @@ impl Nodes {
     fn remove(&mut self, path: &str) {
         self.without_acl.remove(path);
         let gone = self.nodes.remove(path);
-        let session = gone.and_then(|node| session_of(node.owner));
+        let session = gone.and_then(|node| self.session_of(node.owner));
         if let Some(paths) = session.and_then(|session| self.ephemerals.get_mut(&session)) {
             paths.remove(path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ephemeral_node_of_server_255_stays_ephemeral() {
+        let (young, old, closed) = (TTL | 0x12_3456_0000, TTL | 0x7712_3456_0000, TTL | 0x7712_3456_0001);
+        let mut nodes = Nodes::new();
+        nodes.sessions.extend([(young, 4_000), (old, 5_000), (old + TTL, 6_000)]);
+        for (path, owner) in [("/young", young), ("/old", old), ("/closed", closed), ("/ttl", TTL | 500)] {
+            let path = path.to_owned();
+            nodes.put(PlacedNode {
+                path,
+                owner,
+                ..PlacedNode::default()
+            });
+        }
+        assert_eq!((nodes.remove_lost(), nodes.renumber_ambiguous_sessions()), (1, 2));
+        let lifetime = |path: &str| Lifetime::of(nodes.nodes[path].owner);
+        let timeout_ms = |path| nodes.sessions[&lifetime(path).session().unwrap().0];
+        assert_eq!((timeout_ms("/young"), timeout_ms("/old"), nodes.sessions.len()), (4_000, 5_000, 3));
+        assert_eq!(lifetime("/ttl"), Lifetime::Ttl { ttl_ms: 500 });
     }
 }
