@@ -104,8 +104,8 @@ enum Registration {
     Wanted {
         previous_epoch: i64,
         is_reachable: bool,
-        /// When the id can be taken only by a process that is alive; `None` for a renewal.
-        id_free_by_ms: Option<i64>,
+        /// This process has never been registered.
+        is_first: bool,
     },
     Valid {
         is_reachable: bool,
@@ -135,6 +135,8 @@ pub struct Membership {
     /// As the last tick found it.
     is_alone: bool,
     leaving: Option<Leaving>,
+    /// When a controller first said that another process has this id. No session expires while there is no controller.
+    id_taken_since_ms: Option<i64>,
     /// Nothing is sent before.
     next_ms: i64,
 }
@@ -149,13 +151,14 @@ impl Membership {
             registration: Registration::Wanted {
                 previous_epoch: ended_epoch,
                 is_reachable: false,
-                id_free_by_ms: Some(now_ms + patience.id_taken_ms),
+                is_first: true,
             },
             is_ready: false,
             is_unfenced: false,
             aside: None,
             is_alone: false,
             leaving: None,
+            id_taken_since_ms: None,
             next_ms: now_ms,
         }
     }
@@ -245,9 +248,7 @@ impl Membership {
     /// The controller has answered a registration.
     pub fn on_registration(&mut self, now_ms: i64, outcome: Result<(), Refusal>) -> Registered {
         let Registration::Wanted {
-            is_reachable,
-            id_free_by_ms,
-            ..
+            is_reachable, is_first, ..
         } = self.registration
         else {
             return Registered::Done;
@@ -261,13 +262,14 @@ impl Membership {
             }
             Err(refusal) => refusal,
         };
-        match id_free_by_ms {
-            Some(free_by_ms) if refusal.code == ErrorCode::DuplicateBrokerRegistration && now_ms < free_by_ms => {
+        let is_taken = refusal.code == ErrorCode::DuplicateBrokerRegistration;
+        match is_first {
+            true if is_taken && now_ms < *self.id_taken_since_ms.get_or_insert(now_ms) + self.patience.id_taken_ms => {
                 self.next_ms = now_ms + 4 * self.patience.poll_ms;
                 Registered::IdTaken
             }
-            Some(_) => Registered::Refused(refusal),
-            None => {
+            true => Registered::Refused(refusal),
+            false => {
                 self.next_ms = now_ms + self.patience.heartbeat_interval_ms;
                 Registered::NotRenewed(refusal)
             }
@@ -297,7 +299,7 @@ impl Membership {
                     self.registration = Registration::Wanted {
                         previous_epoch: -1,
                         is_reachable: true,
-                        id_free_by_ms: None,
+                        is_first: false,
                     };
                     self.hurry(now_ms);
                     return None;

@@ -201,3 +201,12 @@ fn a_broker_stops_when_the_controller_agrees_refuses_or_is_silent() {
     }
     assert_eq!(unheeded.on_tick(3_000, &image, false), Effect::Stop(Parting::Unheard));
 }
+
+#[test]
+fn the_wait_for_a_taken_id_begins_with_the_first_response() {
+    let taken = || Err(Refusal::from(ErrorCode::DuplicateBrokerRegistration));
+    let mut member = Membership::new(ME, PATIENCE, -1, 0);
+    member.on_tick(0, &brokers(&[1, 2]), false);
+    assert_eq!(member.on_registration(60_000, taken()), Registered::IdTaken);
+    assert!(matches!(member.on_registration(69_000, taken()), Registered::Refused(_)));
+}
