@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import shutil
 import subprocess
 import threading
 
@@ -18,7 +19,7 @@ from kazoo.exceptions import (
 from kazoo.security import make_digest_acl, make_digest_acl_credential
 
 from harness import jute
-from harness.keeper import WAIT_S, wait_until
+from harness.keeper import WAIT_S, Ensemble, wait_until
 from harness.node import BINARY
 from harness.register import Writer, assert_linearizable
 
@@ -252,3 +253,21 @@ def test_a_standalone_member_grows_only_when_it_is_told_to(make_ensemble, connec
     start([second], lines(members))
     reconfig(admin, joining=[second.line()])
     assert connect(second.address).exists("/kept")
+
+
+def test_a_copy_runs_beside_its_original(tmp_path, connect, request):
+    original, copy = Ensemble(tmp_path / "original", 3), Ensemble(tmp_path / "copy", 3)
+    for ensemble in original, copy:
+        request.addfinalizer(ensemble.kill)
+    start(original.members, lines(original.members))
+    client = connect(original.hosts)
+    client.retry(client.ensure_path, "/before")
+    original.kill()
+    shutil.copytree(tmp_path / "original", tmp_path / "copy")
+    for ensemble in original, copy:
+        start(ensemble.members, lines(ensemble.members))
+    of_copy = connect(copy.hosts, **SUPER)
+    of_copy.retry(of_copy.ensure_path, "/copy")
+    assert reconfig(of_copy, whole=lines(copy.members)) == lines(copy.members)
+    assert sorted(of_copy.retry(of_copy.get_children, "/")) == ["before", "copy", "zookeeper"]
+    assert sorted(client.retry(client.get_children, "/")) == ["before", "zookeeper"]

@@ -1,5 +1,6 @@
 //! The addresses of the other members, and which of them may connect.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -26,6 +27,9 @@ pub(crate) struct Directory {
     pub(super) own: u64,
     config: Arc<KeeperConfig>,
     group: OnceLock<Weak<Group>>,
+    /// The addresses in the log at the start, if the file had others for all members. The ensemble has moved, or this is a copy of one that
+    /// may still run there.
+    outdated: OnceLock<BTreeMap<u64, MemberAddresses>>,
     pub(crate) ensemble: EnsembleName,
     pub(super) transport: Transport,
     /// Of the connections that this member opens.
@@ -38,6 +42,7 @@ impl Directory {
             own: config.member,
             config,
             group: OnceLock::new(),
+            outdated: OnceLock::new(),
             ensemble,
             transport,
             refusals: RefusalLog::default(),
@@ -46,6 +51,15 @@ impl Directory {
 
     /// The group has started.
     pub(crate) fn attach(&self, group: &Arc<Group>) {
+        let stated = &self.config.roster.members;
+        let parse = |number: &u64| Some((*number, MemberAddresses::parse(&group.address_of(*number)?).ok()?));
+        let logged = BTreeMap::from_iter(stated.keys().filter_map(parse));
+        if self.config.machine.reconfig && logged.len() > 1 && logged.iter().all(|(number, member)| member.peers != stated[number].peers) {
+            tracing::warn!(
+                "all members have moved, so the server.N lines apply. Run `reconfig -members` with them to update /zookeeper/config"
+            );
+            self.outdated.get_or_init(|| logged);
+        }
         self.group.get_or_init(|| Arc::downgrade(group));
     }
 
@@ -57,7 +71,8 @@ impl Directory {
     fn find(&self, number: u64) -> Option<MemberAddresses> {
         let stated = self.config.roster.members.get(&number).cloned();
         let logged = self.logged(number).and_then(|text| MemberAddresses::parse(&text).ok());
-        if self.config.machine.reconfig {
+        let outdated = self.outdated.get().and_then(|outdated| outdated.get(&number));
+        if self.config.machine.reconfig && logged.as_ref() != outdated {
             logged.or(stated)
         } else {
             stated.or(logged)
