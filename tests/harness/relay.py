@@ -24,6 +24,10 @@ class Relay:
         self.go_on()
         threading.Thread(target=self._accept, daemon=True).start()
 
+    def retarget(self, target: int) -> None:
+        """Open connections keep their target."""
+        self._target = target
+
     def pause(self):
         self._passes.clear()
 

@@ -217,6 +217,11 @@ impl Broker {
         let LogDirectories { working, missing } = directories;
         let working = working.into_iter().map(LogDirectory::new).collect();
         state.replicas.attach(working, missing);
+        // Before this node's own registration, which may have to wait until other brokers are fenced.
+        if state.config.roles.controller {
+            self.background
+                .spawn(|stop| active_controller::run(Arc::clone(&state.controller), stop));
+        }
         let member = if state.config.roles.broker {
             let (node, controller) = (Arc::clone(&state.replica_node), Arc::clone(&state.controller));
             Some(Member::join(node, controller, RegistrationInfo::new(clients), ended_epoch).await?)
@@ -239,10 +244,6 @@ impl Broker {
         };
         applier.start(subscription.start).await;
         self.background.spawn(|stop| applier.follow(subscription.changes, stop));
-        if state.config.roles.controller {
-            self.background
-                .spawn(|stop| active_controller::run(Arc::clone(&state.controller), stop));
-        }
         // Listen before the broker is unfenced, so that no client that learns of it is refused.
         clients.iter().try_for_each(BoundListener::listen)?;
         if let Some(member) = &member {
@@ -475,6 +476,7 @@ async fn start_quorum(
         cluster_id,
         dir: config.log_dirs[0].join(METADATA_LOG_DIR),
         voters: voting.voters.clone(),
+        deployment: voters::deployment(config),
         bootstrap: voting.bootstrap.clone(),
         peers: Arc::new(peers.clone()),
         controller: controller(config, &**disk)?,

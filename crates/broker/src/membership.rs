@@ -427,7 +427,11 @@ impl Task {
         };
         self.link.keep_only(&leader.address);
         let version = *ApiKey::BrokerHeartbeat.valid_versions().end();
-        let answer = self.link.call(&leader.address, &request, version, limits::HEARTBEAT_TIMEOUT).await;
+        let expected = self.controller.expected(leader.node_id);
+        let answer = self
+            .link
+            .call(&leader.address, expected, &request, version, limits::HEARTBEAT_TIMEOUT)
+            .await;
         answer.map_err(|error| Refusal::new(ErrorCode::NotController, error.to_string()))
     }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::cluster_metadata::{Broker, ClusterMetadata, Leader, TopicPartition};
 use crate::config::ClientConfig;
-use crate::connection::Connection;
+use crate::connection::{Connection, ExpectedNode};
 use crate::error::ClientError;
 use crate::limits::ANSWER_AWAITED_AFTER;
 
@@ -176,7 +176,15 @@ impl Cluster {
     /// In a box: this is rare, and every task that may have to do it would be larger by it.
     async fn open(&self, target: Target) -> Result<Connection, ClientError> {
         let address = self.address_of(target)?;
-        Box::pin(self.outages.watch(&address, Connection::open(&address, &self.config))).await
+        let expected = match (target, self.metadata().cluster_id.clone()) {
+            (Target::Node(node_id) | Target::Heartbeats(node_id), Some(cluster_id)) => Some(ExpectedNode { cluster_id, node_id }),
+            _ => None,
+        };
+        Box::pin(
+            self.outages
+                .watch(&address, Connection::open_to(&address, expected, (&self.config).into())),
+        )
+        .await
     }
 
     async fn must_know(&self, id: i32) -> Result<(), ClientError> {

@@ -50,6 +50,13 @@ impl From<&ClientConfig> for ConnectionConfig {
     }
 }
 
+/// The node that a connection is meant for. An address may lead to another one while DNS or the metadata is stale.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ExpectedNode {
+    pub cluster_id: String,
+    pub node_id: i32,
+}
+
 /// A negotiated connection. Dropping it closes the socket.
 pub struct Connection {
     address: Arc<str>,
@@ -88,9 +95,14 @@ struct Awaited {
 impl Connection {
     /// Connects to `host:port`, trying each resolved address in turn, and negotiates API versions.
     pub async fn open(address: &str, config: impl Into<ConnectionConfig>) -> Result<Connection, ClientError> {
-        let config = config.into();
+        Connection::open_to(address, None, config.into()).await
+    }
+
+    /// Like [`Connection::open`], but fails with [`ClientError::Unreachable`] if the server is not the `expected` node. Only servers with
+    /// version 5 of ApiVersions check that (KIP-1242).
+    pub async fn open_to(address: &str, expected: Option<ExpectedNode>, config: ConnectionConfig) -> Result<Connection, ClientError> {
         let mut stream = Stream::dial(address, config.connect_timeout, config.security.tls.as_ref()).await?;
-        let versions = handshake::negotiate(&mut stream, address, &config).await?;
+        let versions = handshake::negotiate(&mut stream, address, expected, &config).await?;
         let session = match &config.security.login {
             Some(source) => {
                 let login = Box::pin(source.login(address)).await?;

@@ -56,7 +56,7 @@ pub use admin::Admin;
 pub use cluster::Cluster;
 pub use cluster_metadata::{ClusterMetadata, TopicPartition};
 pub use config::{ClientConfig, ConsumerConfig, ProducerConfig, ShareConsumerConfig};
-pub use connection::{Connection, ConnectionConfig};
+pub use connection::{Connection, ConnectionConfig, ExpectedNode};
 pub use consumer::{Consumer, ConsumerRecord};
 pub use coordinator::Coordinated;
 pub use dohle_client_core::{

@@ -4,13 +4,14 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_client::{ClientError, Connection};
+use dohle_client::{ClientError, Connection, ExpectedNode};
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal};
 use dohle_node::config::{Endpoint, NodeConfig};
+use dohle_node::expected_node;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest;
-use dohle_quorum::{Leader, Quorum, SubmitError};
+use dohle_quorum::{Leader, NodeId, Quorum, SubmitError};
 use dohle_server::{Authorizer, ClientIdentity, Quotas, RequestContext};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -21,6 +22,7 @@ use crate::controller_api;
 use crate::controller_api::{ControllerApi, ControllerError};
 use crate::limits;
 use crate::liveness_log::LivenessLog;
+use crate::moved_cluster::RegistrationHold;
 use crate::mutations::Mutations;
 use crate::peers::NodeConnections;
 use crate::{streams_topics, voters};
@@ -38,6 +40,7 @@ pub struct ControllerClient {
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) quotas: Arc<Quotas>,
     pub(super) streams_topics: streams_topics::Attempts,
+    registration_hold: RegistrationHold,
 }
 
 /// How one attempt to reach the controller ended.
@@ -64,6 +67,7 @@ impl ControllerClient {
             authorizer,
             quotas,
             streams_topics: streams_topics::Attempts::default(),
+            registration_hold: RegistrationHold::default(),
         }
     }
 
@@ -142,6 +146,7 @@ impl ControllerClient {
         mut request: ControllerRequest,
         client: Option<&ClientIdentity>,
     ) -> Result<ControllerReply, ControllerError> {
+        self.registration_hold.check(self, &request)?;
         self.liveness_log.record_reason(&self.quorum.image(), &request);
         let asked = AuditDetails::from_request(&request);
         let mutations = client.and_then(|client| Mutations::admit(self, client, &mut request));
@@ -161,9 +166,14 @@ impl ControllerClient {
         self.quorum.leader().filter(|leader| leader.node_id != self.config.quorum_id())
     }
 
+    /// What a connection to node `id` checks its peer against.
+    pub fn expected(&self, id: NodeId) -> Option<ExpectedNode> {
+        expected_node(&self.quorum.image(), BrokerId(i32::try_from(id).ok()?))
+    }
+
     /// Opens a dedicated connection to a voter.
     pub async fn open(&self, voter: &Endpoint) -> Result<Connection, ClientError> {
-        self.peers.open(&voter.to_string()).await
+        self.peers.open(&voter.to_string(), None).await
     }
 
     /// Whether the active controller is on this node.
@@ -190,7 +200,7 @@ impl ControllerClient {
         request: &R,
         deadline: Instant,
     ) -> Result<Attempt<(R::Response, Offset)>, Refusal> {
-        let Ok(connection) = self.peers.open(&leader.address).await else {
+        let Ok(connection) = self.peers.open(&leader.address, self.expected(leader.node_id)).await else {
             return Ok(Attempt::NoController);
         };
         // A controller that is not upgraded yet may know older versions only.

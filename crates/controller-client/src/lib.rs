@@ -21,6 +21,7 @@ pub mod limits;
 mod liveness_log;
 mod liveness_probe;
 pub mod majority;
+mod moved_cluster;
 mod mutations;
 mod peers;
 mod producer_ids;

@@ -2,11 +2,16 @@
 //! responses arrive in request order.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dohle_client::{ClientError, Connection, ConnectionConfig, Security};
+use dohle_client::{ClientError, Connection, ConnectionConfig, ExpectedNode, Security};
+use dohle_metadata::image::ClusterImage;
+use dohle_node::config::NodeConfig;
+use dohle_node::connect_to_broker;
+use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::peer_rpc::PeerRpcRequest;
 use dohle_protocol::{ErrorCode, Request};
 use dohle_quorum::{NodeId, PeerError, Peers};
@@ -25,8 +30,8 @@ struct Inner {
     links: Mutex<BTreeMap<LinkKey, Arc<Link>>>,
 }
 
-/// The address, and whether the connection is for quick calls.
-type LinkKey = (String, bool);
+/// The address, the node that is expected there, and whether the connection is for quick calls.
+type LinkKey = (String, Option<ExpectedNode>, bool);
 
 #[derive(Default)]
 struct Link {
@@ -48,13 +53,20 @@ impl NodeConnections {
         NodeConnections(Arc::new(Inner { config, links }))
     }
 
-    /// Asks the node at `address`.
-    pub async fn call<R: Request>(&self, address: &str, request: &R, version: i16, timeout: Duration) -> Result<R::Response, ClientError> {
+    /// Sends a request to the node at `address`, if it is the `expected` one.
+    pub async fn call<R: Request>(
+        &self,
+        address: &str,
+        expected: Option<ExpectedNode>,
+        request: &R,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<R::Response, ClientError> {
         let begun = Instant::now();
-        let key = (address.to_owned(), timeout < limits::QUICK_CALL_MAX);
+        let key = (address.to_owned(), expected.clone(), timeout < limits::QUICK_CALL_MAX);
         let link = Arc::clone(self.0.links.lock().entry(key).or_default());
         let outcome = async {
-            let connection = tokio::time::timeout(timeout, self.connection(&link, address)).await;
+            let connection = tokio::time::timeout(timeout, self.connection(&link, address, expected)).await;
             let connection = connection.map_err(|_| ClientError::Unreachable {
                 address: address.to_owned(),
                 reason: "connect timed out".to_owned(),
@@ -67,31 +79,36 @@ impl NodeConnections {
         outcome
     }
 
-    async fn connection(&self, link: &Link, address: &str) -> Result<Arc<Connection>, ClientError> {
+    async fn connection(&self, link: &Link, address: &str, expected: Option<ExpectedNode>) -> Result<Arc<Connection>, ClientError> {
         let mut slot = link.connection.lock().await;
         if let Some(open) = slot.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(Arc::clone(open));
         }
         *slot = None;
-        let opened = Arc::new(self.open(address).await?);
+        let opened = Arc::new(self.open(address, expected).await?);
         *slot = Some(Arc::clone(&opened));
         Ok(opened)
     }
 
     /// A connection that nobody else uses.
-    pub async fn open(&self, address: &str) -> Result<Connection, ClientError> {
-        Connection::open(address, self.0.config.clone()).await
+    pub async fn open(&self, address: &str, expected: Option<ExpectedNode>) -> Result<Connection, ClientError> {
+        Connection::open_to(address, expected, self.0.config.clone()).await
+    }
+
+    /// A connection to the inter-broker listener of a broker, which nobody else uses.
+    pub async fn open_broker(&self, image: &ClusterImage, config: &NodeConfig, id: BrokerId) -> Result<Connection, ClientError> {
+        connect_to_broker(image, config, id, self.0.config.clone()).await
     }
 
     /// Closes the connections to all others.
     pub fn keep_only(&self, address: &str) {
-        self.0.links.lock().retain(|(other, _), _| other == address);
+        self.0.links.lock().retain(|(other, ..), _| other == address);
     }
 
     /// Why the node at `address` cannot be reached; `None` if it can be, or was never asked.
     pub(crate) fn failure(&self, address: &str) -> Option<String> {
         let links = self.0.links.lock();
-        let mut links_to = links.iter().filter(|((to, _), _)| to == address);
+        let mut links_to = links.iter().filter(|((to, ..), _)| to == address);
         links_to.find_map(|(_, link)| link.failure.lock().clone())
     }
 }
@@ -106,7 +123,8 @@ impl Peers for NodeConnections {
             };
             // Time out before the caller does, so that the failure is recorded here.
             let timeout = timeout - timeout / 10;
-            let response = NodeConnections::call(&links, &address, &request, 0, timeout).await;
+            // Raft requests name their receiver themselves, also before the cluster has an id.
+            let response = NodeConnections::call(&links, &address, None, &request, 0, timeout).await;
             let response = response.map_err(|error| match error {
                 ClientError::TimedOut { .. } => PeerError::TimedOut,
                 other => PeerError::Unreachable(other.to_string()),
@@ -116,5 +134,19 @@ impl Peers for NodeConnections {
                 error => Err(PeerError::Unreachable(error.message().to_owned())),
             }
         })
+    }
+
+    fn on_wrong_peer(&self, address: &str, reason: &str) {
+        let mut links = self.0.links.lock();
+        for (_, link) in links.iter_mut().filter(|((to, ..), _)| to == address) {
+            *link = Arc::new(Link {
+                failure: Mutex::new(Some(format!("wrong peer at {address}: {reason}"))),
+                ..Link::default()
+            });
+        }
+    }
+
+    fn may_resolve_elsewhere(&self, address: &str) -> bool {
+        address.parse::<SocketAddr>().is_err() && !address.starts_with("localhost:")
     }
 }

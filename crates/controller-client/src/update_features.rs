@@ -53,7 +53,7 @@ async fn check(controller: &ControllerClient, request: &UpdateFeaturesRequest) -
     let to_brokers = NodeConnections::new(config.node_id, config.outgoing.to_brokers.clone());
     for (id, address, is_voter) in others(controller) {
         let links = if is_voter { &controller.peers } else { &to_brokers };
-        let why = match links.open(&address).await {
+        let why = match links.open(&address, controller.expected(id)).await {
             Ok(connection) if connection.versions().newest_common(api).is_some() => continue,
             Ok(_) => "runs an older release that does not support this level".to_owned(),
             Err(error) => format!("may run an older release, and is unreachable: {error}"),

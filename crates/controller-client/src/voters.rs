@@ -1,9 +1,10 @@
 //! Resolves the initial voters of the metadata quorum, and explains which voters are unreachable when there is no active controller.
 
 use std::fmt::Write;
+use std::net::SocketAddr;
 
 use dohle_node::config::{Endpoint, Listener, NodeConfig, Voters, parse_voters};
-use dohle_quorum::{Quorum, Role};
+use dohle_quorum::{Deployment, Quorum, Role};
 use dohle_server::BoundListener;
 use dohle_storage::{Disk, METADATA_LOG_DIR, initial_controllers};
 
@@ -49,7 +50,8 @@ impl QuorumMembership {
         Ok(QuorumMembership { role, voters, bootstrap })
     }
 
-    /// Warns if this node is configured to join other controllers, but its metadata log makes it a cluster of its own.
+    /// Warns if this node is configured to join other controllers, but its metadata log makes it a cluster of its own, or has
+    /// other voters.
     pub fn warn_if_separate(&self, config: &NodeConfig, quorum: &Quorum) {
         let is_joining = self.role == Role::Voter && self.voters.is_empty();
         if is_joining && known(quorum).into_keys().eq([config.quorum_id()]) {
@@ -60,12 +62,40 @@ impl QuorumMembership {
                 self.bootstrap.join(", ")
             );
         }
+        let (logged, configured) = (known(quorum), &config.quorum.voters);
+        if !logged.is_empty() && !configured.is_empty() && !logged.keys().eq(configured.keys()) {
+            tracing::warn!(
+                "controller.quorum.voters names the nodes {:?}, but the voters of this cluster are {:?}. Only `dohle metadata-quorum \
+                 add-controller` and `remove-controller` change them",
+                configured.keys(),
+                logged.keys()
+            );
+        }
     }
 
     /// Nobody else votes.
     pub fn is_alone(&self) -> bool {
         self.role == Role::Voter && self.voters.len() == 1
     }
+}
+
+/// How the quorum treats addresses and empty logs.
+pub fn deployment(config: &NodeConfig) -> Deployment {
+    let mut addresses = config.quorum.voters.clone();
+    // Some files list their own node as localhost or 0.0.0.0, which is of no use to other machines.
+    if !addresses.values().all(|address| is_this_host(address)) {
+        addresses.retain(|_, address| !is_this_host(address));
+    }
+    Deployment {
+        addresses,
+        forms_with_all_voters: !config.quorum.forms_with_majority,
+        refuses_duplicate: true,
+    }
+}
+
+fn is_this_host(address: &str) -> bool {
+    let is_local = |address: SocketAddr| address.ip().is_loopback() || address.ip().is_unspecified();
+    address.starts_with("localhost:") || address.parse().is_ok_and(is_local)
 }
 
 /// The voters that the first directory was formatted with.
@@ -169,8 +199,9 @@ pub fn known(quorum: &Quorum) -> Voters {
 pub(crate) fn missing(controller: &ControllerClient) -> Option<String> {
     let me = controller.config.quorum_id();
     let mut voters = known(&controller.quorum);
-    if voters.is_empty() {
-        voters = controller.config.quorum.voters.clone();
+    let has_no_log = voters.is_empty();
+    if has_no_log {
+        voters = controller.quorum.initial_voters().clone();
     }
     if voters.is_empty() {
         return Some(describe_unknown_voters(controller));
@@ -186,6 +217,12 @@ pub(crate) fn missing(controller: &ControllerClient) -> Option<String> {
     let reached = all - missing.len();
     let mut text = format!("{reached} of {all} controllers are reachable from this node, and a majority is {majority}; unreachable: ");
     write!(text, "{}", missing.join(", ")).expect("a string takes any text");
+    if has_no_log && controller.config.roles.controller && !controller.config.quorum.forms_with_majority {
+        text.push_str(
+            ". This controller has no metadata log, and forms a new cluster only with all controllers, because a missing one may have \
+             the data. If none has any, controller.quorum.form.with.majority=true forms it without them",
+        );
+    }
     Some(text)
 }
 

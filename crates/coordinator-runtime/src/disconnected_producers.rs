@@ -14,7 +14,6 @@ use dohle_controller_client::limits::PEER_CONNECT_TIMEOUT;
 use dohle_coordinator::differences::{ClientSoftware, Reconnects};
 use dohle_coordinator::txn::TxnRequest;
 use dohle_metadata::controller::TRANSACTION_FEATURE;
-use dohle_node::inter_broker_address;
 use dohle_protocol::messages::look_for_clients::LookForClientsRequest;
 use dohle_replica::ReplicaNode;
 use dohle_server::{ConnectedClients, ConnectionInfo, KnownProducer, RequestContext};
@@ -161,9 +160,7 @@ impl DisconnectedProducers {
             ..LookForClientsRequest::default()
         };
         let requests = others.into_iter().map(async |broker| {
-            let address = inter_broker_address(&image, &self.node.config, broker.id)
-                .ok_or_else(|| ClientError::Incomplete(format!("broker {} has no registered inter-broker listener", broker.id)))?;
-            let connection = self.peers.open(&address).await?;
+            let connection = self.peers.open_broker(&image, &self.node.config, broker.id).await?;
             connection.start(&request, 0, PEER_CONNECT_TIMEOUT).await?.wait().await
         });
         let responses = try_join_all(requests).await?;

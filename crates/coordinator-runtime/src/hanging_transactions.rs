@@ -12,7 +12,6 @@ use dohle_client::ClientError;
 use dohle_controller_client::NodeConnections;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name::TRANSACTION_STATE;
-use dohle_node::inter_broker_address;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::look_up_transactions::{
@@ -193,8 +192,6 @@ async fn ask(
     if coordinator == node.services.me {
         return Ok(transactions.look_up(request.clone()).await);
     }
-    let address = inter_broker_address(image, &node.config, coordinator)
-        .ok_or_else(|| ClientError::Incomplete(format!("broker {coordinator} has no registered inter-broker listener")))?;
-    let connection = peers.open(&address).await?;
+    let connection = peers.open_broker(image, &node.config, coordinator).await?;
     connection.start(request, 0, limits::TRANSACTION_LOOKUP_TIMEOUT).await?.wait().await
 }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use dohle_client::connection::Reply;
 use dohle_client::{ClientError, Connection};
-use dohle_node::inter_broker_address;
 use dohle_protocol::id::{BrokerId, ProducerId};
 use dohle_protocol::messages::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use dohle_protocol::{ErrorCode, Request};
@@ -107,13 +106,7 @@ async fn start(
 
 async fn connect(sender: &MarkerSender, leader: BrokerId) -> Result<Connection, ClientError> {
     let node = &sender.node;
-    let Some(address) = inter_broker_address(&node.quorum.image(), &node.config, leader) else {
-        return Err(ClientError::Unreachable {
-            address: format!("broker {leader}"),
-            reason: "it is not registered".to_owned(),
-        });
-    };
-    sender.peers.open(&address).await
+    sender.peers.open_broker(&node.quorum.image(), &node.config, leader).await
 }
 
 fn on_completed(sender: &MarkerSender, leader: BrokerId, markers: &[PendingMarker], outcome: Result<WriteTxnMarkersResponse, ClientError>) {

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use dohle_client::{ClientError, Connection};
 use dohle_controller_client::NodeConnections;
 use dohle_coordinator::txn::TopicPartition;
-use dohle_node::inter_broker_address;
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -121,9 +120,7 @@ impl RemoteVerifier {
             return Ok((response, connection));
         }
         let (image, config) = (self.node.quorum.image(), &self.node.config);
-        let address = inter_broker_address(&image, config, self.coordinator)
-            .ok_or_else(|| ClientError::Incomplete("the broker has no registered inter-broker listener".to_owned()))?;
-        let connection = self.peers.open(&address).await?;
+        let connection = self.peers.open_broker(&image, config, self.coordinator).await?;
         let response = call(&connection, request).await?;
         Ok((response, connection))
     }

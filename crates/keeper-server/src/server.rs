@@ -196,6 +196,7 @@ fn group_config(config: &KeeperConfig, directory: &Arc<Directory>, dir: PathBuf)
         cluster: Arc::new(move || ensemble.get().map(|name| Uuid::from_bytes(*name).to_string())),
         dir,
         voters,
+        deployment: dohle_raft::Deployment::default(),
         bootstrap: Vec::new(),
         peers: Arc::new(RaftLinks::new(Arc::clone(directory))),
     }

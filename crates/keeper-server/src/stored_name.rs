@@ -135,6 +135,7 @@ mod tests {
             cluster: Arc::new(|| None),
             dir: dir.to_owned(),
             voters: BTreeMap::from([(1, String::new())]),
+            deployment: dohle_raft::Deployment::default(),
             bootstrap: Vec::new(),
             peers: Arc::new(NoPeers),
         };

@@ -13,6 +13,6 @@ mod suspected_brokers;
 
 pub use broker_epoch::BrokerEpoch;
 pub use connection_numbers::ConnectionNumbers;
-pub use inter_broker::inter_broker_address;
+pub use inter_broker::{connect_to_broker, expected_node, inter_broker_address};
 pub use stored_records::{StoredRecords, TruncatedResponse};
 pub use suspected_brokers::SuspectedBrokers;

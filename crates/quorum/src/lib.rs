@@ -17,7 +17,9 @@ mod start_error;
 pub mod stopped;
 mod submit_error;
 
-pub use dohle_raft::{GroupId, Leader, NoPeers, NodeId, PeerError, Peers, QuorumStatus, ReplicaStatus, Role, VoterChangeError, runtime};
+pub use dohle_raft::{
+    Deployment, GroupId, Leader, NoPeers, NodeId, PeerError, Peers, QuorumStatus, ReplicaStatus, Role, VoterChangeError, runtime,
+};
 pub use publisher::{MetadataChange, MetadataVersion, Subscription};
 pub use quorum::{Quorum, QuorumConfig};
 pub use start_error::{StartError, UNFINISHED_ADOPTION, refuse_kafkas};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use dohle_metadata::controller::{Controller, ControllerReply, ControllerRequest};
 use dohle_metadata::image::ClusterImage;
 use dohle_raft::runtime::{AsyncRuntime, Runtime, Tokio};
-use dohle_raft::{ClusterName, Group, GroupConfig, Leader, NodeId, Peers, QuorumStatus, Role, VoterChangeError};
+use dohle_raft::{ClusterName, Deployment, Group, GroupConfig, Leader, NodeId, Peers, QuorumStatus, Role, VoterChangeError};
 use dohle_storage::Disk;
 use futures_util::future::{self, Either};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -35,6 +35,7 @@ pub struct QuorumConfig {
     /// The voters and where they are reached, the same on all of them. Counts when the quorum is formed; later the log knows. A voter that
     /// is given none does not form a quorum: it waits until it is added to one.
     pub voters: BTreeMap<NodeId, String>,
+    pub deployment: Deployment,
     /// Where an observer may ask besides, although it does not know whom.
     pub bootstrap: Vec<String>,
     /// The way to the other nodes.
@@ -48,6 +49,7 @@ pub struct Quorum<R: Runtime = Tokio> {
     dir: PathBuf,
     /// What the cluster has to be called; `None` = whatever it is called.
     configured: Option<String>,
+    initial_voters: BTreeMap<NodeId, String>,
     publisher: Arc<Publisher>,
     /// To the controller loop. An observer has none.
     requests: Option<mpsc::Sender<Submission>>,
@@ -69,7 +71,8 @@ impl<R: Runtime> Quorum<R> {
             role: config.role,
             cluster: cluster_name(config.cluster_id.clone(), stopped::origin(&*disk, &config.dir)?, &publisher),
             dir: config.dir.clone(),
-            voters: config.voters,
+            voters: config.voters.clone(),
+            deployment: config.deployment,
             bootstrap: config.bootstrap,
             peers: config.peers,
         };
@@ -77,6 +80,7 @@ impl<R: Runtime> Quorum<R> {
         let mut quorum = Quorum {
             dir: config.dir,
             configured: config.cluster_id,
+            initial_voters: config.voters,
             publisher,
             requests: None,
             group,
@@ -166,6 +170,21 @@ impl<R: Runtime> Quorum<R> {
     /// Who decides, as far as this node knows. It may have ended already, and another one may have followed.
     pub fn leader(&self) -> Option<Leader> {
         self.group.leader()
+    }
+
+    /// See [`QuorumConfig::voters`].
+    pub fn initial_voters(&self) -> &BTreeMap<NodeId, String> {
+        &self.initial_voters
+    }
+
+    /// Whether this voter was started with new addresses for all voters.
+    pub fn has_moved(&self) -> bool {
+        self.group.has_moved()
+    }
+
+    /// False on a new leader until it has committed an entry of its own, and while a change is in flight.
+    pub fn has_applied_its_log(&self) -> bool {
+        self.group.has_applied_its_log()
     }
 
     pub fn watch_leader(&self) -> watch::Receiver<Option<Leader>> {

@@ -23,6 +23,8 @@ pub enum StartError {
     OtherCluster { dir: PathBuf, found: String, configured: String },
     #[error("node {0} must be a voter, but is not among the configured voters (controller.quorum.voters)")]
     NotAVoter(NodeId),
+    #[error("{0}. To run the cluster or a copy of it at new addresses, list every voter's new address in controller.quorum.voters")]
+    Addresses(dohle_raft::StartError),
     /// Says it in the words of the other node.
     #[error("another node of the quorum rejected this node: {0}")]
     Foreign(String),
@@ -43,6 +45,7 @@ impl From<dohle_raft::StartError> for StartError {
             Error::Disk { path, source } => StartError::Disk { path, source },
             Error::NotAVoter(node_id) => StartError::NotAVoter(node_id),
             Error::Raft(why) => StartError::Raft(why),
+            Error::MovedWithout { .. } | Error::Duplicate { .. } => StartError::Addresses(error),
             damaged => StartError::Directory(damaged),
         }
     }

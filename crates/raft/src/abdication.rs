@@ -12,6 +12,7 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{AsyncRuntime, Raft};
 use tokio::sync::watch;
 
+use crate::address_book::AddressBook;
 use crate::contacts::Contacts;
 use crate::fitness::Fitness;
 use crate::limits;
@@ -26,6 +27,7 @@ use crate::voter::Voter;
 pub(crate) struct Abdication<R: Runtime> {
     raft: Raft<TypeConfig<R>, StateMachine>,
     caller: Caller,
+    book: Arc<AddressBook>,
     contacts: Arc<Contacts>,
     fitness: Fitness,
 }
@@ -35,6 +37,7 @@ impl<R: Runtime> Abdication<R> {
         Abdication {
             raft: voter.raft.clone(),
             caller,
+            book: Arc::clone(&voter.book),
             contacts: Arc::clone(&voter.contacts),
             fitness: voter.store.fitness().clone(),
         }
@@ -88,9 +91,10 @@ impl<R: Runtime> Abdication<R> {
                 to: other.node_id as i64,
                 ..Transfer::default()
             };
+            let address = self.book.resolve(other.node_id, &node.addr);
             let offer = self
                 .caller
-                .call::<R, _>(other.node_id, &node.addr, &transfer, limits::HANDOVER_TIMEOUT);
+                .call::<R, _>(other.node_id, address, &transfer, limits::HANDOVER_TIMEOUT);
             if offer.await.is_ok() {
                 return Some((metrics.vote, other.node_id));
             }

@@ -11,6 +11,7 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::{AsyncRuntime, ChangeMembers, Raft};
 use tokio::sync::watch;
 
+use crate::address_book::AddressBook;
 use crate::fitness::Fitness;
 use crate::identity::Identity;
 use crate::limits;
@@ -21,6 +22,7 @@ use crate::type_config::{Leader, TypeConfig};
 pub(crate) struct Attendant<R: Runtime> {
     pub(crate) raft: Raft<TypeConfig<R>, StateMachine>,
     pub(crate) identity: Arc<Identity>,
+    pub(crate) book: Arc<AddressBook>,
     pub(crate) progress: Progress,
     pub(crate) fitness: Fitness,
     pub(crate) leader: watch::Sender<Option<Leader>>,
@@ -35,7 +37,7 @@ impl<R: Runtime> Attendant<R> {
         drop(R::Async::spawn(snapshots));
         let mut metrics = self.raft.server_metrics();
         let (mut led, mut was_orphaned) = (None, false);
-        let mut conditions = self.fitness.watch();
+        let (mut conditions, mut addresses) = (self.fitness.watch(), self.book.watch());
         loop {
             let is_stalled = conditions.borrow_and_update().is_stalled();
             let (leader, nodes, term, is_halfway, is_orphaned) = {
@@ -43,7 +45,7 @@ impl<R: Runtime> Attendant<R> {
                 let membership = metrics.membership_config.membership();
                 // A leader that was removed may take itself for one for ever.
                 let leader = metrics.current_leader.and_then(|node_id| {
-                    let address = membership.get_node(&node_id)?.addr.clone();
+                    let address = self.book.resolve(node_id, &membership.get_node(&node_id)?.addr).to_owned();
                     Some(Leader { node_id, address })
                 });
                 // A stalled leader does not hear of its successor.
@@ -72,7 +74,9 @@ impl<R: Runtime> Attendant<R> {
             led = leads.then_some(term);
             let changed = std::pin::pin!(metrics.changed());
             let other_condition = std::pin::pin!(conditions.changed());
-            match future::select(future::select(changed, other_condition), std::pin::pin!(stopped.changed())).await {
+            let other_address = std::pin::pin!(addresses.changed());
+            let local_change = future::select(other_condition, other_address);
+            match future::select(future::select(changed, local_change), std::pin::pin!(stopped.changed())).await {
                 Either::Left((Either::Left((Err(_), _)), _)) => return self.on_end().await,
                 Either::Left(_) => {}
                 Either::Right(_) => return,

@@ -3,16 +3,19 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::metrics::WaitError;
-use openraft::{BasicNode, ChangeMembers, Config, EntryPayload, Raft, SnapshotPolicy};
+use openraft::{AsyncRuntime, BasicNode, ChangeMembers, Config, EntryPayload, Raft, SnapshotPolicy};
 
 use crate::entry_codec::damaged;
 use crate::group_id::GroupId;
 use crate::limits;
 use crate::log_store::LogStore;
 use crate::machine::Format;
+use crate::network::Caller;
+use crate::probe::{Probed, probe};
 use crate::replica::{AppliedEnd, end_of};
 use crate::runtime::Runtime;
 use crate::start_error::StartError;
@@ -94,6 +97,19 @@ pub(crate) async fn form<R: Runtime>(raft: &Raft<TypeConfig<R>, StateMachine>, v
         // Another voter was quicker, and has told this one.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(to_start_error(error)),
+    }
+}
+
+/// Forms the group once all other voters have an empty log too. A voter that has one is elected instead, and sends it to this node.
+pub(crate) async fn form_with_all<R: Runtime>(raft: Raft<TypeConfig<R>, StateMachine>, caller: Caller, voters: BTreeMap<NodeId, String>) {
+    while matches!(raft.is_initialized().await, Ok(false)) {
+        let others = voters.iter().filter(|(id, _)| **id != caller.node_id());
+        let probes = Vec::from_iter(others.map(|(id, address)| probe::<R>(&caller, *id, address)));
+        if join_all(probes).await.iter().all(|probed| *probed == Probed::Empty) {
+            // An error means that openraft has stopped, which the attendant reports.
+            return drop(form(&raft, voters).await);
+        }
+        R::Async::sleep(limits::FORMATION_RETRY).await;
     }
 }
 

@@ -16,9 +16,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::abdication::Abdication;
+use crate::address_book::{AddressBook, addresses_in};
 use crate::attendant::Attendant;
 use crate::contacts::Contacts;
-use crate::formation::{form, last_membership, lead_alone, raft_config, to_start_error};
+use crate::deployment::Deployment;
+use crate::formation::{form, form_with_all, last_membership, lead_alone, raft_config, to_start_error};
 use crate::group_id::GroupId;
 use crate::identity::{ClusterName, Identity};
 use crate::limits;
@@ -29,6 +31,7 @@ use crate::network::{Caller, Network};
 use crate::peers::{ANYBODY, Peers};
 use crate::proposer::{Proposer, Writer};
 use crate::puller::{Pulled, Puller};
+use crate::relocation::{Relocation, check_addresses};
 use crate::replica::{AppliedEnd, Replica, end_of};
 use crate::rpc::{self, Received, Refusal};
 use crate::runtime::{Runtime, Tokio};
@@ -59,6 +62,7 @@ pub struct GroupConfig {
     /// The first voters and their addresses, the same on each of them. Ignored once the group exists. A voter without them waits until it is added to a
     /// group.
     pub voters: BTreeMap<NodeId, String>,
+    pub deployment: Deployment,
     /// Further addresses that an observer may ask, of unknown nodes.
     pub bootstrap: Vec<String>,
     /// The transport to the other nodes.
@@ -74,6 +78,7 @@ pub struct Group<R: Runtime = Tokio> {
     failure: watch::Receiver<Option<String>>,
     pub(crate) member: Member<R>,
     was_alone: bool,
+    has_moved: bool,
     voters_at_start: Option<BTreeSet<NodeId>>,
     running: Mutex<Option<watch::Sender<()>>>,
 }
@@ -130,28 +135,29 @@ impl<R: Runtime> Group<R> {
         let identity = Arc::new(Identity::new(node_id, group, config.cluster));
         let contacts = Arc::new(Contacts::new(Arc::clone(&progress.end)));
         let caller = Caller::new(&identity, config.peers);
-        let network = Network::new(caller.clone(), &contacts, store.fitness());
+        let logged = known.as_ref().map(addresses_in).unwrap_or_default();
+        let book = Arc::new(AddressBook::new(config.deployment.addresses.clone(), &logged));
+        let has_moved = book.has_moved(&logged);
+        if !alone {
+            check_addresses::<R>(&config.deployment, &book, &logged, &caller).await?;
+        }
+        let network = Network::new(caller.clone(), &book, &contacts, store.fitness());
         let raft_config = Arc::new(raft_config::<R>(group, alone).validate().map_err(to_start_error)?);
         let raft = Raft::new(node_id, raft_config, network, store.clone(), state_machine)
             .await
             .map_err(to_start_error)?;
+        // openraft publishes the membership before it handles its first request.
+        raft.with_raft_state(|_| ()).await.map_err(to_start_error)?;
+        let (running, stopped) = watch::channel(());
         if alone {
             lead_alone(&raft, &progress.end, config.voters).await?;
         } else if known.is_none() && !config.voters.is_empty() {
-            form(&raft, config.voters).await?;
+            match config.deployment.forms_with_all_voters {
+                true => spawn_until::<R>(stopped.clone(), form_with_all(raft.clone(), caller.clone(), config.voters)),
+                false => form(&raft, config.voters).await?,
+            }
         }
-        let (running, stopped) = watch::channel(());
         let (leads, leader) = watch::channel(None);
-        let (fails, failure) = watch::channel(None);
-        let attendant = Attendant {
-            raft: raft.clone(),
-            identity: Arc::clone(&identity),
-            progress: progress.clone(),
-            fitness: store.fitness().clone(),
-            leader: leads,
-            failure: fails,
-        };
-        drop(R::Async::spawn(attendant.run(stopped.clone())));
         let applied_end = Arc::clone(&progress.end);
         let voter = Voter {
             raft,
@@ -159,12 +165,13 @@ impl<R: Runtime> Group<R> {
             progress,
             format,
             identity: Arc::clone(&identity),
+            book,
             contacts,
             leader: leader.clone(),
             assembly: Arc::default(),
-            change_of_voters: tokio::sync::Mutex::new(()),
+            change_of_voters: Arc::default(),
         };
-        drop(R::Async::spawn(Abdication::of(&voter, caller).run(stopped)));
+        let failure = spawn_tasks(&voter, caller, leads, stopped);
         Ok(Group {
             identity,
             applied_end,
@@ -172,6 +179,7 @@ impl<R: Runtime> Group<R> {
             failure,
             member: Member::Voter(Box::new(voter)),
             was_alone: alone,
+            has_moved,
             voters_at_start: known.map(|membership| membership.voter_ids().collect()),
             running: Mutex::new(Some(running)),
         })
@@ -192,11 +200,8 @@ impl<R: Runtime> Group<R> {
         let anybody = config.bootstrap.into_iter().map(|address| (ANYBODY, address));
         let addresses = config.voters.into_iter().chain(anybody).collect();
         let puller: Puller<R> = Puller::new(caller, (replica, format), addresses, Arc::clone(&pulled));
-        let (running, mut stopped) = watch::channel(());
-        drop(R::Async::spawn(async move {
-            let pulling = std::pin::pin!(puller.run());
-            future::select(pulling, std::pin::pin!(stopped.changed())).await;
-        }));
+        let (running, stopped) = watch::channel(());
+        spawn_until::<R>(stopped, puller.run());
         Group {
             identity,
             applied_end,
@@ -204,6 +209,7 @@ impl<R: Runtime> Group<R> {
             failure,
             member: Member::Observer(pulled),
             was_alone: false,
+            has_moved: false,
             voters_at_start: None,
             running: Mutex::new(Some(running)),
         }
@@ -212,6 +218,17 @@ impl<R: Runtime> Group<R> {
     /// Whether this node had the group for itself when it started, and so became the leader at once.
     pub fn was_alone(&self) -> bool {
         self.was_alone
+    }
+
+    /// Whether all configured addresses of voters differed from those in the log when this node started.
+    pub fn has_moved(&self) -> bool {
+        self.has_moved
+    }
+
+    /// Whether this node is a voter that has applied every entry of its log.
+    pub fn has_applied_its_log(&self) -> bool {
+        let Member::Voter(voter) = &self.member else { return false };
+        voter.raft.metrics().borrow_watched().last_log_index < Some(*self.applied_end.borrow())
     }
 
     /// The voters that the log named when this node started; `None` if it had no log.
@@ -416,7 +433,8 @@ impl<R: Runtime> Group<R> {
         let own_end = metrics.last_log_index.map_or(0, |last| last as i64 + 1).max(high_watermark);
         let membership = metrics.membership_config.membership();
         let voters = membership.voter_ids().map(|node_id| {
-            let address = membership.get_node(&node_id).map_or_else(String::new, |node| node.addr.clone());
+            let logged = membership.get_node(&node_id).map_or("", |node| &node.addr);
+            let address = voter.book.resolve(node_id, logged).to_owned();
             let status = match node_id {
                 _ if node_id == me => ReplicaStatus {
                     log_end_offset: Offset(own_end),
@@ -483,4 +501,40 @@ impl<R: Runtime> Group<R> {
             let _ = voter.raft.shutdown().await;
         }
     }
+}
+
+/// Starts a voter's background tasks. Returns the channel on which they report a failure.
+fn spawn_tasks<R: Runtime>(
+    voter: &Voter<R>,
+    caller: Caller,
+    leader: watch::Sender<Option<Leader>>,
+    stopped: watch::Receiver<()>,
+) -> watch::Receiver<Option<String>> {
+    let (fails, failure) = watch::channel(None);
+    let attendant = Attendant {
+        raft: voter.raft.clone(),
+        identity: Arc::clone(&voter.identity),
+        book: Arc::clone(&voter.book),
+        progress: voter.progress.clone(),
+        fitness: voter.store.fitness().clone(),
+        leader,
+        failure: fails,
+    };
+    drop(R::Async::spawn(attendant.run(stopped.clone())));
+    drop(R::Async::spawn(Abdication::of(voter, caller.clone()).run(stopped.clone())));
+    let relocation = Relocation {
+        raft: voter.raft.clone(),
+        book: Arc::clone(&voter.book),
+        caller,
+        change_of_voters: Arc::clone(&voter.change_of_voters),
+    };
+    spawn_until::<R>(stopped, relocation.run());
+    failure
+}
+
+/// Runs `task` until the sender of `stopped` is dropped.
+fn spawn_until<R: Runtime>(mut stopped: watch::Receiver<()>, task: impl Future<Output = ()> + Send + 'static) {
+    drop(R::Async::spawn(async move {
+        future::select(std::pin::pin!(task), std::pin::pin!(stopped.changed())).await;
+    }));
 }

@@ -70,7 +70,7 @@ impl Identity {
             return Err(Refusal::new(Refusal::FOREIGN_CLUSTER, message));
         }
         if header.to != -1 && header.to != self.node_id as i64 {
-            let message = format!("a request for node {} was sent to the address of node {}", self.node_id, header.to);
+            let message = format!("a request for node {} was sent to the address of node {}", header.to, self.node_id);
             return Err(Refusal::new(Refusal::OTHER_NODE, message));
         }
         Ok(())

@@ -12,10 +12,12 @@
 //! openraft is generic over the [`runtime::Runtime`] but not over the machine, so another machine adds little to a build.
 
 mod abdication;
+mod address_book;
 mod assembly;
 mod attendant;
 mod change_of_voters;
 mod contacts;
+mod deployment;
 mod entry_codec;
 mod entry_log;
 mod fitness;
@@ -30,11 +32,13 @@ mod machine;
 mod members;
 mod network;
 pub mod peers;
+mod probe;
 mod propose_error;
 mod proposer;
 mod puller;
 mod recovery;
 mod registrar;
+mod relocation;
 mod replica;
 mod rpc;
 pub mod runtime;
@@ -48,6 +52,7 @@ mod vote_file;
 mod voter;
 mod voter_change_error;
 
+pub use deployment::Deployment;
 pub use group::{Group, GroupConfig, Role};
 pub use group_id::GroupId;
 pub use identity::{ClusterName, ORIGIN_SEPARATOR};

@@ -130,5 +130,17 @@ pub const DISMISSAL_PAUSE: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_M
 /// A leader that could not give its group the members that the machine names tries again after this time.
 pub const SETTLE_RETRY: Duration = Duration::from_secs(1);
 
+/// A voter that does not respond to a probe within this time counts as absent.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The longest delay of a start by the probe of this node's own address.
+pub const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Time between the probes of a voter that waits to form a new group.
+pub const FORMATION_RETRY: Duration = Duration::from_millis(200);
+
+/// Time between the probes of voters whose configured addresses differ from those in the log.
+pub const RELOCATION_RETRY: Duration = Duration::from_secs(1);
+
 /// No batch that we write is larger; one that claims to be is damaged.
 pub const BATCH_RECORD_BYTES_MAX: usize = SEGMENT_BYTES as usize;

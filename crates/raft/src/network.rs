@@ -14,6 +14,7 @@ use openraft::raft::{
 };
 use openraft::{AnyError, BasicNode, OptionalSend};
 
+use crate::address_book::AddressBook;
 use crate::contacts::Contacts;
 use crate::entry_codec::{EntryCodecError, damaged};
 use crate::fitness::Fitness;
@@ -58,12 +59,34 @@ impl Caller {
         }
     }
 
+    /// The sender of the requests.
+    pub(crate) fn node_id(&self) -> NodeId {
+        self.identity.node_id
+    }
+
     /// The group that the requests are for.
     pub(crate) fn group(&self) -> GroupId {
         self.identity.group
     }
 
+    /// Like [`Caller::send`], for an address that this node relies on: if it belongs to another cluster, this node is misconfigured.
     pub(crate) async fn call<R: Runtime, C: Call>(
+        &self,
+        target: NodeId,
+        address: &str,
+        call: &C,
+        timeout: Duration,
+    ) -> Result<C::Reply, CallError> {
+        let outcome = self.send::<R, C>(target, address, call, timeout).await;
+        if let Err(CallError::Refused(refusal)) = &outcome
+            && !self.peers.may_resolve_elsewhere(address)
+        {
+            self.identity.on_refusal(refusal);
+        }
+        outcome
+    }
+
+    pub(crate) async fn send<R: Runtime, C: Call>(
         &self,
         target: NodeId,
         address: &str,
@@ -74,7 +97,9 @@ impl Caller {
         let answer = self.peers.call(target, address.to_owned(), request, timeout);
         let answer = R::Async::timeout(timeout, answer).await.map_err(|_| PeerError::TimedOut)??;
         rpc::decode_reply::<C>(answer)?.map_err(|refusal| {
-            self.identity.on_refusal(&refusal);
+            if matches!(refusal.reason, Refusal::FOREIGN_CLUSTER | Refusal::OTHER_NODE) {
+                self.peers.on_wrong_peer(address, &refusal.message);
+            }
             CallError::Refused(refusal)
         })
     }
@@ -83,15 +108,17 @@ impl Caller {
 /// Makes the connections that openraft asks for.
 pub(crate) struct Network<R> {
     caller: Caller,
+    book: Arc<AddressBook>,
     contacts: Arc<Contacts>,
     fitness: Fitness,
     _runtime: PhantomData<R>,
 }
 
 impl<R> Network<R> {
-    pub(crate) fn new(caller: Caller, contacts: &Arc<Contacts>, fitness: &Fitness) -> Network<R> {
+    pub(crate) fn new(caller: Caller, book: &Arc<AddressBook>, contacts: &Arc<Contacts>, fitness: &Fitness) -> Network<R> {
         Network {
             caller,
+            book: Arc::clone(book),
             contacts: Arc::clone(contacts),
             fitness: fitness.clone(),
             _runtime: PhantomData,
@@ -105,8 +132,9 @@ impl<R: Runtime> RaftNetworkFactory<TypeConfig<R>> for Network<R> {
     async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> Peer<R> {
         Peer {
             target,
-            address: node.addr.clone(),
+            logged_address: node.addr.clone(),
             caller: self.caller.clone(),
+            book: Arc::clone(&self.book),
             contacts: Arc::clone(&self.contacts),
             fitness: self.fitness.clone(),
             _runtime: PhantomData,
@@ -117,27 +145,32 @@ impl<R: Runtime> RaftNetworkFactory<TypeConfig<R>> for Network<R> {
 /// One other voter.
 pub(crate) struct Peer<R> {
     target: NodeId,
-    address: String,
+    logged_address: String,
     caller: Caller,
+    book: Arc<AddressBook>,
     contacts: Arc<Contacts>,
     fitness: Fitness,
     _runtime: PhantomData<R>,
 }
 
 impl<R: Runtime> Peer<R> {
+    fn address(&self) -> &str {
+        self.book.resolve(self.target, &self.logged_address)
+    }
+
     async fn call<C: Call>(&self, call: &C, timeout: Duration) -> Result<C::Reply, RPCError<TypeConfig<R>>> {
         // openraft's replication goes on while its core waits for the disk, and would renew the lease of a leader that commits nothing.
         if self.fitness.get().is_stalled() {
             return Err(self.rpc_error(&PeerError::Unreachable("this node cannot write its log".to_owned()).into()));
         }
         self.caller
-            .call::<R, C>(self.target, &self.address, call, timeout)
+            .call::<R, C>(self.target, self.address(), call, timeout)
             .await
             .map_err(|error| self.rpc_error(&error))
     }
 
     fn rpc_error(&self, error: &CallError) -> RPCError<TypeConfig<R>> {
-        let told = AnyError::error(format!("voter {} at {}: {error}", self.target, self.address));
+        let told = AnyError::error(format!("voter {} at {}: {error}", self.target, self.address()));
         match error {
             // Who cannot be reached, or does not want to be, is left alone for a moment.
             CallError::Peer(PeerError::Unreachable(_)) | CallError::Refused(_) => RPCError::Unreachable(Unreachable::new(&told)),

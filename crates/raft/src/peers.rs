@@ -14,6 +14,15 @@ pub const ANYBODY: NodeId = i64::MAX as NodeId;
 pub trait Peers: Send + Sync + 'static {
     /// `address` is what the configuration says of `target`, or [`ANYBODY`]. An answer that comes after `timeout` is of no use.
     fn call(&self, target: NodeId, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Result<Bytes, PeerError>>;
+
+    /// Another node than the expected one has responded at `address`. A transport that keeps connections closes them, so that the next call
+    /// resolves the address again.
+    fn on_wrong_peer(&self, _address: &str, _reason: &str) {}
+
+    /// Whether `address` may lead to another node later, as a host name does while DNS is stale.
+    fn may_resolve_elsewhere(&self, _address: &str) -> bool {
+        false
+    }
 }
 
 /// The request was not answered; it may have arrived all the same.

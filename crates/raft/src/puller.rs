@@ -11,6 +11,7 @@ use openraft::AsyncRuntime;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::address_book::addresses_in;
 use crate::assembly::Assembly;
 use crate::entry_codec::damaged;
 use crate::limits;
@@ -44,8 +45,11 @@ pub(crate) struct Puller<R> {
     caller: Caller,
     replica: Replica,
     format: Format,
-    /// As configured; those of the log join them.
+    /// As configured.
     addresses: Vec<(NodeId, String)>,
+    /// The voters in the log, as of the last time that it had the leader's current address. Earlier entries may be from before a move, and
+    /// name the original of a copied cluster.
+    learned: BTreeMap<NodeId, String>,
     pulled: Arc<Pulled>,
     assembly: Assembly<Vec<Bytes>>,
     turn: usize,
@@ -64,6 +68,7 @@ impl<R: Runtime> Puller<R> {
             replica,
             format,
             addresses,
+            learned: BTreeMap::new(),
             pulled,
             assembly: Assembly::default(),
             turn: 0,
@@ -77,7 +82,7 @@ impl<R: Runtime> Puller<R> {
             let (target, address) = self.target();
             match self.pull(target, &address).await {
                 Ok(reply) => {
-                    if let Err(error) = self.take(reply, &address).await {
+                    if let Err(error) = self.take(reply, target, &address).await {
                         let group = self.caller.group().name;
                         tracing::error!("the {group} from node {target} cannot be applied: {error}");
                         self.pulled.failure.send_replace(Some(error.to_string()));
@@ -98,8 +103,7 @@ impl<R: Runtime> Puller<R> {
         if let Some(leader) = &*self.pulled.leader.borrow() {
             return (leader.node_id, leader.address.clone());
         }
-        let voters = self.pulled.state.lock().voters.clone();
-        let known: Vec<(NodeId, String)> = self.addresses.iter().cloned().chain(voters).collect();
+        let known: Vec<(NodeId, String)> = self.addresses.iter().cloned().chain(self.learned.clone()).collect();
         known
             .get(self.turn % known.len().max(1))
             .cloned()
@@ -121,8 +125,8 @@ impl<R: Runtime> Puller<R> {
         self.caller.call::<R, Pull>(target, address, &pull, timeout).await
     }
 
-    /// `asked` is where the reply comes from.
-    async fn take(&mut self, reply: PullReply, asked: &str) -> std::io::Result<()> {
+    /// The reply comes from node `target`, at the address `asked`.
+    async fn take(&mut self, reply: PullReply, target: NodeId, asked: &str) -> std::io::Result<()> {
         let invalid = |error| std::io::Error::other(damaged(error));
         if let Some(chunk) = reply.chunk {
             // Parts that do not fit together: the next request asks for the first one.
@@ -146,10 +150,14 @@ impl<R: Runtime> Puller<R> {
             R::Async::sleep(limits::PULL_RETRY).await;
             return Ok(());
         }
+        let logged = addresses_in(self.replica.membership.membership());
+        if logged.values().any(|address| *address == reply.leader_address) {
+            self.learned = logged;
+        }
         let leader = u64::try_from(reply.leader).ok().map(|node_id| Leader {
             node_id,
             // A voter that was formed alone may not know where it is; it is then the one that answers.
-            address: if reply.leader_address.is_empty() {
+            address: if node_id == target || reply.leader_address.is_empty() {
                 asked.to_owned()
             } else {
                 reply.leader_address
@@ -176,9 +184,7 @@ impl<R: Runtime> Puller<R> {
     /// Takes over what a node says of itself; false if its term is over.
     fn note(&self, term: i64, end: i64) -> bool {
         let mut state = self.pulled.state.lock();
-        let membership = self.replica.membership.membership();
-        let address = |id: NodeId| Some((id, membership.get_node(&id)?.addr.clone()));
-        state.voters = membership.voter_ids().filter_map(address).collect();
+        state.voters = addresses_in(self.replica.membership.membership());
         state.committed_end = state.committed_end.max(u64::try_from(end).unwrap_or(0));
         let term = u64::try_from(term).unwrap_or(0);
         let is_current = term >= state.term;

@@ -11,6 +11,10 @@ use crate::type_config::NodeId;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    #[error("the voters have moved from {voters}, but no new address is configured for voter {node_id}")]
+    MovedWithout { node_id: NodeId, voters: String },
+    #[error("this node's directory is a copy: voter {node_id} is already running among {voters}")]
+    Duplicate { node_id: NodeId, voters: String },
     #[error(
         "the vote in {} cannot be read: {reason}. Without it this node could vote twice in one term, so it does not start. \
          Restore the file from a copy made while the node was stopped, or replace the node",

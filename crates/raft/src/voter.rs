@@ -14,6 +14,7 @@ use openraft::{AsyncRuntime, EntryPayload, Raft};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::address_book::AddressBook;
 use crate::assembly::{Assembly, AssemblyError};
 use crate::contacts::Contacts;
 use crate::entry_codec::EntryCodecError;
@@ -39,12 +40,13 @@ pub(crate) struct Voter<R: Runtime> {
     pub(crate) progress: Progress,
     pub(crate) format: Format,
     pub(crate) identity: Arc<Identity>,
+    pub(crate) book: Arc<AddressBook>,
     pub(crate) contacts: Arc<Contacts>,
     pub(crate) leader: watch::Receiver<Option<Leader>>,
     /// Locked by whoever writes a part of a snapshot, on a thread that may wait for the disk.
     pub(crate) assembly: Arc<Mutex<Assembly<SnapshotDraft>>>,
     /// Held while voters are added or removed: one at a time.
-    pub(crate) change_of_voters: tokio::sync::Mutex<()>,
+    pub(crate) change_of_voters: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl<R: Runtime> Voter<R> {

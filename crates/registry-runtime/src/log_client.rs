@@ -10,7 +10,7 @@ use dohle_metadata::controller::schemas_topic::is_only_compacted;
 use dohle_metadata::controller::{METADATA_FEATURE, SCHEMA_REGISTRY_LEVEL};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name::{CONSUMER_OFFSETS, SCHEMAS};
-use dohle_node::inter_broker_address;
+use dohle_node::{expected_node, inter_broker_address};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -217,7 +217,7 @@ impl LogClient {
             };
             let moved = async { while broker_in(&self.node.quorum.image()) == Some(broker) && versions.changed().await.is_ok() {} };
             tokio::select! {
-                response = connections.call(&address, &request, 0, CALL_TIMEOUT) => response.map_err(StoreError::transient)?,
+                response = connections.call(&address, expected_node(&image, broker), &request, 0, CALL_TIMEOUT) => response.map_err(StoreError::transient)?,
                 () = moved => return Err(StoreError::transient(format!("broker {broker} is no longer the {role}"))),
             }
         };

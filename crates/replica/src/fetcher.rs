@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dohle_client::{ClientError, Connection, ConnectionConfig};
-use dohle_node::inter_broker_address;
+use dohle_node::connect_to_broker;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::fetch::FetchResponse;
@@ -268,9 +268,7 @@ impl Fetcher {
     async fn connect(&mut self) -> Result<&Connection, ClientError> {
         if self.connection.as_ref().is_none_or(Connection::is_closed) {
             let (image, config) = (self.broker.quorum.image(), &self.broker.config);
-            let address = inter_broker_address(&image, config, self.leader)
-                .ok_or_else(|| ClientError::Incomplete("the broker has no registered inter-broker listener".to_owned()))?;
-            self.connection = Some(Connection::open(&address, self.connection_config.clone()).await?);
+            self.connection = Some(connect_to_broker(&image, config, self.leader, self.connection_config.clone()).await?);
             self.broker.suspects.is_alive(self.leader);
         }
         Ok(self.connection.as_ref().expect("it was just opened"))

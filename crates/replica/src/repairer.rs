@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use dohle_client::{ClientError, Connection};
-use dohle_node::inter_broker_address;
+use dohle_node::connect_to_broker;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{self, BatchError, RecordBatch};
 use dohle_protocol::id::{LeaderEpoch, Offset};
@@ -97,13 +97,17 @@ async fn attempt(broker: &ReplicaNode, pending: Pending) -> Option<Pending> {
 }
 
 async fn repair(broker: &ReplicaNode, replica: &Arc<LocalReplica>, source: RepairSource) -> Result<(), RepairError> {
-    let address = inter_broker_address(&broker.quorum.image(), &broker.config, source.leader);
-    let address = address.ok_or_else(|| ClientError::Incomplete("the broker has no registered inter-broker listener".to_owned()))?;
     let leader = Leader {
         broker,
         replica,
         epoch: source.epoch,
-        connection: Connection::open(&address, request::connection_config(broker)).await?,
+        connection: connect_to_broker(
+            &broker.quorum.image(),
+            &broker.config,
+            source.leader,
+            request::connection_config(broker),
+        )
+        .await?,
     };
     let is_patched = match repair_need(replica).await? {
         RepairNeed::Ranges(ranges) => leader.patch_all(ranges).await?,

@@ -39,6 +39,7 @@ pub(crate) async fn node() -> Arc<ReplicaNode> {
         cluster_id: Some("cluster".to_owned()),
         dir: "/metadata".into(),
         voters: [(config.quorum_id(), String::new())].into(),
+        deployment: dohle_quorum::Deployment::default(),
         bootstrap: Vec::new(),
         peers: Arc::new(NoPeers),
         controller: Controller::new(ME),

@@ -8,7 +8,6 @@ use dohle_client::{ClientError, Connection};
 use dohle_controller_client::limits::CONTROLLER_TIMEOUT_MAX;
 use dohle_controller_client::{ControllerClient, NodeConnections};
 use dohle_metadata::topic_name;
-use dohle_node::inter_broker_address;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use dohle_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -178,9 +177,7 @@ impl DeadLetterProducer {
         if let Some(connection) = known.filter(|connection| !connection.is_closed()) {
             return Ok(connection);
         }
-        let address = inter_broker_address(&self.node.quorum.image(), &self.node.config, broker)
-            .ok_or_else(|| ClientError::Incomplete("the broker has no registered inter-broker listener".to_owned()))?;
-        let connection = Arc::new(self.peers.open(&address).await?);
+        let connection = Arc::new(self.peers.open_broker(&self.node.quorum.image(), &self.node.config, broker).await?);
         self.connections.lock().insert(broker, Arc::clone(&connection));
         Ok(connection)
     }

@@ -12,29 +12,51 @@ use dohle_protocol::wire::Rope;
 use dohle_protocol::{ApiKey, frame};
 use tokio::io::AsyncWriteExt;
 
-use super::{ConnectionConfig, encode_request, framing};
+use super::{ConnectionConfig, ExpectedNode, encode_request, framing};
 use crate::error::ClientError;
 use crate::server_versions::ServerVersions;
 use crate::stream::Stream;
 
-pub(super) async fn negotiate(stream: &mut Stream, address: &str, config: &ConnectionConfig) -> Result<ServerVersions, ClientError> {
+pub(super) async fn negotiate(
+    stream: &mut Stream,
+    address: &str,
+    expected: Option<ExpectedNode>,
+    config: &ConnectionConfig,
+) -> Result<ServerVersions, ClientError> {
+    let request = ApiVersionsRequest {
+        client_software_name: "dohle".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        node_id: expected.as_ref().map_or(-1, |expected| expected.node_id),
+        cluster_id: expected.map(|expected| expected.cluster_id),
+        ..Default::default()
+    };
     let newest = *ApiKey::ApiVersions.valid_versions().end();
-    let mut answer = ask(stream, address, config, newest).await?;
+    let mut answer = ask(stream, address, config, &request, newest).await?;
     if answer.error_code == ErrorCode::UnsupportedVersion.code() {
         let offered = ServerVersions::new(&answer).newest_common(ApiKey::ApiVersions).unwrap_or(0);
-        answer = ask(stream, address, config, offered.min(newest - 1)).await?;
+        answer = ask(stream, address, config, &request, offered.min(newest - 1)).await?;
+    }
+    if let Some(cluster_id) = request
+        .cluster_id
+        .filter(|_| answer.error_code == ErrorCode::RebootstrapRequired.code())
+    {
+        return Err(ClientError::Unreachable {
+            address: address.to_owned(),
+            reason: format!("the server there is not node {} of cluster {cluster_id}", request.node_id),
+        });
     }
     ClientError::check(answer.error_code, None)?;
     Ok(ServerVersions::new(&answer))
 }
 
-async fn ask(stream: &mut Stream, address: &str, config: &ConnectionConfig, version: i16) -> Result<ApiVersionsResponse, ClientError> {
-    let request = ApiVersionsRequest {
-        client_software_name: "dohle".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..Default::default()
-    };
-    let request = encode_request(&request, version, 0, &config.client_id)?;
+async fn ask(
+    stream: &mut Stream,
+    address: &str,
+    config: &ConnectionConfig,
+    request: &ApiVersionsRequest,
+    version: i16,
+) -> Result<ApiVersionsResponse, ClientError> {
+    let request = encode_request(request, version, 0, &config.client_id)?;
     let answer = exchange(stream, address, config, ApiKey::ApiVersions, &request).await?;
     // Error 35 comes with a body of version 0, whatever was asked.
     let refused = answer.get(4..6) == Some(&ErrorCode::UnsupportedVersion.code().to_be_bytes()[..]);

@@ -7,7 +7,6 @@ use dohle_client::{ClientError, Connection};
 use dohle_controller_client::NodeConnections;
 use dohle_coordinator::share_state::{ShareKey, ShareState, StateError, StateOperation, StateResult};
 use dohle_metadata::topic_name;
-use dohle_node::inter_broker_address;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_replica::ReplicaNode;
@@ -92,9 +91,7 @@ impl ShareStateClient {
     }
 
     pub(super) async fn connect(&self, broker: BrokerId) -> Result<Connection, ClientError> {
-        let address = inter_broker_address(&self.node.quorum.image(), &self.node.config, broker)
-            .ok_or_else(|| ClientError::Incomplete("the broker has no registered inter-broker listener".to_owned()))?;
-        self.peers.open(&address).await
+        self.peers.open_broker(&self.node.quorum.image(), &self.node.config, broker).await
     }
 }
 

@@ -57,6 +57,7 @@ async fn write(nodes: Nodes, dir: &Path, config: &KeeperConfig) -> Result<(), Im
         cluster: Arc::new(|| None),
         dir: dir.join(LOG_DIR),
         voters: BTreeMap::from([(member, String::new())]),
+        deployment: dohle_raft::Deployment::default(),
         bootstrap: Vec::new(),
         peers: Arc::new(NoPeers),
     };

@@ -4,6 +4,7 @@ use super::altered::is_security_key;
 use super::group_keys::GROUP_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
 use super::not_enforced;
+use super::quorum_keys::QUORUM_KEYS;
 use super::registry::BROKER_KEYS;
 use super::schema_registry::SCHEMA_REGISTRY_KEYS;
 use super::security_keys::SECURITY_KEYS;
@@ -37,7 +38,12 @@ const ANY_TEXT: &str = "a string takes any text";
 pub fn render_docs() -> String {
     let mut page = HEAD.to_string();
     page.push_str("\n## Brokers\n\n| key | default | values | change takes effect |\n|---|---|---|---|\n");
-    let mut keys: Vec<&ConfigKey> = BROKER_KEYS.iter().chain(GROUP_KEYS).chain(SCHEMA_REGISTRY_KEYS).collect();
+    let mut keys: Vec<&ConfigKey> = BROKER_KEYS
+        .iter()
+        .chain(QUORUM_KEYS)
+        .chain(GROUP_KEYS)
+        .chain(SCHEMA_REGISTRY_KEYS)
+        .collect();
     keys.extend(TIERED_STORAGE_KEYS);
     keys.sort_unstable_by_key(|key| key.name);
     for key in keys {

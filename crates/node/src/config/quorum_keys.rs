@@ -2,7 +2,41 @@
 
 use std::collections::BTreeMap;
 
+use dohle_metadata::config::key::ConfigKey;
+use dohle_metadata::config::key::ConfigKind::{Boolean, List};
+
 use super::{ConfigError, Endpoint, Listeners, StaticValues, bad_value, list};
+
+pub(super) const QUORUM_KEYS: &[ConfigKey] = &[
+    ConfigKey::new(
+        "controller.quorum.auto.join.enable",
+        Boolean,
+        Some("false"),
+        "Whether a controller that is not a voter asks controller.quorum.bootstrap.servers at startup to add it.",
+    ),
+    ConfigKey::new(
+        "controller.quorum.bootstrap.servers",
+        List,
+        None,
+        "HOST:PORT of the controllers to ask if controller.quorum.voters is not set.",
+    ),
+    ConfigKey::new(
+        "controller.quorum.form.with.majority",
+        Boolean,
+        Some("false"),
+        "Whether a majority of the controllers may form a new cluster without the others. They then also do so after losing their disks, \
+         although another controller still has the data.",
+    ),
+    ConfigKey::new(
+        "controller.quorum.voters",
+        List,
+        None,
+        "ID@HOST:PORT of the controllers, the same on all nodes. The ids are used when the cluster is formed; after that the metadata log \
+         holds the voters, and only changed addresses take effect. \
+         Without it a controller is the only voter, unless its directory was formatted with others or \
+         controller.quorum.bootstrap.servers is set.",
+    ),
+];
 
 /// `process.roles`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +57,8 @@ pub struct QuorumKeys {
     pub bootstrap: Vec<Endpoint>,
     /// `controller.quorum.auto.join.enable`: a controller that is no voter asks those servers to make it one.
     pub auto_join: bool,
+    /// `controller.quorum.form.with.majority`.
+    pub forms_with_majority: bool,
     /// The bootstrap servers come from a join token, so they are other nodes whatever their addresses look like.
     pub has_join_token: bool,
 }
@@ -78,6 +114,7 @@ impl QuorumKeys {
                     voters,
                     bootstrap,
                     auto_join,
+                    forms_with_majority: values.text("controller.quorum.form.with.majority").eq_ignore_ascii_case("true"),
                     has_join_token: false,
                 });
             }

@@ -9,6 +9,7 @@ use dohle_metadata::config::topic::{self, Support, TOPIC_KEYS};
 
 use super::group_keys::GROUP_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
+use super::quorum_keys::QUORUM_KEYS;
 use super::schema_registry::SCHEMA_REGISTRY_KEYS;
 use super::security_keys::SECURITY_KEYS;
 use super::tiered_storage::TIERED_STORAGE_KEYS;
@@ -119,26 +120,6 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         List,
         Some("CONTROLLER"),
         "Names of listeners that belong to the controller, not to clients.",
-    ),
-    key(
-        "controller.quorum.auto.join.enable",
-        Boolean,
-        Some("false"),
-        "Whether a controller that is not a voter asks controller.quorum.bootstrap.servers at startup to add it.",
-    ),
-    key(
-        "controller.quorum.bootstrap.servers",
-        List,
-        None,
-        "HOST:PORT of the controllers to ask if controller.quorum.voters is not set.",
-    ),
-    key(
-        "controller.quorum.voters",
-        List,
-        None,
-        "ID@HOST:PORT of the controllers, the same on all nodes. It is used when the cluster is formed; after that the metadata log holds \
-         the voters. Without it a controller is the only voter, unless its directory was formatted with others or \
-         controller.quorum.bootstrap.servers is set.",
     ),
     key(
         "controller.quota.window.num",
@@ -754,6 +735,7 @@ fn own_keys() -> impl Iterator<Item = ConfigKey> {
     let listed = BROKER_KEYS
         .iter()
         .chain(SECURITY_KEYS)
+        .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
         .chain(SCHEMA_REGISTRY_KEYS)
         .chain(TIERED_STORAGE_KEYS);

@@ -55,6 +55,7 @@ impl Cluster {
             cluster_id: None,
             dir: DIR.into(),
             voters: self.voters.clone(),
+            deployment: dohle_raft::Deployment::default(),
             bootstrap: Vec::new(),
             peers: self.network.of(id),
             controller: Controller::new(BrokerId(id as i32)),

@@ -28,6 +28,7 @@ async fn start(cluster: &Cluster, counters: &mut Counters, id: NodeId) {
         cluster: Arc::new(move || metadata.upgrade()?.image().cluster_id().map(str::to_owned)),
         dir: "data/counters-0".into(),
         voters: cluster.voters.clone(),
+        deployment: dohle_raft::Deployment::default(),
         bootstrap: Vec::new(),
         peers: cluster.network.of(id),
     };

@@ -42,6 +42,7 @@ async fn start_in(cluster: &str, disk: &(impl Disk + Clone + 'static)) -> Result
         cluster_id: Some(cluster.to_owned()),
         dir: DIR.into(),
         voters: BTreeMap::from([(1, "localhost:9093".to_owned())]),
+        deployment: dohle_raft::Deployment::default(),
         bootstrap: Vec::new(),
         peers: Arc::new(NoPeers),
         controller: Controller::new(BrokerId(1)),
@@ -260,6 +261,7 @@ async fn an_entry_that_contradicts_the_metadata_fails_the_quorum_aloud() {
         cluster: Arc::new(|| None),
         dir: DIR.into(),
         voters: BTreeMap::from([(1, String::new())]),
+        deployment: dohle_raft::Deployment::default(),
         bootstrap: Vec::new(),
         peers: Arc::new(NoPeers),
     };

@@ -102,6 +102,7 @@ impl Cluster {
             cluster: Arc::new(|| Some("blue".to_owned())),
             dir: DIR.into(),
             voters,
+            deployment: crate::Deployment::default(),
             bootstrap: Vec::new(),
             peers: self.network.of(id),
         };

@@ -98,6 +98,7 @@ impl World {
             dir: DIR.into(),
             voters: if id == SPARE { BTreeMap::new() } else { self.voters.clone() },
             // Whoever votes in the end, it has to know one of them.
+            deployment: dohle_raft::Deployment::default(),
             bootstrap: vec![SPARE.to_string()],
             peers: self.network.exit_of(id, &life),
             controller: Controller::new(BrokerId(id as i32)),

@@ -92,6 +92,7 @@ impl World {
             cluster: Arc::new(|| None),
             dir: "log".into(),
             voters: self.first.members().addresses.into_iter().filter(|_| self.first.has(id)).collect(),
+            deployment: dohle_raft::Deployment::default(),
             bootstrap: Vec::new(),
             peers: self.network.exit_of(id, &life),
         };

@@ -1,0 +1,109 @@
+//! Chooses between a voter's address in the log and the one in the configuration.
+//!
+//! - If all of them differ, the group has **moved**, or this is a copy of it. Only the configuration counts: the original may still run at
+//!   the addresses in the log.
+//! - Otherwise either one may be outdated, since voters are also added at runtime. The configured address is used once the voter responds
+//!   there, and does not at the one in the log.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::watch;
+
+use crate::type_config::{Membership, NodeId};
+
+pub(crate) type Addresses = BTreeMap<NodeId, String>;
+
+#[derive(Debug)]
+pub(crate) struct AddressBook {
+    configured: Addresses,
+    /// The addresses in the log that the configured ones replace.
+    outdated: watch::Sender<Addresses>,
+}
+
+impl AddressBook {
+    pub(crate) fn new(configured: Addresses, logged: &Addresses) -> AddressBook {
+        let outdated = watch::Sender::default();
+        let book = AddressBook { configured, outdated };
+        if book.has_moved(logged) {
+            book.outdated.send_replace(book.differing(logged));
+        }
+        book
+    }
+
+    /// The address to connect to, for a voter whose address in the log is `logged`.
+    pub(crate) fn resolve<'a>(&'a self, id: NodeId, logged: &'a str) -> &'a str {
+        let is_outdated = self.outdated.borrow().get(&id).is_some_and(|outdated| outdated == logged);
+        self.configured(id).filter(|_| is_outdated).unwrap_or(logged)
+    }
+
+    pub(crate) fn configured(&self, id: NodeId) -> Option<&str> {
+        self.configured.get(&id).map(String::as_str)
+    }
+
+    /// The entries of `logged` for which the configuration has another address.
+    pub(crate) fn differing(&self, logged: &Addresses) -> Addresses {
+        let mut differing = logged.clone();
+        differing.retain(|id, address| self.configured(*id).is_some_and(|configured| configured != address));
+        differing
+    }
+
+    pub(crate) fn has_moved(&self, logged: &Addresses) -> bool {
+        let shared = logged.keys().filter(|id| self.configured.contains_key(id)).count();
+        shared > 0 && self.differing(logged).len() == shared
+    }
+
+    /// Of the `differing` addresses in the log, exactly these are `outdated`. Those that the log no longer has stay outdated, because
+    /// openraft's replication streams keep the address that they were created with.
+    pub(crate) fn update(&self, differing: &Addresses, outdated: &Addresses) {
+        self.outdated.send_if_modified(|known| {
+            let before = known.clone();
+            known.retain(|id, _| !differing.contains_key(id));
+            known.extend(outdated.clone());
+            *known != before
+        });
+    }
+
+    /// Changes when [`AddressBook::resolve`] may return another address.
+    pub(crate) fn watch(&self) -> watch::Receiver<Addresses> {
+        self.outdated.subscribe()
+    }
+}
+
+/// The voters' addresses in the log.
+pub(crate) fn addresses_in(membership: &Membership) -> Addresses {
+    let address = |id: NodeId| Some((id, membership.get_node(&id)?.addr.clone()));
+    membership.voter_ids().filter_map(address).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn addresses(hosts: &[&str]) -> Addresses {
+        (1..).zip(hosts.iter().map(ToString::to_string)).collect()
+    }
+
+    #[test]
+    fn a_moved_group_never_uses_its_old_addresses() {
+        let book = AddressBook::new(addresses(&["x", "y", "z"]), &addresses(&["a", "b", "c"]));
+        assert_eq!([book.resolve(1, "a"), book.resolve(3, "c")], ["x", "z"]);
+        assert_eq!([book.resolve(3, "added again"), book.resolve(4, "d")], ["added again", "d"]);
+    }
+
+    #[test]
+    fn one_differing_address_is_not_trusted_without_a_probe() {
+        let logged = addresses(&["a", "b", "c"]);
+        let book = AddressBook::new(addresses(&["a", "b", "z"]), &logged);
+        assert_eq!(book.resolve(3, "c"), "c");
+        book.update(&book.differing(&logged), &book.differing(&logged));
+        assert_eq!([book.resolve(2, "b"), book.resolve(3, "c")], ["b", "z"]);
+        book.update(&Addresses::new(), &Addresses::new());
+        assert_eq!(book.resolve(3, "c"), "z", "for streams from before the log was corrected");
+    }
+
+    #[test]
+    fn a_group_without_configured_addresses_has_not_moved() {
+        let logged = addresses(&["a", "b"]);
+        assert!(!AddressBook::new(Addresses::new(), &logged).has_moved(&logged));
+    }
+}

@@ -1,0 +1,17 @@
+//! What a voter's configuration says about the place where its group runs.
+
+use std::collections::BTreeMap;
+
+use crate::type_config::NodeId;
+
+/// The default trusts the addresses in the log, and lets any majority form a new group.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Deployment {
+    /// The voters' addresses according to the configuration. They replace outdated ones in the log, but never add or remove a voter.
+    pub addresses: BTreeMap<NodeId, String>,
+    /// A new group forms only when every initial voter has confirmed that its log is empty. Otherwise a majority that has lost its disks
+    /// starts over without the voter that still has the data.
+    pub forms_with_all_voters: bool,
+    /// The start fails if another process responds as this node at its address in the log. The caller must not listen there yet.
+    pub refuses_duplicate: bool,
+}

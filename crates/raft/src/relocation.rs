@@ -1,0 +1,124 @@
+//! Follows voters to new addresses: checks them at the start, keeps the [`AddressBook`] current, and on the leader writes them to the log.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures_util::future::{self, Either};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{AsyncRuntime, BasicNode, ChangeMembers, Raft};
+
+use crate::address_book::{AddressBook, Addresses, addresses_in};
+use crate::deployment::Deployment;
+use crate::limits;
+use crate::network::Caller;
+use crate::probe::{Probed, probe};
+use crate::runtime::Runtime;
+use crate::start_error::StartError;
+use crate::state_machine::StateMachine;
+use crate::type_config::{NodeId, TypeConfig};
+
+/// Fails if this node may be a copy that would connect to the voters of its original.
+pub(crate) async fn check_addresses<R: Runtime>(
+    deployment: &Deployment,
+    book: &AddressBook,
+    logged: &Addresses,
+    caller: &Caller,
+) -> Result<(), StartError> {
+    let voters = Vec::from_iter(logged.iter().map(|(id, address)| format!("{id}@{address}"))).join(",");
+    if book.has_moved(logged) {
+        let unlisted = logged.keys().find(|id| **id != caller.node_id() && book.configured(**id).is_none());
+        return unlisted.map_or(Ok(()), |id| Err(StartError::MovedWithout { node_id: *id, voters }));
+    }
+    let node_id = caller.node_id();
+    let Some(address) = logged.get(&node_id).filter(|_| deployment.refuses_duplicate) else {
+        return Ok(());
+    };
+    match R::Async::timeout(limits::DUPLICATE_PROBE_TIMEOUT, probe::<R>(caller, node_id, address)).await {
+        Ok(Probed::Present) => Err(StartError::Duplicate { node_id, voters }),
+        _ => Ok(()),
+    }
+}
+
+/// A voter's background task. It sleeps while the log and the configuration agree.
+pub(crate) struct Relocation<R: Runtime> {
+    pub(crate) raft: Raft<TypeConfig<R>, StateMachine>,
+    pub(crate) book: Arc<AddressBook>,
+    pub(crate) caller: Caller,
+    pub(crate) change_of_voters: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl<R: Runtime> Relocation<R> {
+    /// Returns when openraft has stopped.
+    pub(crate) async fn run(self) {
+        let mut metrics = self.raft.server_metrics();
+        let mut reported = Vec::new();
+        // These are never probed, even after the leader has replaced some of them.
+        let before_move = self.book.watch().borrow().clone();
+        loop {
+            let logged = self.logged();
+            let differing = self.book.differing(&logged);
+            let has_moved = self.book.has_moved(&logged);
+            let mut outdated = Addresses::new();
+            for (id, address) in &differing {
+                if has_moved || before_move.get(id) == Some(address) || self.is_outdated(*id, address).await {
+                    outdated.insert(*id, address.clone());
+                }
+            }
+            self.book.update(&differing, &outdated);
+            let lines = Vec::from_iter(differing.iter().map(|(id, address)| self.describe(*id, address)));
+            for line in lines.iter().filter(|line| !reported.contains(*line)) {
+                tracing::warn!("{line}");
+            }
+            reported = lines;
+            self.record(&logged, &outdated).await;
+            let retry = async {
+                match differing.is_empty() {
+                    true => future::pending().await,
+                    false => R::Async::sleep(limits::RELOCATION_RETRY).await,
+                }
+            };
+            if let Either::Left((Err(_), _)) = future::select(pin!(metrics.changed()), pin!(retry)).await {
+                return;
+            }
+        }
+    }
+
+    fn logged(&self) -> Addresses {
+        addresses_in(self.raft.server_metrics().borrow_watched().membership_config.membership())
+    }
+
+    async fn is_outdated(&self, id: NodeId, logged: &str) -> bool {
+        let Some(configured) = self.book.configured(id) else { return false };
+        probe::<R>(&self.caller, id, configured).await != Probed::Absent && probe::<R>(&self.caller, id, logged).await == Probed::Absent
+    }
+
+    fn describe(&self, id: NodeId, logged: &str) -> String {
+        let (group, configured) = (self.caller.group().name, self.book.configured(id).unwrap_or_default());
+        match self.book.resolve(id, logged) == logged {
+            true => format!(
+                "voter {id} is configured at {configured}, but the {group} log has {logged}. That address stays in use until the voter \
+                 responds only at the configured one"
+            ),
+            false => format!("voter {id} has moved from {logged} to {configured}"),
+        }
+    }
+
+    /// On the leader, writes the new addresses to the log, for the nodes whose configuration does not have them.
+    async fn record(&self, logged: &Addresses, outdated: &Addresses) {
+        if outdated.is_empty() || self.raft.as_leader().is_err() {
+            return;
+        }
+        let Ok(_one_at_a_time) = self.change_of_voters.try_lock() else {
+            return;
+        };
+        // The voters may have changed during the probes.
+        if self.logged() != *logged {
+            return;
+        }
+        let nodes = outdated.iter().map(|(id, old)| (*id, BasicNode::new(self.book.resolve(*id, old))));
+        let change = self.raft.change_membership(ChangeMembers::SetNodes(nodes.collect()), false);
+        if let Ok(Err(error)) = R::Async::timeout(limits::MEMBERSHIP_TIMEOUT, change).await {
+            tracing::debug!("cannot write the new addresses of voters yet: {error}");
+        }
+    }
+}
