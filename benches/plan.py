@@ -26,9 +26,6 @@ HEADLINES = [
     Headline("zstd cpu", "Produce with zstd: broker CPU", ZSTD),
     Headline("tail cpu", "Consume at the tail: broker CPU", TAIL),
     Headline("backlog cpu", "Consume a backlog: broker CPU", BULK),
-    Headline("three cpu", "Three nodes, produce: broker CPU", THREE),
-    Headline("three latency", "Three nodes, produce: p99 latency at 1,000 records/s", THREE),
-    Headline("failover", "Three nodes: failover from a leader that hangs", THREE),
     Headline("idle memory", "Memory of an idle node", IDLE),
 ]
 

@@ -12,7 +12,8 @@ LINE_MAX = 150
 
 CONDITIONS = (
     "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
-    "and syncs none. Lower is better in every row. Failover mostly reflects the default session timeouts, 3 s and 9 s."
+    "and syncs none. Lower is better in every row. The load goes to one partition. Dohle is the packaged binary; one built "
+    "with cargo takes more memory when idle."
 )
 
 METHOD = """## Method
@@ -29,6 +30,7 @@ METHOD = """## Method
   of 64 MiB can still hold the end of it.
 - Dohle is the static binary of the packages. One from `cargo install` is not linked in the same order, and takes more memory when idle.
 - Kafka runs with a heap of 1 GiB and the G1 collector. Its JIT compiler is warmed up, except where start time or idle memory is measured.
+  **On three nodes that warm-up is too short**: the compiler is still at work, so those rows overstate Kafka's CPU time and latency.
 - Before Dohle is measured with `commit`, it takes 150 MB, so that its write buffers are in use.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
   how much of a cost is the kernel's.

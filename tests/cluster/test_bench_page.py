@@ -62,8 +62,8 @@ def test_a_run_becomes_the_page_the_plot_and_the_readme(clone: pathlib.Path, run
     assert json.loads(raw) == run
     assert readme.startswith("before\n") and readme.endswith("after\n") and "\nold\n" not in readme
     for text in (readme, page):
-        assert text.count("| 2 s | 8 s | 0.25 |") == 10 and "commit 01234567" in text
-    assert [element.text for element in ElementTree.fromstring(plot)].count("0.25") == 10
+        assert text.count("| 2 s | 8 s | 0.25 |") == len(PLAN["HEADLINES"]) and "commit 01234567" in text
+    assert [element.text for element in ElementTree.fromstring(plot)].count("0.25") == len(PLAN["HEADLINES"])
     for fact in ("Abacus", "Linux 1.0", "ext4", "Kafka 4.0.0", "2000-01-02", "| 2 [1 to 3] | 8 [7 to 9] | 0.25 | 3 |", "test_b", "test_d"):
         assert fact in page
     assert not re.search(r"(?i)\bgoals?\b|\bmet\b|0\.123|a design", page)
