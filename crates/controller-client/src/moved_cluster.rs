@@ -21,7 +21,7 @@ pub(crate) struct RegistrationHold {
 impl RegistrationHold {
     /// Fails with a retriable error if `request` is a registration that has to wait.
     pub(crate) fn check(&self, controller: &ControllerClient, request: &ControllerRequest) -> Result<(), ControllerError> {
-        let (quorum, config) = (&controller.quorum, &controller.config);
+        let quorum = &controller.quorum;
         if !quorum.has_moved() {
             return Ok(());
         }
@@ -33,9 +33,9 @@ impl RegistrationHold {
                 heard.extend(brokers.map(|broker| broker.id.0).find(|id| *id == heartbeat.broker_id))
             }
             ControllerRequest::RegisterBroker(registration) => {
-                // A controller never fences its own id.
-                let is_exempt = |id| id == registration.broker_id || (id == config.node_id && !config.roles.broker);
-                if !is_current || brokers.any(|broker| !(broker.fenced || heard.contains(&broker.id.0) || is_exempt(broker.id.0))) {
+                if !is_current
+                    || brokers.any(|broker| !(broker.fenced || heard.contains(&broker.id.0) || broker.id.0 == registration.broker_id))
+                {
                     let message = "The controllers have moved, and wait for the sessions of the brokers at the old addresses to expire.";
                     return Err(ControllerError::NotActive(Refusal::new(ErrorCode::NotController, message)));
                 }
