@@ -31,6 +31,12 @@ pub(super) fn check(sources: &[Source], exists: impl Fn(&Path) -> bool) -> Vec<S
             }
         }
     }
+    for page in &pages {
+        for (number, line) in prose(&page.text) {
+            let missing = named_sources(line).filter(|name| !exists(Path::new(name)) && !exists(&Path::new("crates").join(name)));
+            found.extend(missing.map(|name| format!("{}:{number}: `{name}` does not exist", page.path.display())));
+        }
+    }
     for source in sources {
         for (index, line) in source.text.lines().enumerate() {
             let missing = named_pages(line).filter(|name| !is_valid(&resolve(Path::new(""), name)));
@@ -40,6 +46,12 @@ pub(super) fn check(sources: &[Source], exists: impl Fn(&Path) -> bool) -> Vec<S
     let unlisted = pages.iter().filter(|page| page.is_under(MANUAL) && !indexed.contains(&page.path));
     found.extend(unlisted.map(|page| format!("{}: not listed in {INDEX}", page.path.display())));
     found
+}
+
+/// The code spans that name a Rust file by its path from the root or from `crates`.
+fn named_sources(line: &str) -> impl Iterator<Item = &str> {
+    let spans = line.split('`').skip(1).step_by(2);
+    spans.filter(|span| span.contains("/src/") && span.ends_with(".rs") && !span.contains([' ', '*']))
 }
 
 fn is_markdown(path: &Path) -> bool {
@@ -147,5 +159,15 @@ mod tests {
             "@/b.md: not listed in @/README.md",
         ];
         assert_eq!(findings(&files), expected);
+    }
+
+    #[test]
+    fn a_source_file_that_a_page_names_must_exist() {
+        let page = Source {
+            path: "A.md".into(),
+            text: "`a/src/here.rs`, `crates/a/src/here.rs`, `a/src/*.rs` and `a/src/gone.rs`".to_owned(),
+        };
+        let found = check(&[page], |path| path == Path::new("crates/a/src/here.rs"));
+        assert_eq!(found, ["A.md:1: `a/src/gone.rs` does not exist"]);
     }
 }

@@ -62,7 +62,7 @@ struct OptionRow {
 fn collect(parent: &Command, parent_is_tool: bool, sections: &mut Vec<Section>) {
     let is_listed = |arg: &&Arg| {
         let is_inherited = parent_is_tool && arg.is_global_set();
-        !(arg.is_hide_set() || is_inherited || matches!(arg.get_long(), Some("help" | "version")))
+        !(arg.is_hide_set() || is_inherited || arg.get_long() == Some("help") || matches!(arg.get_action(), clap::ArgAction::Version))
     };
     for command in parent.get_subcommands() {
         if command.is_hide_set() || command.get_name() == "help" {
