@@ -114,6 +114,18 @@ def test_connections_to_the_wrong_node_are_dropped(tmp_path: pathlib.Path, own: 
     assert producer.wait(WAIT_S) == 0
     assert_continues(cluster)
 
+    # A voter that remembers its leader, and finds itself at that address, must not flood itself with liveness probes.
+    leader = cluster.controller()
+    follower, stale = cluster.members[leader % 3 + 1], controllers[leader]
+    follower.kill()
+    cluster.kill()
+    stale.retarget(ports[follower.id])
+    (follower.folder / "log").unlink()
+    before = stale.connections
+    follower.start(wait=False)
+    cluster.wait("the voter names the cause", lambda: "wrong peer at" in follower.said())
+    assert stale.connections - before < 300
+
 
 @pytest.mark.parametrize("survivor_ends", ["kill", "stop"])
 def test_two_empty_controllers_wait_for_the_one_with_the_data(tmp_path: pathlib.Path, own: Own, survivor_ends: str) -> None:

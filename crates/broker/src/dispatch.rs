@@ -1,6 +1,7 @@
 //! The table of APIs: decodes a request, applies quotas and authorization, calls its handler, and encodes the response.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use dohle_controller_client::{active_controller, failover};
@@ -272,7 +273,8 @@ impl Service for BrokerState {
         let heartbeat_sender = connection.heartbeat_sender.lock().take();
         if let Some((id, epoch)) = heartbeat_sender {
             active_controller::connection_closed(&self.controller, &self.suspects, id, epoch).await;
-        } else if connection.listener.is_controller {
+        } else if connection.has_carried_raft.load(Ordering::Relaxed) {
+            // Not after any connection: while DNS is stale, a probe may reach this node itself, and would cause further probes.
             failover::connection_closed(&self.controller).await;
         }
     }

@@ -10,6 +10,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use dohle_node::config::Listener;
 use dohle_protocol::ApiKey;
@@ -45,6 +46,8 @@ pub struct ConnectionInfo {
     pub appends: AppendOrder,
     /// The broker, with its epoch, that sends its heartbeats by this connection.
     pub heartbeat_sender: Mutex<Option<(BrokerId, i64)>>,
+    /// Whether a Raft request has arrived on this connection.
+    pub has_carried_raft: AtomicBool,
     pub client: Arc<ConnectedClient>,
     pub mute: Arc<Mute>,
     pub direct_commits: DirectCommits,
@@ -68,6 +71,7 @@ impl ConnectionInfo {
             authorization_cache: AuthorizationCache::default(),
             appends: AppendOrder::default(),
             heartbeat_sender: Mutex::default(),
+            has_carried_raft: AtomicBool::new(false),
             client: Arc::default(),
             mute: Arc::default(),
             direct_commits: DirectCommits::default(),
