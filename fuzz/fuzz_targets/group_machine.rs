@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use dohle_coordinator::differences::{Difference, Differences};
 use dohle_coordinator::{
     Caller, ClosedConnection, Cluster, ConsumerHeartbeat, DescribableTopics, EffectiveGroupSettings, FixedCluster, GroupConfig,
     GroupDecision, GroupEffect, GroupRequest, GroupResponse, GroupShard, Machine, MetadataChange, Origin, ReplyToken,
@@ -150,6 +151,7 @@ fn cluster(version: i64, shape: u8) -> Cluster {
 
 fn config(cluster: &Cluster) -> GroupConfig {
     GroupConfig {
+        differences: Differences::default().with(Difference::ParkedHeartbeats),
         cluster: cluster.clone(),
         session_timeout_ms_min: 10,
         initial_rebalance_delay_ms: 20,

@@ -14,7 +14,7 @@ from harness.program import Program
 pytestmark = pytest.mark.long
 
 # librdkafka's tests expect that of topics which are created on first use.
-CLUSTER = {"num_partitions": 4, "group_initial_rebalance_delay_ms": 0}
+CLUSTER = {"num_partitions": 4, "group_initial_rebalance_delay_ms": 0, "timings": {}}
 # TestTxnEtl is in tests/faults/test_transactions.py.
 FRANZ_GO_TESTS = [
     "TestGroupETL",
@@ -26,9 +26,6 @@ FRANZ_GO_TESTS = [
     "TestConsumeRegexShareSkipsInternal",
 ]
 # Parts of the names of 0113's subtests. The whole of it needs a Kafka distribution, for a Java member.
-# `u_multiple_subscription_changes` is left out, because it is flaky: it unsubscribes during revocations (see below), and reads the
-# members' assignments one after the other, so a partition that moves meanwhile seems to have two owners.
-# It has also hung in close(), for an unknown reason.
 REBALANCES = [
     "close consumer",
     "delete_topic",
@@ -37,6 +34,7 @@ REBALANCES = [
     "wildcard",
     "s_subscribe_when_rebalancing",
     "t_max_poll_interval_exceeded",
+    "u_multiple",
     "v_commit",
     "x_incr",
 ]

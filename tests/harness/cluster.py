@@ -22,6 +22,7 @@ from harness.load import QUIET
 from harness.node import BINARY, START_TIMEOUT_S, answers, dohle
 from harness.polling import back_off
 from harness.ports import free_port, free_ports
+from harness.timings import SHORT_CLUSTER_TIMINGS
 from harness.wire import RETRIABLE, Connection
 
 IS_CONTROL = os.environ.get("DOHLE_TEST_SERVER", "dohle") == "kafka"
@@ -317,10 +318,10 @@ class DohleCluster(Cluster):
 
     `network` (harness/network.py) gives each broker a namespace and an address of its own. `quorum_ports` are those of the controllers."""
 
-    def __init__(self, folder, brokers=3, controllers=0, network=None, quorum_ports=None, **settings):
+    def __init__(self, folder, brokers=3, controllers=0, network=None, quorum_ports=None, timings=SHORT_CLUSTER_TIMINGS, **settings):
         super().__init__()
         self.folder, self.network = pathlib.Path(folder), network
-        self.settings = {key.replace("_", "."): value for key, value in settings.items()}
+        self.settings = timings | {key.replace("_", "."): value for key, value in settings.items()}
         voters = range(1, (controllers or brokers) + 1)
         self._quorum_ports = quorum_ports or {number: free_port() for number in voters}
         self.voters = ",".join(f"{number}@{self.host(number)}:{port}" for number, port in self._quorum_ports.items())
@@ -443,6 +444,6 @@ class _Scripted:
         self.is_paused = False
 
 
-def make_cluster(folder, **settings):
+def make_cluster(folder, timings=SHORT_CLUSTER_TIMINGS, **settings):
     """A cluster of three that is not started yet."""
-    return KafkaCluster(folder, **settings) if IS_CONTROL else DohleCluster(folder, **settings)
+    return KafkaCluster(folder, **settings) if IS_CONTROL else DohleCluster(folder, timings=timings, **settings)

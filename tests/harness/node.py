@@ -9,6 +9,7 @@ import subprocess
 import time
 
 from harness.ports import free_port
+from harness.timings import SHORT_GROUP_TIMINGS
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("DOHLE_BINARY", str(ROOT / "target/release/dohle"))
@@ -30,11 +31,11 @@ def answers(port, host="127.0.0.1"):
 class Node:
     """A broker and controller in one process. `settings` are server properties."""
 
-    def __init__(self, folder, port=None, **settings):
+    def __init__(self, folder, port=None, timings=SHORT_GROUP_TIMINGS, **settings):
         self.folder = pathlib.Path(folder)
         self.data = self.folder / "data"
         self.port = port or free_port()
-        self.settings = settings
+        self.timings, self.settings = timings, settings
         self.process = None
         self.log_path = self.folder / "log"
 
@@ -45,7 +46,7 @@ class Node:
     def start(self, wrapper=()):
         """Starts the process (behind `wrapper`, say strace) and waits until it answers."""
         command = [*wrapper, BINARY, "start", "--data-dir", str(self.data), "--listen", self.address]
-        for key, value in self.settings.items():
+        for key, value in (self.timings | self.settings).items():
             command += ["--set", f"{key.replace('_', '.')}={value}"]
         self.folder.mkdir(parents=True, exist_ok=True)
         with open(self.log_path, "ab") as log:

@@ -86,7 +86,7 @@ pub const ROWS: &[Row] = &[
         name: "eager-share-state",
         is_default: true,
         kafka: "The first heartbeat of a share group gets no partitions. They come with a later one, once their state has been created.",
-        dohle: "A joining member's heartbeat waits up to 250 ms for the state. Until that exists, the heartbeat interval is 50 ms.",
+        dohle: "A joining member's heartbeat waits for the state, for up to half a heartbeat interval.",
         reason: "A new share group gets its first record one heartbeat interval sooner.",
         test: (
             "tests/clients/groups/test_share_group_tools.py",
@@ -117,13 +117,13 @@ pub const ROWS: &[Row] = &[
         difference: Difference::FastRebalance,
         name: "fast-rebalance",
         is_default: true,
-        kafka: "By default, members of consumer, share and Streams groups send a heartbeat every 5 s, and a group is assigned at most once a second.",
-        dohle: "The default heartbeat interval is 500 ms, its minimum 100 ms, and a group is assigned as soon as it changes; a consumer group of 5,000 \
-                members and partitions or more, once a second. An assignment is repeated until the member confirms it.",
-        reason: "Members learn of a new assignment only by a heartbeat, and a rebalance takes two or three. librdkafka abandons a response after one interval.",
+        kafka: "By default, a group's heartbeat interval cannot be set below 5 s, and a group is assigned at most once a second.",
+        dohle: "The interval [can be set](../operating/timeouts.md) as low as 100 ms. Share and Streams groups are assigned as soon as they change. \
+                An assignment is repeated until the member confirms it.",
+        reason: "Members learn of a new assignment only by a heartbeat, and librdkafka abandons a response after one interval.",
         test: (
             "tests/clients/groups/test_consumer_protocol.py",
-            "test_the_heartbeat_interval_is_kafkas_without_the_difference",
+            "test_a_short_heartbeat_interval_needs_the_difference",
         ),
     },
     Row {
@@ -154,11 +154,12 @@ pub const ROWS: &[Row] = &[
     Row {
         difference: Difference::ParkedHeartbeats,
         name: "parked-heartbeats",
-        is_default: true,
+        is_default: false,
         kafka: "A ConsumerGroupHeartbeat gets its response at once.",
         dohle: "If the member waits for partitions that others still hold, the response comes when they are free, or after half the interval. \
                 A member whose connection closes after such a join is removed 1 s and one interval later, unless it has reconnected.",
-        reason: "The member gets them a heartbeat sooner. librdkafka sends no leave if it is closed before its join has a response.",
+        reason: "The member gets them a heartbeat sooner, but librdkafka then tolerates only half the network delay. It sends no leave if it is closed \
+                 before its join has a response.",
         test: (
             MIGRATION,
             "test_a_new_member_gets_released_partitions_in_the_response_that_it_waits_for",

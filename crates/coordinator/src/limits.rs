@@ -91,11 +91,8 @@ pub const SHARE_RECORD_OVERHEAD_BYTES: usize = 128;
 /// Kafka's limit for the id that a share consumer chooses.
 pub const SHARE_MEMBER_ID_CHARS_MAX: usize = 36;
 
-/// A joining member's heartbeat waits at most so long for the state of its partitions. Clients time a heartbeat out after one interval.
-pub const SHARE_JOIN_WAIT_MS_MAX: i64 = 250;
-
-/// The heartbeat interval of members whose partitions are about to get their state.
-pub const SHARE_INITIALIZING_INTERVAL_MS: i32 = 50;
+/// A joining member's heartbeat waits at most so long for the state of its partitions, and at most half an interval.
+pub const SHARE_JOIN_WAIT_MS_MAX: i64 = 10_000;
 
 /// Back-off after the share coordinator has failed to initialize or delete state.
 pub const SHARE_STATE_RETRY_MS: i64 = 1_000;

@@ -31,7 +31,7 @@ pub const QUOTA_ENTITIES_PER_REQUEST_MAX: usize = 10_000;
 /// Producer ids that a broker gets at once.
 pub const PRODUCER_IDS_PER_BLOCK: i64 = 1000;
 
-/// A broker that was not heard of for this long is fenced, unless configured otherwise.
+/// A broker that was not heard of for this long is fenced. For simulations and tests: a node uses `broker.session.timeout.ms`.
 pub const BROKER_SESSION_TIMEOUT_MS: i64 = 3_000;
 
 /// Most leaders that are moved at once to make the preferred ones lead again.

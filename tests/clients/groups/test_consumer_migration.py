@@ -131,7 +131,8 @@ def test_an_old_tool_sees_the_members_of_a_consumer_group(start: Start, join: Jo
 def test_a_new_member_gets_released_partitions_in_the_response_that_it_waits_for(start: Start, join: Join) -> None:
     """Its next heartbeat would come long after the end of the test."""
     interval = {"group_consumer_heartbeat_interval_ms": 600_000, "group_consumer_max_heartbeat_interval_ms": 600_000}
-    node = start(group_consumer_session_timeout_ms=900_000, group_consumer_max_session_timeout_ms=900_000, **interval)
+    session = {"group_consumer_session_timeout_ms": 900_000, "group_consumer_max_session_timeout_ms": 900_000}
+    node = start(kafka_differences_enable="parked-heartbeats", **session, **interval)
     eventually(lambda: exchange(node, FIND_COORDINATOR, 0, b"\0\1g")[:2] == b"\0\0" and heartbeat(node, 0) == (0, 2))
     new = join(node, NEW)
     # Once the new member has joined, this heartbeat releases its partitions.

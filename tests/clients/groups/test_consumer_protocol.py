@@ -132,16 +132,17 @@ def test_a_killed_members_partitions_move_before_its_session_expires(
     survivor.close()
 
 
-def test_the_heartbeat_interval_is_kafkas_without_the_difference(make_node: Callable) -> None:
+@pytest.mark.parametrize("disabled", ["", "fast-rebalance"])
+def test_a_short_heartbeat_interval_needs_the_difference(make_node: Callable, disabled: str) -> None:
     key = "consumer.heartbeat.interval.ms"
-    assert group_config(make_node("default").start().address, "g", key) == "500"
-    address = make_node("as-kafka", kafka_differences_disable="fast-rebalance").start().address
+    address = make_node(timings={}, kafka_differences_disable=disabled).start().address
     assert group_config(address, "g", key) == "5000"
     admin = AdminClient({"bootstrap.servers": address})
     entry = ConfigEntry(key, "500", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.GROUP, "g", incremental_configs=[entry])
     refusal = admin.incremental_alter_configs([resource])[resource].exception(TIMEOUT_S)
-    assert "group.consumer.min.heartbeat.interval.ms (5000)" in str(refusal)
+    assert ("group.consumer.min.heartbeat.interval.ms (5000)" in str(refusal)) == bool(disabled)
+    assert group_config(address, "g", key) == ("5000" if disabled else "500")
 
 
 def test_a_disabled_protocol_is_an_error_and_the_log_says_what_to_run(make_node: Callable, join: Join, tmp_path: pathlib.Path) -> None:

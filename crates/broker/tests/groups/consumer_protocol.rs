@@ -19,7 +19,13 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// No session expires during a test.
 async fn start(settings: &[(&str, &str)]) -> TestBroker {
-    let broker = TestBroker::start_with(&[AT_ONCE, &[("group.consumer.session.timeout.ms", "3600000")], settings].concat()).await;
+    let timing = [
+        ("group.consumer.session.timeout.ms", "3600000"),
+        ("group.consumer.heartbeat.interval.ms", "500"),
+        ("group.consumer.assignment.interval.ms", "0"),
+        ("kafka.differences.enable", "parked-heartbeats"),
+    ];
+    let broker = TestBroker::start_with(&[AT_ONCE, &timing, settings].concat()).await;
     ready(&broker).await;
     broker
 }

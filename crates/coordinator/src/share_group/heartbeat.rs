@@ -242,9 +242,6 @@ impl Turn<'_> {
             heartbeat_interval_ms: settings.heartbeat_interval_ms,
             ..Default::default()
         };
-        if self.is_share_state_imminent(draft.id) {
-            response.heartbeat_interval_ms = settings.heartbeat_interval_ms.min(limits::SHARE_INITIALIZING_INTERVAL_MS);
-        }
         if !is_full_request && current.is_some_and(|current| current.epoch == epoch) {
             return response;
         }

@@ -33,7 +33,8 @@ fn a_slow_share_coordinator_ends_the_wait_and_a_failed_one_is_tried_again() {
     let token = world.groups.send(heartbeat("a", 0, Some(&["t"])));
     world.groups.advance(250);
     let joined = as_heartbeat(world.groups.reply(token).unwrap());
-    assert_eq!((assigned(&joined), joined.heartbeat_interval_ms), (vec![], 50));
+    // librdkafka would take a shorter interval as the timeout of its next heartbeat.
+    assert_eq!((assigned(&joined), joined.heartbeat_interval_ms), (vec![], 500));
 
     let work = world.take_work().unwrap();
     world.report(work, vec![Err(ErrorCode::CoordinatorNotAvailable.into()); 3]);

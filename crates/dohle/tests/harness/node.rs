@@ -73,6 +73,10 @@ impl Node {
             .args(["--listen", &self.address()])
             // The first member of a group need not wait for others here, unless a test sets it.
             .args(["--set", "group.initial.rebalance.delay.ms=0"]);
+        for kind in ["consumer", "share", "streams"] {
+            command.args(["--set", &format!("group.{kind}.heartbeat.interval.ms=500")]);
+        }
+        command.args(["--set", "group.consumer.assignment.interval.ms=0"]);
         for setting in &self.settings {
             command.args(["--set", setting]);
         }

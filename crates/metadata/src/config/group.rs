@@ -54,12 +54,12 @@ const NOT_NEGATIVE: ConfigKind = ConfigKind::int_from(0);
 
 /// The keys that consumer, share and Streams groups each have under their own prefix.
 macro_rules! membership_keys {
-    ($kind:literal) => {
+    ($kind:literal, assignment_interval_ms: $assignment_interval_ms:literal) => {
         &[
             GroupKey::new(
                 concat!($kind, ".assignment.interval.ms"),
                 NOT_NEGATIVE,
-                "0",
+                $assignment_interval_ms,
                 "Minimum time between two computations of the group's assignment. Kafka's default is 1000.",
             )
             .default_from(concat!("group.", $kind, ".assignment.interval.ms"), Dynamic::ClusterWide)
@@ -76,8 +76,9 @@ macro_rules! membership_keys {
             GroupKey::new(
                 concat!($kind, ".heartbeat.interval.ms"),
                 POSITIVE,
-                "500",
-                "How often members send a heartbeat, and so how soon they learn of a new assignment. Kafka's default and minimum are 5000.",
+                "5000",
+                "How often members send a heartbeat, and so how soon they learn of a new assignment. librdkafka also uses it as the \
+                 heartbeat's timeout. Kafka's minimum is 5000.",
             )
             .default_from(concat!("group.", $kind, ".heartbeat.interval.ms"), Dynamic::ReadOnly)
             .at_least(concat!("group.", $kind, ".min.heartbeat.interval.ms"), "100")
@@ -192,10 +193,11 @@ const STREAMS_KEYS: &[GroupKey] = &[
 ];
 
 static GROUP_KEYS: [&[GroupKey]; 5] = [
-    membership_keys!("consumer"),
-    membership_keys!("share"),
+    // Without a delay, revocations more often meet an unsubscribe, which librdkafka does not survive.
+    membership_keys!("consumer", assignment_interval_ms: "1000"),
+    membership_keys!("share", assignment_interval_ms: "0"),
     SHARE_KEYS,
-    membership_keys!("streams"),
+    membership_keys!("streams", assignment_interval_ms: "0"),
     STREAMS_KEYS,
 ];
 

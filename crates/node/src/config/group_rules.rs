@@ -16,11 +16,7 @@ use super::settings::{Values, differences};
 const KINDS: [&str; 3] = ["consumer", "share", "streams"];
 
 /// The defaults that the difference `fast-rebalance` replaces.
-const KAFKA_TIMING: [(&str, &str); 3] = [
-    ("assignment.interval.ms", "1000"),
-    ("heartbeat.interval.ms", "5000"),
-    ("min.heartbeat.interval.ms", "5000"),
-];
+const KAFKA_TIMING: [(&str, &str); 2] = [("assignment.interval.ms", "1000"), ("min.heartbeat.interval.ms", "5000")];
 
 /// The default of `disconnect.grace.ms` with the difference `disconnected-members`.
 const DISCONNECT_GRACE_MS: &str = "2000";

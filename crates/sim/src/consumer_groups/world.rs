@@ -109,8 +109,8 @@ impl World {
             ..GroupConfig::default()
         };
         config.consumer.allows_downgrade = random.chance(900);
-        if random.chance(200) {
-            config.differences = Differences::default().without(Difference::ParkedHeartbeats);
+        if !random.chance(200) {
+            config.differences = Differences::default().with(Difference::ParkedHeartbeats);
         }
         World {
             trace: Trace::new(print),

@@ -26,7 +26,9 @@ pub(super) fn cluster() -> FixedCluster {
 /// As in Kafka, an assignment is sent only when it changes.
 pub(super) fn config() -> GroupConfig {
     GroupConfig {
-        differences: Differences::default().without(Difference::FastRebalance),
+        differences: Differences::default()
+            .without(Difference::FastRebalance)
+            .with(Difference::ParkedHeartbeats),
         cluster: Cluster::new(cluster()),
         ..GroupConfig::default()
     }

@@ -43,7 +43,7 @@ fn a_group_is_configured_before_it_exists_and_only_that_group() {
     let mut expected = resolved(&cluster, "other");
     assert_eq!(
         (expected.consumer.heartbeat_interval_ms, expected.consumer.disconnect_grace_ms),
-        (500, None)
+        (5000, None)
     );
     expected.consumer.session_timeout_ms = 50_000;
     expected.consumer.disconnect_grace_ms = Some(2000);

@@ -19,16 +19,16 @@ fn a_value_in_the_file_moves_the_defaults_that_it_contradicts() {
     const MAX: &str = "group.consumer.max.heartbeat.interval.ms";
     const AS_KAFKA: (&str, &str) = ("kafka.differences.disable", "fast-rebalance");
     let table: [(&[_], i32, usize); 10] = [
-        (&[], 500, 0),
+        (&[], 5000, 0),
         (&[AS_KAFKA], 5000, 0),
         (&[AS_KAFKA, (VALUE, "200")], 200, 0),
-        (&[(MIN, "5000")], 5000, 0),
+        (&[(MIN, "7000")], 7000, 0),
         (&[(VALUE, "50")], 50, 0),
         (&[(VALUE, "20000")], 20_000, 0),
         (&[(MAX, "80")], 80, 0),
         (&[(MIN, "5000"), (VALUE, "1000")], 5000, 1),
         (&[(MIN, "5000"), (MAX, "1000")], 1000, 1),
-        (&[(VALUE, "soon")], 500, 1),
+        (&[(VALUE, "soon")], 5000, 1),
     ];
     for (pairs, interval_ms, warning_count) in table {
         let (settings, warnings) = load(pairs);

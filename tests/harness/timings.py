@@ -1,0 +1,9 @@
+"""Short timings for tests that wait for a rebalance or a failover. Every release accepts these keys.
+
+A node or cluster with `timings={}` has the defaults."""
+
+SHORT_GROUP_TIMINGS = {
+    **{f"group.{kind}.heartbeat.interval.ms": 500 for kind in ("consumer", "share", "streams")},
+    "group.consumer.assignment.interval.ms": 0,
+}
+SHORT_CLUSTER_TIMINGS = {**SHORT_GROUP_TIMINGS, "broker.session.timeout.ms": 3000, "controller.quorum.fetch.timeout.ms": 400}
