@@ -132,7 +132,7 @@ def test_a_queue_is_consumed_described_reset_and_deleted(tools: Tools) -> None:
     tools.same("configs --alter --group workers --add-config share.auto.offset.reset=earliest")
     assert "earliest" in tools.same("configs --describe --entity-type groups --entity-name workers")
     assert "doesn't exist" in tools.same("configs --describe --group nobody")
-    assert "groups are not exported" in tools.run("export").stderr
+    assert "share.auto.offset.reset: earliest" in tools.run("export").stdout
     consume = "console-share-consumer --topic jobs --group workers --formatter-property print.delivery=true"
     consume += " --max-messages 2"
     assert tools.run(f"{consume} --release").stdout == "Delivery:1\t0\nDelivery:1\t1\n"

@@ -1,4 +1,4 @@
-//! The declarative cluster file of `apply` and `export`: topics and their configurations, ACLs, quotas and user names.
+//! The declarative cluster file of `apply` and `export`: topics, the configurations of topics and groups, ACLs, quotas and user names.
 //!
 //! `read` makes a [`Wanted`] of a text, `write` makes a text of a [`State`], and `compare` tells in a [`Plan`] what makes one of the other. All of
 //! this is pure; `collect` asks a cluster for its [`State`].
@@ -12,6 +12,7 @@ use dohle_protocol::quota::QuotaEntity;
 pub(crate) mod collect;
 mod compare;
 mod fields;
+mod groups;
 mod plan;
 mod quotas;
 mod read;
@@ -21,7 +22,8 @@ mod write;
 mod yaml;
 
 pub(crate) use compare::compare;
-pub(crate) use plan::{Alteration, Plan, QuotaChange};
+pub(crate) use groups::GroupChange;
+pub(crate) use plan::{Alteration, Difference, Plan, QuotaChange};
 pub(crate) use read::read;
 pub(crate) use write::to_yaml;
 
@@ -29,10 +31,14 @@ pub(crate) use write::to_yaml;
 pub(crate) type Quotas = BTreeMap<QuotaEntity, BTreeMap<String, f64>>;
 pub(crate) type WantedQuotas = BTreeMap<QuotaEntity, BTreeMap<String, Given<f64>>>;
 
+/// The configurations that are set for each group itself.
+pub(crate) type GroupConfigs = BTreeMap<String, BTreeMap<String, String>>;
+
 /// What a cluster has.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct State {
     pub(crate) topics: BTreeMap<String, Topic>,
+    pub(crate) groups: GroupConfigs,
     pub(crate) acls: BTreeSet<Acl>,
     pub(crate) quotas: Quotas,
     /// Those with a password for SCRAM.
@@ -52,6 +58,7 @@ pub(crate) struct Topic {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Wanted {
     pub(crate) topics: BTreeMap<String, WantedTopic>,
+    pub(crate) groups: BTreeMap<String, groups::WantedGroup>,
     pub(crate) acls: BTreeSet<Acl>,
     pub(crate) quotas: WantedQuotas,
     pub(crate) users: BTreeSet<String>,

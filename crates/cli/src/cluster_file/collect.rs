@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use dohle_client::admin::configs::{ConfigEntry, ConfigSource, Resource};
+use dohle_client::admin::entity_configs::EntityType;
 use dohle_client::{Admin, ClientError, TopicPartition, cluster_metadata};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::{Acl, AclFilter};
 
-use super::{Quotas, Topic};
+use super::{GroupConfigs, Quotas, Topic};
 
 pub(crate) async fn topics(admin: &Admin, is_meant: impl Fn(&cluster_metadata::Topic) -> bool) -> anyhow::Result<BTreeMap<String, Topic>> {
     let mut listed = admin.list_topics().await.context("Failed to list topics")?;
@@ -40,6 +41,19 @@ pub(crate) async fn topics(admin: &Admin, is_meant: impl Fn(&cluster_metadata::T
         (topic.name.to_string(), state)
     };
     Ok(listed.into_iter().zip(described).map(topic).collect())
+}
+
+/// Groups without a configuration of their own are left out.
+pub(crate) async fn groups(admin: &Admin, names: impl IntoIterator<Item = &String>) -> anyhow::Result<GroupConfigs> {
+    let mut groups = GroupConfigs::new();
+    for name in names {
+        let entries = admin.describe_entity_configs(EntityType::Group, name, false).await;
+        let entries = entries.with_context(|| format!("Failed to describe the configuration of group {name:?}"))?;
+        let set = entries.into_iter().filter(|entry| entry.source == ConfigSource::Group);
+        groups.insert(name.clone(), set.filter_map(|entry| Some((entry.name, entry.value?))).collect());
+    }
+    groups.retain(|_, configs| !configs.is_empty());
+    Ok(groups)
 }
 
 /// `None`: the cluster heeds no rules, and keeps none.

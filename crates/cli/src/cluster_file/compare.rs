@@ -1,9 +1,9 @@
-//! Compares a cluster file with the cluster and builds a plan. Nothing is deleted, except topic configurations that the file resets.
+//! Compares a cluster file with the cluster and builds a plan. Nothing is deleted, except configurations that the file resets.
 
 use std::collections::BTreeMap;
 
 use super::plan::{Alteration, Difference, Plan, QuotaChange};
-use super::{Problem, State, Topic, Wanted, WantedTopic, is_brake};
+use super::{Given, Problem, State, Topic, Wanted, WantedTopic, groups, is_brake};
 
 /// The cluster creates these itself, and finds a group or a transaction by the number of their partitions.
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
@@ -39,12 +39,15 @@ pub(crate) fn compare(wanted: &Wanted, state: &State) -> Plan {
             true => plan.same_topics += 1,
             false => plan.altered.push(altered),
         }
-        let kept: Vec<String> = others(topic, existing).map(|(name, value)| format!("{name}={value}")).collect();
+        let kept: Vec<String> = others(&topic.configs, &existing.configs)
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
         if !topic.resets_others && !kept.is_empty() {
             plan.kept.push((name.clone(), kept));
         }
     }
     plan.refusals.extend(collisions(&plan.created));
+    groups::compare(wanted, state, &mut plan);
     compare_quotas(wanted, state, &mut plan);
     plan
 }
@@ -117,9 +120,24 @@ fn impossible(name: &str, wanted: &WantedTopic, existing: &Topic, is_internal: b
 
 fn alteration(name: &str, wanted: &WantedTopic, existing: &Topic) -> Alteration {
     let more = wanted.partitions.as_ref().filter(|given| given.value > existing.partitions);
-    let set = wanted.configs.iter().filter_map(|(config, given)| {
-        let from = existing.configs.get(config);
-        let is_so = from.is_some_and(|from| means_the_same(from, &given.value));
+    Alteration {
+        topic: name.to_owned(),
+        line: wanted.line,
+        partitions: more.map(|given| (existing.partitions, given.value)),
+        preview: Default::default(),
+        configs: differences(&wanted.configs, &existing.configs, wanted.resets_others.then_some(wanted.line)),
+    }
+}
+
+/// With `reset_line`, the configurations that the file does not name are deleted, and attributed to that line.
+pub(super) fn differences(
+    wanted: &BTreeMap<String, Given<String>>,
+    existing: &BTreeMap<String, String>,
+    reset_line: Option<usize>,
+) -> Vec<Difference> {
+    let set = wanted.iter().filter_map(|(config, given)| {
+        let from = existing.get(config);
+        let is_so = from.is_some_and(|from| means_the_same(config, from, &given.value));
         (!is_so).then(|| Difference {
             config: config.clone(),
             line: given.line,
@@ -128,31 +146,32 @@ fn alteration(name: &str, wanted: &WantedTopic, existing: &Topic) -> Alteration 
         })
     });
     let mut configs: Vec<Difference> = set.collect();
-    if wanted.resets_others {
+    if let Some(line) = reset_line {
         configs.extend(others(wanted, existing).map(|(config, value)| Difference {
             config: config.clone(),
-            line: wanted.line,
+            line,
             from: Some(value.clone()),
             to: None,
         }));
     }
-    Alteration {
-        topic: name.to_owned(),
-        line: wanted.line,
-        partitions: more.map(|given| (existing.partitions, given.value)),
-        preview: Default::default(),
-        configs,
-    }
+    configs
 }
 
 /// Configurations that the file does not name.
-fn others<'a>(wanted: &'a WantedTopic, existing: &'a Topic) -> impl Iterator<Item = (&'a String, &'a String)> {
-    let all = existing.configs.iter();
-    all.filter(|(config, _)| !wanted.configs.contains_key(*config) && !is_brake(config))
+pub(super) fn others<'a>(
+    wanted: &'a BTreeMap<String, Given<String>>,
+    existing: &'a BTreeMap<String, String>,
+) -> impl Iterator<Item = (&'a String, &'a String)> {
+    existing
+        .iter()
+        .filter(|(config, _)| !wanted.contains_key(*config) && !is_brake(config))
 }
 
 /// Servers may keep a value in another spelling.
-fn means_the_same(one: &str, other: &str) -> bool {
+fn means_the_same(config: &str, one: &str, other: &str) -> bool {
+    if config.ends_with(".topic.name") {
+        return one == other;
+    }
     let parts = |text: &str| text.split(',').map(|part| part.trim().to_lowercase()).collect::<Vec<_>>();
     let number = |text: &str| text.trim().parse::<i64>().ok();
     let fraction = |text: &str| text.trim().parse::<f64>().ok();

@@ -6,7 +6,7 @@ use dohle_client::admin::config_preview::ConfigPreview;
 use dohle_protocol::acl::Acl;
 use dohle_protocol::quota::QuotaEntity;
 
-use super::{Given, Problem, WantedTopic};
+use super::{Given, GroupChange, Problem, WantedTopic};
 use crate::listing::{Listing, row};
 use crate::output::{plain, quoted};
 use crate::time_text::span_text;
@@ -15,14 +15,17 @@ use crate::time_text::span_text;
 pub(crate) struct Plan {
     pub(crate) created: Vec<(String, WantedTopic)>,
     pub(crate) altered: Vec<Alteration>,
+    pub(crate) groups: Vec<GroupChange>,
     pub(crate) quotas: Vec<QuotaChange>,
     pub(crate) acls: Vec<Acl>,
     /// Named in the file, but without a password: nobody can set that from here.
     pub(crate) missing_users: Vec<String>,
     /// Topic and configurations that the file does not name.
     pub(crate) kept: Vec<(String, Vec<String>)>,
+    pub(crate) kept_by_groups: Vec<(String, Vec<String>)>,
     /// What is as the file says.
     pub(crate) same_topics: usize,
+    pub(crate) same_groups: usize,
     pub(crate) same_acls: usize,
     pub(crate) same_quotas: usize,
     /// What no change can bring about; with one of these, nothing is to be changed.
@@ -61,7 +64,7 @@ pub(crate) struct Difference {
 impl Plan {
     /// Whether there is something to do for the tool.
     pub(crate) fn has_changes(&self) -> bool {
-        !(self.created.is_empty() && self.altered.is_empty() && self.quotas.is_empty() && self.acls.is_empty())
+        !(self.created.is_empty() && self.altered.is_empty() && self.groups.is_empty() && self.quotas.is_empty() && self.acls.is_empty())
     }
 
     /// The most records that the changes would delete.
@@ -106,6 +109,7 @@ impl Plan {
             rows.extend(configs.map(|(key, given)| row!["create", "topic", name, key, none, given.value, none, given.value, none]));
         }
         rows.extend(self.altered.iter().flat_map(Alteration::rows));
+        rows.extend(self.groups.iter().flat_map(GroupChange::rows));
         for QuotaChange { entity, rates } in &self.quotas {
             let rates = rates.iter();
             rows.extend(rates.map(|(key, from, to)| row!["alter", "quota", entity.to_string(), key, from, to.value, from, to.value, none]));
@@ -141,6 +145,9 @@ impl Display for Plan {
         for altered in &self.altered {
             write!(f, "{altered}")?;
         }
+        for change in &self.groups {
+            write!(f, "{change}")?;
+        }
         for change in &self.quotas {
             writeln!(f, "~ quotas of {}", plain(&change.entity.to_string()))?;
             for (key, from, to) in &change.rates {
@@ -151,17 +158,18 @@ impl Display for Plan {
         for acl in &self.acls {
             writeln!(f, "+ ACL: {}", rule(acl))?;
         }
-        for (topic, configs) in &self.kept {
-            let configs = plain(&configs.join(", "));
-            writeln!(
-                f,
-                "= topic {} keeps configurations that are not in the file: {configs}",
-                plain(topic)
-            )?;
+        for (kind, kept) in [("topic", &self.kept), ("group", &self.kept_by_groups)] {
+            for (name, configs) in kept {
+                let (name, configs) = (plain(name), plain(&configs.join(", ")));
+                writeln!(f, "= {kind} {name} keeps configurations that are not in the file: {configs}")?;
+            }
         }
         let (topics, acls, quotas) = (self.same_topics, self.same_acls, self.same_quotas);
         if topics + acls + quotas > 0 {
             writeln!(f, "= unchanged: {topics} topics, {acls} ACLs, {quotas} quotas")?;
+        }
+        if self.same_groups > 0 {
+            writeln!(f, "= unchanged: {} groups", self.same_groups)?;
         }
         for user in &self.missing_users {
             let (user, argument) = (plain(user), plain(&quoted(user)));

@@ -4,27 +4,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::{Fields, Reader, path};
 use super::yaml::{self, Key, Node, Value};
-use super::{Given, Problem, Wanted, WantedTopic, quotas, rules, units};
+use super::{Given, Problem, Wanted, WantedTopic, groups, quotas, rules, units};
 use crate::input_file::parse_whole;
 
 /// The error is all that is wrong, from top to bottom.
 pub(crate) fn read(text: &str) -> Result<Wanted, Vec<Problem>> {
     let root = yaml::parse(text).map_err(|problem| vec![problem])?;
     let Some(mut root) = root.filter(|root| root.value != Value::Nothing) else {
-        return Err(vec![Problem::new(1, "the file is empty: expected topics, acls, quotas or users")]);
+        return Err(vec![Problem::new(
+            1,
+            "the file is empty: expected topics, groups, acls, quotas or users",
+        )]);
     };
     // As in Compose files, these keys only hold anchors.
     if let Value::Map(entries) = &mut root.value {
         entries.retain(|(key, _)| !key.name.starts_with("x-"));
     }
     let mut reader = Reader::default();
-    let file = reader.fields(String::new(), &root, &["topics", "acls", "quotas", "users"]);
+    let file = reader.fields(String::new(), &root, &["topics", "acls", "quotas", "users", "groups"]);
     let topics = file.get("topics").map(|node| reader.entries("topics", node)).unwrap_or_default();
     let wanted = Wanted {
         topics: topics
             .into_iter()
             .map(|(key, node)| (key.name.clone(), topic(&mut reader, key, node)))
             .collect(),
+        groups: file.get("groups").map(|node| groups::read(&mut reader, node)).unwrap_or_default(),
         acls: file.get("acls").map(|node| rules::read(&mut reader, node)).unwrap_or_default(),
         quotas: file.get("quotas").map(|node| quotas::read(&mut reader, node)).unwrap_or_default(),
         users: file.get("users").map(|node| users(&mut reader, node)).unwrap_or_default(),
@@ -60,7 +64,7 @@ fn count<T: TryFrom<i64>>(reader: &mut Reader, fields: &Fields<'_>, key: &str) -
     value.map(|value| Given { line: given.line, value })
 }
 
-fn resets_others(reader: &mut Reader, fields: &Fields<'_>) -> bool {
+pub(super) fn resets_others(reader: &mut Reader, fields: &Fields<'_>) -> bool {
     let Some(node) = fields.get("other-configs") else {
         return false;
     };
@@ -70,7 +74,7 @@ fn resets_others(reader: &mut Reader, fields: &Fields<'_>) -> bool {
     word == Some("reset")
 }
 
-fn configs(reader: &mut Reader, owner: &str, node: &Node) -> BTreeMap<String, Given<String>> {
+pub(super) fn configs(reader: &mut Reader, owner: &str, node: &Node) -> BTreeMap<String, Given<String>> {
     let mut configs = BTreeMap::new();
     for (key, node) in reader.entries(owner, node) {
         let owner = path(owner, &key.name);

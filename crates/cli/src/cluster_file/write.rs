@@ -20,6 +20,12 @@ pub(crate) fn to_yaml(state: &State) -> String {
     for (name, topic) in &state.topics {
         write_topic(&mut text, name, topic).expect("a string takes all that is written");
     }
+    if !state.groups.is_empty() {
+        text.push_str("groups:\n");
+    }
+    for (name, configs) in &state.groups {
+        write_group(&mut text, name, configs).expect("a string takes all that is written");
+    }
     if !state.acls.is_empty() {
         text.push_str("acls:\n");
     }
@@ -48,7 +54,16 @@ fn write_topic(text: &mut String, name: &str, topic: &Topic) -> std::fmt::Result
     writeln!(text, "  {}:", quoted(name))?;
     writeln!(text, "    partitions: {}", topic.partitions)?;
     writeln!(text, "    replication-factor: {}", topic.replication_factor)?;
-    let mut configs = topic.configs.iter().filter(|(name, _)| !is_brake(name)).peekable();
+    write_configs(text, &topic.configs)
+}
+
+fn write_group(text: &mut String, name: &str, configs: &BTreeMap<String, String>) -> std::fmt::Result {
+    writeln!(text, "  {}:", quoted(name))?;
+    write_configs(text, configs)
+}
+
+fn write_configs(text: &mut String, configs: &BTreeMap<String, String>) -> std::fmt::Result {
+    let mut configs = configs.iter().filter(|(name, _)| !is_brake(name)).peekable();
     if configs.peek().is_some() {
         writeln!(text, "    configs:")?;
     }

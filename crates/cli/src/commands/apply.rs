@@ -30,7 +30,7 @@ const DIFFERENT: u8 = 2;
 #[derive(Debug, Parser)]
 #[command(name = "dohle apply", version, arg_required_else_help = true)]
 struct ApplyArgs {
-    /// YAML file with topics, ACLs, quotas and users, as `dohle export` writes it
+    /// YAML file with topics, groups, ACLs, quotas and users, as `dohle export` writes it
     file: PathBuf,
     #[command(flatten)]
     server: ServerArgs,
@@ -102,6 +102,7 @@ fn refuse(file: &Path, problems: &[Problem]) -> ExitCode {
 async fn state(admin: &Admin, wanted: &Wanted) -> anyhow::Result<State> {
     let mut state = State {
         topics: collect::topics(admin, |topic| wanted.topics.contains_key(&*topic.name)).await?,
+        groups: collect::groups(admin, wanted.groups.keys()).await?,
         ..State::default()
     };
     if !wanted.acls.is_empty() {
@@ -121,7 +122,7 @@ async fn state(admin: &Admin, wanted: &Wanted) -> anyhow::Result<State> {
 
 async fn preview(admin: &Admin, plan: &mut Plan) -> anyhow::Result<()> {
     for altered in plan.altered.iter_mut().filter(|altered| !altered.configs.is_empty()) {
-        let preview = admin.preview_topic_configs(&altered.topic, &steps::changes(altered)).await;
+        let preview = admin.preview_topic_configs(&altered.topic, &steps::changes(&altered.configs)).await;
         let topic = &altered.topic;
         altered.preview =
             preview.with_context(|| format!("Nothing was changed: cannot count the records that topic {topic} would lose"))?;

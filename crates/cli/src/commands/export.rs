@@ -4,17 +4,18 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::Parser;
-use dohle_client::Admin;
 use dohle_client::admin::entity_configs::EntityType;
+use dohle_client::{Admin, ClientError};
+use dohle_protocol::ErrorCode;
 
 use crate::arguments::run_tool;
-use crate::cluster_file::{State, collect, to_yaml};
+use crate::cluster_file::{GroupConfigs, State, collect, to_yaml};
 use crate::connect::{ServerArgs, block_on};
 use crate::output::stdout;
 
-/// Print topics, their configurations, ACLs, quotas and user names as a file for `dohle apply`.
+/// Print topics, the configurations of topics and groups, ACLs, quotas and user names as a file for `dohle apply`.
 ///
-/// Internal topics, default configurations, passwords, and the configurations of groups and client metrics are omitted.
+/// Internal topics, default configurations, passwords and client metrics subscriptions are omitted.
 #[derive(Debug, Parser)]
 #[command(name = "dohle export", version)]
 struct ExportArgs {
@@ -31,6 +32,7 @@ fn export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         let admin = args.server.admin().await?;
         let state = State {
             topics: collect::topics(&admin, |topic| !topic.is_internal).await?,
+            groups: groups(&admin).await?,
             acls: collect::acls(&admin).await?.unwrap_or_default(),
             quotas: collect::quotas(&admin).await?,
             users: collect::users(&admin).await?,
@@ -43,12 +45,29 @@ fn export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
+/// A user who may not see groups still gets the rest of the file.
+async fn groups(admin: &Admin) -> anyhow::Result<GroupConfigs> {
+    let groups = match admin.list_config_entities(EntityType::Group).await {
+        Ok(names) => collect::groups(admin, &names).await,
+        Err(ClientError::Unsupported { .. }) => Ok(GroupConfigs::new()),
+        Err(error) => Err(anyhow::Error::new(error).context("Failed to list group configurations")),
+    };
+    groups.or_else(|error| match error.downcast_ref().and_then(ClientError::code) {
+        Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::GroupAuthorizationFailed) => {
+            eprintln!("WARN the configurations of groups are not exported: {error:#}");
+            Ok(GroupConfigs::new())
+        }
+        _ => Err(error),
+    })
+}
+
 /// Somebody who rebuilds a cluster from the file must know what it lacks.
 async fn warn_of_omissions(admin: &Admin) {
-    for (of_type, name) in [(EntityType::Group, "groups"), (EntityType::ClientMetrics, "client-metrics")] {
-        // Older servers have no such configurations.
-        if admin.list_config_entities(of_type).await.is_ok_and(|names| !names.is_empty()) {
-            eprintln!("WARN the configurations of {name} are not exported. To see them: dohle configs --describe --entity-type {name}");
-        }
+    // Older servers have no such configurations.
+    let subscriptions = admin.list_config_entities(EntityType::ClientMetrics).await;
+    if subscriptions.is_ok_and(|names| !names.is_empty()) {
+        eprintln!(
+            "WARN the configurations of client-metrics are not exported. To see them: dohle configs --describe --entity-type client-metrics"
+        );
     }
 }

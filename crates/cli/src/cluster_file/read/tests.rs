@@ -161,6 +161,7 @@ proptest! {
     #[test]
     fn what_is_written_is_read_again(
         topics in prop::collection::btree_map(any::<String>(), (1..100, 1..5_i16, prop::collection::btree_map("[a-z]{1,9}", "(?s).{0,9}", 0..3)), 0..4),
+        groups in prop::collection::btree_map("(?s).{1,9}", prop::collection::btree_map("[a-z]{1,9}", "(?s).{0,9}", 1..3), 0..3),
         principals in prop::collection::btree_set("User:(?s).{1,5}", 0..4),
         users in prop::collection::btree_set("(?s).{0,9}", 0..4),
     ) {
@@ -177,12 +178,14 @@ proptest! {
         let state = State {
             topics: topics.into_iter().map(|(name, facts)| (name, topic(facts))).collect(),
             acls: principals.into_iter().map(rule).collect(),
+            groups,
             quotas: BTreeMap::new(),
             users,
         };
         let text = to_yaml(&state);
         let wanted = read(&text).unwrap_or_else(|problems| panic!("{problems:?} in\n{text}"));
         let plan = compare(&wanted, &state);
+        prop_assert_eq!((plan.same_groups, plan.kept_by_groups.len()), (state.groups.len(), 0));
         prop_assert!(!plan.has_differences() && plan.refusals.is_empty() && plan.kept.is_empty(), "{plan} of\n{text}");
         prop_assert_eq!((plan.same_topics, plan.same_acls, wanted.users.len()), (state.topics.len(), state.acls.len(), state.users.len()));
     }

@@ -1,13 +1,14 @@
 //! Validates a plan against the cluster before anything is changed: only the cluster knows all its configurations and limits.
 
 use dohle_client::admin::configs::Resource;
+use dohle_client::admin::entity_configs::EntityType;
 use dohle_client::admin::topics::NewTopic;
 use dohle_client::{Admin, ClientError};
 use dohle_protocol::acl::Operation;
 use dohle_text::nearest::nearest;
 
 use super::steps::{changes, new_topic};
-use crate::cluster_file::{Alteration, Plan, Problem, QuotaChange, WantedTopic};
+use crate::cluster_file::{Alteration, GroupChange, Plan, Problem, QuotaChange, WantedTopic};
 
 /// Kafka's and Dohle's, to find the one that was meant; which of them there are, the cluster says.
 const TOPIC_CONFIGS: &[&str] = &[
@@ -62,6 +63,16 @@ pub(super) async fn refusals(admin: &Admin, plan: &Plan) -> Result<Vec<Problem>,
         let Some((_, count)) = altered.partitions else { continue };
         let what = refusal(admin.validate_partitions(&altered.topic, count).await)?;
         problems.extend(what.map(|what| Problem::new(altered.line, format_args!("topic {}: partitions: {what}", altered.topic))));
+    }
+    for GroupChange { group, line, configs } in &plan.groups {
+        let what = refusal(admin.alter_entity_configs(EntityType::Group, group, &changes(configs), true).await)?;
+        problems.extend(what.map(|what| {
+            let named = configs.iter().find(|difference| what.contains(&difference.config));
+            Problem::new(
+                named.map_or(*line, |difference| difference.line),
+                format_args!("group {group}: {what}"),
+            )
+        }));
     }
     for QuotaChange { entity, rates } in &plan.quotas {
         for (key, _, to) in rates {
@@ -120,7 +131,7 @@ async fn of_new(admin: &Admin, name: &str, topic: &WantedTopic) -> Result<Vec<Pr
 
 async fn of_altered(admin: &Admin, altered: &Alteration) -> Result<Vec<Problem>, ClientError> {
     let (name, resource) = (&altered.topic, Resource::Topic(altered.topic.clone()));
-    let changes = changes(altered);
+    let changes = changes(&altered.configs);
     let Some(all) = refusal(admin.validate_configs(&resource, &changes).await)? else {
         return Ok(Vec::new());
     };

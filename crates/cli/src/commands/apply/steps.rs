@@ -3,11 +3,12 @@
 use std::fmt::{self, Display};
 
 use dohle_client::admin::configs::{ConfigChange, Resource};
+use dohle_client::admin::entity_configs::EntityType;
 use dohle_client::admin::topics::NewTopic;
 use dohle_client::{Admin, ClientError};
 use dohle_protocol::acl::Acl;
 
-use crate::cluster_file::{Alteration, Plan, QuotaChange, WantedTopic};
+use crate::cluster_file::{Alteration, Difference, GroupChange, Plan, QuotaChange, WantedTopic};
 use crate::output::plain;
 
 pub(super) enum Step<'a> {
@@ -15,6 +16,7 @@ pub(super) enum Step<'a> {
     /// So many there are to be.
     Partitions(&'a str, i32),
     Configs(&'a Alteration),
+    Group(&'a GroupChange),
     Quotas(&'a QuotaChange),
     /// In one request: the first rule alone may keep the user of this tool from adding the others.
     Rules(&'a [Acl]),
@@ -29,6 +31,7 @@ pub(super) fn steps(plan: &Plan) -> Vec<Step<'_>> {
             steps.push(Step::Configs(altered));
         }
     }
+    steps.extend(plan.groups.iter().map(Step::Group));
     steps.extend(plan.quotas.iter().map(Step::Quotas));
     steps.extend((!plan.acls.is_empty()).then_some(Step::Rules(&plan.acls)));
     steps
@@ -41,7 +44,10 @@ impl Step<'_> {
             Step::Partitions(topic, count) => admin.create_partitions(topic, *count, None).await,
             Step::Configs(altered) => {
                 let resource = Resource::Topic(altered.topic.clone());
-                admin.alter_configs(&resource, &changes(altered)).await
+                admin.alter_configs(&resource, &changes(&altered.configs)).await
+            }
+            Step::Group(GroupChange { group, configs, .. }) => {
+                admin.alter_entity_configs(EntityType::Group, group, &changes(configs), false).await
             }
             Step::Quotas(change) => {
                 let rates: Vec<_> = change.rates.iter().map(|(key, _, to)| (key.clone(), Some(to.value))).collect();
@@ -58,6 +64,7 @@ impl Display for Step<'_> {
             Step::Create(name, _) => write!(f, "create topic {}", plain(name)),
             Step::Partitions(topic, count) => write!(f, "increase topic {} to {count} partitions", plain(topic)),
             Step::Configs(altered) => write!(f, "alter the configurations of topic {}", plain(&altered.topic)),
+            Step::Group(change) => write!(f, "alter the configurations of group {}", plain(&change.group)),
             Step::Quotas(change) => write!(f, "set the quotas of {}", plain(&change.entity.to_string())),
             Step::Rules(acls) => write!(f, "add {} ACLs", acls.len()),
         }
@@ -76,8 +83,8 @@ pub(super) fn new_topic(name: &str, topic: &WantedTopic) -> NewTopic {
 }
 
 /// In the order of the differences.
-pub(super) fn changes(altered: &Alteration) -> Vec<ConfigChange> {
-    let change = altered.configs.iter().map(|difference| match &difference.to {
+pub(super) fn changes(differences: &[Difference]) -> Vec<ConfigChange> {
+    let change = differences.iter().map(|difference| match &difference.to {
         Some(value) => ConfigChange::Set(difference.config.clone(), value.clone()),
         None => ConfigChange::Delete(difference.config.clone()),
     });
