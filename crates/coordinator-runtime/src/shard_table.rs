@@ -142,16 +142,17 @@ impl<M: Machine> ShardTable<M> {
         self.services.tasks.wait().await;
     }
 
-    /// Submits the request to all shards. Returns the first error.
+    /// Submits the request to all shards that the metadata assign to this broker. Fails if one of them is not loaded.
     pub(super) fn ask_all(&self, caller: &Caller, request: &M::Request) -> Result<Vec<PendingReply<M>>, ErrorCode>
     where
         M::Request: Clone,
     {
-        let pending = self.all().into_iter().map(|shard| shard.ask(caller, request.clone()));
-        // Skip the shards that this broker no longer leads.
-        pending
-            .filter(|pending| !matches!(pending, Err(ErrorCode::NotCoordinator)))
-            .collect()
+        let ask = |shards: Vec<Arc<Shard<M>>>| shards.into_iter().map(|shard| shard.ask(caller, request.clone())).collect();
+        self.all_led().and_then(ask).map_err(|error| match error {
+            // The shard is about to be reloaded, or the metadata are still being applied.
+            ErrorCode::NotCoordinator => ErrorCode::CoordinatorLoadInProgress,
+            error => error,
+        })
     }
 
     /// For callers that need a complete result: fails unless there is a shard for every partition that the metadata say this broker leads.

@@ -99,7 +99,10 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
             let configs = describe_broker(&config::shown_keys(view), view).into_iter();
             Ok(configs.filter_map(for_all_brokers).collect())
         }
-        ConfigResource::BROKER if name == me.0.to_string() => Ok(describe_broker(&config::shown_keys(view), view)),
+        ConfigResource::BROKER if name == me.0.to_string() => {
+            let configs = describe_broker(&config::shown_keys(view), view).into_iter();
+            Ok(configs.filter(|config| !is_unset_throttle(config)).collect())
+        }
         ConfigResource::BROKER => Err((
             ErrorCode::InvalidRequest,
             format!("this is broker {me}; ask it for its own name, or for all brokers with an empty one"),
@@ -138,6 +141,13 @@ fn describe_stores(
         Some(described)
     };
     config.stores.get().iter().filter_map(describe).collect()
+}
+
+/// Kafka describes a throttle only while it is set, and tools take one that is listed for active.
+fn is_unset_throttle(config: &DescribedConfig) -> bool {
+    let is_throttle =
+        config.name.ends_with(".replication.throttled.rate") || config.name == "replica.alter.log.dirs.io.max.bytes.per.second";
+    is_throttle && config.source == ConfigSource::Default
 }
 
 /// The cluster-wide default shows only what was altered for all brokers.

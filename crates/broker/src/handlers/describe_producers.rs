@@ -1,4 +1,4 @@
-//! DescribeProducers: the producer state of partitions.
+//! DescribeProducers: the producer state of partitions, on the leader or on a follower (KIP-664).
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
 };
+use dohle_replica::not_leader;
 use dohle_server::RequestContext;
 use dohle_storage::PartitionLog;
 
@@ -38,10 +39,12 @@ pub(crate) async fn handle(
 fn partition(broker: &BrokerState, topic: &str, partition_index: i32) -> PartitionResponse {
     let find = || -> Result<_, ErrorCode> {
         let cell = broker.replicas.replica(topic, partition_index)?;
-        cell.check_leader()?;
-        Ok(cell.inspect(producers))
+        match cell.check_leader() {
+            Ok(()) | Err(ErrorCode::NotLeaderOrFollower) => Ok(cell.inspect(producers)),
+            Err(error) => Err(error),
+        }
     };
-    match find() {
+    match find().map_err(|error| not_leader::correct_error_by_name(&broker.quorum, topic, partition_index, error)) {
         Ok(active_producers) => PartitionResponse {
             partition_index,
             active_producers,

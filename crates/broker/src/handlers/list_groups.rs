@@ -35,7 +35,8 @@ async fn list(broker: &BrokerState, ctx: &RequestContext, request: ListGroupsReq
         match pending.response().await {
             Ok(GroupResponse::ListGroups(groups)) => listed.extend(groups),
             Ok(other) => unreachable!("the response to ListGroups is not {other:?}"),
-            Err(ErrorCode::NotCoordinator) => {}
+            // The shard has moved or is being reloaded.
+            Err(ErrorCode::NotCoordinator) => return Err(ErrorCode::CoordinatorLoadInProgress),
             Err(error) => return Err(error),
         }
     }

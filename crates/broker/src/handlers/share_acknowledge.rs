@@ -25,7 +25,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             hints.on_result(
                 topic.topic_id,
                 partition.partition_index,
-                partition.error_code,
+                &mut partition.error_code,
                 &mut partition.current_leader,
             );
         }

@@ -33,7 +33,7 @@ pub(crate) async fn handle(
     for topic in &mut response.responses {
         for partition in &mut topic.partitions {
             bytes += partition.records.len();
-            for error_code in [partition.error_code, partition.acknowledge_error_code] {
+            for error_code in [&mut partition.error_code, &mut partition.acknowledge_error_code] {
                 hints.on_result(topic.topic_id, partition.partition_index, error_code, &mut partition.current_leader);
             }
         }

@@ -22,16 +22,21 @@ impl<'a> ShareLeaderHints<'a> {
         ShareLeaderHints { broker, ctx, hints }
     }
 
-    pub(super) fn on_result(&mut self, topic_id: Uuid, partition: i32, error_code: i16, current_leader: &mut LeaderIdAndEpoch) {
-        let error = ErrorCode::from_code(error_code);
+    pub(super) fn on_result(&mut self, topic_id: Uuid, partition: i32, error_code: &mut i16, current_leader: &mut LeaderIdAndEpoch) {
+        let mut error = ErrorCode::from_code(*error_code);
         if error == ErrorCode::None {
             return;
+        }
+        // The replica of a deleted topic only knows that it no longer leads.
+        if error == ErrorCode::NotLeaderOrFollower && self.broker.quorum.image().topic_by_id(TopicId(topic_id)).is_none() {
+            error = ErrorCode::UnknownTopicId;
+            *error_code = error.code();
         }
         self.broker.metrics.error(self.ctx.api, error);
         if matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch) {
             let hint = self
                 .hints
-                .hint(self.broker, &TopicRef::Id(TopicId(topic_id)), partition, error_code);
+                .hint(self.broker, &TopicRef::Id(TopicId(topic_id)), partition, *error_code);
             // The default, 0, would name a broker.
             (current_leader.leader_id, current_leader.leader_epoch) = hint.unwrap_or((-1, -1));
         }

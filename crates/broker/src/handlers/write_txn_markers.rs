@@ -12,6 +12,7 @@ use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_replica::{TransactionEnd, not_leader};
 use dohle_replication::Marker;
 use dohle_server::{HandlerResponse, RequestContext, is_client_id_of_node};
+use dohle_storage::PartitionLog;
 
 use crate::handlers::audit;
 use crate::state::BrokerState;
@@ -29,9 +30,17 @@ pub(crate) async fn handle(
         .into_iter()
         .map(|marker| ended(marker, ctx.connection.number))
         .collect();
-    let Ok(outcomes) = transaction_markers::write_markers(&broker.replicas, &broker.groups, &ended).await else {
+    let is_node = ctx.client_id.as_deref().is_some_and(is_client_id_of_node) && broker.authorizer.may_be_node(ctx);
+    // For a coordinator, a stale marker is the retry of one that has been written.
+    let stale = if is_node { Vec::new() } else { stale_epochs(broker, &ended) };
+    let Ok(mut outcomes) = transaction_markers::write_markers(&broker.replicas, &broker.groups, &ended).await else {
         return HandlerResponse::Close("a transaction marker may have been resent on another connection".to_owned());
     };
+    for (outcome, is_stale) in outcomes.iter_mut().zip(stale) {
+        if is_stale && matches!(outcome, ErrorCode::None | ErrorCode::TransactionCoordinatorFenced) {
+            *outcome = ErrorCode::InvalidProducerEpoch;
+        }
+    }
     broker
         .metrics
         .errors(ApiKey::WriteTxnMarkers, outcomes.iter().map(|outcome| outcome.code()));
@@ -58,7 +67,6 @@ pub(crate) async fn handle(
             ..WritableTxnMarkerResult::default()
         });
     }
-    let is_node = ctx.client_id.as_deref().is_some_and(is_client_id_of_node) && broker.authorizer.may_be_node(ctx);
     if !is_node {
         tell(ctx, &ended, &markers);
     }
@@ -67,6 +75,24 @@ pub(crate) async fn handle(
         ..WriteTxnMarkersResponse::default()
     }
     .into()
+}
+
+/// For each partition, whether the producer has moved on to a later epoch than the one that the marker ends. Such a marker is not written.
+fn stale_epochs(broker: &BrokerState, ended: &[EndedTransaction]) -> Vec<bool> {
+    let mut stale = Vec::new();
+    for EndedTransaction { end, partitions } in ended {
+        let marker = &end.marker;
+        let is_stale = |log: &PartitionLog| {
+            log.producers().get(marker.producer_id).is_some_and(|known| {
+                marker.epoch < known.epoch || marker.epoch == known.epoch && marker.has_own_epoch && known.txn_first_offset.is_some()
+            })
+        };
+        for (topic, indexes) in partitions {
+            let replicas = indexes.iter().map(|index| broker.replicas.replica(topic, *index));
+            stale.extend(replicas.map(|replica| replica.is_ok_and(|replica| replica.inspect(is_stale))));
+        }
+    }
+    stale
 }
 
 /// A marker that no coordinator has sent is an administrative act.
