@@ -205,6 +205,15 @@ impl NodeConfig {
         self.values.milliseconds("broker.heartbeat.interval.ms")
     }
 
+    /// How long a voter waits for another one. In Kafka a round trip has to fit into both timeouts, and a leader may be silent for the
+    /// fetch timeout; here it may be silent for three request timeouts.
+    pub fn quorum_request_timeout(&self) -> Duration {
+        let fetch = self.values.milliseconds("controller.quorum.fetch.timeout.ms");
+        self.values
+            .milliseconds("controller.quorum.request.timeout.ms")
+            .clamp(fetch / 3, fetch)
+    }
+
     /// How long a dead node stays registered in ZooKeeper.
     pub fn zookeeper_session_timeout(&self) -> Duration {
         self.values.milliseconds("zookeeper.session.timeout.ms")

@@ -16,6 +16,7 @@ use crate::schedule::Task;
 /// Runs until `stop`, sleeping until the next task is due.
 pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     plan_retention(&broker);
+    plan_producer_expiration(&broker);
     while let Some(task) = stop.run_until_cancelled(broker.services.schedule.next()).await {
         match task {
             Task::Flush(replica) => {
@@ -78,6 +79,13 @@ fn run_blocking(broker: &Arc<ReplicaNode>, task: Task) {
             broker.services.write_buffers.release_if_idle();
             plan_retention(broker);
         }
+        Task::ProducerExpiration => {
+            let now_ms = clock::now_ms();
+            for topic in broker.replicas.topics() {
+                topic.replicas().for_each(|replica| replica.expire_producers(now_ms));
+            }
+            plan_producer_expiration(broker);
+        }
         Task::Flush(_) | Task::DropTail(_) | Task::LookAtTransactions(_) => unreachable!("not a blocking task"),
     }
 }
@@ -106,6 +114,11 @@ fn recover(broker: &Arc<ReplicaNode>, directory: &Arc<LogDirectory>) {
     directory.committer().resume();
     directory.plan_checkpoint(&broker.services);
     broker.replicas.replicas_in(directory, LocalReplica::resume);
+}
+
+fn plan_producer_expiration(broker: &ReplicaNode) {
+    let interval = broker.settings.load().producer_id_expiration_check_interval;
+    broker.services.schedule.add(Instant::now() + interval, Task::ProducerExpiration);
 }
 
 fn plan_retention(broker: &ReplicaNode) {

@@ -446,6 +446,10 @@ impl LocalReplica {
         }
     }
 
+    pub(crate) fn expire_producers(&self, now_ms: i64) {
+        self.lock().storage.log.expire_producers(now_ms);
+    }
+
     /// Followers apply retention too: their records are as old as the leader's.
     pub(crate) fn apply_retention(&self, now_ms: i64) {
         let mut state = self.lock();

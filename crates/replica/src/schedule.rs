@@ -30,6 +30,8 @@ pub(crate) enum Task {
     RemoveLeft(Box<LeftLog>),
     /// Delete the segments that are past their retention, in all logs.
     Retention,
+    /// Forget idle producers, in all logs.
+    ProducerExpiration,
 }
 
 #[derive(Debug, Default)]

@@ -197,6 +197,7 @@ impl World {
                 let end = log.log_end_offset();
                 let start = log.log_start_offset();
                 let start = log.delete_records_before(start + (end - start) * share / 100);
+                log.expire_producers(self.now_ms);
                 log.apply_retention(self.now_ms, end).unwrap();
                 self.written = self.written.split_off(&start.0);
             }

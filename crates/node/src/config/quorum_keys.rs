@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use dohle_metadata::config::key::ConfigKey;
 use dohle_metadata::config::key::ConfigKind::{Boolean, List};
+use dohle_metadata::config::key::{ConfigKey, ConfigKind};
 
 use super::{ConfigError, Endpoint, Listeners, StaticValues, bad_value, list};
 
@@ -21,11 +21,24 @@ pub(super) const QUORUM_KEYS: &[ConfigKey] = &[
         "HOST:PORT of the controllers to ask if controller.quorum.voters is not set.",
     ),
     ConfigKey::new(
+        "controller.quorum.fetch.timeout.ms",
+        ConfigKind::int_from(0),
+        Some("2000"),
+        "The active controller may be silent for at least this long. It is replaced after three to four request timeouts.",
+    ),
+    ConfigKey::new(
         "controller.quorum.form.with.majority",
         Boolean,
         Some("false"),
         "Whether a majority of the controllers may form a new cluster without the others. They then also do so after losing their disks, \
          although another controller still has the data.",
+    ),
+    ConfigKey::new(
+        "controller.quorum.request.timeout.ms",
+        ConfigKind::int_from(0),
+        Some("2000"),
+        "How long a controller waits for another one to respond. It is kept between a third and the whole of \
+         controller.quorum.fetch.timeout.ms, and is at least 400.",
     ),
     ConfigKey::new(
         "controller.quorum.voters",

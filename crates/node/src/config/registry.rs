@@ -86,7 +86,7 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
     key(
         "broker.session.timeout.ms",
         ConfigKind::int_from(1),
-        Some("3000"),
+        Some("9000"),
         "A broker is fenced, and loses its leaderships, when the controller has had no heartbeat from it for this long.",
     ),
     key(
@@ -208,9 +208,9 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
     ),
     key(
         "group.min.session.timeout.ms",
-        ConfigKind::int_from(1),
+        ConfigKind::int_from(i32::MIN),
         Some("6000"),
-        "Shortest session timeout that a member of a group may ask for.",
+        "Shortest session timeout that a member of a group may ask for; 0 or less is no limit.",
     ),
     key(
         "inter.broker.listener.name",
@@ -473,6 +473,12 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         List,
         Some("broker,controller"),
         "Roles of this node: a broker serves clients, a controller votes on the metadata.",
+    ),
+    key(
+        "producer.id.expiration.check.interval.ms",
+        ConfigKind::int_from(1),
+        Some("600000"),
+        "How often producer ids are checked for expiration.",
     ),
     key(
         "producer.id.expiration.ms",

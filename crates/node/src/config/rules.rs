@@ -88,9 +88,12 @@ pub(super) fn drop_wrong_address_limits(values: &mut Values) -> Option<String> {
 pub(super) fn drop_wrong_newer_values(values: &mut Values) -> Vec<String> {
     let names = [
         "controller.quorum.auto.join.enable",
+        "controller.quorum.fetch.timeout.ms",
+        "controller.quorum.request.timeout.ms",
         "delegation.token.expiry.check.interval.ms",
         "delegation.token.expiry.time.ms",
         "delegation.token.max.lifetime.ms",
+        "producer.id.expiration.check.interval.ms",
         "remote.list.offsets.request.timeout.ms",
         "remote.log.manager.copy.max.bytes.per.second",
         "remote.log.manager.fetch.max.bytes.per.second",

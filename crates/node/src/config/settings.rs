@@ -92,6 +92,7 @@ pub struct Settings {
     /// `None`: forever.
     pub connection_idle_max: Option<Duration>,
     pub producer_id_expiration: Duration,
+    pub producer_id_expiration_check_interval: Duration,
     pub retention_check_interval: Duration,
     pub checkpoint_interval: Duration,
     /// `None`: no scrub.
@@ -184,6 +185,7 @@ impl Settings {
             connections: ConnectionLimits::resolve(view),
             connection_idle_max: (number("connections.max.idle.ms") >= 0).then(|| milliseconds("connections.max.idle.ms")),
             producer_id_expiration: milliseconds("producer.id.expiration.ms"),
+            producer_id_expiration_check_interval: milliseconds("producer.id.expiration.check.interval.ms"),
             retention_check_interval: milliseconds("log.retention.check.interval.ms"),
             checkpoint_interval: milliseconds("log.flush.offset.checkpoint.interval.ms"),
             scrub_interval: Some(milliseconds("log.scrub.interval.ms")).filter(|interval| !interval.is_zero()),

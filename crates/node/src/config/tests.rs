@@ -203,7 +203,7 @@ fn g2_lists_of_voters_that_cannot_be_are_explained() {
     assert!(refused_of_three("3", &[("listeners", "PLAINTEXT://:9092")]).contains("the other voters cannot reach this node"));
     assert!(refused(&[("controller.quorum.voters", "1@a:1,1@b:1")]).contains("each ID once"));
     assert!(refused(&[("process.roles", "broker")]).contains("needs the addresses of the controllers"));
-    assert!(refused(&[("broker.heartbeat.interval.ms", "2000")]).contains("must be at most half of broker.session.timeout.ms=3000"));
+    assert!(refused(&[("broker.heartbeat.interval.ms", "5000")]).contains("must be at most half of broker.session.timeout.ms=9000"));
 }
 
 #[test]

@@ -27,7 +27,6 @@ const REFUSED_HERE_ALONE: &[(&str, &[&str])] = &[
     ("default.replication.factor", &["-2", "-1", "0", "2147483647"]),
     ("group.initial.rebalance.delay.ms", &["-2", "-1"]),
     ("group.max.session.timeout.ms", &["-2", "-1", "0"]),
-    ("group.min.session.timeout.ms", &["-2", "-1", "0"]),
     ("log.cleaner.io.buffer.load.factor", &["-2", "-1", "0", "1.5"]),
     ("log.cleaner.io.max.bytes.per.second", &["-2", "-1", "0"]),
     ("log.flush.interval.ms", &["-2", "-1"]),
