@@ -29,6 +29,8 @@ class Member:
     """One process. `lines` stand in its zoo.cfg. The two ports behind `port` are for other members."""
 
     command = (BINARY, "zookeeper", "start")
+    # Whether a silent leader is replaced sooner than by default.
+    short_timings = True
 
     def __init__(self, folder, number, port, lines):
         self.folder, self.number, self.port = pathlib.Path(folder), number, port
@@ -65,6 +67,8 @@ class Member:
         (data / "myid").write_text(f"{self.number}\n")
         config = self.folder / "zoo.cfg"
         lines = [f"dataDir={data}", f"clientPort={self.port}", "clientPortAddress=127.0.0.1", "admin.enableServer=false", *self.lines]
+        if self.short_timings and any(line.startswith("server.") for line in self.lines):
+            lines.append("quorumRequestTimeout=400")
         config.write_text("\n".join(lines) + "\n")
         return config
 
@@ -121,6 +125,7 @@ class ApacheMember(Member):
     """The same of Apache ZooKeeper."""
 
     command = (SERVERS / "zookeeper", "start")
+    short_timings = False
 
     def wait_until_ready(self):
         wait_until(f"ZooKeeper {self.number} serves", self.mode)

@@ -215,6 +215,9 @@ impl Broker {
         }
         let ended_epoch = directories.ended_epoch();
         let LogDirectories { working, missing } = directories;
+        if let Some(directory_id) = working.first().and_then(|directory| directory.meta().directory_id) {
+            state.quorum.set_directory_id(directory_id);
+        }
         let working = working.into_iter().map(LogDirectory::new).collect();
         state.replicas.attach(working, missing);
         // Before this node's own registration, which may have to wait until other brokers are fenced.

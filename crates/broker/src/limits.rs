@@ -36,9 +36,6 @@ pub(crate) const GROUP_RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Offsets in one OffsetFetch response; further groups get an error.
 pub(crate) const OFFSETS_PER_RESPONSE_MAX: usize = 1_000_000;
 
-/// A heartbeat without a response in this time is resent.
-pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(900);
-
 /// An audit line names this many partitions of a topic, and counts the rest.
 pub(crate) const AUDITED_PARTITIONS_MAX: usize = 50;
 
@@ -48,11 +45,12 @@ pub(crate) const REGISTRATION_GRACE: Duration = Duration::from_secs(5);
 /// The heartbeat interval of a broker that is starting or shutting down.
 pub(crate) const MEMBERSHIP_POLL: Duration = Duration::from_millis(50);
 
-/// The timeout of a controlled shutdown. After it the broker exits anyway.
-pub(crate) const CONTROLLED_SHUTDOWN_MAX: Duration = Duration::from_secs(3);
+/// The timeout of a controlled shutdown, in request timeouts of the quorum, and its minimum. After it the broker exits anyway.
+pub(crate) const CONTROLLED_SHUTDOWN_ROUND_TRIPS: u32 = 7;
+pub(crate) const CONTROLLED_SHUTDOWN_MIN: Duration = Duration::from_secs(3);
 
-/// How long a controlled shutdown waits for a controller that does not respond.
-pub(crate) const CONTROLLER_SILENCE_AT_SHUTDOWN_MAX: Duration = Duration::from_millis(1_500);
+/// How long a controlled shutdown waits for a controller that does not respond, at least.
+pub(crate) const CONTROLLER_SILENCE_AT_SHUTDOWN_MIN: Duration = Duration::from_millis(1_500);
 
 /// How long a shutdown waits for other nodes' requests in flight.
 pub(crate) const PEER_DRAIN_MAX: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_controller_client::limits::{CONTROLLER_RETRY, WAITING_LOG_INTERVAL};
+use dohle_controller_client::limits::{CONTROLLER_RETRY, CONTROLLER_TIMEOUT_DEFAULT};
 use dohle_controller_client::{ControllerClient, NodeConnections, voters, wait_for_change};
 use dohle_metadata::controller::schemas_topic::SCHEMA_REGISTRY_FEATURE;
 use dohle_metadata::controller::{Refusal, known_to_brokers};
@@ -199,12 +199,14 @@ async fn settled(standing: &mut watch::Receiver<Standing>, is_enough: impl FnMut
 
 fn patience(config: &NodeConfig) -> Patience {
     let ms = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX / 2);
+    let round_trip = config.quorum_request_timeout();
     Patience {
         heartbeat_interval_ms: ms(config.broker_heartbeat_interval()),
         poll_ms: ms(limits::MEMBERSHIP_POLL),
         id_taken_ms: ms(config.broker_session_timeout() + limits::REGISTRATION_GRACE),
-        shutdown_ms: ms(limits::CONTROLLED_SHUTDOWN_MAX),
-        silence_at_shutdown_ms: ms(limits::CONTROLLER_SILENCE_AT_SHUTDOWN_MAX),
+        shutdown_ms: ms(limits::CONTROLLED_SHUTDOWN_MIN.max(limits::CONTROLLED_SHUTDOWN_ROUND_TRIPS * round_trip)),
+        // One round trip to the controller, and one for its commit.
+        silence_at_shutdown_ms: ms(limits::CONTROLLER_SILENCE_AT_SHUTDOWN_MIN.max(2 * round_trip)),
     }
 }
 
@@ -363,7 +365,7 @@ impl Task {
         };
         let registered = async {
             loop {
-                match self.controller.ask(registration.clone(), WAITING_LOG_INTERVAL).await {
+                match self.controller.ask(registration.clone(), CONTROLLER_TIMEOUT_DEFAULT).await {
                     // Another task that waits for the controller logs this.
                     Err(refusal) if is_passing(refusal.code) => tokio::time::sleep(CONTROLLER_RETRY).await,
                     outcome => break outcome,
@@ -428,11 +430,14 @@ impl Task {
         self.link.keep_only(&leader.address);
         let version = *ApiKey::BrokerHeartbeat.valid_versions().end();
         let expected = self.controller.expected(leader.node_id);
-        let answer = self
-            .link
-            .call(&leader.address, expected, &request, version, limits::HEARTBEAT_TIMEOUT)
-            .await;
-        answer.map_err(|error| Refusal::new(ErrorCode::NotController, error.to_string()))
+        // There is time for a second attempt on a new connection.
+        let timeout = (node.config.broker_session_timeout() / 2).min(CONTROLLER_TIMEOUT_DEFAULT);
+        tokio::select! {
+            response = self.link.call(&leader.address, expected, &request, version, timeout) => {
+                response.map_err(|error| Refusal::new(ErrorCode::NotController, error.to_string()))
+            }
+            () = self.controller.replaced(&leader) => Err(ErrorCode::NotController.into()),
+        }
     }
 
     fn log_shutdown(&self, parting: &Parting) {

@@ -45,7 +45,7 @@ pub(crate) const DEV_LINES_AHEAD: usize = 1024;
 pub(crate) const SCHEDULE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// A connection to a ZooKeeper.
-pub(crate) const ZOOKEEPER_DIAL: Duration = Duration::from_secs(1);
+pub(crate) const ZOOKEEPER_DIAL: Duration = Duration::from_secs(6);
 
 /// Its first answer. That it has not come is said much earlier.
 pub(crate) const ZOOKEEPER_ANSWER: Duration = Duration::from_secs(10);

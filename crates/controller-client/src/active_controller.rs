@@ -9,8 +9,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_node::{SuspectedBrokers, inter_broker_address};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
-use dohle_quorum::limits::LEADER_SILENCE;
-use dohle_quorum::{Leader, NodeId};
+use dohle_quorum::{Leader, NodeId, Timing};
 use dohle_service::clock::steady_ms;
 use futures_util::future;
 use tokio::sync::watch;
@@ -84,7 +83,7 @@ async fn run_periodic_tasks(controller: &ControllerClient, former: Option<NodeId
         session_timeout_ms: ms(config.broker_session_timeout()),
         heartbeat_interval_ms: ms(config.broker_heartbeat_interval()),
         leader_balance_ms: ms(config.leader_balance_interval()),
-        leader_silence_ms: ms(LEADER_SILENCE),
+        leader_silence_ms: ms(Timing::new(config.quorum_request_timeout()).leader_silence()),
     };
     let former = former.and_then(|former| i32::try_from(former).ok()).map(BrokerId);
     let mut duties = Duties::new(intervals, former, steady_ms());

@@ -171,6 +171,11 @@ impl ControllerClient {
         expected_node(&self.quorum.image(), BrokerId(i32::try_from(id).ok()?))
     }
 
+    /// Returns when another node than `leader` is the active controller.
+    pub async fn replaced(&self, leader: &Leader) {
+        leader_changed(self.quorum.watch_leader(), leader).await;
+    }
+
     /// Opens a dedicated connection to a voter.
     pub async fn open(&self, voter: &Endpoint) -> Result<Connection, ClientError> {
         self.peers.open(&voter.to_string(), None).await
@@ -200,7 +205,12 @@ impl ControllerClient {
         request: &R,
         deadline: Instant,
     ) -> Result<Attempt<(R::Response, Offset)>, Refusal> {
-        let Ok(connection) = self.peers.open(&leader.address, self.expected(leader.node_id)).await else {
+        let opened = tokio::select! {
+            opened = self.peers.open(&leader.address, self.expected(leader.node_id)) => opened.ok(),
+            () = self.replaced(leader) => None,
+            () = tokio::time::sleep_until(deadline) => None,
+        };
+        let Some(connection) = opened else {
             return Ok(Attempt::NoController);
         };
         // A controller that is not upgraded yet may know older versions only.
@@ -221,7 +231,7 @@ impl ControllerClient {
         let response = tokio::select! {
             response = response => response,
             // The old leader may be paused or partitioned.
-            () = leader_changed(self.quorum.watch_leader(), leader), if R::IS_IDEMPOTENT => return Ok(Attempt::NoController),
+            () = self.replaced(leader), if R::IS_IDEMPOTENT => return Ok(Attempt::NoController),
         };
         match response {
             Ok(response) => match ErrorCode::from_code(response.error_code) {

@@ -76,6 +76,7 @@ fn is_about_the_metadata(topics: &[RequestTopicData]) -> bool {
 fn partition(status: &QuorumStatus) -> PartitionData {
     let replica = |replica: &ReplicaStatus| ReplicaState {
         replica_id: replica.node_id as i32,
+        replica_directory_id: replica.directory_id,
         log_end_offset: replica.log_end_offset.0,
         last_fetch_timestamp: replica.last_fetch_ms,
         last_caught_up_timestamp: replica.last_caught_up_ms,

@@ -9,11 +9,8 @@ pub const CONTROLLER_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Timeout of a metadata change whose request has none. By default clients give up after 30 s.
 pub const CONTROLLER_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
 
-/// Connect timeout for other nodes.
-pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Calls to other nodes with a longer timeout use a separate connection.
-pub(crate) const QUICK_CALL_MAX: Duration = Duration::from_secs(1);
+/// Timeout of each step of connecting to another node: Kafka's `socket.connection.setup.timeout.ms`.
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often a node checks that the metadata quorum has a majority, and how often it repeats the warning that it has none.
 pub(crate) const MAJORITY_CHECK_INTERVAL: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! Pooled connections to controllers and other brokers. Each node gets one connection for quick calls and one for slow calls, because
+//! Pooled connections to controllers and other brokers. Each node gets one connection for urgent calls and one for the others, because
 //! responses arrive in request order.
 
 use std::collections::BTreeMap;
@@ -30,13 +30,13 @@ struct Inner {
     links: Mutex<BTreeMap<LinkKey, Arc<Link>>>,
 }
 
-/// The address, the node that is expected there, and whether the connection is for quick calls.
+/// The address, the node that is expected there, and whether the connection is for urgent calls.
 type LinkKey = (String, Option<ExpectedNode>, bool);
 
 #[derive(Default)]
 struct Link {
     /// Locked while it is opened.
-    connection: tokio::sync::Mutex<Option<Arc<Connection>>>,
+    connection: Arc<tokio::sync::Mutex<Option<Arc<Connection>>>>,
     /// Why the last call failed.
     failure: Mutex<Option<String>>,
 }
@@ -62,13 +62,17 @@ impl NodeConnections {
         version: i16,
         timeout: Duration,
     ) -> Result<R::Response, ClientError> {
+        self.call_on((address.to_owned(), expected, false), request, version, timeout).await
+    }
+
+    async fn call_on<R: Request>(&self, key: LinkKey, request: &R, version: i16, timeout: Duration) -> Result<R::Response, ClientError> {
         let begun = Instant::now();
-        let key = (address.to_owned(), expected.clone(), timeout < limits::QUICK_CALL_MAX);
+        let (address, expected, _) = key.clone();
         let link = Arc::clone(self.0.links.lock().entry(key).or_default());
         let outcome = async {
-            let connection = tokio::time::timeout(timeout, self.connection(&link, address, expected)).await;
+            let connection = tokio::time::timeout(timeout, self.connection(&link, &address, expected)).await;
             let connection = connection.map_err(|_| ClientError::Unreachable {
-                address: address.to_owned(),
+                address: address.clone(),
                 reason: "connect timed out".to_owned(),
             })??;
             let left = timeout.saturating_sub(begun.elapsed());
@@ -80,14 +84,21 @@ impl NodeConnections {
     }
 
     async fn connection(&self, link: &Link, address: &str, expected: Option<ExpectedNode>) -> Result<Arc<Connection>, ClientError> {
-        let mut slot = link.connection.lock().await;
+        let mut slot = Arc::clone(&link.connection).lock_owned().await;
         if let Some(open) = slot.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(Arc::clone(open));
         }
         *slot = None;
-        let opened = Arc::new(self.open(address, expected).await?);
-        *slot = Some(Arc::clone(&opened));
-        Ok(opened)
+        // A handshake takes several round trips. If this call times out meanwhile, the next one gets the connection.
+        let (connections, target) = (self.clone(), address.to_owned());
+        let opening = tokio::spawn(async move {
+            let opened = connections.open(&target, expected).await?;
+            Ok(Arc::clone(slot.insert(Arc::new(opened))))
+        });
+        opening.await.map_err(|error| ClientError::Unreachable {
+            address: address.to_owned(),
+            reason: error.to_string(),
+        })?
     }
 
     /// A connection that nobody else uses.
@@ -111,10 +122,14 @@ impl NodeConnections {
         let mut links_to = links.iter().filter(|((to, ..), _)| to == address);
         links_to.find_map(|(_, link)| link.failure.lock().clone())
     }
-}
 
-impl Peers for NodeConnections {
-    fn call(&self, _target: NodeId, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Result<Bytes, PeerError>> {
+    fn call_voter(
+        &self,
+        address: String,
+        is_urgent: bool,
+        request: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
         let links = self.clone();
         Box::pin(async move {
             let request = PeerRpcRequest {
@@ -122,9 +137,9 @@ impl Peers for NodeConnections {
                 ..PeerRpcRequest::default()
             };
             // Time out before the caller does, so that the failure is recorded here.
-            let timeout = timeout - timeout / 10;
+            let timeout = timeout - timeout / 50;
             // Raft requests name their receiver themselves, also before the cluster has an id.
-            let response = NodeConnections::call(&links, &address, None, &request, 0, timeout).await;
+            let response = links.call_on((address, None, is_urgent), &request, 0, timeout).await;
             let response = response.map_err(|error| match error {
                 ClientError::TimedOut { .. } => PeerError::TimedOut,
                 other => PeerError::Unreachable(other.to_string()),
@@ -134,6 +149,16 @@ impl Peers for NodeConnections {
                 error => Err(PeerError::Unreachable(error.message().to_owned())),
             }
         })
+    }
+}
+
+impl Peers for NodeConnections {
+    fn call(&self, _target: NodeId, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Result<Bytes, PeerError>> {
+        self.call_voter(address, false, request, timeout)
+    }
+
+    fn call_urgent(&self, _: NodeId, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Result<Bytes, PeerError>> {
+        self.call_voter(address, true, request, timeout)
     }
 
     fn on_wrong_peer(&self, address: &str, reason: &str) {

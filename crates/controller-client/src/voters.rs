@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 
 use dohle_node::config::{Endpoint, Listener, NodeConfig, Voters, parse_voters};
-use dohle_quorum::{Deployment, Quorum, Role};
+use dohle_quorum::{Deployment, Quorum, Role, Timing};
 use dohle_server::BoundListener;
 use dohle_storage::{Disk, METADATA_LOG_DIR, initial_controllers};
 
@@ -90,6 +90,7 @@ pub fn deployment(config: &NodeConfig) -> Deployment {
         addresses,
         forms_with_all_voters: !config.quorum.forms_with_majority,
         refuses_duplicate: true,
+        timing: Timing::new(config.quorum_request_timeout()),
     }
 }
 

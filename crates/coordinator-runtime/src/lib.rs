@@ -11,6 +11,7 @@ pub mod caller;
 mod cluster_view;
 mod coordinator_topic;
 mod disconnected_producers;
+mod fencing;
 mod gauges;
 mod group_coordinator;
 pub mod hanging_transactions;

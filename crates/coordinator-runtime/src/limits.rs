@@ -34,7 +34,7 @@ pub(crate) const MARKERS_PER_REQUEST_MAX: usize = 1_000;
 pub(crate) const MARKER_REQUESTS_MAX: usize = 8;
 
 /// After this timeout a WriteTxnMarkers request is retried on a new connection.
-pub(crate) const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Memory for the members of all groups on this broker. Further joins are rejected.
 pub(crate) const GROUP_MEMBER_BYTES_MAX: usize = 512 << 20;
@@ -61,10 +61,10 @@ pub(crate) const VERIFICATION_REQUESTS_MAX: usize = 8;
 pub(crate) const TRANSACTIONS_PER_VERIFICATION_MAX: usize = 1_000;
 
 /// Timeout of a verification request. The coordinator may hold it until the previous transaction has completed.
-pub(crate) const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A marker that is not committed within this time gets a timeout error, and its sender retries.
-pub(crate) const MARKER_COMMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+pub(crate) const MARKER_COMMIT_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Lags that one scrape of the metrics may hold; further ones are counted, not shown.
 pub(crate) const GROUP_LAGS_PER_SCRAPE_MAX: usize = 10_000;

@@ -17,6 +17,7 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::fencing::unless_fenced;
 use crate::limits;
 use crate::marker_sender::{MarkerSender, PendingMarker};
 
@@ -72,13 +73,14 @@ type CompletedRequest = (Vec<PendingMarker>, Result<WriteTxnMarkersResponse, Cli
 /// Runs until the future is dropped.
 pub(super) async fn run(sender: Arc<MarkerSender>, channel: Arc<MarkerChannel>) {
     let mut connection: Option<Connection> = None;
-    let mut in_flight: FuturesUnordered<BoxFuture<'static, CompletedRequest>> = FuturesUnordered::new();
+    let mut in_flight: FuturesUnordered<BoxFuture<'_, CompletedRequest>> = FuturesUnordered::new();
     loop {
         tokio::select! {
             Some((markers, outcome)) = in_flight.next() => on_completed(&sender, channel.leader, &markers, outcome),
             markers = channel.take(), if in_flight.len() < limits::MARKER_REQUESTS_MAX => {
-                match start(&sender, &channel, &mut connection, &markers).await {
-                    Ok(reply) => in_flight.push(Box::pin(async move { (markers, reply.wait().await) })),
+                let (node, leader) = (&sender.node, channel.leader);
+                match unless_fenced(node, leader, Box::pin(start(&sender, &channel, &mut connection, &markers))).await {
+                    Ok(reply) => in_flight.push(Box::pin(async move { (markers, unless_fenced(node, leader, reply.wait()).await) })),
                     Err(error) => on_completed(&sender, channel.leader, &markers, Err(error)),
                 }
             }

@@ -17,6 +17,7 @@ use dohle_replica::ReplicaNode;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use crate::fencing::unless_fenced;
 use crate::limits;
 use crate::transaction_verifier::{PartitionErrors, VerificationRequest};
 
@@ -86,7 +87,7 @@ impl RemoteVerifier {
                 (batch, state.idle.pop())
             };
             let request = request(&batch);
-            let outcome = match self.send(&request, idle).await {
+            let outcome = match unless_fenced(&self.node, self.coordinator, Box::pin(self.send(&request, idle))).await {
                 Ok((response, connection)) => {
                     self.state.lock().idle.push(connection);
                     results(response, batch.len())

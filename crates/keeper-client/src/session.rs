@@ -30,7 +30,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             session_timeout: Duration::from_secs(18),
-            dial_timeout: Duration::from_secs(3),
+            dial_timeout: Duration::from_secs(6),
             answer_timeout: Duration::from_secs(10),
             proofs: Vec::new(),
         }

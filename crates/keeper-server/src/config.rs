@@ -49,6 +49,8 @@ pub struct KeeperConfig {
     pub init_limit: Duration,
     /// `syncLimit`: how long members may be silent to each other.
     pub sync_limit: Duration,
+    /// `quorumRequestTimeout`: how long a member waits for the response to a heartbeat. A leader may be silent for three times as long.
+    pub quorum_request_timeout: Duration,
     /// `maxClientCnxns`: connections from one address; `None` is no limit.
     pub connections_per_address_max: Option<usize>,
     /// `maxCnxns`: connections altogether; `None` is no limit.

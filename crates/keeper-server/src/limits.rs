@@ -57,14 +57,14 @@ pub(crate) const MEMBER_BYTES_MAX: usize = 1 << 10;
 pub(crate) const PEER_CONNECTIONS_MAX: usize = 3 * MEMBERS_MAX;
 
 /// A member that is asked whether it is there has answered within this time.
-pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Another member is connected, and has introduced itself, within this time.
-pub(crate) const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to a member that has not confirmed the receipt of something for so long is given up. After a cut, it would be silent for as long again.
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-pub(crate) const PEER_DEAF_MAX: Duration = Duration::from_secs(5);
+/// A longer `syncLimit` replaces it.
+pub(crate) const PEER_DEAF_MIN: Duration = Duration::from_secs(5);
 
 /// Connections to the port for members that have not introduced themselves yet, from one address and altogether.
 pub(crate) const PEER_STRANGERS_PER_ADDRESS_MAX: usize = 32;

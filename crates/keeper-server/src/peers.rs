@@ -92,12 +92,8 @@ impl Links {
             let opened = directory.open(to, Purpose::Raft, pass_on).await;
             Ok(slot.insert(opened.map_err(|error| error.to_string())?).clone())
         };
-        if self.directory.transport.connects_with_tls() {
-            // Between distant members a handshake takes longer than a heartbeat waits. It goes on for the next one.
-            tokio::spawn(opening).await.map_err(|error| error.to_string())?
-        } else {
-            Box::pin(opening).await
-        }
+        // Between distant members a handshake takes longer than a heartbeat waits. It goes on for the next one.
+        tokio::spawn(opening).await.map_err(|error| error.to_string())?
     }
 
     async fn call(&self, to: u64, request: &[u8]) -> Result<Bytes, PeerError> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_keeper::State;
-use dohle_raft::{Group, GroupConfig, Members, Role};
+use dohle_raft::{Deployment, Group, GroupConfig, Members, Role, Timing};
 use dohle_storage::{Disk, LockedDir, LogDir, LogDirError, RealDisk};
 use dohle_tls::ServerTls;
 use thiserror::Error;
@@ -196,7 +196,10 @@ fn group_config(config: &KeeperConfig, directory: &Arc<Directory>, dir: PathBuf)
         cluster: Arc::new(move || ensemble.get().map(|name| Uuid::from_bytes(*name).to_string())),
         dir,
         voters,
-        deployment: dohle_raft::Deployment::default(),
+        deployment: Deployment {
+            timing: Timing::new(config.quorum_request_timeout),
+            ..Deployment::default()
+        },
         bootstrap: Vec::new(),
         peers: Arc::new(RaftLinks::new(Arc::clone(directory))),
     }

@@ -18,7 +18,7 @@ pub mod stopped;
 mod submit_error;
 
 pub use dohle_raft::{
-    Deployment, GroupId, Leader, NoPeers, NodeId, PeerError, Peers, QuorumStatus, ReplicaStatus, Role, VoterChangeError, runtime,
+    Deployment, GroupId, Leader, NoPeers, NodeId, PeerError, Peers, QuorumStatus, ReplicaStatus, Role, Timing, VoterChangeError, runtime,
 };
 pub use publisher::{MetadataChange, MetadataVersion, Subscription};
 pub use quorum::{Quorum, QuorumConfig};

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-pub use dohle_raft::limits::LEADER_SILENCE;
-
 /// Requests that wait for the controller loop; the next one waits for a place.
 pub const REQUESTS_QUEUED_MAX: usize = 1024;
 

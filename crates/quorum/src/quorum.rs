@@ -214,6 +214,11 @@ impl<R: Runtime> Quorum<R> {
         }
     }
 
+    /// An observer reports this id to the voters, for DescribeQuorum.
+    pub fn set_directory_id(&self, directory_id: uuid::Uuid) {
+        self.group.set_directory_id(directory_id);
+    }
+
     /// The metadata as they are here and now.
     pub fn image(&self) -> Arc<ClusterImage> {
         self.version().image

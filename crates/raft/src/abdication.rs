@@ -92,9 +92,12 @@ impl<R: Runtime> Abdication<R> {
                 ..Transfer::default()
             };
             let address = self.book.resolve(other.node_id, &node.addr);
-            let offer = self
-                .caller
-                .call::<R, _>(other.node_id, address, &transfer, limits::HANDOVER_TIMEOUT);
+            let offer = self.caller.call::<R, _>(
+                other.node_id,
+                address,
+                &transfer,
+                limits::HANDOVER_TIMEOUT.max(self.caller.timing.request_timeout()),
+            );
             if offer.await.is_ok() {
                 return Some((metrics.vote, other.node_id));
             }
@@ -109,7 +112,7 @@ impl<R: Runtime> Abdication<R> {
         }
         let heard = self.raft.with_raft_state(|state| state.vote_last_modified());
         match R::Async::timeout(limits::DISK_RETRY, heard).await {
-            Ok(Ok(heard)) => heard.is_none_or(|heard| TypeConfig::<R>::now() > heard + limits::LAST_RESORT_ELECTION),
+            Ok(Ok(heard)) => heard.is_none_or(|heard| TypeConfig::<R>::now() > heard + self.caller.timing.last_resort_election()),
             _ => false,
         }
     }

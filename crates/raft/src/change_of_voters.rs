@@ -130,11 +130,11 @@ impl<R: Runtime> Voter<R> {
     pub(crate) async fn hand_over(&self) {
         let Ok(voters) = self.voters_if_leading() else { return };
         let others = voters.into_iter().filter(|id| *id != self.identity.node_id);
-        let alive_since = R::now_ms() - limits::ELECTION_TIMEOUT_MS_MAX as i64;
+        let alive_since = R::now_ms() - self.timing.lease().as_millis() as i64;
         let heard = others
             .map(|id| self.contacts.voter(id))
             .filter(|voter| voter.last_fetch_ms >= alive_since);
-        let Some(next) = heard.max_by_key(|voter| voter.log_end_offset) else {
+        let Some(next) = heard.max_by_key(|voter| (voter.log_end_offset, voter.last_fetch_ms)) else {
             return;
         };
         let group = self.identity.group.name;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use dohle_protocol::id::Offset;
 use parking_lot::Mutex;
+use uuid::Uuid;
 
 use crate::limits;
 use crate::replica::AppliedEnd;
@@ -19,6 +20,7 @@ pub(crate) struct Contacts {
 
 #[derive(Debug, Clone, Copy)]
 struct Contact {
+    directory_id: Uuid,
     end: Option<u64>,
     heard_ms: i64,
     caught_up_ms: i64,
@@ -35,11 +37,11 @@ impl Contacts {
 
     /// A voter has answered. `end` is where its log agrees with the one of this node, if that is known.
     pub(crate) fn heard(&self, node_id: NodeId, at_ms: i64, end: Option<u64>) {
-        self.note(&self.voters, node_id, at_ms, end);
+        self.note(&self.voters, node_id, Uuid::nil(), at_ms, end);
     }
 
     /// An observer has asked for the entry at `next`.
-    pub(crate) fn observed(&self, node_id: NodeId, at_ms: i64, next: u64) {
+    pub(crate) fn observed(&self, node_id: NodeId, directory_id: Uuid, at_ms: i64, next: u64) {
         {
             let mut observers = self.observers.lock();
             observers.retain(|_, contact| contact.heard_ms + limits::OBSERVER_FORGOTTEN_MS > at_ms);
@@ -47,17 +49,19 @@ impl Contacts {
                 return;
             }
         }
-        self.note(&self.observers, node_id, at_ms, Some(next));
+        self.note(&self.observers, node_id, directory_id, at_ms, Some(next));
     }
 
-    fn note(&self, contacts: &Mutex<BTreeMap<NodeId, Contact>>, node_id: NodeId, at_ms: i64, end: Option<u64>) {
+    fn note(&self, contacts: &Mutex<BTreeMap<NodeId, Contact>>, node_id: NodeId, directory_id: Uuid, at_ms: i64, end: Option<u64>) {
         let committed_end = *self.applied_end.borrow();
         let mut contacts = contacts.lock();
         let contact = contacts.entry(node_id).or_insert(Contact {
+            directory_id,
             end: None,
             heard_ms: at_ms,
             caught_up_ms: -1,
         });
+        contact.directory_id = directory_id;
         contact.heard_ms = at_ms;
         if let Some(end) = end {
             contact.end = Some(contact.end.map_or(end, |before| before.max(end)));
@@ -85,6 +89,7 @@ impl Contact {
     fn status(self, node_id: NodeId) -> ReplicaStatus {
         ReplicaStatus {
             node_id,
+            directory_id: self.directory_id,
             address: String::new(),
             log_end_offset: Offset(self.end.map_or(-1, |end| end as i64)),
             last_fetch_ms: self.heard_ms,

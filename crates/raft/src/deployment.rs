@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::timing::Timing;
 use crate::type_config::NodeId;
 
 /// The default trusts the addresses in the log, and lets any majority form a new group.
@@ -14,4 +15,5 @@ pub struct Deployment {
     pub forms_with_all_voters: bool,
     /// The start fails if another process responds as this node at its address in the log. The caller must not listen there yet.
     pub refuses_duplicate: bool,
+    pub timing: Timing,
 }

@@ -20,6 +20,7 @@ use crate::replica::{AppliedEnd, end_of};
 use crate::runtime::Runtime;
 use crate::start_error::StartError;
 use crate::state_machine::StateMachine;
+use crate::timing::Timing;
 use crate::type_config::{Membership, NodeId, SnapshotMeta, TypeConfig};
 use crate::voter::check_records;
 
@@ -118,12 +119,13 @@ pub(crate) fn to_start_error(error: impl ToString) -> StartError {
     StartError::Raft(error.to_string())
 }
 
-pub(crate) fn raft_config<R: Runtime>(group: GroupId, alone: bool) -> Config {
+pub(crate) fn raft_config<R: Runtime>(group: GroupId, alone: bool, timing: Timing) -> Config {
     Config {
         cluster_name: group.name.to_owned(),
-        heartbeat_interval: limits::HEARTBEAT_INTERVAL_MS,
-        election_timeout_min: limits::ELECTION_TIMEOUT_MS_MIN,
-        election_timeout_max: limits::ELECTION_TIMEOUT_MS_MAX,
+        // Also the timeout of a heartbeat. See `pacemaker`.
+        heartbeat_interval: timing.request_timeout().as_millis() as u64,
+        election_timeout_min: timing.election_timeout_min().as_millis() as u64,
+        election_timeout_max: timing.lease().as_millis() as u64,
         enable_tick: !alone,
         enable_pre_vote: Some(true),
         // Among several, entries that a leader has lost with its power may be on another node: it must not write others in the same term.

@@ -14,6 +14,7 @@ use openraft::metrics::WaitError;
 use openraft::{AsyncRuntime, Raft};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use uuid::Uuid;
 
 use crate::abdication::Abdication;
 use crate::address_book::{AddressBook, addresses_in};
@@ -28,6 +29,7 @@ use crate::log_store::LogStore;
 use crate::machine::{AnyMachine, Format, Machine};
 use crate::members::Members;
 use crate::network::{Caller, Network};
+use crate::pacemaker::Pacemaker;
 use crate::peers::{ANYBODY, Peers};
 use crate::proposer::{Proposer, Writer};
 use crate::puller::{Pulled, Puller};
@@ -134,7 +136,7 @@ impl<R: Runtime> Group<R> {
         };
         let identity = Arc::new(Identity::new(node_id, group, config.cluster));
         let contacts = Arc::new(Contacts::new(Arc::clone(&progress.end)));
-        let caller = Caller::new(&identity, config.peers);
+        let caller = Caller::new(&identity, config.peers, config.deployment.timing);
         let logged = known.as_ref().map(addresses_in).unwrap_or_default();
         let book = Arc::new(AddressBook::new(config.deployment.addresses.clone(), &logged));
         let has_moved = book.has_moved(&logged);
@@ -142,7 +144,7 @@ impl<R: Runtime> Group<R> {
             check_addresses::<R>(&config.deployment, &book, &logged, &caller).await?;
         }
         let network = Network::new(caller.clone(), &book, &contacts, store.fitness());
-        let raft_config = Arc::new(raft_config::<R>(group, alone).validate().map_err(to_start_error)?);
+        let raft_config = Arc::new(raft_config::<R>(group, alone, caller.timing).validate().map_err(to_start_error)?);
         let raft = Raft::new(node_id, raft_config, network, store.clone(), state_machine)
             .await
             .map_err(to_start_error)?;
@@ -168,6 +170,7 @@ impl<R: Runtime> Group<R> {
             book,
             contacts,
             leader: leader.clone(),
+            timing: caller.timing,
             assembly: Arc::default(),
             change_of_voters: Arc::default(),
         };
@@ -196,7 +199,7 @@ impl<R: Runtime> Group<R> {
             failure: fails,
             state: Mutex::default(),
         });
-        let caller = Caller::new(&identity, config.peers);
+        let caller = Caller::new(&identity, config.peers, config.deployment.timing);
         let anybody = config.bootstrap.into_iter().map(|address| (ANYBODY, address));
         let addresses = config.voters.into_iter().chain(anybody).collect();
         let puller: Puller<R> = Puller::new(caller, (replica, format), addresses, Arc::clone(&pulled));
@@ -249,6 +252,13 @@ impl<R: Runtime> Group<R> {
         let Member::Voter(voter) = &self.member else { return None };
         let stored = voter.raft.metrics().borrow_watched().membership_config.clone();
         stored.membership().get_node(&node_id).map(|node| node.addr.clone())
+    }
+
+    /// An observer reports this id to the voters, for their status.
+    pub fn set_directory_id(&self, directory_id: Uuid) {
+        if let Member::Observer(pulled) = &self.member {
+            pulled.state.lock().directory_id = directory_id;
+        }
     }
 
     /// Answers a request that a node made through its [`Peers`].
@@ -522,6 +532,12 @@ fn spawn_tasks<R: Runtime>(
     };
     drop(R::Async::spawn(attendant.run(stopped.clone())));
     drop(R::Async::spawn(Abdication::of(voter, caller.clone()).run(stopped.clone())));
+    let pacemaker = Pacemaker {
+        raft: voter.raft.clone(),
+        fitness: voter.store.fitness().clone(),
+        timing: voter.timing,
+    };
+    spawn_until::<R>(stopped.clone(), pacemaker.run());
     let relocation = Relocation {
         raft: voter.raft.clone(),
         book: Arc::clone(&voter.book),

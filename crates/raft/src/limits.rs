@@ -51,17 +51,14 @@ pub const APPLY_BYTES_ENOUGH: usize = 1 << 20;
 /// A node that votes alone leads within this time, and then applies its log without a longer pause, or does not start.
 pub const FIRST_LEAD_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Milliseconds between the heartbeats of a leader that has followers. What three idle nodes cost hangs on this.
-pub const HEARTBEAT_INTERVAL_MS: u64 = 400;
+/// Time between the heartbeats of a leader that has followers, and the shortest request timeout. It decides the CPU use of idle nodes.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 
-/// The upper bound is also a lease: for so many milliseconds after a heartbeat nobody is voted for. When it has passed, and then a random
-/// time between the bounds, a follower stands for election. A leader that is silent is followed by another within twice the upper bound; one
-/// whose process has ended, at once.
-pub const ELECTION_TIMEOUT_MS_MIN: u64 = 600;
-pub const ELECTION_TIMEOUT_MS_MAX: u64 = 800;
+/// The longest request timeout of a [`Timing`](crate::Timing).
+pub const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// For so long at least a leader was silent before another one was elected, unless it was known to have ended or has handed over.
-pub const LEADER_SILENCE: Duration = Duration::from_millis(ELECTION_TIMEOUT_MS_MAX + ELECTION_TIMEOUT_MS_MIN);
+/// A vote may take this much longer than a heartbeat, because it is synced.
+pub const ELECTION_MARGIN: Duration = Duration::from_millis(200);
 
 /// When a leader's process has ended, each voter leaves those with lower ids this much time to succeed it.
 pub const SUCCESSION_PAUSE: Duration = Duration::from_millis(100);
@@ -75,7 +72,7 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
 /// A snapshot that claims to be larger is not received.
 pub const SNAPSHOT_BYTES_MAX: u64 = 4 << 30;
 
-/// Entries, or a part of a snapshot, are acknowledged within this time, or sent again.
+/// The shortest timeout for entries, or for a part of a snapshot.
 pub const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last part of a snapshot is acknowledged when the snapshot is on disk and loaded: within this time, and what a slow disk needs.
@@ -87,7 +84,7 @@ pub const SNAPSHOT_BYTES_PER_SECOND_MIN: u64 = 4 << 20;
 /// An observer that has everything is answered after this time at the latest.
 pub const PULL_WAIT: Duration = Duration::from_secs(2);
 
-/// How much longer the answer may be on its way.
+/// How much longer the answer may be on its way, at least.
 pub const PULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An observer that was not answered waits this long, then tries the next voter.
@@ -100,8 +97,8 @@ pub const OBSERVER_FORGOTTEN_MS: i64 = 300_000;
 /// What could not be written for a reason that passes is tried again after this time.
 pub const DISK_RETRY: Duration = Duration::from_millis(500);
 
-/// A voter that avoids leading stands for election all the same when it has heard no leader for this long.
-pub const LAST_RESORT_ELECTION: Duration = Duration::from_secs(4);
+/// A voter that avoids leading gives the others this much time after their election timeouts.
+pub const LAST_RESORT_MARGIN: Duration = Duration::from_millis(2_400);
 
 /// A follower counts as connected for so many milliseconds after a request that it has responded to.
 pub const FOLLOWER_CONNECTED_MS: i64 = 3_000;
@@ -125,7 +122,7 @@ pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 pub const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Members have this time to learn what was committed last, before they are dismissed or their leader leaves.
-pub const DISMISSAL_PAUSE: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
+pub const DISMISSAL_PAUSE: Duration = HEARTBEAT_INTERVAL;
 
 /// A leader that could not give its group the members that the machine names tries again after this time.
 pub const SETTLE_RETRY: Duration = Duration::from_secs(1);

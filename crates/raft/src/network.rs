@@ -31,6 +31,7 @@ use crate::rpc::{self, Call, Refusal};
 use crate::runtime::{Runtime, blocking};
 use crate::snapshot::{self, SnapshotFile};
 use crate::state_machine::Snapshot;
+use crate::timing::Timing;
 use crate::type_config::{LogId, NodeId, TypeConfig, Vote};
 
 /// Why a call has no answer of its kind.
@@ -49,13 +50,15 @@ pub(crate) enum CallError {
 pub(crate) struct Caller {
     identity: Arc<Identity>,
     peers: Arc<dyn Peers>,
+    pub(crate) timing: Timing,
 }
 
 impl Caller {
-    pub(crate) fn new(identity: &Arc<Identity>, peers: Arc<dyn Peers>) -> Caller {
+    pub(crate) fn new(identity: &Arc<Identity>, peers: Arc<dyn Peers>, timing: Timing) -> Caller {
         Caller {
             identity: Arc::clone(identity),
             peers,
+            timing,
         }
     }
 
@@ -94,7 +97,10 @@ impl Caller {
         timeout: Duration,
     ) -> Result<C::Reply, CallError> {
         let request = rpc::encode_request(&self.identity.header_to(target), call)?;
-        let answer = self.peers.call(target, address.to_owned(), request, timeout);
+        let answer = match call.is_urgent() {
+            true => self.peers.call_urgent(target, address.to_owned(), request, timeout),
+            false => self.peers.call(target, address.to_owned(), request, timeout),
+        };
         let answer = R::Async::timeout(timeout, answer).await.map_err(|_| PeerError::TimedOut)??;
         rpc::decode_reply::<C>(answer)?.map_err(|refusal| {
             if matches!(refusal.reason, Refusal::FOREIGN_CLUSTER | Refusal::OTHER_NODE) {
@@ -210,7 +216,7 @@ impl<R: Runtime> Peer<R> {
             };
             let is_last = end == snapshot.bytes();
             let theirs: Vote = self
-                .call(&call, timeout_of_part(end, snapshot.bytes()))
+                .call(&call, timeout_of_part(self.caller.timing, end, snapshot.bytes()))
                 .await?
                 .vote
                 .try_into()
@@ -236,7 +242,7 @@ impl<R: Runtime> RaftNetworkV2<TypeConfig<R>> for Peer<R> {
         let timeout = if request.entries.is_empty() {
             option.hard_ttl()
         } else {
-            limits::APPEND_TIMEOUT
+            self.caller.timing.append_timeout()
         };
         let sent_ms = R::now_ms();
         let response: AppendEntriesResponse<TypeConfig<R>> = self.call(&append, timeout).await?.try_into().map_err(network_error)?;
@@ -295,9 +301,9 @@ impl<R: Runtime> RaftNetworkV2<TypeConfig<R>> for Peer<R> {
 }
 
 /// For the part of a snapshot of `bytes` bytes that ends at `end`. With the last one, the receiver syncs and loads all of it.
-fn timeout_of_part(end: u64, bytes: u64) -> Duration {
+fn timeout_of_part(timing: Timing, end: u64, bytes: u64) -> Duration {
     if end < bytes {
-        return limits::APPEND_TIMEOUT;
+        return timing.append_timeout();
     }
     limits::SNAPSHOT_TIMEOUT + snapshot::time_on_slow_disk(bytes)
 }
@@ -313,7 +319,7 @@ mod tests {
 
     #[test]
     fn the_last_part_of_a_large_snapshot_has_the_time_that_a_slow_disk_needs() {
-        let seconds = |end, bytes| timeout_of_part(end, bytes).as_secs();
+        let seconds = |end, bytes| timeout_of_part(Timing::default(), end, bytes).as_secs();
         assert_eq!(seconds(1 << 20, 1 << 30), 2);
         assert_eq!(seconds(1 << 20, 1 << 20), 30);
         assert_eq!(seconds(1 << 30, 1 << 30), 30 + 256);

@@ -15,6 +15,17 @@ pub trait Peers: Send + Sync + 'static {
     /// `address` is what the configuration says of `target`, or [`ANYBODY`]. An answer that comes after `timeout` is of no use.
     fn call(&self, target: NodeId, address: String, request: Bytes, timeout: Duration) -> BoxFuture<'static, Result<Bytes, PeerError>>;
 
+    /// Like [`Peers::call`], for a small request that must not queue behind entries or long polls.
+    fn call_urgent(
+        &self,
+        target: NodeId,
+        address: String,
+        request: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
+        self.call(target, address, request, timeout)
+    }
+
     /// Another node than the expected one has responded at `address`. A transport that keeps connections closes them, so that the next call
     /// resolves the address again.
     fn on_wrong_peer(&self, _address: &str, _reason: &str) {}

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use openraft::AsyncRuntime;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use uuid::Uuid;
 
 use crate::address_book::addresses_in;
 use crate::assembly::Assembly;
@@ -35,6 +36,8 @@ pub(crate) struct Pulled {
 
 #[derive(Debug, Default, Clone)]
 pub(crate) struct PulledState {
+    /// Nil until this node has opened its directories.
+    pub(crate) directory_id: Uuid,
     pub(crate) term: u64,
     /// Entries before this one are committed, as far as is known.
     pub(crate) committed_end: u64,
@@ -119,9 +122,10 @@ impl<R: Runtime> Puller<R> {
             wait_ms_max: limits::PULL_WAIT.as_millis() as i32,
             snapshot: begun.map(|(last, _)| last.into()),
             position: begun.map_or(0, |(_, position)| position as i64),
+            directory_id: self.pulled.state.lock().directory_id,
             ..Pull::default()
         };
-        let timeout = limits::PULL_WAIT + limits::PULL_TIMEOUT;
+        let timeout = self.caller.timing.pull_timeout();
         self.caller.call::<R, Pull>(target, address, &pull, timeout).await
     }
 

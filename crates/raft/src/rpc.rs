@@ -32,6 +32,11 @@ const REFUSAL: u32 = 0;
 pub(crate) trait Call: Message {
     const KIND: u32;
     type Reply: Message;
+
+    /// Whether it is sent with [`Peers::call_urgent`](crate::Peers::call_urgent).
+    fn is_urgent(&self) -> bool {
+        false
+    }
 }
 
 /// Who asks whom.

@@ -1,6 +1,7 @@
 //! The status of a group's voters.
 
 use dohle_protocol::id::{LeaderEpoch, Offset};
+use uuid::Uuid;
 
 use crate::type_config::NodeId;
 
@@ -25,6 +26,8 @@ pub struct QuorumStatus {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaStatus {
     pub node_id: NodeId,
+    /// Nil for a voter, and for an observer that has not reported one.
+    pub directory_id: Uuid,
     /// Where a voter is reached; empty for an observer.
     pub address: String,
     /// -1 = not known.
@@ -47,6 +50,7 @@ impl ReplicaStatus {
     pub(crate) fn unknown(node_id: NodeId) -> ReplicaStatus {
         ReplicaStatus {
             node_id,
+            directory_id: Uuid::nil(),
             address: String::new(),
             log_end_offset: Offset(-1),
             last_fetch_ms: -1,

@@ -32,6 +32,7 @@ use crate::rpc::{self, Call, Received, Refusal};
 use crate::runtime::{Runtime, blocking};
 use crate::snapshot::{self, SnapshotDraft, SnapshotFile};
 use crate::state_machine::{Progress, Snapshot, StateMachine};
+use crate::timing::Timing;
 use crate::type_config::{Entry, Leader, LogId, NodeId, Payload, TypeConfig, Vote};
 
 pub(crate) struct Voter<R: Runtime> {
@@ -39,6 +40,7 @@ pub(crate) struct Voter<R: Runtime> {
     pub(crate) store: LogStore<R>,
     pub(crate) progress: Progress,
     pub(crate) format: Format,
+    pub(crate) timing: Timing,
     pub(crate) identity: Arc<Identity>,
     pub(crate) book: Arc<AddressBook>,
     pub(crate) contacts: Arc<Contacts>,
@@ -176,7 +178,7 @@ impl<R: Runtime> Voter<R> {
         if self.leader.borrow().is_none() {
             return Err(Refusal::new(Refusal::NOT_HERE, "this voter does not know the leader"));
         }
-        self.contacts.observed(from, R::now_ms(), next);
+        self.contacts.observed(from, pull.directory_id, R::now_ms(), next);
         let wait = Duration::from_millis(pull.wait_ms_max.max(0) as u64).min(limits::PULL_WAIT);
         let end = self.wait_for(next, pull.leader, wait).await;
         let leader = self.leader.borrow().clone();
@@ -236,7 +238,7 @@ impl<R: Runtime> Voter<R> {
     fn is_out_of_touch(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let lease = Duration::from_millis(2 * limits::ELECTION_TIMEOUT_MS_MAX);
+        let lease = 2 * self.timing.lease();
         let leads = metrics.current_leader == Some(self.identity.node_id) && metrics.membership_config.voter_ids().nth(1).is_some();
         let acked = metrics.last_quorum_acked.as_ref();
         leads && acked.is_some_and(|acked| TypeConfig::<R>::now() > **acked + lease)

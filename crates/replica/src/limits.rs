@@ -143,8 +143,8 @@ pub(crate) const REPLICA_SESSION_REBUILD_PARTITIONS_MAX: usize = 10_000;
 pub(crate) const REPLICA_SYNC_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Timeouts after which a fetcher treats its leader as unreachable.
-pub(crate) const REPLICA_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-pub(crate) const REPLICA_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const REPLICA_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const REPLICA_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often leaders check their followers for lag. With many partitions, ticks are skipped while nothing changes.
 pub(crate) const REPLICA_TICK: Duration = Duration::from_millis(500);
@@ -153,7 +153,7 @@ pub(crate) const REPLICA_TICK: Duration = Duration::from_millis(500);
 pub(crate) const ISR_PROPOSALS_PER_REQUEST_MAX: usize = 5_000;
 
 /// An AlterPartition request is retried after this timeout.
-pub(crate) const ISR_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const ISR_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a share fetch waits for a download from tiered storage before it serves its other partitions.
 pub(crate) const TIERED_READ_WAIT_MAX: Duration = Duration::from_millis(500);

@@ -128,7 +128,9 @@ impl Nodes {
     }
 
     fn config(&self, id: i32) -> NodeConfig {
-        let set = self.settings[&id].clone();
+        let short_timings = [("broker.session.timeout.ms", "3000"), ("controller.quorum.fetch.timeout.ms", "400")];
+        let mut set = Vec::from(short_timings.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        set.extend(self.settings[&id].clone());
         let overrides = Overrides {
             set,
             ..Overrides::default()

@@ -62,6 +62,7 @@ const HERE: &[&str] = &[
     "quorum.auth.learnerRequireSasl",
     "quorum.auth.serverRequireSasl",
     "quorumListenOnAllIPs",
+    "quorumRequestTimeout",
     "reconfigEnabled",
     "requireClientAuthScheme",
     "sasl.serverconfig",

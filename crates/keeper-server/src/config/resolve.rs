@@ -57,6 +57,8 @@ pub(super) fn resolve(text: &[u8], name: &str, variables: &BTreeMap<String, Stri
     let auth = read_auth(&mut given, &options, read);
     let tick_ms = given.number("tickTime", &POSITIVE).unwrap_or(2000);
     let ticks = |limit: i64| Duration::from_millis(tick_ms.saturating_mul(limit).unsigned_abs());
+    let sync_limit = ticks(given.number("syncLimit", &POSITIVE).unwrap_or(5));
+    let request_timeout_ms = given.number("quorumRequestTimeout", &POSITIVE);
     let config = KeeperConfig {
         member: number.unwrap_or_default(),
         client,
@@ -65,7 +67,8 @@ pub(super) fn resolve(text: &[u8], name: &str, variables: &BTreeMap<String, Stri
         data_dir,
         tick: ticks(1),
         init_limit: ticks(given.number("initLimit", &POSITIVE).unwrap_or(10)),
-        sync_limit: ticks(given.number("syncLimit", &POSITIVE).unwrap_or(5)),
+        sync_limit,
+        quorum_request_timeout: request_timeout_ms.map_or(sync_limit / 3, |ms| Duration::from_millis(ms.unsigned_abs())),
         connections_per_address_max: no_zero(given.number("maxClientCnxns", &LIMIT).unwrap_or(60)),
         connections_max: no_zero(given.number("maxCnxns", &LIMIT).unwrap_or(0)),
         request_bytes_max: request_bytes_max(&mut given),

@@ -171,7 +171,14 @@ impl Directory {
         answer: impl Fn(W, Option<Bytes>) + Send + Sync + 'static,
     ) -> io::Result<Link<W>> {
         let member = self.find(to).ok_or_else(|| io::Error::other(format!("there is no server.{to}")))?;
-        let opened = Link::open(&self.transport, &member.peers, &self.hello(to, purpose), answer).await;
+        let opened = Link::open(
+            &self.transport,
+            &member.peers,
+            &self.hello(to, purpose),
+            self.config.sync_limit,
+            answer,
+        )
+        .await;
         opened.inspect_err(|error| {
             if error.kind() == io::ErrorKind::PermissionDenied {
                 // The text may come from the other side. All members share one allowance of lines.
@@ -195,7 +202,14 @@ impl Directory {
     }
 
     async fn send_probe(&self, to: u64, member: &MemberAddresses, about: Option<u64>) -> io::Result<Bytes> {
-        let link = Link::open(&self.transport, &member.peers, &self.hello(to, Purpose::Probe), pass_on).await?;
+        let link = Link::open(
+            &self.transport,
+            &member.peers,
+            &self.hello(to, Purpose::Probe),
+            self.config.sync_limit,
+            pass_on,
+        )
+        .await?;
         let (sender, answer) = oneshot::channel();
         let sent = link.call(sender, |frame| about.iter().for_each(|number| number.cast_signed().write(frame)));
         sent.map_err(|_| io::ErrorKind::UnexpectedEof)?;

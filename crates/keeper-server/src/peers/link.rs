@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use dohle_keeper::jute::{Jute, Reader};
@@ -48,12 +49,15 @@ impl<W: Send + 'static> Link<W> {
         transport: &Transport,
         addresses: &[PeerAddress],
         hello: &Hello,
+        sync_limit: Duration,
         answer: impl Fn(W, Option<Bytes>) + Send + Sync + 'static,
     ) -> io::Result<Link<W>> {
         let (socket, host) = connect(addresses).await?;
         socket.set_nodelay(true)?;
+        #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+        let deaf_ms = i32::try_from(sync_limit.max(limits::PEER_DEAF_MIN).as_millis()).unwrap_or(i32::MAX);
         #[cfg(target_os = "linux")]
-        rustix::net::sockopt::set_tcp_user_timeout(&socket, limits::PEER_DEAF_MAX.as_millis() as u32)?;
+        rustix::net::sockopt::set_tcp_user_timeout(&socket, deaf_ms.unsigned_abs())?;
         let mut stream = timeout(limits::PEER_CONNECT_TIMEOUT, Box::pin(transport.connect(socket, host))).await??;
         // With TLS 1.3, a rejected certificate shows only now.
         let introduced = timeout(limits::PEER_CONNECT_TIMEOUT, introduce(&mut stream, hello)).await?;

@@ -51,10 +51,6 @@ impl Transport {
         Ok(Transport(Some(Arc::new(Tls { config, server, client }))))
     }
 
-    pub(super) fn connects_with_tls(&self) -> bool {
-        self.0.as_ref().is_some_and(|tls| tls.config.connects_with_tls)
-    }
-
     /// `host` is the one in `server.N`. The member's certificate must be issued for it.
     pub(super) async fn connect(&self, socket: TcpStream, host: &str) -> io::Result<Stream> {
         let Some(tls) = self.0.as_ref().filter(|tls| tls.config.connects_with_tls) else {

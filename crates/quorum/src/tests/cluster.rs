@@ -8,7 +8,7 @@ use dohle_protocol::id::{BrokerId, ProducerId};
 use dohle_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_raft::testing::TestNetwork;
-use dohle_raft::{Leader, NodeId, Role, limits};
+use dohle_raft::{Leader, NodeId, Role, Timing, limits};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -232,7 +232,7 @@ async fn a_killed_leader_is_followed_by_another_within_twice_the_election_timeou
         cluster.agree().await;
     }
     // With a margin for a machine that does other things as well.
-    let allowed = Duration::from_millis(2 * limits::ELECTION_TIMEOUT_MS_MAX + 1_500);
+    let allowed = 2 * Timing::default().lease() + Duration::from_millis(1_500);
     assert!(median(&mut took) < allowed, "{took:?}");
 }
 
@@ -252,8 +252,8 @@ async fn a_leader_of_which_the_end_is_known_is_followed_before_its_lease_is_over
         cluster.agree().await;
     }
     // The last heartbeat may be as old as the next one would have been due.
-    let shortest_wait = limits::ELECTION_TIMEOUT_MS_MAX + limits::ELECTION_TIMEOUT_MS_MIN - limits::HEARTBEAT_INTERVAL_MS;
-    assert!(median(&mut took) < Duration::from_millis(shortest_wait), "{took:?}");
+    let shortest_wait = Timing::default().leader_silence().saturating_sub(limits::HEARTBEAT_INTERVAL);
+    assert!(median(&mut took) < shortest_wait, "{took:?}");
 }
 
 fn median(times: &mut [Duration]) -> Duration {

@@ -41,6 +41,10 @@ const HIGHER_VOTE: i8 = 3;
 impl Call for Append {
     const KIND: u32 = 1;
     type Reply = AppendReply;
+
+    fn is_urgent(&self) -> bool {
+        self.entries.is_empty()
+    }
 }
 
 impl<R: Runtime> TryFrom<&AppendEntriesRequest<TypeConfig<R>>> for Append {

@@ -2,6 +2,7 @@
 
 use dohle_protocol::Message;
 use dohle_protocol::wire::TaggedFields;
+use uuid::Uuid;
 
 use super::Call;
 use super::snapshot_chunk::ChunkValue;
@@ -18,6 +19,8 @@ pub(crate) struct Pull {
     /// The snapshot of which the observer has a part already.
     pub(crate) snapshot: Option<LogIdValue>,
     pub(crate) position: i64,
+    #[field(tag = 0)]
+    pub(crate) directory_id: Uuid,
     pub(crate) unknown_tagged_fields: TaggedFields,
 }
 

@@ -27,4 +27,8 @@ pub(crate) struct TransferReply {
 impl Call for Transfer {
     const KIND: u32 = 4;
     type Reply = TransferReply;
+
+    fn is_urgent(&self) -> bool {
+        true
+    }
 }

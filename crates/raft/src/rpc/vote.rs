@@ -34,6 +34,10 @@ pub(crate) struct VoteReply {
 impl Call for AskVote {
     const KIND: u32 = 2;
     type Reply = VoteReply;
+
+    fn is_urgent(&self) -> bool {
+        true
+    }
 }
 
 impl AskVote {

@@ -1,0 +1,101 @@
+//! Keeps heartbeats frequent and elections prompt in a group with long timeouts.
+//!
+//! openraft has one setting for both the interval and the timeout of heartbeats, and one for both the lease and the election timeout. They
+//! are set for the slowest link that is tolerated, and this task triggers the heartbeats and pre-votes in between.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::{self, Either};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
+use openraft::{AsyncRuntime, Raft};
+
+use crate::fitness::Fitness;
+use crate::limits::HEARTBEAT_INTERVAL;
+use crate::runtime::Runtime;
+use crate::state_machine::StateMachine;
+use crate::timing::Timing;
+use crate::type_config::TypeConfig;
+
+pub(crate) struct Pacemaker<R: Runtime> {
+    pub(crate) raft: Raft<TypeConfig<R>, StateMachine>,
+    pub(crate) fitness: Fitness,
+    pub(crate) timing: Timing,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Leading,
+    Leaderless,
+    Following,
+    /// The group has no other member.
+    Alone,
+}
+
+impl<R: Runtime> Pacemaker<R> {
+    /// Returns when openraft has stopped, or at once if its own timers are short enough.
+    pub(crate) async fn run(self) {
+        if self.timing == Timing::default() {
+            return;
+        }
+        let mut metrics = self.raft.server_metrics();
+        let mut is_start = true;
+        loop {
+            let phase = Phase::of(&metrics.borrow_watched());
+            let changed = async {
+                while Phase::of(&metrics.borrow_watched()) == phase {
+                    metrics.changed().await.ok()?;
+                }
+                Some(())
+            };
+            if let Either::Right((None, _)) = future::select(pin!(self.pace(phase, is_start)), pin!(changed)).await {
+                return;
+            }
+            is_start = false;
+        }
+    }
+
+    /// Never returns.
+    async fn pace(&self, phase: Phase, is_start: bool) {
+        match phase {
+            Phase::Leading => self.send_heartbeats().await,
+            Phase::Leaderless => self.send_pre_votes().await,
+            // The leader that a restarted voter remembers may be long gone.
+            Phase::Following if is_start => self.send_pre_votes().await,
+            Phase::Following | Phase::Alone => {}
+        }
+        future::pending().await
+    }
+
+    /// Followers of earlier releases rely on this interval.
+    async fn send_heartbeats(&self) {
+        while self.raft.trigger().heartbeat().await.is_ok() {
+            R::Async::sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    /// A pre-vote has no effect while a leader's lease is valid. The back-off grows until openraft's election timeout takes over.
+    async fn send_pre_votes(&self) {
+        let mut backoff = HEARTBEAT_INTERVAL;
+        while backoff < self.timing.request_timeout() {
+            let jitter = Duration::from_millis((R::random() % backoff.as_millis()) as u64);
+            R::Async::sleep(backoff + jitter).await;
+            if self.fitness.get().is_fit() && self.raft.trigger().elect(true).await.is_err() {
+                return;
+            }
+            backoff *= 2;
+        }
+    }
+}
+
+impl Phase {
+    fn of<R: Runtime>(metrics: &RaftServerMetrics<TypeConfig<R>>) -> Phase {
+        match metrics.current_leader {
+            _ if metrics.membership_config.nodes().nth(1).is_none() => Phase::Alone,
+            Some(leader) if leader == metrics.id => Phase::Leading,
+            Some(_) => Phase::Following,
+            None => Phase::Leaderless,
+        }
+    }
+}

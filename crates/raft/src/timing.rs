@@ -1,0 +1,60 @@
+//! The timeouts of a group, which all follow from the longest round trip that it has to tolerate.
+
+use std::time::Duration;
+
+use crate::limits::{
+    APPEND_TIMEOUT, ELECTION_MARGIN, HEARTBEAT_INTERVAL, LAST_RESORT_MARGIN, PULL_TIMEOUT, PULL_WAIT, REQUEST_TIMEOUT_MAX,
+};
+
+/// The default is the shortest timing, for voters on one fast network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timing {
+    request_timeout: Duration,
+}
+
+impl Default for Timing {
+    fn default() -> Timing {
+        Timing::new(HEARTBEAT_INTERVAL)
+    }
+}
+
+impl Timing {
+    pub fn new(request_timeout: Duration) -> Timing {
+        let request_timeout = request_timeout.clamp(HEARTBEAT_INTERVAL, REQUEST_TIMEOUT_MAX);
+        Timing { request_timeout }
+    }
+
+    /// How long a leader waits for the response to a heartbeat.
+    pub fn request_timeout(self) -> Duration {
+        self.request_timeout
+    }
+
+    /// For this long after a heartbeat, followers grant no vote and the leader accepts writes. It covers two round trips: that of the
+    /// heartbeat, and that of the next one.
+    pub fn lease(self) -> Duration {
+        2 * self.request_timeout
+    }
+
+    /// After the lease, a follower starts an election at a random time between this and another lease.
+    pub(crate) fn election_timeout_min(self) -> Duration {
+        self.request_timeout + ELECTION_MARGIN
+    }
+
+    /// A leader has been silent for at least this long when it is replaced, unless it has exited or handed over.
+    pub fn leader_silence(self) -> Duration {
+        self.lease() + self.election_timeout_min()
+    }
+
+    /// A voter that avoids leading starts an election all the same after this time without a leader.
+    pub(crate) fn last_resort_election(self) -> Duration {
+        2 * self.lease() + LAST_RESORT_MARGIN
+    }
+
+    pub(crate) fn append_timeout(self) -> Duration {
+        APPEND_TIMEOUT.max(self.lease())
+    }
+
+    pub(crate) fn pull_timeout(self) -> Duration {
+        PULL_WAIT + PULL_TIMEOUT.max(self.request_timeout)
+    }
+}
