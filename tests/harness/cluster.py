@@ -372,13 +372,14 @@ class KafkaCluster(Cluster):
         super().__init__()
         self.folder = pathlib.Path(folder)
         self.settings = [f"{key.replace('_', '.')}={value}" for key, value in settings.items()]
+        self._base = free_ports(PORTS)
+        self.voters = ",".join(f"{number}@127.0.0.1:{self._base + 100 + number}" for number in (1, 2, 3))
 
     def start(self):
-        base = free_ports(PORTS)
         copies = ["default.replication.factor=3", "min.insync.replicas=2"]
-        self._run("up", self.folder, 3, base, *copies, *self.settings)
+        self._run("up", self.folder, 3, self._base, f"controller.quorum.voters={self.voters}", *copies, *self.settings)
         for number in (1, 2, 3):
-            self.members[number] = _Scripted(self, number, base + number - 1)
+            self.members[number] = _Scripted(self, number, self._base + number - 1)
         return self
 
     def stop(self):

@@ -34,6 +34,11 @@ class Connection:
         head = struct.pack(">hhih", key, version, self._sent, -1)
         self.socket.sendall(struct.pack(">i", len(head) + len(body)) + head + body)
 
+    def call(self, key: int, version: int, body: bytes) -> bytes:
+        """Returns the response after its correlation id."""
+        self._send(key, version, body)
+        return self._exactly(struct.unpack(">i", self._exactly(4))[0])[4:]
+
     def produce_answer(self):
         """(error code, offset) of the next answer."""
         answer = self._exactly(struct.unpack(">i", self._exactly(4))[0])

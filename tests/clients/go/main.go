@@ -22,6 +22,7 @@ type door struct {
 	ServerSideBalancer                                                 bool
 	Registry, TransactionalID                                          string
 	ShareDeliveries                                                    int
+	Members                                                            []string
 }
 
 func check(err error) {
@@ -61,6 +62,10 @@ func main() {
 	}
 	if d.TransactionalID != "" {
 		d.transactions()
+		return
+	}
+	if len(d.Members) > 0 {
+		d.members()
 		return
 	}
 	if d.ShareDeliveries > 0 {
