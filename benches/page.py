@@ -31,7 +31,7 @@ class Page:
             "Three processes on one machine, each a broker and a controller, with three replicas, `min.insync.replicas=2` and `acks=all`. "
             "Kafka does not sync. Dohle does where a row says so, and where a node fails or stops. CPU and memory are sums over the three. "
             "Failover times are those that a librdkafka producer with short back-offs sees, in the partition that waits longest. A leader "
-            "that hangs is replaced after `broker.session.timeout.ms`, whose default is 3 s in Dohle and 9 s in Kafka.",
+            "that hangs is replaced after `broker.session.timeout.ms`, whose default is 9 s, and was 3 s before Dohle 0.4.0.",
         )
         self.many = Table(
             "Start, memory and partitions",
@@ -47,7 +47,8 @@ class Page:
         self.security = Table("Security and quotas", "One node each, and neither syncs.")
         self.groups = Table(
             "Consumer groups (KIP-848) and share groups",
-            "Both brokers have their default heartbeat intervals. Times are those of librdkafka, from the creation of the client. Where "
+            "Both brokers have their default heartbeat intervals: 5 s, but 500 ms before Dohle 0.4.0, which made rebalances faster. "
+            "Times are those of librdkafka, from the creation of the client. Where "
             "records are counted, 8 members accept records of 100 bytes from 4 partitions, with `share.acquire.mode=record_limit`. For "
             "Kafka's sake `fetch.max.bytes` just holds one poll, and `share.partition.max.record.locks` is 4,000.",
         )

@@ -124,7 +124,7 @@ class Dohle(Peer):
     def __init__(self, folder, flush_policy="os", **settings):
         """The policy is that of all topics, those included in which coordinators keep their records."""
         self.flush_policy = flush_policy
-        self.node = Node(folder, log_flush_policy=flush_policy, **settings)
+        self.node = Node(folder, timings={}, log_flush_policy=flush_policy, **settings)
         self.folder = self.node.folder
 
     def start(self):

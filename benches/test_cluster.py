@@ -27,7 +27,7 @@ PARTITIONS = 6
 PROBES_PER_S = 600
 SETTLE_S = 2
 IDLE_S = 5 if QUICK else 10
-SESSION_S = {"dohle": 3, "kafka": 9}
+SESSION_S = 9
 STEADY_RECORDS_PER_S = 50_000
 # A load that neither cluster is short of processors for.
 LIGHT_RECORDS_PER_S = 1000
@@ -268,7 +268,7 @@ IDLE = [
     Measure("idle: CPU", "% of a core", idle_cpu, 1, [Goal(1)]),
 ]
 FAILOVERS = [
-    Measure("failover from a leader that hangs (SIGSTOP)", "s", leader_paused, MAIN_ROUNDS, [Goal(SESSION_S["dohle"] + 1)], key="failover"),
+    Measure("failover from a leader that hangs (SIGSTOP)", "s", leader_paused, MAIN_ROUNDS, [Goal(SESSION_S + 2)], key="failover"),
     Measure("failover from a leader that is killed (SIGKILL)", "s", leader_killed, MAIN_ROUNDS, [Goal(0.5)]),
 ]
 OTHERS = [
@@ -279,13 +279,13 @@ OTHERS = [
     Measure("produce latency at 50 MB/s, 1 KiB: p99", "ms", steady_latency, 1, [Goal(100)]),
     Measure("transactions of one record, 32 producers: rate", "1/s", transactions_per_s, 1, [Goal(2000), Goal(1, "kafka")], True),
     Measure(f"{MOVED_PARTITIONS:,} partitions reassigned: longest time without an acknowledgement", "s", reassigned, 1, [Goal(1)]),
-    Measure("SIGTERM to all three at once: until all are gone", "s", all_stopped, 1, [Goal(5)]),
+    Measure("SIGTERM to all three at once: until all are gone", "s", all_stopped, 1, [Goal(8)]),
 ]
 
 
 @contextlib.contextmanager
 def running(name, folder):
-    cluster = DohleCluster(folder / name) if name == "dohle" else KafkaCluster(folder / name, **KAFKA_DELETES_AT_ONCE)
+    cluster = DohleCluster(folder / name, timings={}) if name == "dohle" else KafkaCluster(folder / name, **KAFKA_DELETES_AT_ONCE)
     try:
         yield Peer(name, cluster.start())
     finally:

@@ -110,9 +110,9 @@ def join_and_die(peer: Peer, folder: pathlib.Path) -> dict[str, float]:
 
 def test_p22_a_member_joins_and_is_killed(peers: list[Peer], page: Page, tmp_path: pathlib.Path) -> None:
     taken = sample(peers, lambda peer: join_and_die(peer, tmp_path))
-    page.groups.add("a new member has its partitions", "s", column(taken, lambda times: times["join"]), [Goal(0.15, "kafka")])
+    page.groups.add("a new member has its partitions", "s", column(taken, lambda times: times["join"]), [Goal(1.1, "kafka")])
     what = "a killed member's partitions move, with `consumer.disconnect.grace.ms=2000`"
-    page.groups.add(what, "s", column(taken, lambda times: times["kill"]), [Goal(0.1, "kafka")])
+    page.groups.add(what, "s", column(taken, lambda times: times["kill"]), [Goal(0.3, "kafka")])
 
 
 def first_record_s(peer: Peer) -> float:

@@ -34,6 +34,8 @@ def fresh(tmp_path):
     @contextlib.contextmanager
     def make(kind, count=1):
         ensemble = Ensemble(tmp_path / kind, count, KINDS[kind], tickTime=2000, initLimit=10, syncLimit=5)
+        for member in ensemble.members:
+            member.short_timings = False
         try:
             yield ensemble
         finally:

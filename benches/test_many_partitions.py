@@ -54,7 +54,7 @@ def wait(what: str, reached: Callable[[], bool]) -> None:
 
 class GrowingCluster:
     def __init__(self, folder: pathlib.Path) -> None:
-        self.cluster = DohleCluster(folder)
+        self.cluster = DohleCluster(folder, timings={})
         self.members: list[Member] = list(self.cluster.members.values())
         self.metrics_ports = {member.id: free_port() for member in self.members}
         for member in self.members:
