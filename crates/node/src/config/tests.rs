@@ -252,6 +252,23 @@ fn what_was_altered_wins_over_what_was_given_at_start() {
 }
 
 #[test]
+fn the_quorum_tolerates_the_round_trips_and_the_silence_that_kafkas_settings_allow() {
+    for (fetch, request, expected_ms) in [
+        ("2000", "2000", 2000),
+        ("400", "2000", 400),
+        ("60000", "2000", 20_000),
+        ("x", "-1", 2000),
+    ] {
+        let (config, _) = with(&[
+            ("controller.quorum.fetch.timeout.ms", fetch),
+            ("controller.quorum.request.timeout.ms", request),
+        ])
+        .unwrap();
+        assert_eq!(config.quorum_request_timeout().as_millis(), expected_ms);
+    }
+}
+
+#[test]
 fn the_registry_is_sorted_its_defaults_fit_and_kafka_knows_all_but_our_own() {
     let names: Vec<&str> = BROKER_KEYS.iter().map(|key| key.name).collect();
     assert!(names.is_sorted());

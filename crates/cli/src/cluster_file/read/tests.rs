@@ -54,6 +54,7 @@ fn a_file_is_read_as_people_write_it() {
         permission: Permission::Deny,
     };
     let wanted = Wanted {
+        groups: BTreeMap::new(),
         topics: BTreeMap::from([("orders".to_owned(), orders), ("123".to_owned(), bare)]),
         acls: BTreeSet::from([rule]),
         quotas: BTreeMap::new(),
