@@ -34,7 +34,6 @@ REBALANCES = [
     "wildcard",
     "s_subscribe_when_rebalancing",
     "t_max_poll_interval_exceeded",
-    "u_multiple",
     "v_commit",
     "x_incr",
 ]
@@ -65,14 +64,30 @@ def test_franz_go(cluster: Cluster, name: str, tmp_path: pathlib.Path, own: Call
     assert f"--- PASS: {name} " in output and "--- SKIP" not in output
 
 
-@pytest.mark.parametrize("name", LIBRDKAFKA_TESTS)
-def test_librdkafka(cluster: Cluster, name: str, tmp_path: pathlib.Path, own: Callable) -> None:
-    number, _, subtests = name.partition(":")
-    (tmp_path / "test.conf").write_text(f"metadata.broker.list={cluster.bootstrap}\n")
+def librdkafka_runner(cluster: Cluster, folder: pathlib.Path, number: str, subtests: str) -> Program:
+    folder.mkdir(exist_ok=True)
+    (folder / "test.conf").write_text(f"metadata.broker.list={cluster.bootstrap}\n")
     settings = {"TESTS": number, "TEST_CONSUMER_GROUP_PROTOCOL": "consumer", "TEST_KAFKA_VERSION": "4.3.1", "PATH": os.environ["PATH"]}
     if subtests:
         settings["SUBTESTS"] = subtests
     # -L leaves out the tests that need no cluster.
-    output = output_of(own(Program(tmp_path, [librdkafka.runner(), "-L"], settings)))
+    return Program(folder, [librdkafka.runner(), "-L"], settings)
+
+
+@pytest.mark.parametrize("name", LIBRDKAFKA_TESTS)
+def test_librdkafka(cluster: Cluster, name: str, tmp_path: pathlib.Path, own: Callable) -> None:
+    number, _, subtests = name.partition(":")
+    output = output_of(own(librdkafka_runner(cluster, tmp_path, number, subtests)))
     assert not subtests or re.search(rf"\[ .*{subtests}.*: PASS", output)
     assert re.search(rf"Test {number}_\w+ PASSED", output), output[-LOG_TAIL:]
+
+
+def test_librdkafka_0113_u_multiple_subscription_changes(cluster: Cluster, tmp_path: pathlib.Path, own: Callable) -> None:
+    """All six variations at once, each up to its last assertion.
+
+    The subtest then destroys consumers without closing them, and librdkafka 2.12 hangs if one has just been assigned a partition."""
+    variations = [f"use_rebalance_cb: {callback}, subscription_variation: {number}" for callback in (0, 1) for number in range(3)]
+    runners = [own(librdkafka_runner(cluster, tmp_path / str(index), "0113", name)).start() for index, name in enumerate(variations)]
+    for runner in runners:
+        cluster.wait("the variation ends", lambda runner=runner: not runner.runs or "Disposing consumers" in runner.said(), timeout_s=300)
+        assert "All assignments verified, done count is 2" in runner.said()
