@@ -137,6 +137,26 @@ impl ReplicaStorage {
         }
     }
 
+    /// After DeleteRecords, the leader's log may start inside a batch. An empty log that was restarted there takes that whole batch, as in
+    /// Kafka, and keeps its start offset.
+    fn append_fetched(&mut self, records: Bytes, leader_epoch: LeaderEpoch) -> Result<AppendInfo, AppendError> {
+        let (start, now_ms) = (self.log.log_start_offset(), clock::now_ms());
+        if start < self.log.log_end_offset() {
+            return self.log.append_as_follower(records, leader_epoch, now_ms);
+        }
+        match self.log.append_as_follower(records.clone(), leader_epoch, now_ms) {
+            Err(AppendError::Offsets { first, last, log_end })
+                if log_end == start && (Offset::ZERO..start).contains(&first) && start <= last =>
+            {
+                self.log.truncate_fully_and_start_at(first).map_err(AppendError::Storage)?;
+                let info = self.log.append_as_follower(records, leader_epoch, now_ms)?;
+                self.log.delete_records_before(start);
+                Ok(info)
+            }
+            appended => appended,
+        }
+    }
+
     fn on_follower_error(&mut self, error: &AppendError) -> WriteError {
         if !std::mem::replace(&mut self.has_logged_error, true) {
             let (topic, partition) = (&self.log.identity().topic, self.log.identity().partition.0);
@@ -261,7 +281,7 @@ impl ReplicaLog for ReplicaStorage {
     }
 
     fn append_as_follower(&mut self, fetched: FetchedRecords, leader_epoch: LeaderEpoch) -> Result<bool, WriteError> {
-        let appended = self.log.append_as_follower(fetched.records, leader_epoch, clock::now_ms());
+        let appended = self.append_fetched(fetched.records, leader_epoch);
         let info = appended.map_err(|error| self.on_follower_error(&error))?;
         self.has_logged_error = false;
         self.schedule_flush(fetched.now);

@@ -258,6 +258,31 @@ fn a_follower_that_is_behind_the_start_of_the_log_begins_anew() {
 }
 
 #[test]
+fn a_new_follower_replicates_a_log_that_starts_inside_a_batch() {
+    let replica = following_cell(FlushPolicy::Os, 5, 0);
+    let respond = |result, bytes| replica.on_fetch_response(ask(&replica).token, result, bytes, Instant::now());
+    let (log_start, log_end) = (Offset(50), Offset(51));
+    assert_eq!(
+        respond(FetchResult::OutOfRange { log_start, log_end }, Bytes::new()),
+        FetcherStep::Truncated
+    );
+    assert_eq!(replica.finish_truncation(OTHER), FetcherStep::Continue);
+    assert_eq!(
+        respond(records(51), batch(49, 5)),
+        FetcherStep::WriteFailed,
+        "it ends before the start"
+    );
+    let mut first = RecordBatchBuilder::new().base_offset(Offset(49)).leader_epoch(LeaderEpoch(5));
+    first.append(1, None, Some(b"deleted"), &[]);
+    first.append(1, None, Some(b"kept"), &[]);
+    assert_eq!(respond(records(51), first.build()), FetcherStep::Continue);
+    assert_eq!(
+        replica.inspect(|log| (log.log_start_offset(), log.log_end_offset())),
+        (log_start, log_end)
+    );
+}
+
+#[test]
 fn what_cannot_be_appended_is_asked_for_again_later() {
     let cell = following_cell(FlushPolicy::Os, 5, 2);
     let token = ask(&cell).token;
