@@ -258,7 +258,8 @@ impl Sender {
         if leaderless {
             self.fail_removed_partitions();
             self.refresh(now);
-            return (taken, wake.min(self.refresh_not_before));
+            // A refresh that outlasts the back-off wakes this task when it ends.
+            wake = Some(self.refresh_not_before).filter(|at| *at > now).map_or(wake, |at| wake.min(at));
         }
         (taken, wake)
     }
