@@ -15,6 +15,7 @@ mod pytest;
 mod released;
 mod scripts;
 mod setup;
+mod simulate;
 mod subjects;
 mod test;
 mod tidy;
@@ -44,6 +45,8 @@ usage: cargo xtask NAME
   bench --from FILE rewrite the page from the benchmarks.json of a finished run
   bench [--dohle HOST:PORT [--dohle-metrics URL]] [--kafka HOST:PORT [--kafka-metrics URL]] [--quick]
                     measure brokers that run already; writes to target/bench/remote
+  simulate [--seed N] [--minutes M]
+                    run whole nodes in virtual time under seeded faults; --help has more options
   instructions      count the instructions of the steps that every byte takes, against thresholds
   applications [-k WORD]
                     Flink, Kafka Streams, Connect, MirrorMaker 2 and Debezium against a node; takes the options of pytest
@@ -86,6 +89,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
             fuzz::run(fuzz::Limit::Seconds(seconds))?;
         }
         "bench" => bench::run(rest)?,
+        "simulate" => simulate::run(rest)?,
         "instructions" => instructions::run()?,
         "applications" => long::applications(rest)?,
         "faults" => long::faults(rest.iter().any(|word| word == "--long"))?,

@@ -74,6 +74,20 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-keeper", &[]),
     ("dohle-keeper-client", &["dohle-keeper", "dohle-service"]),
     ("dohle-sim-core", &[]),
+    (
+        "dohle-sim-nodes",
+        &[
+            "dohle-broker",
+            "dohle-client",
+            "dohle-client-core",
+            "dohle-node",
+            "dohle-protocol",
+            "dohle-restore",
+            "dohle-service",
+            "dohle-sim-core",
+            "dohle-storage",
+        ],
+    ),
     ("dohle-sim-keeper", &["dohle-keeper", "dohle-sim-core"]),
     (
         "dohle-sim-tier",

@@ -57,6 +57,10 @@ impl Process {
 }
 
 pub(crate) fn resident_bytes() -> Option<i64> {
+    if dohle_service::system::is_simulated() {
+        // It would differ between two runs of a seed.
+        return None;
+    }
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"))?;
     kibibytes.trim().parse::<i64>().ok()?.checked_mul(1024)

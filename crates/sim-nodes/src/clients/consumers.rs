@@ -1,0 +1,138 @@
+//! Clients that read or commit offsets.
+
+use anyhow::Result;
+use dohle_client::consumer::{OffsetAndMetadata, Offsets, StartAt};
+use dohle_client::share_consumer::AcknowledgeType;
+use dohle_client::{ConsumerRecord, ProducerRecord, ShareConsumer, ShareConsumerConfig, TopicPartition};
+
+use super::{CONSUMER_GROUP, COPIER_GROUP, POLL_TIMEOUT, SHARE_GROUP, Shared, id_of, producers, think};
+use crate::history::RecordId;
+use crate::os;
+use crate::plan::Client;
+use crate::topics::{COPY, EVENTS, JOBS, TABLE};
+
+fn read(shared: &Shared, record: &ConsumerRecord) -> RecordId {
+    let (id, partition) = (id_of(record), TopicPartition::new(record.topic.clone(), record.partition));
+    tracing::debug!("read record {id} at {} of {partition}", record.offset);
+    shared.check(|history| history.read(&partition, record.offset, id));
+    id
+}
+
+fn member_of(group: &str, is_classic: bool) -> [(&str, &str); 3] {
+    let protocol = if is_classic {
+        ("session.timeout.ms", "10000")
+    } else {
+        ("group.protocol", "consumer")
+    };
+    [("group.id", group), ("max.poll.interval.ms", "30000"), protocol]
+}
+
+/// Members of both protocols share one group, which is upgraded and downgraded as they come and go.
+pub(super) async fn consume(shared: &Shared, client: Client) -> Result<()> {
+    let mut consumer = shared.consumer(&member_of(CONSUMER_GROUP, client == Client::ClassicMember)).await?;
+    consumer.subscribe([EVENTS])?;
+    loop {
+        for record in consumer.poll(POLL_TIMEOUT).await? {
+            let id = read(shared, &record);
+            shared.history.borrow_mut().consumed.insert(id);
+        }
+        // A commit may fail during a rebalance.
+        if consumer.membership().is_some() && consumer.commit().await.is_ok() {
+            shared.completed(client);
+        }
+        think(3_000).await;
+    }
+}
+
+pub(super) async fn share(shared: &Shared) -> Result<()> {
+    let properties = shared.properties(&[("group.id", SHARE_GROUP), ("share.acknowledgement.mode", "explicit")]);
+    let mut consumer = ShareConsumer::connect(ShareConsumerConfig::from_properties(&properties)?).await?;
+    consumer.subscribe([JOBS]);
+    loop {
+        let mut accepted = Vec::new();
+        for record in consumer.poll(POLL_TIMEOUT).await? {
+            let id = read(shared, &record);
+            let releases = record.delivery_count == 1 && os::below(5) == 0;
+            consumer.acknowledge(
+                &record,
+                if releases {
+                    AcknowledgeType::Release
+                } else {
+                    AcknowledgeType::Accept
+                },
+            )?;
+            accepted.extend((!releases).then_some(id));
+        }
+        shared.history.borrow_mut().consumed.extend(&accepted);
+        think(2_000).await;
+        if consumer.commit().await.is_ok() && !accepted.is_empty() {
+            shared.check(|history| accepted.iter().try_for_each(|id| history.accept(*id)));
+            shared.completed(Client::ShareMember);
+        }
+    }
+}
+
+pub(super) async fn copy(shared: &Shared, index: usize) -> Result<()> {
+    let producer = producers::connect(shared, Some(format!("copier-{index}"))).await?;
+    let mut consumer = shared
+        .consumer(&member_of(COPIER_GROUP, shared.plan.seed.is_multiple_of(2)))
+        .await?;
+    consumer.subscribe([EVENTS])?;
+    loop {
+        let records = consumer.poll(POLL_TIMEOUT).await?;
+        if records.is_empty() {
+            continue;
+        }
+        producer.begin_transaction()?;
+        for record in records {
+            read(shared, &record);
+            producer.send(ProducerRecord::new(COPY, record.key, record.value)).await?;
+        }
+        producer
+            .send_offsets_to_transaction(&consumer.positions(), &consumer.group_metadata()?)
+            .await?;
+        think(1_000).await;
+        producer.commit_transaction().await?;
+        tracing::debug!("committed {:?}", consumer.positions());
+        shared.completed(Client::Copier);
+        think(3_000).await;
+    }
+}
+
+/// Reads old segments and objects while they are compacted, uploaded and deleted.
+pub(super) async fn replay(shared: &Shared) -> Result<()> {
+    let mut consumer = shared.consumer(&[]).await?;
+    loop {
+        let (topic, partition) = [(EVENTS, 0), (EVENTS, 1), (TABLE, 0)][os::below(3)];
+        consumer.assign([(TopicPartition::new(topic, partition), StartAt::Earliest)]);
+        for _ in 0..5 {
+            let records = consumer.poll(POLL_TIMEOUT).await?;
+            for record in &records {
+                read(shared, record);
+            }
+            if !records.is_empty() {
+                shared.completed(Client::Replayer);
+            }
+        }
+        think(8_000).await;
+    }
+}
+
+/// Commits once for each of many groups. The offset's metadata is the name of its group.
+pub(super) async fn commit_offsets(shared: &Shared) -> Result<()> {
+    let admin = shared.admin().await?;
+    loop {
+        let group = format!("group-{}", os::now().as_micros());
+        let offset = OffsetAndMetadata {
+            metadata: group.clone(),
+            ..OffsetAndMetadata::new(0)
+        };
+        let results = admin
+            .alter_group_offsets(&group, &Offsets::from([(TopicPartition::new(EVENTS, 0), offset)]))
+            .await?;
+        results.into_values().collect::<Result<(), _>>()?;
+        shared.history.borrow_mut().committed_groups.push(group);
+        shared.completed(Client::OffsetCommitter);
+        think(4_000).await;
+    }
+}

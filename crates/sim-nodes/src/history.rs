@@ -1,0 +1,255 @@
+//! The checker. It knows only what clients have sent and were told, and compares that with what they read.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dohle_client::TopicPartition;
+use dohle_sim_core::violation::{Violation, demand};
+
+use crate::topics::{ARCHIVE, COPY, EVENTS, JOBS, SCRATCH, TABLE};
+
+/// Records are numbered in the order in which they were sent. The number determines the key and the value.
+pub(crate) type RecordId = usize;
+pub(crate) type TransactionId = usize;
+pub(crate) type Checked = Result<(), Violation>;
+pub(crate) type Logs = BTreeMap<TopicPartition, Log>;
+
+/// A whole partition, as a `read_committed` consumer gets it.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Log {
+    pub(crate) start: i64,
+    pub(crate) end: i64,
+    pub(crate) records: Vec<(i64, RecordId)>,
+}
+
+pub(crate) fn key_of(id: RecordId) -> usize {
+    id % 13
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Transaction {
+    /// Open or aborted: no commit was requested.
+    Uncommitted,
+    /// The commit may or may not have happened.
+    Committing,
+    Committed,
+}
+
+#[derive(Debug)]
+struct Record {
+    partition: TopicPartition,
+    producer: u64,
+    transaction: Option<TransactionId>,
+    /// Known once it was acknowledged or read.
+    offset: Option<i64>,
+    is_acknowledged: bool,
+    /// It went with its topic, or in a restore, and must not come back.
+    is_gone: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    records: Vec<Record>,
+    pub(crate) transactions: Vec<Transaction>,
+    /// What the members of the consumer group and the share group have received.
+    pub(crate) consumed: BTreeSet<RecordId>,
+    accepted: BTreeSet<RecordId>,
+    /// Groups with one acknowledged commit each. A delayed request cannot overwrite it.
+    pub(crate) committed_groups: Vec<String>,
+    /// The start of [`ARCHIVE`] is between what DeleteRecords has confirmed and what operators have allowed.
+    pub(crate) archive_start_min: i64,
+    pub(crate) archive_start_max: i64,
+    /// Earlier records of [`SCRATCH`] may have gone to a topic that was being deleted.
+    pub(crate) scratch_kept_from: RecordId,
+}
+
+impl History {
+    pub(crate) fn next_id(&self) -> RecordId {
+        self.records.len()
+    }
+
+    pub(crate) fn begin_transaction(&mut self) -> TransactionId {
+        self.transactions.push(Transaction::Uncommitted);
+        self.transactions.len() - 1
+    }
+
+    pub(crate) fn send(&mut self, partition: TopicPartition, producer: u64, transaction: Option<TransactionId>) -> RecordId {
+        self.records.push(Record {
+            partition,
+            producer,
+            transaction,
+            offset: None,
+            is_acknowledged: false,
+            is_gone: false,
+        });
+        self.records.len() - 1
+    }
+
+    pub(crate) fn acknowledge(&mut self, id: RecordId, offset: i64) -> Checked {
+        self.records[id].is_acknowledged = true;
+        self.locate(id, offset)
+    }
+
+    fn locate(&mut self, id: RecordId, offset: i64) -> Checked {
+        let record = &mut self.records[id];
+        let known = *record.offset.get_or_insert(offset);
+        demand!(
+            known == offset,
+            "repeated or moved record: {id} is at {known} and at {offset} of {}",
+            record.partition
+        );
+        Ok(())
+    }
+
+    /// A `read_committed` consumer has received the record. From now on it must stay, and so must the rest of its transaction.
+    pub(crate) fn read(&mut self, partition: &TopicPartition, offset: i64, id: RecordId) -> Checked {
+        let record = self.records.get(id).filter(|record| record.partition == *partition);
+        let record = record.ok_or_else(|| Violation(format!("foreign record: {id} at {offset} of {partition}")))?;
+        demand!(!record.is_gone, "deleted record is back: {id} at {offset} of {partition}");
+        if let Some(transaction) = record.transaction {
+            let state = std::mem::replace(&mut self.transactions[transaction], Transaction::Committed);
+            demand!(
+                state != Transaction::Uncommitted,
+                "uncommitted record is visible: {id} at {offset} of {partition}"
+            );
+        }
+        self.locate(id, offset)
+    }
+
+    /// The share group's acknowledgement of the record was confirmed.
+    pub(crate) fn accept(&mut self, id: RecordId) -> Checked {
+        demand!(self.accepted.insert(id), "accepted twice: {id} {:?}", self.records[id]);
+        Ok(())
+    }
+
+    pub(crate) fn acknowledged_in(&self, topic: &str) -> Vec<RecordId> {
+        let matches = |record: &Record| record.is_acknowledged && *record.partition.topic == *topic;
+        (0..self.next_id()).filter(|id| matches(&self.records[*id])).collect()
+    }
+
+    pub(crate) fn mark_gone(&mut self, ids: impl IntoIterator<Item = RecordId>) {
+        ids.into_iter().for_each(|id| self.records[id].is_gone = true);
+    }
+
+    /// Checks the logs of a cluster to which nobody writes.
+    pub(crate) fn check_logs(&mut self, logs: &Logs) -> Checked {
+        for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic != *COPY) {
+            self.check_log(partition, log)?;
+        }
+        for (id, record) in self.records.iter().enumerate() {
+            let Some(offset) = self.promised_offset(record) else { continue };
+            let log = logs.get(&record.partition);
+            let log = log.ok_or_else(|| Violation(format!("lost partition: {}", record.partition)))?;
+            let may_be_absent = match &*record.partition.topic {
+                TABLE => log
+                    .records
+                    .iter()
+                    .rev()
+                    .any(|(later, other)| *later > offset && key_of(*other) == key_of(id)),
+                ARCHIVE => offset < log.start,
+                SCRATCH => id < self.scratch_kept_from,
+                _ => false,
+            };
+            demand!(
+                may_be_absent || log.records.binary_search(&(offset, id)).is_ok(),
+                "lost record: {id} {record:?}"
+            );
+        }
+        Ok(())
+    }
+
+    fn promised_offset(&self, record: &Record) -> Option<i64> {
+        let is_committed = record.transaction.is_none_or(|id| self.transactions[id] == Transaction::Committed);
+        record.offset.filter(|_| is_committed && !record.is_gone)
+    }
+
+    fn check_log(&mut self, partition: &TopicPartition, log: &Log) -> Checked {
+        let allowed = self.archive_start_min..=self.archive_start_max;
+        demand!(
+            *partition.topic != *ARCHIVE || allowed.contains(&log.start),
+            "wrong log start: {} is not in {allowed:?}",
+            log.start
+        );
+        demand!(log.records.is_sorted_by(|a, b| a.0 < b.0), "offsets out of order: {partition}");
+        let mut latest = BTreeMap::new();
+        for &(offset, id) in &log.records {
+            self.read(partition, offset, id)?;
+            if self.records[id].is_acknowledged {
+                let previous = latest.insert(self.records[id].producer, id);
+                demand!(
+                    previous < Some(id),
+                    "reordered record: {id} at {offset} of {partition} follows {previous:?}"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a group has received every record of its topic.
+    pub(crate) fn check_consumed(&self, logs: &Logs, topic: &str) -> Checked {
+        let skipped = ids_in(logs, topic).find(|id| !self.consumed.contains(id));
+        skipped.map_or(Ok(()), |id| {
+            Err(Violation(format!("record of {topic} not consumed: {id} {:?}", self.records[id])))
+        })
+    }
+
+    pub(crate) fn check_copy(&self, logs: &Logs) -> Checked {
+        let mut copied = BTreeSet::new();
+        for id in ids_in(logs, COPY) {
+            demand!(copied.insert(id), "copied twice: {id} {:?}", self.records[id]);
+        }
+        for id in ids_in(logs, EVENTS) {
+            demand!(copied.contains(&id), "not copied: {id} {:?}", self.records[id]);
+        }
+        Ok(())
+    }
+
+    /// Checks that a restore has lost only what docs/operating/restore.md allows, and writes that off. [`EVENTS`] may lose the ends of its
+    /// partitions and whole transactions, but no record before `kept_before`.
+    pub(crate) fn check_restored(&mut self, logs: &Logs, kept_before: RecordId) -> Checked {
+        let restored = BTreeSet::from_iter(
+            [EVENTS, TABLE, JOBS, ARCHIVE, SCRATCH]
+                .into_iter()
+                .flat_map(|topic| ids_in(logs, topic)),
+        );
+        let transactions = BTreeSet::from_iter(restored.iter().filter_map(|id| self.records[*id].transaction));
+        for (id, record) in self.records.iter().enumerate() {
+            let Some(offset) = record
+                .offset
+                .filter(|_| *record.partition.topic == *EVENTS && !restored.contains(&id))
+            else {
+                continue;
+            };
+            demand!(
+                id >= kept_before || self.promised_offset(record).is_none(),
+                "old record not restored: {id} {record:?}"
+            );
+            match record.transaction {
+                Some(transaction) => demand!(
+                    !transactions.contains(&transaction),
+                    "part of a transaction restored: without {id} {record:?}"
+                ),
+                None => demand!(
+                    logs.get(&record.partition)
+                        .and_then(|log| log.records.last())
+                        .is_none_or(|(last, _)| offset > *last),
+                    "gap in a restored log: {id} {record:?}"
+                ),
+            }
+        }
+        // Deletions and acknowledgements since the last backup are undone.
+        self.records
+            .iter_mut()
+            .enumerate()
+            .for_each(|(id, record)| record.is_gone = !restored.contains(&id));
+        self.archive_start_min = 0;
+        self.check_logs(logs)
+    }
+}
+
+fn ids_in(logs: &Logs, topic: &str) -> impl Iterator<Item = RecordId> {
+    let of_topic = logs.iter().filter(move |(partition, _)| *partition.topic == *topic);
+    of_topic.flat_map(|(_, log)| log.records.iter().map(|(_, id)| *id))
+}

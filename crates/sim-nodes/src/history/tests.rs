@@ -1,0 +1,84 @@
+//! Each rule of the checker rejects a history that breaks it.
+
+use super::*;
+
+/// One producer's records, acknowledged at the given offsets.
+fn sent(topic: &str, offsets: &[i64], transaction: Option<Transaction>) -> History {
+    let mut history = History::default();
+    history.transactions.extend(transaction);
+    for offset in offsets {
+        let id = history.send(TopicPartition::new(topic, 0), 0, transaction.map(|_| 0));
+        history.acknowledge(id, *offset).unwrap();
+    }
+    history
+}
+
+fn logs(topic: &str, records: &[(i64, RecordId)]) -> Logs {
+    let end = records.last().map_or(0, |(offset, _)| offset + 1);
+    Logs::from([(
+        TopicPartition::new(topic, 0),
+        Log {
+            start: 0,
+            end,
+            records: records.to_vec(),
+        },
+    )])
+}
+
+fn kind(checked: Checked) -> String {
+    checked.map_or_else(|Violation(text)| text.split(':').next().unwrap().to_owned(), |()| "ok".to_owned())
+}
+
+#[test]
+fn acknowledged_records_are_present_once_and_in_order() {
+    let check = |offsets, records| kind(sent(EVENTS, offsets, None).check_logs(&logs(EVENTS, records)));
+    assert_eq!(check(&[0, 1], &[(0, 0), (1, 1)]), "ok");
+    assert_eq!(check(&[0, 1], &[(0, 0)]), "lost record");
+    assert_eq!(check(&[0], &[(0, 0), (1, 0)]), "repeated or moved record");
+    assert_eq!(check(&[1, 0], &[(0, 1), (1, 0)]), "reordered record");
+    assert_eq!(check(&[0], &[(0, 7)]), "foreign record");
+}
+
+#[test]
+fn a_transaction_is_whole_and_agrees_with_what_its_producer_was_told() {
+    let check = |state, records| kind(sent(EVENTS, &[0, 1], Some(state)).check_logs(&logs(EVENTS, records)));
+    assert_eq!(check(Transaction::Committing, &[]), "ok");
+    assert_eq!(check(Transaction::Committing, &[(1, 1)]), "lost record");
+    assert_eq!(check(Transaction::Committed, &[]), "lost record");
+    assert_eq!(check(Transaction::Uncommitted, &[(0, 0)]), "uncommitted record is visible");
+}
+
+#[test]
+fn compaction_removes_only_superseded_records() {
+    let from = |first: usize| logs(TABLE, &Vec::from_iter((first..14).map(|id| (id as i64, id))));
+    let mut history = sent(TABLE, &Vec::from_iter(0..14), None);
+    assert_eq!(kind(history.check_logs(&from(1))), "ok");
+    assert_eq!(kind(history.check_logs(&from(2))), "lost record");
+}
+
+#[test]
+fn deleted_records_stay_deleted() {
+    let (mut history, logs) = (sent(ARCHIVE, &[0], None), logs(ARCHIVE, &[(0, 0)]));
+    history.mark_gone([0]);
+    assert_eq!(kind(history.check_logs(&logs)), "deleted record is back");
+    (history.archive_start_min, history.archive_start_max) = (1, 1);
+    assert_eq!(kind(history.check_logs(&logs)), "wrong log start");
+}
+
+#[test]
+fn groups_skip_nothing_and_settle_nothing_twice() {
+    let (mut history, input) = (sent(EVENTS, &[0], None), logs(EVENTS, &[(0, 0)]));
+    assert_eq!(kind(history.check_consumed(&input, EVENTS)), "record of events not consumed");
+    assert_eq!(kind(history.check_copy(&input)), "not copied");
+    assert_eq!(kind(history.check_copy(&logs(COPY, &[(0, 0), (1, 0)]))), "copied twice");
+    assert_eq!([history.accept(0), history.accept(0)].map(kind), ["ok", "accepted twice"]);
+}
+
+#[test]
+fn a_restore_loses_only_recent_ends_and_whole_transactions() {
+    let check = |state, record, kept| kind(sent(EVENTS, &[0, 1], state).check_restored(&logs(EVENTS, &[record]), kept));
+    assert_eq!(check(None, (0, 0), 1), "ok");
+    assert_eq!(check(None, (0, 0), 2), "old record not restored");
+    assert_eq!(check(None, (1, 1), 0), "gap in a restored log");
+    assert_eq!(check(Some(Transaction::Committed), (0, 0), 0), "part of a transaction restored");
+}

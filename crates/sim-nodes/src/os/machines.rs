@@ -1,0 +1,128 @@
+//! The machines: their names, addresses and clocks, and how long their disks and links take.
+
+use std::net::IpAddr;
+use std::ops::{Index, IndexMut};
+use std::time::Duration;
+
+use dohle_sim_core::random::Random;
+
+use super::{Os, now, up_to};
+
+/// A node's machine has its `node.id`, 1 to 5.
+pub(crate) type MachineId = usize;
+pub(crate) const CLIENTS: MachineId = 0;
+pub(crate) const STORE: MachineId = 6;
+const COUNT: usize = STORE + 1;
+
+/// How long TCP may take to retransmit once a link works again.
+const RETRANSMISSION_MAX: Duration = Duration::from_secs(1);
+const DISK_DELAY_MAX: Duration = Duration::from_millis(2);
+
+pub(crate) fn host_name(machine: MachineId) -> String {
+    format!("machine-{machine}.invalid")
+}
+
+/// An added delay of up to `max` for each operation.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Slowdown {
+    pub(crate) until: Duration,
+    pub(crate) max: Duration,
+}
+
+impl Slowdown {
+    fn draw(self, random: &mut Random) -> Duration {
+        if now() < self.until {
+            up_to(random, self.max)
+        } else {
+            Duration::ZERO
+        }
+    }
+}
+
+pub(crate) struct Machine {
+    pub(super) address: IpAddr,
+    /// What its name resolves to on other machines, and until when.
+    stale_address: (IpAddr, Duration),
+    pub(crate) clock_skew: Duration,
+    pub(crate) off_until: Duration,
+    /// By destination.
+    pub(crate) cut_until: [Duration; COUNT],
+    pub(crate) slow_network: Slowdown,
+    pub(crate) slow_disk: Slowdown,
+}
+
+pub(crate) struct Machines {
+    all: [Machine; COUNT],
+    latency: Duration,
+}
+
+impl Machines {
+    pub(super) fn new(latency: Duration) -> Machines {
+        let all = std::array::from_fn(|id| {
+            // Reserved for documentation (RFC 5737).
+            let address = IpAddr::from([192, 0, 2, 10 + id as u8]);
+            Machine {
+                address,
+                stale_address: (address, Duration::ZERO),
+                clock_skew: Duration::ZERO,
+                off_until: Duration::ZERO,
+                cut_until: [Duration::ZERO; COUNT],
+                slow_network: Slowdown::default(),
+                slow_disk: Slowdown::default(),
+            }
+        });
+        Machines { all, latency }
+    }
+
+    pub(crate) fn swap_addresses(&mut self, one: MachineId, other: MachineId, stale_until: Duration) {
+        for (id, address) in [(one, self[other].address), (other, self[one].address)] {
+            self[id].stale_address = (self[id].address, stale_until);
+            self[id].address = address;
+        }
+    }
+
+    pub(super) fn resolve(&self, from: MachineId, host: &str) -> Option<IpAddr> {
+        let id = (0..COUNT).find(|id| host_name(*id) == host)?;
+        let (stale, until) = self[id].stale_address;
+        Some(if id != from && now() < until { stale } else { self[id].address })
+    }
+
+    pub(super) fn at(&self, from: MachineId, address: IpAddr) -> Option<MachineId> {
+        let local = (address.is_loopback() || address.is_unspecified()).then_some(from);
+        local.or_else(|| self.all.iter().position(|machine| machine.address == address))
+    }
+}
+
+impl Index<MachineId> for Machines {
+    type Output = Machine;
+
+    fn index(&self, id: MachineId) -> &Machine {
+        &self.all[id]
+    }
+}
+
+impl IndexMut<MachineId> for Machines {
+    fn index_mut(&mut self, id: MachineId) -> &mut Machine {
+        &mut self.all[id]
+    }
+}
+
+impl Os {
+    /// When a packet arrives that is sent now. As with TCP, a cut link delays it and does not lose it.
+    pub(super) fn arrival(&mut self, from: MachineId, to: MachineId) -> Duration {
+        if from == to {
+            return now();
+        }
+        let (sender, receiver, random) = (&self.machines[from], &self.machines[to], &mut self.random);
+        let sent = match sender.cut_until[to].max(receiver.off_until) {
+            healed if healed > now() => healed + up_to(random, RETRANSMISSION_MAX),
+            _ => now(),
+        };
+        sent + up_to(random, self.machines.latency) + sender.slow_network.draw(random) + receiver.slow_network.draw(random)
+    }
+
+    /// The duration of one step of blocking work in the running process.
+    pub(super) fn disk_delay(&mut self) -> Duration {
+        up_to(&mut self.random, DISK_DELAY_MAX) + self.machines[self.scheduler.machine].slow_disk.draw(&mut self.random)
+    }
+}

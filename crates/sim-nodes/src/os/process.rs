@@ -1,0 +1,78 @@
+//! A simulated process: an unmodified tokio runtime that returns control whenever it would sleep.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Runtime};
+
+thread_local! {
+    /// Wakes the `block_on` of the running process.
+    static RUNNING: RefCell<Option<Waker>> = const { RefCell::new(None) };
+    static PARKED_FOR: Cell<Option<Duration>> = const { Cell::new(None) };
+}
+
+/// Makes [`Process::run`] return.
+pub(super) fn park(timeout: Duration) {
+    PARKED_FOR.set(Some(timeout));
+    RUNNING.with_borrow(|waker| waker.iter().for_each(Waker::wake_by_ref));
+}
+
+pub(super) struct Process {
+    main: Pin<Box<dyn Future<Output = ()>>>,
+    main_woken: Arc<Woken>,
+    runtime: Runtime,
+}
+
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Process {
+    pub(super) fn new(main: Pin<Box<dyn Future<Output = ()>>>) -> Process {
+        let mut builder = Builder::new_current_thread();
+        builder
+            .enable_all()
+            .thread_name_fn(|| panic!("a real thread: use dohle_service::system::spawn_blocking"));
+        Process {
+            main,
+            main_woken: Arc::new(Woken(AtomicBool::new(true))),
+            runtime: builder.build().expect("cannot build a runtime"),
+        }
+    }
+
+    /// Runs ready tasks. Returns how long the process wants to sleep, or `None` if its main future has finished.
+    pub(super) fn run(&mut self) -> Option<Duration> {
+        let waker = Waker::from(Arc::clone(&self.main_woken));
+        self.runtime.block_on(poll_fn(|cx| {
+            let parked_for = PARKED_FOR.take();
+            let is_woken = self.main_woken.0.swap(false, Ordering::Relaxed);
+            if is_woken && self.main.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
+                return Poll::Ready(None);
+            }
+            match parked_for {
+                // The main future may have woken tasks or set an earlier timer.
+                Some(_) if is_woken => Poll::Ready(Some(Duration::ZERO)),
+                Some(timeout) => Poll::Ready(Some(timeout)),
+                None => {
+                    RUNNING.set(Some(cx.waker().clone()));
+                    Poll::Pending
+                }
+            }
+        }))
+    }
+
+    /// Drops all tasks. Not to be called from within another process.
+    pub(super) fn destroy(self) {
+        let _context = self.runtime.enter();
+        drop(self.main);
+    }
+}

@@ -1,0 +1,145 @@
+//! What a run consists of: a cluster, its clients and a schedule of faults. A seed draws a plan, and a plan determines a run.
+
+mod draw;
+
+use std::ops::RangeInclusive;
+
+use anyhow::{Result, ensure};
+use serde::{Deserialize, Serialize};
+
+use crate::os::{MachineId, STORE};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Plan {
+    /// Decides all delays, and all random numbers of the processes.
+    pub(crate) seed: u64,
+    pub(crate) nodes: usize,
+    /// The first nodes are the controllers.
+    pub(crate) controllers: usize,
+    /// The last nodes are the brokers.
+    pub(crate) brokers: usize,
+    /// `log.flush.policy`.
+    pub(crate) flush_policy: Option<String>,
+    pub(crate) latency_ms: u64,
+    #[serde(default)]
+    pub(crate) tiered: bool,
+    /// This long after the faults, all disks are lost and the cluster is restored from its store.
+    pub(crate) restore_after_ms: Option<u64>,
+    pub(crate) clients: Vec<Client>,
+    pub(crate) steps: Vec<Step>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Client {
+    Producer,
+    Transactor,
+    OffsetCommitter,
+    ClassicMember,
+    ConsumerMember,
+    ShareMember,
+    /// Consumes and produces in transactions.
+    Copier,
+    /// Reads from the start again and again.
+    Replayer,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Step {
+    /// Counted from when all clients have begun to work.
+    pub(crate) at_ms: u64,
+    pub(crate) for_ms: u64,
+    pub(crate) action: Action,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    Node(MachineId, NodeFault),
+    /// Strikes the broker that has acknowledged the latest record.
+    Leader(NodeFault),
+    AllNodes(NodeFault),
+    /// Cuts a link in one direction.
+    Cut(MachineId, MachineId),
+    Isolate(MachineId),
+    SlowNetwork(MachineId, u32),
+    ResetConnections(MachineId),
+    /// Sets how many milliseconds a wall clock is ahead, which may move it back.
+    SkewClock(MachineId, u32),
+    /// Two nodes restart with each other's addresses, and their names follow later.
+    SwapAddresses(MachineId, MachineId),
+    /// Fails this percentage of requests, some after they have taken effect.
+    FailStore(usize),
+    KillClient(Client),
+    PauseClient(Client),
+    Operate(Operation),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) enum NodeFault {
+    Shutdown,
+    Crash,
+    PowerCut,
+    Pause,
+    FullDisk,
+    SlowDisk(u32),
+    /// The disk fails after this many operations. At the end of the step the machine is power-cycled.
+    FailDisk(u32),
+    ReplaceDisk,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Operation {
+    Reassign,
+    ElectLeaders,
+    AddPartition,
+    RecreateTopic,
+    DeleteRecords,
+    DisableTiering,
+    EnableTiering,
+}
+
+impl Plan {
+    pub(crate) fn broker_ids(&self) -> RangeInclusive<MachineId> {
+        self.nodes - self.brokers + 1..=self.nodes
+    }
+
+    pub(crate) fn replication_factor(&self) -> usize {
+        self.brokers.min(3)
+    }
+
+    /// Checks a plan from a file.
+    pub(crate) fn validate(&self) -> Result<()> {
+        let nodes = 1..=self.nodes;
+        ensure!((1..STORE).contains(&self.nodes), "nodes must be 1 to {}", STORE - 1);
+        ensure!(
+            nodes.contains(&self.controllers) && nodes.contains(&self.brokers) && self.controllers + self.brokers >= self.nodes,
+            "controllers and brokers must each be 1 to {}, and every node must have a role",
+            self.nodes
+        );
+        ensure!(self.clients.contains(&Client::Producer), "clients must include a Producer");
+        ensure!(self.tiered || self.restore_after_ms.is_none(), "restore_after_ms needs tiered");
+        ensure!(self.steps.is_sorted_by_key(|step| step.at_ms), "steps must be sorted by at_ms");
+        for Step { action, .. } in &self.steps {
+            let exists = match *action {
+                Action::Node(id, _) => nodes.contains(&id),
+                Action::SwapAddresses(one, other) => nodes.contains(&one) && nodes.contains(&other),
+                Action::Cut(from, to) => from.max(to) <= STORE,
+                Action::Isolate(id) | Action::SlowNetwork(id, _) | Action::ResetConnections(id) | Action::SkewClock(id, _) => id <= STORE,
+                _ => true,
+            };
+            ensure!(
+                exists,
+                "{action:?}: the nodes are 1 to {}, the clients 0 and the store {STORE}",
+                self.nodes
+            );
+        }
+        Ok(())
+    }
+
+    /// JSON with one step per line.
+    pub(crate) fn to_json(&self) -> String {
+        let json = serde_json::to_string(self).expect("a plan has no maps");
+        json.replace("{\"at_ms\"", "\n  {\"at_ms\"")
+    }
+}

@@ -1,0 +1,29 @@
+//! The rare events that a search counts, recognised by the nodes' log messages. One that stays at zero shows a blind spot.
+
+/// The name of each, and a part of its message.
+pub(crate) const LOGGED: &[(&str, &str)] = &[
+    ("cleaner: compacted a log", "cleaned a log"),
+    ("cleaner: compacted tiered records", "cleaned the tiered records"),
+    ("controller: fenced a broker", " is fenced: "),
+    ("controller: lost the majority", "cannot reach a majority"),
+    ("coordinator: aborted a transaction early", "aborting a transaction early"),
+    ("coordinator: failed to append", "failed to append coordinator records"),
+    ("coordinator: ended a hanging transaction", "a hanging transaction"),
+    ("disk: fsync failed", "fsync failed"),
+    ("disk: full", "the log directory rejects writes"),
+    ("node: controlled shutdown failed", "controlled shutdown failed"),
+    ("node: quorum stopped", "quorum has stopped"),
+    ("recovery: cut a torn write", "after its last valid batch"),
+    ("recovery: deleted a stray log", "deleting a stray log"),
+    ("recovery: finished a cleaner's swap", "finishing the swap"),
+    ("replica: found that it lost records", "this replica has lost records"),
+    ("replica: restarted at the leader's start", "is beyond this log's end"),
+    ("replica: restarted behind the tiered records", "behind the tiered record"),
+    ("replica: truncated a diverging log", "it diverges"),
+    ("replica: truncated below the high watermark", "below the high watermark"),
+    ("store: found unusable", "the store cannot be used"),
+];
+
+pub(crate) fn in_log(message: &str) -> impl Iterator<Item = &'static str> {
+    LOGGED.iter().filter(move |(_, part)| message.contains(part)).map(|(name, _)| *name)
+}

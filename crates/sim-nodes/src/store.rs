@@ -1,0 +1,161 @@
+//! The part of S3 that nodes use, served over the simulated network to their real client.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use bytes::Bytes;
+use dohle_client_core::Stream;
+use dohle_service::system::BoundPort;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use hyper::{Request, Response, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use jiff::Timestamp;
+use parking_lot::Mutex;
+
+use crate::os::{self, STORE, host_name, now};
+use crate::trace;
+
+const PORT: u16 = 9000;
+
+pub(crate) fn endpoint() -> String {
+    format!("http://{}:{PORT}", host_name(STORE))
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Store(Arc<Mutex<Bucket>>);
+
+#[derive(Default)]
+struct Bucket {
+    objects: BTreeMap<String, Object>,
+    writes: u64,
+    failing_percent: usize,
+    failing_until: Duration,
+}
+
+struct Object {
+    bytes: Bytes,
+    etag: String,
+    modified: Timestamp,
+}
+
+type Reply = Result<Response<Full<Bytes>>>;
+
+impl Store {
+    pub(crate) fn fail(&self, percent: usize, until: Duration) {
+        let mut bucket = self.0.lock();
+        (bucket.failing_percent, bucket.failing_until) = (percent, until);
+    }
+
+    pub(crate) async fn serve(self) -> Result<()> {
+        let listener = BoundPort::bind(([0, 0, 0, 0], PORT).into())?.into_listener()?;
+        loop {
+            let (socket, _) = listener.accept(drop).await;
+            let store = self.clone();
+            let service = service_fn(move |request| store.clone().respond(request));
+            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(Stream::from(socket)), service));
+        }
+    }
+
+    async fn respond(self, request: Request<Incoming>) -> Reply {
+        let (request, body) = request.into_parts();
+        let body = body.collect().await?.to_bytes();
+        let mut bucket = self.0.lock();
+        let fails = now() < bucket.failing_until && os::below(100) < bucket.failing_percent;
+        if fails && os::below(2) == 0 {
+            return status(503);
+        }
+        let response = bucket.execute(&request, body)?;
+        tracing::debug!(fails, "{} {} {}", request.method, request.uri, response.status());
+        trace::count(&format!("store: {} {}", request.method, response.status().as_u16()));
+        anyhow::ensure!(!fails, "the connection is closed without a response");
+        Ok(response)
+    }
+}
+
+impl Bucket {
+    fn execute(&mut self, request: &Parts, bytes: Bytes) -> Reply {
+        let path = percent_encoding::percent_decode_str(request.uri.path()).decode_utf8()?;
+        let name = path.splitn(3, '/').nth(2).unwrap_or_default();
+        let header = |name: &str| request.headers.get(name).and_then(|value| value.to_str().ok());
+        match (request.method.as_str(), self.objects.get(name)) {
+            ("GET", _) if name.is_empty() => self.list(request.uri.query().unwrap_or_default()),
+            ("PUT", Some(_)) if header("if-none-match").is_some() => status(412),
+            (_, Some(object)) if header("if-match").is_some_and(|etag| etag != object.etag) => status(412),
+            ("PUT", None) if header("if-match").is_some() => status(404),
+            ("GET" | "HEAD", None) => status(404),
+            ("GET" | "HEAD", Some(object)) => object.read(header("range")),
+            ("PUT", _) => {
+                self.writes += 1;
+                let etag = format!("\"{}\"", self.writes);
+                let response = Response::builder().header("etag", &etag).body(Full::default())?;
+                self.objects.insert(
+                    name.to_owned(),
+                    Object {
+                        bytes,
+                        etag,
+                        modified: Timestamp::now(),
+                    },
+                );
+                Ok(response)
+            }
+            ("DELETE", _) => {
+                self.objects.remove(name);
+                status(204)
+            }
+            (method, _) => panic!("the store does not implement {method}"),
+        }
+    }
+
+    /// ListObjectsV2, in one page. The nodes' names need no escaping.
+    fn list(&self, query: &str) -> Reply {
+        let query = BTreeMap::from_iter(form_urlencoded::parse(query.as_bytes()));
+        let [prefix, after] = ["prefix", "start-after"].map(|key| query.get(key).map_or("", |value| &**value));
+        let (mut xml, mut folders) = (String::from("<ListBucketResult>"), Vec::new());
+        for (name, object) in self
+            .objects
+            .iter()
+            .filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after)
+        {
+            let (size, time) = (object.bytes.len(), object.modified);
+            match name[prefix.len()..].split_once('/').filter(|_| query.contains_key("delimiter")) {
+                Some((folder, _)) => folders.push(format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>")),
+                None => write!(
+                    xml,
+                    "<Contents><Key>{name}</Key><Size>{size}</Size><LastModified>{time}</LastModified></Contents>"
+                )?,
+            }
+        }
+        folders.dedup();
+        Ok(Response::new(format!("{xml}{}</ListBucketResult>", folders.concat()).into()))
+    }
+}
+
+impl Object {
+    fn read(&self, range: Option<&str>) -> Reply {
+        let modified = self.modified.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
+        let response = Response::builder().header("etag", &self.etag).header("last-modified", modified);
+        let size = self.bytes.len();
+        let (start, end) = match range.and_then(|range| range.strip_prefix("bytes=")?.split_once('-')) {
+            None => return Ok(response.body(self.bytes.clone().into())?),
+            Some(("", length)) => (size.saturating_sub(length.parse()?), size),
+            Some((first, "")) => (first.parse()?, size),
+            Some((first, last)) => (first.parse()?, size.min(last.parse::<usize>()? + 1)),
+        };
+        if start >= end {
+            return status(416);
+        }
+        let response = response
+            .status(206)
+            .header("content-range", format!("bytes {start}-{}/{size}", end - 1));
+        Ok(response.body(self.bytes.slice(start..end).into())?)
+    }
+}
+
+fn status(code: u16) -> Reply {
+    Ok(Response::builder().status(code).body(Full::default())?)
+}

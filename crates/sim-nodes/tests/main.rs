@@ -1,0 +1,62 @@
+//! Runs the simulator's executable.
+
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+/// What the simulator prints, without the last line, which has the real time.
+fn simulate(arguments: &str, status: i32) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_dohle-sim-nodes"))
+        .args(arguments.split(' '))
+        .output()
+        .unwrap();
+    let (text, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(
+        output.status.code(),
+        Some(status),
+        "cargo xtask simulate {arguments}\n{text}{errors}"
+    );
+    text.trim_end().rsplit_once('\n').unwrap().0.to_owned()
+}
+
+fn assert_replays(plan: &str) -> String {
+    let [first, second] = [(); 2].map(|()| simulate(&format!("--plan tests/plans/{plan}.json -ttt"), 0));
+    first
+        .lines()
+        .zip(second.lines())
+        .for_each(|(first, second)| assert_eq!(first, second));
+    first
+}
+
+#[test]
+fn records_survive_a_power_cut_of_the_leader_with_the_same_trace_in_two_processes() {
+    let trace = assert_replays("leader-loses-power");
+    assert_eq!(trace.lines().filter(|line| line.ends_with(" is ready")).count(), 4);
+}
+
+#[test]
+fn a_loss_is_found_and_reduced_to_its_cause() {
+    let text = simulate("--plan tests/plans/unsynced-node-loses-power.json", 1);
+    assert!(
+        text.contains("lost record") && text.contains("PowerCut") && !text.contains("Pause"),
+        "{text}"
+    );
+}
+
+#[test]
+fn all_features_and_a_restore_replay_exactly() {
+    let trace = assert_replays("all-features");
+    assert!(trace.contains("restore: completed") && trace.contains("cleaned a log"));
+}
+
+#[test]
+fn the_first_seeds_pass() {
+    for seed in 1..=2 {
+        simulate(&format!("--seed {seed} --reduce 0"), 0);
+    }
+}
+
+#[test]
+fn a_producer_without_a_leader_sleeps_during_a_slow_metadata_request() {
+    simulate("--plan tests/plans/slow-metadata.json --reduce 0", 0);
+}
