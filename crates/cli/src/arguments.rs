@@ -54,7 +54,12 @@ pub(crate) fn run_tool_reporting<T: Parser>(
     };
     let mut has_format = false;
     let mut parse = |arguments: &[OsString]| {
-        let matches = command.try_get_matches_from_mut(arguments)?;
+        let matches = match command.try_get_matches_from_mut(arguments) {
+            Err(error) if error.kind() == ErrorKind::UnknownArgument => {
+                command.try_get_matches_from_mut(with_two_dashes(&command, arguments))
+            }
+            matches => matches,
+        }?;
         has_format = matches!(matches.try_get_one::<Format>("format"), Ok(Some(_)));
         T::from_arg_matches(&matches)
     };
@@ -94,6 +99,19 @@ pub(crate) fn run_tool_reporting<T: Parser>(
             }
         },
     }
+}
+
+/// Kafka's tools also take a long flag with one dash, as in `-topic`.
+fn with_two_dashes(command: &clap::Command, arguments: &[OsString]) -> Vec<OsString> {
+    let corrected = |argument: &OsString| {
+        let text = argument.to_str()?.strip_prefix('-')?;
+        let is_flag = command.get_arguments().any(|flag| flag.get_long() == text.split('=').next());
+        is_flag.then(|| format!("--{text}").into())
+    };
+    arguments
+        .iter()
+        .map(|argument| corrected(argument).unwrap_or_else(|| argument.clone()))
+        .collect()
 }
 
 /// An argument that is neither a flag nor the value of one.
