@@ -308,6 +308,29 @@ impl Broker {
         &self.state.schema_registry
     }
 
+    /// Creates the topics: at once, or in the background if they need more brokers.
+    pub(crate) async fn create_topics(&self, mut topics: dohle_container::InitialTopics) {
+        let controller = Arc::clone(&self.state.controller);
+        topics.create(&controller).await;
+        self.background.spawn(|stop| async move {
+            stop.run_until_cancelled(topics.create_remaining(&controller)).await;
+        });
+    }
+
+    /// Calls `notify` once this broker advertises addresses that were set at run time.
+    pub(crate) fn on_advertised_change(&self, notify: fn()) {
+        let (quorum, me) = (Arc::clone(&self.state.quorum), Some(self.state.services.me));
+        let mut versions = quorum.watch();
+        self.background.spawn(|stop| async move {
+            while !quorum.image().configs().broker(me).contains_key(config::advertised::KEY) {
+                let Some(Ok(())) = stop.run_until_cancelled(versions.changed()).await else {
+                    return;
+                };
+            }
+            notify();
+        });
+    }
+
     /// Calls `note` with the voters of the metadata quorum: at once, and after each metadata change that finds them changed.
     pub(crate) fn follow_voters(&self, note: impl Fn(&Voters) + Send + 'static) {
         let quorum = Arc::clone(&self.state.quorum);
@@ -496,7 +519,7 @@ fn controller(config: &NodeConfig, disk: &dyn Disk) -> Result<Controller, Initia
     Ok(Controller {
         initial_users: users.transpose()?.unwrap_or_default(),
         file: config.values.as_map().clone(),
-        broker_keys: config::alterable_keys(),
+        broker_keys: config::advertised::allow(config, config::alterable_keys()),
         session_timeout_ms: i64::try_from(config.broker_session_timeout().as_millis()).unwrap_or(i64::MAX),
         ..Controller::new(BrokerId(config.node_id))
     })

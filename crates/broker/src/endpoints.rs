@@ -1,12 +1,16 @@
 //! The address at which a client reaches a broker: that of the listener it came by or, if none is advertised, the one it connected to.
 
+use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::brokers::BrokerImage;
-use dohle_node::config::Endpoint;
+use dohle_node::config::{Endpoint, advertised};
 use dohle_server::ConnectionInfo;
 
 /// `None`: the broker has no listener of that name.
-pub(crate) fn reached_by(broker: &BrokerImage, connection: &ConnectionInfo) -> Option<Endpoint> {
+pub(crate) fn reached_by(image: &ClusterImage, broker: &BrokerImage, connection: &ConnectionInfo) -> Option<Endpoint> {
     let registered = broker.endpoint(&connection.listener.name)?;
+    if let Some(altered) = advertised::altered(image, broker.id, &connection.listener.name) {
+        return Some(altered);
+    }
     if registered.host.is_empty() {
         return Some(dialled(connection));
     }

@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use dohle_client::SecurityProtocol;
+use dohle_container::InitialTopics;
+use dohle_container::zookeeper::Guard;
 use dohle_controller_client::identity;
-use dohle_node::config::{ConfigError, KafkaEnvironment, Listener, Listeners, NodeConfig, Overrides, Secured, must_stay_protected};
+use dohle_node::config::{ConfigError, Listener, Listeners, NodeConfig, Overrides, Secured, must_stay_protected};
 use dohle_service::logging::Format;
 use dohle_service::process;
 use dohle_service::signals::{Hangup, Signals};
@@ -20,6 +22,7 @@ use thiserror::Error;
 use crate::logging;
 use crate::{Broker, StartError};
 
+mod container;
 mod ready_file;
 
 use ready_file::ReadyFile;
@@ -38,7 +41,9 @@ Options:
   --secure              requires TLS and SASL authentication; see dohle-data/security/admin.properties
   --join FILE           joins a cluster that was started with --secure; FILE is a copy of dohle-data/security/join.token there
   --secrets DIR         like --secure, with the files of `dohle generate-secrets` and controller.quorum.voters instead of a join token
-  --kafka-env           takes settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as the image apache/kafka does
+  --kafka-env           takes settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as Kafka's container images do
+  --container           like --kafka-env, and also uses the files and volumes that are mounted where those images expect them
+  --write-config FILE   writes the settings of --kafka-env or --container to FILE, and exits
   --log-level LEVEL     error, warn, info, debug or trace, or a list such as info,dohle_broker=debug [env: DOHLE_LOG]
   --log-format FORMAT   text or json
   -daemon               runs the node in the background; its output goes to kafkaServer.out (-name NAME: to NAME.out) in
@@ -57,11 +62,21 @@ struct Arguments {
     /// The directory with the secrets of the cluster.
     secrets: Option<PathBuf>,
     kafka_env: bool,
+    container: bool,
+    write_config: Option<PathBuf>,
     log_level: Option<String>,
     log_format: Format,
     /// Other than the default only for nodes that `dohle dev` and `-daemon` start.
     lifetime: Lifetime,
     help: bool,
+}
+
+/// What a configuration that was written for Kafka adds to a node's run.
+#[derive(Default)]
+struct Extras {
+    kafka_env: bool,
+    topics: InitialTopics,
+    guard: Option<Guard>,
 }
 
 /// What the node's lifetime is tied to.
@@ -91,6 +106,8 @@ enum MainError {
     Usage(String),
     #[error(transparent)]
     Config(#[from] ConfigError),
+    #[error("{0:#}")]
+    Container(#[from] anyhow::Error),
     #[error("{0}")]
     Logging(String),
     #[error("failed to start the async runtime: {0}")]
@@ -139,26 +156,42 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
     {
         return Ok(());
     }
-    if arguments.kafka_env {
-        arguments.overrides.environment = KafkaEnvironment::read(std::env::vars_os())?;
+    let setup = arguments.kafka_env.then(|| container::read(&mut arguments)).transpose()?;
+    if let (Some(setup), Some(file)) = (&setup, &arguments.write_config) {
+        return Ok(setup.write_properties(file)?);
     }
-    let (config, warnings, secured) = load(&arguments)?;
+    let (mut config, warnings, secured) = load(&arguments)?;
     check_cluster_id(&config)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
-    tracing::info!("{}", first_line(&config));
-    let ignored = match arguments.kafka_env {
-        true => arguments.overrides.environment.warning(),
-        false => config.ignored_variables(std::env::vars_os()),
-    };
-    for warning in warnings.into_iter().chain(ignored) {
-        tracing::warn!("{warning}");
-    }
     process::raise_open_files_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("dohle")
         .build()
         .map_err(MainError::Runtime)?;
+    let mut extras = Extras::default();
+    if setup.is_some() && secured.is_none() && config.is_zookeeper_mode() {
+        if !runtime.block_on(container::discover(&config, &mut arguments))? {
+            return Ok(());
+        }
+        config = load(&arguments)?.0;
+    } else if let Some(guard) = Guard::of(&config) {
+        let cluster_id = identity::cluster_id(&RealDisk::default(), &config.log_dirs).map_err(StartError::from)?;
+        runtime.block_on(guard.check(cluster_id.as_deref()))?;
+        extras.guard = Some(guard);
+    }
+    tracing::info!("{}", first_line(&config));
+    let ignored = match setup {
+        Some(setup) => {
+            setup.write_users(&config)?;
+            (extras.kafka_env, extras.topics) = (true, setup.topics);
+            setup.warnings
+        }
+        None => config.ignored_variables(std::env::vars_os()).into_iter().collect(),
+    };
+    for warning in warnings.into_iter().chain(ignored) {
+        tracing::warn!("{warning}");
+    }
     let outcome = runtime.block_on(async {
         let stop = Signals::listen(arguments.lifetime.hangup()).map_err(MainError::Runtime)?;
         config.listeners.fetch_token_keys();
@@ -166,7 +199,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
         if let Some(secured) = secured.clone() {
             tokio::spawn(secured.keep_renewed());
         }
-        serve(config, companion, stop, began, secured, arguments.kafka_env).await
+        serve(config, companion, stop, began, secured, extras).await
     });
     if outcome.is_err() {
         // Do not wait for a disk that may hang.
@@ -243,7 +276,7 @@ async fn serve(
     mut stop: Signals,
     began: Instant,
     secured: Option<Arc<Secured>>,
-    kafka_env: bool,
+    extras: Extras,
 ) -> Result<(), MainError> {
     let data: Vec<String> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
     let data = data.join(", ");
@@ -265,6 +298,7 @@ async fn serve(
         broker.shutdown().await;
         return Err(MainError::Companion(reason));
     }
+    broker.create_topics(extras.topics).await;
     let addresses = addresses(&broker, &config);
     let ready_file = ReadyFile::create();
     for sentence in open_to_all(&config.listeners).iter().chain(&config.not_enforced) {
@@ -276,9 +310,8 @@ async fn serve(
         "dohle node {node_id} is ready after {} ms on {addresses}, data in {data}",
         began.elapsed().as_millis()
     );
-    if kafka_env {
-        let phrases = format!("Transitioning from RECOVERY to RUNNING; [KafkaServer id={node_id}] started; Kafka Server started");
-        let _ = writeln!(std::io::stdout(), "For tools that wait for Kafka's log messages: {phrases}");
+    if extras.kafka_env {
+        container::announce(&broker, &config);
     }
     if let Some(secured) = secured {
         // Others may be able to read the log.
@@ -290,6 +323,7 @@ async fn serve(
         // A controlled shutdown needs the quorum. Exiting lets other brokers take over at once.
         failure = broker.failed() => return Err(MainError::Quorum(failure)),
         () = broker.superseded() => return Err(MainError::Superseded(node_id)),
+        Some(error) = second_cluster(extras.guard, &config) => return Err(error.into()),
     };
     tracing::info!("{name}: stopping; a second signal ends the process at once");
     stop.exit_on_next();
@@ -298,6 +332,13 @@ async fn serve(
     broker.shutdown().await;
     tracing::info!("stopped");
     Ok(())
+}
+
+/// Returns an error when the guard finds another cluster, and `None` at once without a guard.
+async fn second_cluster(guard: Option<Guard>, config: &NodeConfig) -> Option<anyhow::Error> {
+    let guard = guard?;
+    let cluster_id = identity::cluster_id(&RealDisk::default(), &config.log_dirs).ok()??;
+    Some(guard.violated(&cluster_id).await)
 }
 
 /// The client listeners, or the controller listeners of a node that is no broker.
@@ -398,6 +439,8 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Arguments, Mai
             "--join" => parsed.join = Some(PathBuf::from(value()?)),
             "--secrets" => parsed.secrets = Some(PathBuf::from(value()?)),
             "--kafka-env" => parsed.kafka_env = true,
+            "--container" => (parsed.kafka_env, parsed.container) = (true, true),
+            "--write-config" => (parsed.kafka_env, parsed.write_config) = (true, Some(PathBuf::from(value()?))),
             "--outlive-terminal" => parsed.lifetime = Lifetime::Unbound,
             "--end-with-parent" => {
                 let id = as_text(value()?)?;

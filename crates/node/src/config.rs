@@ -1,5 +1,6 @@
 //! Loads and validates a node's configuration from `server.properties` and the command line.
 
+pub mod advertised;
 pub mod altered;
 pub(crate) mod connection_limits;
 mod console;
@@ -51,7 +52,6 @@ use dohle_metadata::config::key::ConfigError as ValueError;
 use dohle_storage::LogDirError;
 use dohle_text::properties::PropertiesError;
 use known_keys::KeySupport;
-use listeners::ListenerKeys;
 use raw::RawConfig;
 use settings::StaticValues;
 use std::collections::BTreeMap;
@@ -191,6 +191,26 @@ impl NodeConfig {
         Some((self.values.optional("agent.config")?, self.values.optional("agent.name")))
     }
 
+    /// Whether this is the configuration of a Kafka broker in ZooKeeper mode: it names a ZooKeeper, but no roles and no controllers.
+    pub fn is_zookeeper_mode(&self) -> bool {
+        let names_controllers = !self.quorum.voters.is_empty() || !self.quorum.bootstrap.is_empty();
+        self.is_written_for_zookeeper() && !names_controllers && self.values.explicit("controller.listener.names").is_none()
+    }
+
+    /// Like [`Self::is_zookeeper_mode`], but still true once the settings of a quorum have been added.
+    pub fn is_written_for_zookeeper(&self) -> bool {
+        self.values.optional("zookeeper.connect").is_some() && self.values.explicit("process.roles").is_none()
+    }
+
+    /// Whether brokers of ZooKeeper mode admit each other without authentication or ACLs. Kafka reads the ACLs from ZooKeeper then, and
+    /// needs no super users. Here a new controller must admit the leader before it has the ACLs.
+    pub fn has_anonymous_peers(&self) -> bool {
+        let protocols = [self.listeners.inter_broker_protocol, self.listeners.controller_protocol];
+        self.is_written_for_zookeeper()
+            && protocols == [dohle_client::SecurityProtocol::Plaintext; 2]
+            && self.values.text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true")
+    }
+
     /// The node id as the quorum's type.
     pub fn quorum_id(&self) -> u64 {
         u64::try_from(self.node_id).unwrap_or_default()
@@ -234,15 +254,7 @@ impl NodeConfig {
         let node_id = rules::node_id(&values)?;
         let roles = Roles::resolve(&values)?;
         rules::check(&values)?;
-        let listeners = Listeners::resolve(ListenerKeys {
-            roles,
-            listeners: values.text("listeners"),
-            advertised_listeners: values.optional("advertised.listeners"),
-            security_protocol_map: values.text("listener.security.protocol.map"),
-            controller_listener_names: values.text("controller.listener.names"),
-            inter_broker_listener_name: values.optional("inter.broker.listener.name"),
-            inter_broker_protocol: values.optional("security.inter.broker.protocol"),
-        })?;
+        let listeners = Listeners::of(values.as_map())?;
         let quorum = QuorumKeys::resolve(&values, node_id, roles, &listeners)?;
         let metrics_listener = values
             .optional("metrics.listener")
@@ -270,7 +282,7 @@ impl NodeConfig {
 
 impl Overrides {
     /// All as keys and values; `--set` comes last and wins.
-    fn as_pairs(&self) -> impl Iterator<Item = (String, String)> {
+    pub fn as_pairs(&self) -> impl Iterator<Item = (String, String)> {
         let data_dir = self
             .data_dir
             .as_ref()

@@ -37,6 +37,3 @@ pub(crate) const JOIN_TOKEN_RENEWAL: Duration = Duration::from_secs(10 * 60);
 pub(crate) const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
 pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// The length of `CLUSTER_ID`. Generated ids have 22 characters.
-pub(crate) const CLUSTER_ID_BYTES_MAX: usize = 255;

@@ -278,8 +278,23 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "dohle-container",
+        &[
+            "dohle-auth",
+            "dohle-client",
+            "dohle-controller-client",
+            "dohle-keeper-client",
+            "dohle-metadata",
+            "dohle-node",
+            "dohle-protocol",
+            "dohle-storage",
+            "dohle-text",
+        ],
+    ),
+    (
         "dohle-broker",
         &[
+            "dohle-container",
             "dohle-backup-runtime",
             "dohle-tier-runtime",
             "dohle-registry-runtime",

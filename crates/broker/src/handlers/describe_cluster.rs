@@ -45,7 +45,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         .iter()
         .filter(|registered| !registered.fenced || request.include_fenced_brokers);
     let brokers = listed.filter_map(|registered| {
-        let endpoint = endpoints::reached_by(registered, &ctx.connection)?;
+        let endpoint = endpoints::reached_by(&image, registered, &ctx.connection)?;
         Some(DescribeClusterBroker {
             broker_id: registered.id.0,
             host: endpoint.host,

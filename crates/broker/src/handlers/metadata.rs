@@ -97,7 +97,7 @@ impl View<'_> {
     fn brokers(&self) -> Vec<MetadataResponseBroker> {
         let brokers = self.image.brokers().iter();
         let active = brokers.filter(|broker| !broker.fenced || self.suspects.is_listed(broker.id));
-        let reached = active.filter_map(|broker| Some((broker, endpoints::reached_by(broker, self.connection)?)));
+        let reached = active.filter_map(|broker| Some((broker, endpoints::reached_by(self.image, broker, self.connection)?)));
         reached
             .map(|(broker, endpoint)| MetadataResponseBroker {
                 node_id: broker.id.0,

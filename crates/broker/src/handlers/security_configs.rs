@@ -6,7 +6,7 @@ use std::sync::Arc;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::controller::Refusal;
 use dohle_node::config::dynamic_stores::{Rotation, StoreChanges};
-use dohle_node::config::{NodeConfig, altered, dynamic_stores, not_enforced};
+use dohle_node::config::{NodeConfig, advertised, altered, dynamic_stores, not_enforced};
 use dohle_protocol::ErrorCode;
 use dohle_server::RequestContext;
 use dohle_service::system;
@@ -161,6 +161,7 @@ impl SecurityChanges {
     /// Rejects the changes unless every security setting among them is already in effect. Reloads the files that they name.
     async fn check_broker(&mut self, config: &NodeConfig, name: &str, changes: &[Change<'_>]) -> Result<(), Refusal> {
         let (mut of_security, mut warnings) = (Vec::new(), Vec::new());
+        check_advertised(config, name, changes)?;
         let keys: BTreeSet<&str> = changes.iter().map(|(key, _)| *key).collect();
         for &(key, value) in changes {
             if !altered::is_security_key(key) {
@@ -185,6 +186,18 @@ impl SecurityChanges {
         }
         self.warnings.insert(name.to_owned(), warnings);
         Ok(())
+    }
+}
+
+/// Outside ZooKeeper mode the key is read-only, and the controller rejects it.
+fn check_advertised(config: &NodeConfig, name: &str, changes: &[Change<'_>]) -> Result<(), Refusal> {
+    match changes
+        .iter()
+        .find(|(key, _)| *key == advertised::KEY && config.is_written_for_zookeeper())
+    {
+        Some((key, _)) if name.parse() != Ok(config.node_id) => Err(must_ask_itself(config, key)),
+        Some((_, value)) => advertised::check(config, *value).map_err(invalid),
+        None => Ok(()),
     }
 }
 

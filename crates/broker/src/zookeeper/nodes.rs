@@ -77,7 +77,8 @@ pub(super) fn owner(data: &[u8]) -> Owner {
 pub(super) fn broker(listeners: &[(String, SecurityProtocol, Endpoint)], rack: Option<&str>, now_ms: i64) -> String {
     let endpoints: Vec<String> = listeners.iter().map(|(name, _, endpoint)| format!("{name}://{endpoint}")).collect();
     let protocols: BTreeMap<&str, &str> = listeners.iter().map(|(name, protocol, _)| (&**name, protocol.name())).collect();
-    let first = listeners.first().map(|(_, _, endpoint)| endpoint);
+    let plaintext = listeners.iter().filter(|(_, protocol, _)| *protocol == SecurityProtocol::Plaintext);
+    let first = plaintext.chain(listeners).next().map(|(_, _, endpoint)| endpoint);
     let mut broker = json!({
         "version": 4,
         "host": first.map(|first| first.host.as_str()),

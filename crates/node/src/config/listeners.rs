@@ -6,9 +6,9 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use thiserror::Error;
 
-use super::Roles;
 use super::registry::broker_key;
 use super::security::ListenerSecurity;
+use super::{ConfigError, Roles};
 use dohle_client::SecurityProtocol;
 use dohle_service::{host_port, system};
 
@@ -47,7 +47,7 @@ impl Endpoint {
     }
 
     /// Whether the host resolves to addresses of this machine only. No other address can be bound.
-    pub(crate) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         let can_bind = |address: &SocketAddr| system::is_local(address.ip());
         let addresses = self.socket_addresses().unwrap_or_default();
         // A name may have an address of a family that this machine lacks.
@@ -172,6 +172,21 @@ pub struct ListenerKeys<'a> {
 }
 
 impl Listeners {
+    /// The listeners of these settings, without their keys and credentials.
+    pub fn of(values: &BTreeMap<String, String>) -> Result<Listeners, ConfigError> {
+        let text = |key: &str| text_of(values, key).trim();
+        let optional = |key: &str| values.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+        Ok(Listeners::resolve(ListenerKeys {
+            roles: Roles::parse(text("process.roles"))?,
+            listeners: text("listeners"),
+            advertised_listeners: optional("advertised.listeners"),
+            security_protocol_map: text("listener.security.protocol.map"),
+            controller_listener_names: text("controller.listener.names"),
+            inter_broker_listener_name: optional("inter.broker.listener.name"),
+            inter_broker_protocol: optional("security.inter.broker.protocol"),
+        })?)
+    }
+
     pub fn resolve(keys: ListenerKeys<'_>) -> Result<Listeners, ListenersError> {
         let protocols = parse_map(keys.security_protocol_map)?;
         let controller_names: BTreeSet<String> = list(keys.controller_listener_names).map(str::to_uppercase).collect();

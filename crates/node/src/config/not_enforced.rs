@@ -145,6 +145,11 @@ fn restriction(key: &str) -> Option<&'static Restriction> {
     RESTRICTIONS.iter().find(|restriction| restriction.keys.iter().any(is_named))
 }
 
+/// Whether the key is a restriction that no other setting puts in force.
+pub fn is_never_enforced(key: &str) -> bool {
+    restriction(key).is_some_and(|restriction| restriction.unless == Unless::Never)
+}
+
 /// Whether a restriction lists exactly this key.
 pub fn is_named(key: &str) -> bool {
     RESTRICTIONS.iter().any(|restriction| restriction.keys.contains(&key))

@@ -28,11 +28,13 @@ pub(super) struct AclAuthorizer {
     rules: RwLock<Rules>,
     /// Incremented on each ACL change.
     generation: AtomicU64,
-    /// Until the ACLs are loaded, only super users are allowed.
+    /// Until the ACLs are loaded, only super users and anonymous peers are allowed.
     is_loaded: AtomicBool,
     super_users: BTreeSet<String>,
     /// `allow.everyone.if.no.acl.found`.
     allows_if_no_acl: bool,
+    /// See [`NodeConfig::has_anonymous_peers`].
+    has_anonymous_peers: bool,
     quorum: Arc<Quorum>,
     metrics: Arc<ServerMetrics>,
     rate_limited_log: Arc<RateLimitedLog>,
@@ -51,6 +53,7 @@ impl Authorizer {
             is_loaded: AtomicBool::new(false),
             super_users: super_users.filter(|user| !user.is_empty()).map(str::to_owned).collect(),
             allows_if_no_acl: config.values.text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
+            has_anonymous_peers: config.has_anonymous_peers(),
             quorum: Arc::clone(quorum),
             metrics: Arc::clone(metrics),
             rate_limited_log: Arc::default(),
@@ -172,7 +175,8 @@ impl AclAuthorizer {
             return Operations::EVERY;
         }
         if !self.is_loaded.load(Ordering::Acquire) {
-            return Operations::NONE;
+            let is_peer = self.has_anonymous_peers && resource_type == ResourceType::Cluster;
+            return if is_peer { Operations::EVERY } else { Operations::NONE };
         }
         let found = self.rules.read().operations(asker, resource_type, name);
         found.unwrap_or(if self.allows_if_no_acl {

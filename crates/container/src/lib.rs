@@ -1,0 +1,22 @@
+//! Configures a node by the conventions of Kafka's container images: those of Apache, Confluent, Bitnami, Debezium and wurstmeister.
+//!
+//! [`Setup`] translates their environment variables, and chooses the data directory by the mounts. [`zookeeper`] makes one cluster of
+//! brokers that know each other only through `zookeeper.connect`. Errors are messages for the operator, and never contain a secret.
+
+mod bitnami;
+mod data_dir;
+mod draft;
+mod host;
+mod legacy;
+mod limits;
+mod setup;
+mod topics;
+mod variables;
+pub mod zookeeper;
+
+pub use host::Host;
+pub use setup::Setup;
+pub use topics::InitialTopics;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,26 @@
+//! Sizes and timeouts.
+
+use std::time::Duration;
+
+/// The length of `CLUSTER_ID`. Generated ids have 22 characters.
+pub(crate) const CLUSTER_ID_BYTES_MAX: usize = 255;
+
+/// The size of a file that a variable names.
+pub(crate) const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// Kafka's default for `--add-scram`.
+pub(crate) const SCRAM_ITERATIONS: u32 = 4096;
+
+/// How long a new broker waits for ZooKeeper and the other brokers, unless `zookeeper.connection.timeout.ms` is longer.
+pub(crate) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The same for a broker that has data, which then starts with the addresses that it knows.
+pub(crate) const REDISCOVERY_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(crate) const DISCOVERY_RETRY: Duration = Duration::from_millis(200);
+
+/// For a probe of another broker's port, and for optional requests to ZooKeeper.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const CREATE_TOPICS_RETRY: Duration = Duration::from_millis(500);

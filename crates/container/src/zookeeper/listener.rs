@@ -1,0 +1,79 @@
+//! The controller listener that a broker gets in ZooKeeper mode. It has the interface and the security of the inter-broker listener.
+
+use dohle_client::LoginModules;
+use dohle_node::config::{Endpoint, Listener, NodeConfig};
+
+use crate::draft::list;
+use crate::host::host_name;
+
+const NAME: &str = "QUORUM";
+const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+
+/// The distance from the inter-broker port, which keeps brokers on one host network apart.
+const PORT_OFFSET: u16 = 1000;
+
+fn inter_broker(config: &NodeConfig) -> &Listener {
+    let mut listeners = config.listeners.clients.iter();
+    listeners
+        .find(|listener| listener.name == config.listeners.inter_broker)
+        .expect("a broker has its inter-broker listener")
+}
+
+pub(super) fn port(config: &NodeConfig) -> u16 {
+    let base = inter_broker(config).bind.port;
+    let first = base.checked_add(PORT_OFFSET).unwrap_or_else(|| base - PORT_OFFSET);
+    let is_free = |port: &u16| config.listeners.clients.iter().all(|listener| listener.bind.port != *port);
+    (first..=u16::MAX).find(is_free).unwrap_or(first)
+}
+
+/// Where other brokers reach the listener. `None` if it cannot be as secure as the inter-broker listener: SCRAM credentials are in the
+/// metadata, which a new controller lacks, and a JAAS section applies to one listener name.
+pub(super) fn address(config: &NodeConfig) -> Option<Endpoint> {
+    let template = inter_broker(config);
+    if template.protocol.has_login() {
+        let section = format!("{}.KafkaServer", template.name.to_lowercase());
+        let has_section = LoginModules::find(None, &[&section]).is_ok_and(|modules| !modules.is_missing());
+        if has_section
+            || config
+                .values
+                .optional(MECHANISM)
+                .is_none_or(|mechanism| mechanism.starts_with("SCRAM"))
+        {
+            return None;
+        }
+    }
+    // The advertised host may be the container's host machine, which forwards only the published ports.
+    let advertised = template.reachable();
+    let host = if advertised.is_local() { advertised.host } else { host_name() };
+    Some(Endpoint { host, port: port(config) })
+}
+
+pub(super) fn settings(config: &NodeConfig, address: &Endpoint) -> Vec<(String, String)> {
+    let (template, values) = (inter_broker(config), &config.values);
+    let bind = Endpoint {
+        host: template.bind.host.clone(),
+        port: address.port,
+    };
+    let appended = |key: &str, old: &str, item: &str| (key.to_owned(), list(old).chain([item]).collect::<Vec<_>>().join(","));
+    let (advertised, protocols) = ("advertised.listeners", "listener.security.protocol.map");
+    let mut settings = vec![
+        appended("listeners", values.text("listeners"), &format!("{NAME}://{bind}")),
+        appended(
+            advertised,
+            values.optional(advertised).unwrap_or_default(),
+            &format!("{NAME}://{address}"),
+        ),
+        appended(protocols, values.text(protocols), &format!("{NAME}:{}", template.protocol)),
+        ("controller.listener.names".to_owned(), NAME.to_owned()),
+    ];
+    if let Some(mechanism) = values.optional(MECHANISM).filter(|_| template.protocol.has_login()) {
+        settings.push(("sasl.mechanism.controller.protocol".to_owned(), mechanism.to_owned()));
+    }
+    let prefix = |name: &str| format!("listener.name.{}.", name.to_lowercase());
+    for (key, value) in values.as_map() {
+        if let Some(rest) = key.to_lowercase().strip_prefix(&prefix(&template.name)) {
+            settings.push((prefix(NAME) + rest, value.clone()));
+        }
+    }
+    settings
+}
