@@ -5,8 +5,8 @@ COPY dohle /usr/bin/dohle
 COPY THIRD-PARTY /usr/share/doc/dohle/THIRD-PARTY
 # Empty directories that any user can write: a new volume takes their owner and mode.
 COPY --chown=9092:9092 state/ /var/lib/
-# Testcontainers' modules for Go and Python edit these scripts before they run them.
-COPY --chown=9092:9092 testcontainers/ /etc/confluent/docker/
+# Compose files and Testcontainers edit these scripts before they run them.
+COPY --chown=9092:9092 confluent/ /etc/confluent/docker/
 ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/kafka/bin
 ENV DOHLE_READY_FILE=/dev/shm/dohle.ready
 USER 9092:9092

@@ -8,8 +8,8 @@ context=${1:?usage: assemble.sh DIR}
 
 # No name may be that of a dohle command: the entry point prefers programs.
 applets='awk base64 basename cat chgrp chmod chown cmp cp cut date df diff dirname du echo env expr false find grep gunzip gzip head hostname
-    id ip kill less ln ls mkdir mkfifo mktemp mv netstat nslookup pidof printf ps pwd readlink realpath rm rmdir sed seq sha256sum sleep sort
-    stat tail tar tee test timeout top touch tr true uname uniq vi wc wget which whoami xargs'
+    id ip kill less ln ls mkdir mkfifo mktemp mv netstat nslookup pidof printf ps pwd readlink realpath rm rmdir route sed seq sha256sum sleep
+    sort stat tail tar tee test timeout top touch tr true uname uniq vi wc wget which whoami xargs'
 
 for program in /bin/bash-static /bin/busybox; do
     if [ ! -x $program ] || [[ $(readelf --program-headers $program) == *INTERP* ]]; then
@@ -20,10 +20,11 @@ done
 
 mkdir -p "$context"
 cd "$context"
-rm -rf root state testcontainers
-mkdir -p root/{usr/{bin,sbin,local/bin},etc/kafka/{docker,secrets},mnt/shared/config,opt/kafka/{bin,config},tmp} \
-    state/{dohle,kafka/data,zookeeper} testcontainers
-chmod 1777 root/tmp root/opt/kafka/config state/{dohle,kafka,kafka/data,zookeeper}
+rm -rf root state confluent
+mkdir -p root/{usr/{bin,sbin,local/bin},etc/kafka/{docker,secrets},mnt/shared/config,opt/kafka/bin,opt/bitnami/{,scripts/}kafka} confluent
+# Where Kafka's images let their user write. A new volume takes the mode of the directory that it is mounted on.
+install -d -m 1777 state/{dohle,kafka{,/data},zookeeper} root/tmp{,/kafka-logs,/kraft-{combined,broker,controller}-logs} \
+    root/{bitnami{,/kafka{,/data}},kafka{,/data},opt/kafka{,/config},opt/bitnami/kafka{,/data},etc/kafka,var/log/kafka,home/appuser}
 ln -s usr/bin root/bin
 
 install /bin/bash-static root/usr/bin/bash
@@ -40,16 +41,20 @@ printf '%s\n' root:x:0:0::/:/bin/sh appuser:x:1000:1000::/var/lib/dohle:/bin/sh 
 printf '%s\n' root:x:0: appuser:x:1000: dohle:x:9092: >root/etc/group
 printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' >root/etc/nsswitch.conf
 
-install -t root/opt/kafka/bin "$top"/bin/*.sh
+install -t root/opt/kafka/bin "$top"/bin/*.sh "$top"/bin/kafka-*-console-{consumer,producer}
 install -m 644 -t root/opt/kafka/config "$top"/config/*.properties
-install -t root/usr/bin "$here"/scripts/{dohle-entrypoint,dohle-healthcheck,nc}
-install "$here/scripts/run" root/etc/kafka/docker/run
+install -t root/usr/bin "$here"/scripts/{cub,dohle-entrypoint,dohle-healthcheck,nc}
+install -t root/etc/kafka/docker "$here"/scripts/{run,start}
+install -t confluent "$here"/confluent/*
+touch confluent/bash-config
 
-# `run` does all the work, so what Testcontainers appends to `configure` is not reached.
-ln -s /opt/kafka/bin/zookeeper-server-start.sh root/usr/bin/zookeeper-server-start
-printf '%s\n' '#!/bin/sh' 'exit 0' | tee testcontainers/ensure >testcontainers/configure
-printf '%s\n' '#!/bin/sh' 'exec /etc/kafka/docker/run' >testcontainers/launch
-chmod 755 testcontainers/*
-touch testcontainers/bash-config
+# The names that the images of Confluent, Bitnami, Debezium and wurstmeister have for their tools and start scripts.
+for tool in root/opt/kafka/bin/{kafka,zookeeper}-*; do ln -s "${tool#root}" "root/usr/bin/$(basename "$tool" .sh)"; done
+ln -s cub root/usr/bin/ub
+for name in opt/bitnami/kafka/bin kafka/bin; do ln -s /opt/kafka/bin root/$name; done
+for name in {opt/bitnami/scripts/kafka/,}run.sh usr/bin/start-kafka.sh; do ln -s /etc/kafka/docker/run "root/$name"; done
+for name in {opt/bitnami/scripts/kafka/,,docker-,__cacert_}entrypoint.sh; do ln -s /usr/bin/dohle-entrypoint "root/$name"; done
+printf '%s\n' '#!/bin/sh' '# run.sh does the setup.' >root/opt/bitnami/scripts/kafka/setup.sh
+chmod 755 root/opt/bitnami/scripts/kafka/setup.sh
 
 install -m 644 "$here/Dockerfile" Dockerfile

@@ -152,9 +152,9 @@ class Container:
     def start(self, *arguments: str) -> "Container":
         return self.launch(*arguments).wait_for()
 
-    def failure(self) -> str:
+    def failure(self, *arguments: str) -> str:
         """The log of a start that must fail."""
-        self.launch()
+        self.launch(*arguments)
         assert self.process and self.process.wait(WAIT_S) == 1, self.log.read_text()
         return self.log.read_text()
 

@@ -1,30 +1,12 @@
-"""The image follows the conventions of apache/kafka, and takes what Testcontainers' Kafka modules do to a container."""
+"""The image follows the conventions of apache/kafka."""
 
 import re
 from pathlib import Path
 
-import pytest
-from containers import Container, Engine
+from brokers import CLUSTER_ID, SERVER, SINGLE_NODE, round_trip
+from containers import Engine
 
 from harness.certificates import Authority
-
-SERVER = "--bootstrap-server localhost:9092"
-CLUSTER_ID = "Zm9yLXRoZS1pbWFnZS10ZQ"
-SINGLE_NODE = {
-    "KAFKA_NODE_ID": "7",
-    "KAFKA_PROCESS_ROLES": "broker,controller",
-    "KAFKA_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093",
-    "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9092",
-    "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
-    "KAFKA_CONTROLLER_QUORUM_VOTERS": "7@kafka:9093",
-    "KAFKA_NUM_PARTITIONS": "2",
-    "CLUSTER_ID": CLUSTER_ID,
-}
-
-
-def round_trip(container: Container, flags: str) -> None:
-    container.sh(f"echo hello | /opt/kafka/bin/kafka-console-producer.sh {flags} --topic t")
-    assert "hello\n" in container.sh(f"kafka-console-consumer.sh {flags} --topic t --partition 0 --from-beginning --max-messages 1")
 
 
 def test_variables_configure_a_node_under_the_uid_of_kafkas_image(engine: Engine) -> None:
@@ -75,51 +57,5 @@ def test_a_node_without_a_quorum_is_unhealthy_and_another_service_is_not(engine:
     assert keeper.wait_for("2181").is_healthy()
 
 
-KRAFT = {
-    "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094",
-    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-    "KAFKA_INTER_BROKER_LISTENER_NAME": "BROKER",
-    "KAFKA_PROCESS_ROLES": "broker,controller",
-    "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
-    "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9094",
-    "KAFKA_NODE_ID": "1",
-    "KAFKA_LOG_FLUSH_INTERVAL_MESSAGES": str(2**63 - 1),
-}
-ZOOKEEPER = {
-    "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092",
-    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
-    "KAFKA_INTER_BROKER_LISTENER_NAME": "BROKER",
-    "KAFKA_BROKER_ID": "1",
-}
-ADVERTISE = "export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9093,BROKER://$(hostname -i | cut -d' ' -f1):9092"
-SCRIPTS = "/etc/confluent/docker"
-EDIT = f"sed -i /ZOOKEEPER/d {SCRIPTS}/configure; echo 'kafka-storage format' >> {SCRIPTS}/configure; echo > {SCRIPTS}/ensure"
-LAUNCH = f". {SCRIPTS}/bash-config; {SCRIPTS}/configure; {SCRIPTS}/launch"
-KEEPER = (
-    "printf 'clientPort=2181\\ndataDir=/var/lib/zookeeper/data\\ndataLogDir=/var/lib/zookeeper/log\\n' > zookeeper.properties\n"
-    "zookeeper-server-start zookeeper.properties &\nexport KAFKA_ZOOKEEPER_CONNECT=localhost:2181"
-)
-REST = {"KAFKA_REST_BOOTSTRAP_SERVERS": KRAFT["KAFKA_LISTENERS"], "KAFKA_BROKER_ID": "1"}
-# The environment, the entry point, the steps of the script that the module copies into the container, and the log message that it awaits.
-MODULES = {
-    "java": (KRAFT | {"CLUSTER_ID": CLUSTER_ID}, None, [ADVERTISE, "/etc/kafka/docker/run"], "Transitioning from RECOVERY to RUNNING"),
-    "go": (KRAFT | REST, ["sh"], [ADVERTISE, EDIT, LAUNCH], "Transitioning from RECOVERY to RUNNING"),
-    "python-kraft": (KRAFT | {"CLUSTER_ID": "MkU3OEVBNTcwNTJENDM2Qk"}, None, [EDIT, ADVERTISE, LAUNCH], "Kafka Server started"),
-    "python-zookeeper": (ZOOKEEPER, None, [KEEPER, ADVERTISE, LAUNCH], "[KafkaServer id=1] started"),
-}
-
-
-@pytest.mark.parametrize("module", MODULES)
-def test_a_testcontainers_module_gets_a_broker(engine: Engine, module: str) -> None:
-    env, entrypoint, steps, message = MODULES[module]
-    kafka = engine.create(env=env, read_only=False)
-    wait = ["-c", "echo waiting; while [ ! -f /tmp/start.sh ]; do sleep 0.1; done; /tmp/start.sh"]
-    kafka.launch(*(wait if entrypoint else ["sh", *wait]), entrypoint=entrypoint).wait_for("waiting")
-    assert not kafka.is_healthy()
-    script = kafka.root / "tmp/script"
-    script.write_text("\n".join(["#!/bin/bash", *steps, ""]))
-    script.chmod(0o755)
-    script.rename(kafka.root / "tmp/start.sh")
-    kafka.wait_for(message)
-    round_trip(kafka, "--bootstrap-server localhost:9093")
-    assert not re.search("not found|denied|ERROR", kafka.log.read_text()), kafka.log.read_text()
+def test_without_settings_clients_are_sent_to_the_published_port(engine: Engine) -> None:
+    assert "localhost:9092 (id: 1" in engine.create().start().sh("kafka-broker-api-versions.sh --bootstrap-server kafka:9092")
