@@ -1,12 +1,15 @@
 """Loopback stand-ins for the services of the clouds: AWS's STS and metadata service, Google Cloud Storage, and Azure Blob Storage."""
 
 import configparser
+import contextlib
 import datetime
 import email.utils
 import http.server
 import itertools
 import json
 import re
+import select
+import socket
 import threading
 import time
 import urllib.parse
@@ -63,8 +66,26 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     do_GET = do_PUT = do_POST = do_DELETE = do_HEAD = serve
 
+    def do_CONNECT(self) -> None:
+        assert isinstance(self.server, Tunnel)
+        self.server.requests.append(Request(self.command, self.path, {}, self.headers, b""))
+        self.close_connection = True
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.server.target)) as upstream:
+            self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
+            other = {self.connection: upstream, upstream: self.connection}
+            while data := (ready := select.select(list(other), [], [])[0][0]).recv(1 << 16):
+                other[ready].sendall(data)
+
     def log_message(self, format: str, *args: object) -> None:
         pass
+
+
+class Tunnel(Mock):
+    """An HTTPS proxy that connects to one port on loopback, whatever it is asked for."""
+
+    def __init__(self, target: int) -> None:
+        self.target = target
+        super().__init__()
 
 
 class AwsRoles(Mock):
@@ -135,14 +156,25 @@ class _Objects(Mock):
 
 
 class GoogleStorage(_Objects):
+    """It also exchanges the `token` of a federated identity at `/token`, and the result at `/impersonate`. A page lists two objects."""
+
+    token = "external-token"
+
     def respond(self, request: Request) -> Response:
+        if request.path == "/token":
+            if dict(urllib.parse.parse_qsl(request.body.decode()))["subject_token"] != self.token:
+                return 400, {}, b'{"error": "invalid_grant"}'
+            return 200, {}, b'{"access_token": "ey-federated", "expires_in": 3600}'
+        if request.path == "/impersonate" and request.headers["Authorization"] == "Bearer ey-federated":
+            return 200, {}, b'{"accessToken": "ey-account"}'
         if not request.headers.get("Authorization", "").startswith("Bearer ey"):
             return 401, {}, b""
         if "list-type" not in request.query:
             return self.access(request, request.headers["x-goog-if-generation-match"], 412)
-        objects, folders = self.listed(request.query, request.query.get("start-after", "") + "\0")
+        objects, folders = self.listed(request.query, request.query.get("continuation-token", request.query.get("start-after", "")) + "\0")
         modified = f"<LastModified>{datetime.datetime.now(datetime.UTC).isoformat()}</LastModified>"
-        text = "".join(f"<Contents><Key>{name}</Key><Size>{size}</Size>{modified}</Contents>" for name, size in objects)
+        text = "".join(f"<Contents><Key>{name}</Key><Size>{size}</Size>{modified}</Contents>" for name, size in objects[:2])
+        text += f"<NextContinuationToken>{objects[1][0]}</NextContinuationToken>" if objects[2:] else ""
         text += "".join(f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>" for name in folders)
         return 200, {}, f"<ListBucketResult>{text}</ListBucketResult>".encode()
 
@@ -153,12 +185,13 @@ class AzureBlobs(_Objects):
     def respond(self, request: Request) -> Response:
         if request.path == "/identity":
             return 200, {}, json.dumps({"access_token": AZURE_TOKEN, "expires_on": str(int(time.time()) + 3600)}).encode()
-        if not request.headers.get("Authorization", "").startswith(("SharedKey account:", f"Bearer {AZURE_TOKEN}")):
+        has_signature = request.query.get("sig") == "hidden+/="
+        if not has_signature and not request.headers.get("Authorization", "").startswith(("SharedKey account:", f"Bearer {AZURE_TOKEN}")):
             return 403, {}, b""
         if request.headers.get("Range", "").startswith("bytes=-"):
             return 400, {}, b""
         if request.query.get("comp") == "batch":
-            (path,) = re.findall(r"DELETE (\S+)", request.body.decode())
+            (path,) = re.findall(r"DELETE ([^?\s]+)", request.body.decode())
             status, _, _ = self.access(request._replace(method="DELETE", path=urllib.parse.unquote(path)), None, 0)
             part = f"Content-Type: application/http\r\nContent-ID: 0\r\n\r\nHTTP/1.1 {202 if status == 200 else status} -\r\nx-ms-version: 1\r\n\r\n"
             return 202, {"Content-Type": "multipart/mixed; boundary=part"}, f"--part\r\n{part}\r\n--part--\r\n".encode()

@@ -73,6 +73,9 @@ class Store:
     def delete(self, name):
         self._ask(f"{BUCKET}/{urllib.parse.quote(name)}", "-X", "DELETE")
 
+    def enable_versioning(self):
+        self._ask(f"{BUCKET}?versioning=", "-X", "PUT", "-d", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+
     def temporary_keys(self):
         """The text of a credentials file. They last for 15 minutes, which is the least that can be had."""
         answer = ElementTree.fromstring(self._ask("", "-d", "Action=AssumeRole&Version=2011-06-15&DurationSeconds=900", service="sts"))

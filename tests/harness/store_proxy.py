@@ -7,6 +7,7 @@ import http.server
 import pathlib
 import shutil
 import socket
+import struct
 import threading
 import time
 import urllib.parse
@@ -31,13 +32,14 @@ class Request:
     name: str
     range: str | None
     size: int
+    is_conditional: bool = False
 
 
 @dataclasses.dataclass
 class Fault:
     """Applies to requests with the `method` whose name contains `name`, `times` times or until it is cleared.
 
-    Actions: `fail` responds with `status`, `close` closes the connection, and neither reaches the store. `drop` forwards the request and closes
+    Actions: `fail` responds with `status`, `close` resets the connection, and neither reaches the store. `drop` forwards the request and closes
     instead of responding. `hold` waits for `release()` before it forwards the request, `hold_response` after it.
     """
 
@@ -66,6 +68,9 @@ class StoreProxy:
         self.address = f"http://127.0.0.1:{self.port}"
         # Added to every request.
         self.delay_s = 0.0
+        # What some stores do instead of conditional writes, and of 404.
+        self.rejects_conditions = False
+        self.denies_missing = False
         self.requests: list[Request] = []
         self._faults: list[Fault] = []
         self._lock = threading.Lock()
@@ -105,6 +110,8 @@ class StoreProxy:
     def admit(self, request: Request) -> Fault | None:
         with self._lock:
             self.requests.append(request)
+            if self.rejects_conditions and request.is_conditional:
+                return Fault("fail", status=501)
             fault = next((fault for fault in self._faults if fault.applies_to(request)), None)
             if fault:
                 fault.hits += 1
@@ -142,6 +149,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             self.refuse(fault.status)
             return
         if fault.action == "close":
+            self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            socket.close(self.connection.detach())
             raise ConnectionResetError
         if fault.action == "hold":
             fault.released.wait(TIMEOUT_S)
@@ -157,7 +166,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             raise ConnectionResetError
         if fault.action == "hold_response":
             fault.released.wait(TIMEOUT_S)
-        self.relay(response)
+        if self.server.proxy.denies_missing and response.status == 404:
+            self.refuse(403)
+        else:
+            self.relay(response)
 
     do_GET = do_PUT = do_DELETE = do_HEAD = do_POST = serve
 
@@ -166,7 +178,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         query = dict(urllib.parse.parse_qsl(url.query))
         if "list-type" in query:
             return Request("LIST", query.get("prefix", ""), None, size)
-        return Request(self.command, urllib.parse.unquote(url.path[1:].partition("/")[2]), self.headers.get("Range"), size)
+        is_conditional = "If-Match" in self.headers or "If-None-Match" in self.headers
+        return Request(self.command, urllib.parse.unquote(url.path[1:].partition("/")[2]), self.headers.get("Range"), size, is_conditional)
 
     def refuse(self, status: int) -> None:
         body = f"<Error><Code>{ERROR_CODES.get(status, 'InternalError')}</Code><Message>Injected</Message></Error>".encode()

@@ -1,17 +1,20 @@
 """A node with each kind of store and of credentials. S3 is a real MinIO; the other services are mocks on loopback."""
 
+import base64
+import functools
 import json
 import os
 import pathlib
 import subprocess
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 import pytest
 
-from harness import tiered
-from harness.cloud_mocks import AwsRoles, AzureBlobs, GoogleStorage
+from harness import azurite, tiered
+from harness.certificates import Authority
+from harness.cloud_mocks import AwsRoles, AzureBlobs, GoogleStorage, Tunnel
 from harness.node import Node, dohle
-from harness.store import Store
+from harness.store import BUCKET, Store
 from harness.store_proxy import StoreProxy
 from harness.tiered import Partition, wait
 
@@ -40,9 +43,10 @@ def use(node: Node, names: Callable[[], Iterable[str]]) -> None:
     events.write(range(11))
     events.wait_until_tiered(10)
     assert events.read() == list(range(11))
-    assert "The cluster is well" in problems(node) and "ignores If-" not in node.log()
+    wait("the cluster is well", lambda: "The cluster is well" in problems(node))
+    assert "ignores If-" not in node.log()
     settings = [word for key, value in node.settings.items() for word in ("--set", f"{key}={value}")]
-    wait("a restore finds the records", lambda: "events-0   0      10 " in dohle("restore", *settings).stdout)
+    wait("a restore finds the records", lambda: "events-0   0      10 " in dohle("restore", *settings, check=False).stdout)
     events.delete()
     wait("the objects are deleted", lambda: not any("topics/" in name for name in names()))
 
@@ -104,7 +108,11 @@ def test_google_cloud_storage(make_node: MakeNode, tmp_path: pathlib.Path) -> No
         assert "prefix/owner" in cloud.objects
 
 
-@pytest.mark.parametrize("credentials", [{"account.key": "a2V5"}, {"instance.role": "true"}], ids=["key", "managed-identity"])
+@pytest.mark.parametrize(
+    "credentials",
+    [{"account.key": "a2V5"}, {"sas.token": "?sv=1&sig=hidden%2B%2F%3D"}, {"instance.role": "true"}],
+    ids=["key", "sas", "managed-identity"],
+)
 def test_azure_blob_storage(make_node: MakeNode, credentials: dict[str, str]) -> None:
     with AzureBlobs() as cloud:
         options = {
@@ -133,3 +141,92 @@ def test_two_partitions_are_swept_at_a_time_and_the_others_upload_meanwhile(make
     assert len(listed()) == 2
     held.release()
     wait("all are listed", lambda: listed() == {0, 1, 2, 3})
+
+
+def test_s3_that_rejects_conditions_and_denies_missing_keys(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str) -> None:
+    proxy.rejects_conditions = proxy.denies_missing = True
+    node = start(make_node, proxy.settings(prefix))
+    use(node, lambda: store.sizes(prefix))
+    assert "does not implement conditional writes" in node.log()
+
+
+def test_s3_keys_in_a_file_are_renewed(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str, tmp_path: pathlib.Path) -> None:
+    keys = tmp_path / "keys"
+    keys.write_text("[broker]\naws_access_key_id = revoked\naws_secret_access_key = revoked\n")
+    node = start(make_node, without_keys(proxy, prefix) | {OPTION + "credentials.file": "~/keys", OPTION + "profile": "broker"})
+    wait("the refusal is reported", lambda: "InvalidAccessKeyId" in problems(node))
+    keys.write_text(store.temporary_keys().replace("[default]", "[broker]"))
+    use(node, lambda: store.sizes(prefix))
+
+
+def test_s3_with_a_virtual_host_and_versions_behind_a_proxy(make_node: MakeNode, monkeypatch: pytest.MonkeyPatch, tls_store: Store) -> None:
+    with Tunnel(tls_store.port) as tunnel:
+        monkeypatch.setenv("https_proxy", tunnel.address.replace("//", "//me:p%40ss@"))
+        monkeypatch.setenv("no_proxy", "127.0.0.1")
+        options = {"url": f"s3://{BUCKET}/p", "endpoint": f"https://localhost:{tls_store.port}", "path.style.access": "false"}
+        options |= {
+            "access.key.id": tls_store.key,
+            "secret.access.key": tls_store.secret,
+            "ssl.truststore.location": tls_store.authority.path,
+        }
+        use(start(make_node, {OPTION + name: value for name, value in options.items()}), tls_store.sizes)
+        seen = {(request.path, request.headers["Proxy-Authorization"]) for request in tunnel.requests}
+        assert seen == {(f"{BUCKET}.localhost:{tls_store.port}", f"Basic {base64.b64encode(b'me:p@ss').decode()}")}
+
+
+@pytest.fixture(scope="module")
+def tls_store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
+    """Its bucket has a host name, and keeps versions."""
+    authority = Authority(tmp_path_factory.mktemp("authority"))
+    server = Store(tmp_path_factory.mktemp("store"), authority)
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("MINIO_DOMAIN", "localhost")
+            patch.setattr(authority, "sign", functools.partial(authority.sign, hosts=f"DNS:{BUCKET}.localhost,IP:127.0.0.1"))
+            server.start().enable_versioning()
+        yield server
+    finally:
+        server.kill()
+
+
+def test_folder_markers_stop_neither_deletions_nor_backups(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str) -> None:
+    node = start(make_node, proxy.settings(prefix))
+    first = Partition(node.address, "first").create()
+    first.write(range(11))
+    first.wait_until_tiered(10)
+    for folder in {name.rpartition("/")[0] for name in store.sizes(prefix)}:
+        store.put(f"{folder}/", b"")
+    first.delete()
+    use(node, lambda: [name for name in store.sizes(prefix) if not name.endswith("/")])
+    assert proxy.count("DELETE", "topics/") < 10
+
+
+@pytest.mark.parametrize("bearer", ["ey-federated", "ey-account"])
+def test_google_with_a_federated_identity(make_node: MakeNode, tmp_path: pathlib.Path, bearer: str) -> None:
+    account, token = tmp_path / "account.json", tmp_path / "token"
+    token.write_text("revoked-token")
+    with GoogleStorage() as cloud:
+        config = {"type": "external_account", "audience": "pool", "subject_token_type": "jwt", "token_url": f"{cloud.address}/token"}
+        if bearer == "ey-account":
+            config["service_account_impersonation_url"] = f"{cloud.address}/impersonate"
+        account.write_text(json.dumps({**config, "credential_source": {"file": str(token)}}))
+        options = {"url": "gs://bucket/prefix", "endpoint": cloud.address, "service.account.file": str(account)}
+        node = start(make_node, {OPTION + name: value for name, value in options.items()})
+        wait("the refusal is reported", lambda: "invalid_grant" in problems(node))
+        token.write_text(f"{cloud.token}\n")
+        use(node, lambda: list(cloud.objects))
+        assert {request.headers["Authorization"] for request in cloud.requests if request.method == "PUT"} == {f"Bearer {bearer}"}
+        wait("a listing has several pages", lambda: any("continuation-token" in request.query for request in cloud.requests))
+
+
+@pytest.fixture(scope="module")
+def emulator(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    with azurite.running(tmp_path_factory.mktemp("azurite")) as endpoint:
+        yield endpoint
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("credentials", [{"account.key": azurite.KEY}, {"sas.token": azurite.account_sas()}], ids=["key", "sas"])
+def test_azurite(make_node: MakeNode, emulator: str, prefix: str, credentials: dict[str, str]) -> None:
+    options = {"url": f"az://{azurite.CONTAINER}/{prefix}", "account": azurite.ACCOUNT, "endpoint": emulator} | credentials
+    use(start(make_node, {OPTION + name: value for name, value in options.items()}), lambda: azurite.names(emulator))

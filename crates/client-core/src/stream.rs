@@ -74,6 +74,17 @@ impl Stream {
             .map_err(too_late)?
     }
 
+    /// Performs the client side of the TLS handshake with the server at `address`, over a plaintext tunnel to it.
+    pub async fn start_tls(self, address: &str, tls: &Arc<ClientTls>) -> Result<Stream, ClientError> {
+        match (self, host_port::split(address)) {
+            (Stream::Plain(stream), Some((host, _))) => Box::pin(encrypt(stream, address, host, tls)).await,
+            _ => Err(ClientError::Insecure {
+                address: address.to_owned(),
+                reason: "TLS needs a plaintext TCP connection to host:port".to_owned(),
+            }),
+        }
+    }
+
     /// Performs the server side of the TLS handshake with a connected client.
     pub async fn accept(stream: TcpStream, tls: &Arc<ServerTls>) -> io::Result<Stream> {
         if tls.has_changed() {

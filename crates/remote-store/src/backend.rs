@@ -3,17 +3,21 @@
 //! Options count before environment variables. The library's last resort, the machine's metadata service, is used only with
 //! `instance.role`: a forgotten key must be an error, not a request to an address that nobody has configured.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider, Checksum};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::azure::{AzureConfigKey, AzureCredential, MicrosoftAzureBuilder, split_sas};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, RetryConfig};
+use object_store::{ObjectStore, RetryConfig, StaticCredentialProvider};
 
+use crate::credentials::Renewing;
+use crate::google_federation::Federation;
 use crate::limits::{RETRIES_MAX, RETRY_TIME_MAX};
 use crate::s3_crypto::S3Crypto;
+use crate::s3_profile::Profile;
 use crate::settings::{Cloud, Location, StoreSettings, is_endpoint, is_name};
 use crate::transport::Transport;
 
@@ -83,7 +87,7 @@ pub(crate) fn build(settings: &StoreSettings, environment: Environment<'_>) -> R
         settings,
         environment,
         bucket,
-        transport: Transport::new(settings.option("ssl.truststore.location"))?,
+        transport: Transport::new(settings.option("ssl.truststore.location"), environment)?,
     };
     let built = match cloud {
         Cloud::S3 => inputs.s3(),
@@ -105,7 +109,7 @@ pub(crate) fn s3_credential_provider(
         settings,
         environment,
         bucket: "bucket",
-        transport: Transport::new(None)?,
+        transport: Transport::new(None, &|_| None)?,
     };
     let Some(credentials) = inputs.s3_credentials()? else {
         return Ok(None);
@@ -164,10 +168,12 @@ impl Inputs<'_> {
         let endpoint = endpoint.or_else(|| region.starts_with("cn-").then(|| format!("https://s3.{region}.amazonaws.com.cn")));
         // Amazon's certificates cover one more label.
         let is_label = !self.bucket.contains(|letter: char| matches!(letter, '.' | '_' | 'A'..='Z'));
+        let path_style = self.settings.option("path.style.access");
+        let is_in_host = path_style.map_or(endpoint.is_none() && is_label, |value| value.eq_ignore_ascii_case("false"));
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(self.bucket)
             .with_region(region)
-            .with_virtual_hosted_style_request(endpoint.is_none() && is_label)
+            .with_virtual_hosted_style_request(is_in_host)
             // Buckets with Object Lock demand one. It is the digest that the signature needs anyway.
             .with_checksum_algorithm(Checksum::SHA256)
             .with_crypto_provider(Arc::new(S3Crypto))
@@ -175,16 +181,49 @@ impl Inputs<'_> {
             .with_retry(retries())
             .with_http_connector(self.transport.clone());
         if let Some(endpoint) = endpoint {
-            builder = builder.with_endpoint(endpoint);
+            builder = builder.with_endpoint(if is_in_host { self.virtual_host(&endpoint)? } else { endpoint });
         }
         if let Some(key) = self.settings.option("kms.key.id") {
             builder = builder.with_sse_kms_encryption(key);
         }
+        if let Some(profile) = self.s3_profile()? {
+            profile.read()?;
+            return Ok(Box::new(builder.with_credentials(Arc::new(Renewing::new(profile))).build()?));
+        }
         let credentials = self.s3_credentials()?;
-        for (key, value) in credentials.ok_or_else(|| no_credentials("access.key.id and secret.access.key, or a web identity"))? {
+        for (key, value) in
+            credentials.ok_or_else(|| no_credentials("access.key.id and secret.access.key, credentials.file, or a web identity"))?
+        {
             builder = builder.with_config(key, value);
         }
         Ok(Box::new(builder.build()?))
+    }
+
+    fn virtual_host(&self, endpoint: &str) -> Result<String, &'static str> {
+        let (scheme, server) = endpoint.trim_end_matches('/').split_once("://").unwrap_or_default();
+        let host = server.split([':', '/']).next().unwrap_or_default();
+        if host.starts_with('[') || host.parse::<std::net::Ipv4Addr>().is_ok() {
+            return Err("path.style.access=false needs an endpoint with a host name");
+        }
+        Ok(format!("{scheme}://{}.{server}", self.bucket))
+    }
+
+    /// A file that no option names is the last resort, so that it does not displace a role.
+    fn s3_profile(&self) -> Result<Option<Profile>, String> {
+        let is_named = ["credentials.file", "profile"]
+            .iter()
+            .any(|option| self.settings.option(option).is_some());
+        if is_named && self.settings.option("access.key.id").is_some() {
+            return Err("set either access.key.id, or credentials.file and profile".to_owned());
+        }
+        let file = self.value("credentials.file", &["AWS_SHARED_CREDENTIALS_FILE"]);
+        let file = file.as_deref().unwrap_or("~/.aws/credentials");
+        let path = match (file.strip_prefix("~/"), (self.environment)("HOME")) {
+            (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
+            _ => PathBuf::from(file),
+        };
+        let name = self.value("profile", &["AWS_PROFILE"]).unwrap_or_else(|| "default".to_owned());
+        Ok((is_named || self.s3_credentials()?.is_none() && path.exists()).then_some(Profile { path, name }))
     }
 
     /// The first source that is present counts, in the order of Amazon's own clients.
@@ -226,6 +265,11 @@ impl Inputs<'_> {
         if let Some(endpoint) = self.settings.option("endpoint") {
             builder = builder.with_base_url(endpoint.trim_end_matches('/'));
         }
+        if let Some(file) = self.value("service.account.file", &["GOOGLE_APPLICATION_CREDENTIALS"])
+            && let Some(federation) = Federation::read(&file, &self.transport)?
+        {
+            return Ok(Box::new(builder.with_credentials(Arc::new(Renewing::new(federation))).build()?));
+        }
         match (
             self.settings.option("service.account.file"),
             (self.environment)("GOOGLE_APPLICATION_CREDENTIALS"),
@@ -255,8 +299,19 @@ impl Inputs<'_> {
             (AzureConfigKey::ClientId, variable("AZURE_CLIENT_ID")),
             (AzureConfigKey::AuthorityId, variable("AZURE_TENANT_ID")),
         ];
-        if key.is_none() && identity.iter().any(|(_, value)| value.is_none()) {
-            self.require_instance_role("account.key, or a workload identity")?;
+        let lacks_others = key.is_none() && identity.iter().any(|(_, value)| value.is_none());
+        let inherited = variable("AZURE_STORAGE_SAS_TOKEN").filter(|_| lacks_others && !self.may_use_instance_role());
+        if let Some(token) = self.value("sas.token", &[]).or(inherited) {
+            if self.settings.option("account.key").is_some() {
+                return Err("set either account.key or sas.token".into());
+            }
+            let pairs = split_sas(&token)
+                .ok()
+                .filter(|pairs| pairs.iter().any(|(name, _)| name == "sig") && !token.contains("://"));
+            let pairs = pairs.ok_or("sas.token must be the query of a shared access signature, such as sv=...&sig=...")?;
+            builder = builder.with_credentials(Arc::new(StaticCredentialProvider::new(AzureCredential::SASToken(pairs))));
+        } else if lacks_others {
+            self.require_instance_role("account.key, sas.token, or a workload identity")?;
         }
         let others = [
             (AzureConfigKey::AccessKey, key),

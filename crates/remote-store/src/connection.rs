@@ -45,11 +45,8 @@ impl Connection {
         loop {
             match timeout_at(since + RESPONSE_TIMEOUT, &mut response).await {
                 Ok(Ok(response)) => return Ok(response),
-                // The library retries this kind for every method: the server has closed an idle connection.
-                Ok(Err(error)) if error.is_canceled() || error.is_closed() || error.is_incomplete_message() => {
-                    return Err(HttpError::new(HttpErrorKind::Request, error));
-                }
-                Ok(Err(error)) => return Err(HttpError::new(HttpErrorKind::Interrupted, error)),
+                // The library retries this kind for every method. A write that has taken effect is recognised by its content.
+                Ok(Err(error)) => return Err(HttpError::new(HttpErrorKind::Request, error)),
                 Err(_) => {}
             }
             let written_at = *self.written_at.lock();

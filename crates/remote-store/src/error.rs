@@ -74,6 +74,11 @@ impl StoreError {
         self.kind
     }
 
+    /// Whether the store lacks a feature that the request needs.
+    pub(crate) fn is_not_implemented(&self) -> bool {
+        self.reason.contains("NotImplemented") || self.reason.contains("501 Not Implemented")
+    }
+
     /// What the store has said, without the operation and the object.
     pub fn reason(&self) -> &str {
         &self.reason

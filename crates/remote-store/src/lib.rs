@@ -5,11 +5,15 @@
 
 mod backend;
 mod connection;
+mod credentials;
 mod directory;
 mod error;
+mod google_federation;
 mod limits;
 mod probe;
+mod proxy;
 mod s3_crypto;
+mod s3_profile;
 mod s3_signing;
 mod settings;
 mod store;

@@ -25,7 +25,7 @@ pub(crate) const RETRY_TIME_MAX: Duration = Duration::from_secs(15);
 pub(crate) const OPERATION_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Idle connections to one server. S3 closes them after about 20 s.
-pub(crate) const IDLE_CONNECTIONS_MAX: usize = 32;
+pub(crate) const IDLE_CONNECTIONS_MAX: usize = 128;
 pub(crate) const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// No write is still using a staging file that has not changed for so long.
@@ -35,6 +35,16 @@ pub(crate) const DELETIONS_IN_FLIGHT_MAX: usize = 8;
 
 /// Reserved for a download before its bytes arrive, whatever length the server announces.
 pub(crate) const DOWNLOAD_RESERVED_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// Names that are listed to find out whether an object that cannot be read exists.
+pub(crate) const NEIGHBOURS_LISTED_MAX: usize = 64;
+
+/// The size of a file or a response with credentials, and of a proxy's response to CONNECT.
+pub(crate) const CREDENTIALS_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const PROXY_RESPONSE_BYTES_MAX: usize = 16 * 1024;
+
+/// How long the keys from a file are used before it is read again.
+pub(crate) const FILE_KEYS_VALIDITY: Duration = Duration::from_secs(1);
 
 /// Of a server's text in an error message.
 pub(crate) const ERROR_TEXT_CHARS_MAX: usize = 400;

@@ -10,7 +10,7 @@ use crate::store::{Range, Store};
 pub(crate) const FOLDER: &str = "probes";
 
 impl Store {
-    /// Returns a sentence for each condition on writes that the store ignores.
+    /// Returns a sentence for each condition on writes that the store ignores or rejects.
     pub async fn probe(&self) -> Result<Vec<String>, StoreError> {
         let folder = format!("{FOLDER}/{}", Uuid::new_v4().simple());
         let name = format!("{folder}/probe");
@@ -34,6 +34,9 @@ impl Store {
             ));
         }
         self.replace(name, Bytes::from_static(b"second"), Some(&first.version)).await?;
+        if self.rejects_conditions() {
+            return Ok(vec![format!("{} does not implement conditional writes", self.url())]);
+        }
         let mut lacking = Vec::new();
         for (header, expected) in [("If-None-Match", None), ("If-Match", Some(&first.version))] {
             match self.replace(name, Bytes::from_static(header.as_bytes()), expected).await {

@@ -18,6 +18,11 @@ pub const OPTIONS: &[(&str, bool, &str)] = &[
         "The key of the Azure storage account. Default: AZURE_STORAGE_ACCOUNT_KEY.",
     ),
     (
+        "credentials.file",
+        false,
+        "A file with S3 keys in the format of ~/.aws/credentials. Changes apply without a restart. Default: AWS_SHARED_CREDENTIALS_FILE.",
+    ),
+    (
         "endpoint",
         false,
         "The URL of a server other than the cloud's own, such as https://minio:9000. Default for S3: AWS_ENDPOINT_URL.",
@@ -38,15 +43,30 @@ pub const OPTIONS: &[(&str, bool, &str)] = &[
         "The URL of the metadata service of AWS or Azure, if it is not the standard one.",
     ),
     (
+        "path.style.access",
+        false,
+        "With false, the S3 bucket is part of the host name. Default: true with an endpoint, or for a bucket with dots.",
+    ),
+    (
+        "profile",
+        false,
+        "The profile in the file with S3 keys. Default: AWS_PROFILE, or default.",
+    ),
+    (
         "region",
         false,
         "The region of the S3 bucket; required without an endpoint. Default: AWS_REGION.",
+    ),
+    (
+        "sas.token",
+        true,
+        "A shared access signature for Azure. Default: AZURE_STORAGE_SAS_TOKEN.",
     ),
     ("secret.access.key", true, "The secret key for S3. Default: AWS_SECRET_ACCESS_KEY."),
     (
         "service.account.file",
         false,
-        "The JSON key of a Google service account. Default: GOOGLE_APPLICATION_CREDENTIALS.",
+        "The JSON key of a Google service account, or the configuration of a federated identity. Default: GOOGLE_APPLICATION_CREDENTIALS.",
     ),
     ("session.token", true, "The token of temporary S3 keys. Default: AWS_SESSION_TOKEN."),
     (
@@ -117,7 +137,7 @@ fn check_option(name: &str, value: &str) -> Result<(), String> {
             let names: Vec<&str> = OPTIONS.iter().map(|(name, ..)| *name).collect();
             return Err(format!("{name} is not an option of the store; there are {}", names.join(", ")));
         }
-        "instance.role" if !["true", "false"].iter().any(|word| value.eq_ignore_ascii_case(word)) => "true or false",
+        "instance.role" | "path.style.access" if !["true", "false"].iter().any(|word| value.eq_ignore_ascii_case(word)) => "true or false",
         "endpoint" | "metadata.endpoint" if !is_endpoint(value) => "a URL such as https://HOST:PORT, without a user or a query",
         "region" | "account" if !is_name(value) => "a name of letters, digits and dashes",
         "access.key.id" | "session.token" | "kms.key.id" if !is_word => "ASCII without spaces",
@@ -140,7 +160,7 @@ pub(crate) fn is_name(text: &str) -> bool {
 }
 
 /// As in any URL, `%20` is a space. A `%` that no two hexadecimal digits follow stands for itself.
-fn percent_decoded(path: &str) -> Result<String, String> {
+pub(crate) fn percent_decoded(path: &str) -> Result<String, String> {
     let (mut decoded, mut rest) = (Vec::new(), path.as_bytes());
     while let Some((first, tail)) = rest.split_first() {
         let digit = |at: usize| char::from(*tail.get(at)?).to_digit(16);

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -17,8 +18,8 @@ use tokio::time::timeout;
 use crate::backend::{self, Environment};
 use crate::error::{ErrorKind, StoreError};
 use crate::limits::{
-    DELETIONS_IN_FLIGHT_MAX, DOWNLOAD_RESERVED_BYTES_MAX, HASHED_INLINE_BYTES_MAX, OPERATION_TIMEOUT, RESPONSE_TIMEOUT,
-    STAGING_FILE_AGE_MIN, upload_time,
+    DELETIONS_IN_FLIGHT_MAX, DOWNLOAD_RESERVED_BYTES_MAX, HASHED_INLINE_BYTES_MAX, NEIGHBOURS_LISTED_MAX, OPERATION_TIMEOUT,
+    RESPONSE_TIMEOUT, STAGING_FILE_AGE_MIN, upload_time,
 };
 use crate::settings::{Cloud, Location, StoreSettings};
 use crate::{directory, probe};
@@ -28,6 +29,7 @@ use crate::{directory, probe};
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
     settings: Arc<StoreSettings>,
+    rejects_conditions: Arc<AtomicBool>,
 }
 
 /// Identifies one content of an object.
@@ -68,6 +70,7 @@ impl Store {
         Ok(Store {
             objects: backend::build(settings, environment).map_err(invalid)?,
             settings: Arc::new(settings.clone()),
+            rejects_conditions: Arc::default(),
         })
     }
 
@@ -108,7 +111,27 @@ impl Store {
     }
 
     /// The same into a buffer that was used before, which saves its page faults. A directory's objects are read without it.
-    pub async fn get_into(&self, name: &str, range: Range, mut buffer: BytesMut) -> Result<Fetched, StoreError> {
+    pub async fn get_into(&self, name: &str, range: Range, buffer: BytesMut) -> Result<Fetched, StoreError> {
+        let fetched = self.download(name, range, buffer).await;
+        // S3 responds to a missing key with 403 unless the caller may list the whole bucket.
+        if fetched.as_ref().is_err_and(|error| error.kind() == ErrorKind::Denied) && self.is_unlisted(name).await {
+            return Err(self.error(ErrorKind::NotFound, "read", name, "there is no such object"));
+        }
+        fetched
+    }
+
+    /// Whether a listing proves that there is no such object.
+    async fn is_unlisted(&self, name: &str) -> bool {
+        let (folder, mut before) = (name.rsplit_once('/').map_or("", |(folder, _)| folder), name.to_owned());
+        before.pop();
+        let Ok(listed) = self.list(folder, Some(&before), NEIGHBOURS_LISTED_MAX).await else {
+            return false;
+        };
+        let next = listed.iter().find(|object| *object.name >= *name);
+        next.map_or(listed.len() < NEIGHBOURS_LISTED_MAX, |next| next.name != name)
+    }
+
+    async fn download(&self, name: &str, range: Range, mut buffer: BytesMut) -> Result<Fetched, StoreError> {
         let path = self.path("read", name)?;
         let range = match range {
             Range::All => None,
@@ -172,7 +195,10 @@ impl Store {
         while listed.len() < limit
             && let Some(entry) = self.run("list", folder, OPERATION_TIMEOUT, entries.try_next()).await?
         {
-            listed.push(Listed::from(entry));
+            // Consoles and copy tools mark folders with empty objects. Not every store honours the offset.
+            if entry.size > 0 && after.as_ref().is_none_or(|after| entry.location > *after) {
+                listed.push(Listed::from(entry));
+            }
         }
         listed.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(listed)
@@ -216,9 +242,21 @@ impl Store {
         }
     }
 
+    pub(crate) fn rejects_conditions(&self) -> bool {
+        self.rejects_conditions.load(Ordering::Relaxed)
+    }
+
     /// The condition also fails if an earlier attempt has succeeded without a response, or while another write is in progress.
     async fn write_if(&self, name: &str, payload: PutPayload, mode: PutMode) -> Result<Version, StoreError> {
+        if self.rejects_conditions() {
+            return self.write(name, payload, PutMode::Overwrite).await;
+        }
         let refused = match self.write(name, payload.clone(), mode).await {
+            Err(error) if error.is_not_implemented() => {
+                let version = self.write(name, payload, PutMode::Overwrite).await?;
+                self.rejects_conditions.store(true, Ordering::Relaxed);
+                return Ok(version);
+            }
             Err(error) if matches!(error.kind(), ErrorKind::Exists | ErrorKind::Changed) => error,
             result => return result,
         };

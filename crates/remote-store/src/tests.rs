@@ -149,6 +149,17 @@ fn a_mistake_in_the_settings_is_named_without_its_secret() {
         ("s3://bucket", &[], "set region, or endpoint"),
         ("s3://bucket", &[ENDPOINT, ("secret.access.key", "hidden")], "access.key.id is not"),
         ("s3://bucket", &[ENDPOINT], "or instance.role=true"),
+        (
+            "s3://bucket",
+            &[ENDPOINT, ("credentials.file", "/no/such/file")],
+            "cannot read /no/such/file",
+        ),
+        ("s3://bucket", &[ENDPOINT, ("path.style.access", "false")], "with a host name"),
+        (
+            "az://bucket",
+            &[ENDPOINT, ("account", "a"), ("sas.token", "hidden")],
+            "sas.token must be",
+        ),
         ("gs://bucket", &[ENDPOINT], "or instance.role=true"),
         ("az://bucket", &[ENDPOINT, ("account", "a")], "or instance.role=true"),
     ];

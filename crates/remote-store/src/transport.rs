@@ -13,8 +13,10 @@ use object_store::client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::backend::Environment;
 use crate::connection::Connection;
 use crate::limits::{CONNECT_TIMEOUT, IDLE_CONNECTIONS_MAX, IDLE_TIME_MAX};
+use crate::proxy::Proxy;
 
 /// Whether it is encrypted, and `host:port`. Servers are those of the settings, since redirects are not followed.
 type Server = (bool, String);
@@ -26,12 +28,14 @@ pub(crate) struct Transport(Arc<Shared>);
 struct Shared {
     /// A machine without certificate authorities can still use `http`.
     tls: Result<Arc<ClientTls>, String>,
+    /// A mistake in the variable matters only for `https`.
+    proxy: Result<Option<Proxy>, String>,
     /// The most recently used come last.
     idle: Mutex<HashMap<Server, Vec<(Connection, Instant)>>>,
 }
 
 impl Transport {
-    pub(crate) fn new(trust_store: Option<&str>) -> Result<Transport, String> {
+    pub(crate) fn new(trust_store: Option<&str>, environment: Environment<'_>) -> Result<Transport, String> {
         let settings = TlsSettings::read(&mut |key| match key {
             "ssl.truststore.location" => trust_store.map(str::to_owned),
             "ssl.truststore.type" => trust_store.map(|_| "PEM".to_owned()),
@@ -41,11 +45,11 @@ impl Transport {
         if let (Some(_), Err(reason)) = (trust_store, &tls) {
             return Err(reason.clone());
         }
-        let idle = Mutex::default();
-        Ok(Transport(Arc::new(Shared { tls, idle })))
+        let (proxy, idle) = (Proxy::from_environment(environment), Mutex::default());
+        Ok(Transport(Arc::new(Shared { tls, proxy, idle })))
     }
 
-    async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    pub(crate) async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let server = to_origin_form(&mut request).ok_or_else(|| failure(HttpErrorKind::InvalidRequest, "the URL has no host"))?;
         let mut connection = match self.take_idle(&server) {
             Some(connection) => connection,
@@ -82,6 +86,17 @@ impl Transport {
     async fn connect_to(&self, (is_encrypted, address): &Server) -> Result<Connection, HttpError> {
         let tls = is_encrypted.then_some(self.0.tls.as_ref()).transpose();
         let tls = tls.map_err(|reason| failure(HttpErrorKind::InvalidRequest, reason))?;
+        if let Some(tls) = tls
+            && let Some(proxy) = self
+                .0
+                .proxy
+                .as_ref()
+                .map_err(|reason| failure(HttpErrorKind::InvalidRequest, reason))?
+            && proxy.applies_to(address)
+        {
+            let stream = Box::pin(proxy.connect(address, tls)).await;
+            return Connection::over(stream.map_err(|reason| failure(HttpErrorKind::Connect, &reason))?).await;
+        }
         let stream = Box::pin(Stream::dial(address, CONNECT_TIMEOUT, tls)).await;
         Connection::over(stream.map_err(|error| HttpError::new(HttpErrorKind::Connect, error))?).await
     }

@@ -37,7 +37,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-coordinator-json", &["dohle-protocol"]),
     ("dohle-share", &["dohle-protocol"]),
     ("dohle-tier", &["dohle-protocol"]),
-    ("dohle-backup", &["dohle-metadata", "dohle-protocol", "dohle-tier"]),
+    (
+        "dohle-backup",
+        &["dohle-metadata", "dohle-protocol", "dohle-registry", "dohle-tier"],
+    ),
     (
         "dohle-backup-runtime",
         &[
@@ -132,7 +135,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-service",
         ],
     ),
-    ("dohle-remote-store", &["dohle-client-core", "dohle-tls"]),
+    (
+        "dohle-remote-store",
+        &["dohle-client-core", "dohle-service", "dohle-text", "dohle-tls"],
+    ),
     ("dohle-raft", &["dohle-protocol", "dohle-service", "dohle-storage"]),
     (
         "dohle-keeper-server",

@@ -87,6 +87,12 @@ pub(super) const TIERED_STORAGE_KEYS: &[ConfigKey] = &[
         "The key of the Azure storage account. Default: AZURE_STORAGE_ACCOUNT_KEY.",
     ),
     ConfigKey::new(
+        "remote.log.storage.credentials.file",
+        Text,
+        None,
+        "A file with S3 keys in the format of ~/.aws/credentials. Changes apply without a restart. Default: AWS_SHARED_CREDENTIALS_FILE.",
+    ),
+    ConfigKey::new(
         "remote.log.storage.endpoint",
         Text,
         None,
@@ -111,10 +117,28 @@ pub(super) const TIERED_STORAGE_KEYS: &[ConfigKey] = &[
         "The URL of the metadata service of AWS or Azure, if it is not the standard one.",
     ),
     ConfigKey::new(
+        "remote.log.storage.path.style.access",
+        Boolean,
+        None,
+        "With false, the S3 bucket is part of the host name. Default: true with an endpoint, or for a bucket with dots.",
+    ),
+    ConfigKey::new(
+        "remote.log.storage.profile",
+        Text,
+        None,
+        "The profile in the file with S3 keys. Default: AWS_PROFILE, or default.",
+    ),
+    ConfigKey::new(
         "remote.log.storage.region",
         Text,
         None,
         "The region of the S3 bucket; required without an endpoint. Default: AWS_REGION.",
+    ),
+    ConfigKey::new(
+        "remote.log.storage.sas.token",
+        Password,
+        None,
+        "A shared access signature for Azure. Default: AZURE_STORAGE_SAS_TOKEN.",
     ),
     ConfigKey::new(
         "remote.log.storage.secret.access.key",
@@ -126,7 +150,7 @@ pub(super) const TIERED_STORAGE_KEYS: &[ConfigKey] = &[
         "remote.log.storage.service.account.file",
         Text,
         None,
-        "The JSON key of a Google service account. Default: GOOGLE_APPLICATION_CREDENTIALS.",
+        "The JSON key of a Google service account, or the configuration of a federated identity. Default: GOOGLE_APPLICATION_CREDENTIALS.",
     ),
     ConfigKey::new(
         "remote.log.storage.session.token",

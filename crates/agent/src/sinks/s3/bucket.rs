@@ -9,7 +9,7 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 
-use super::credentials::{self, Origin};
+use super::credentials::Origin;
 use crate::failure::Failure;
 use crate::limits::OBJECT_KEY_BYTES_MAX;
 use crate::settings::Settings;
@@ -72,7 +72,7 @@ impl Location {
         if let Some((id, behind)) = rest.split_once(':').filter(|(id, _)| !id.contains('/'))
             && let Some((secret, behind)) = behind.split_once('@')
         {
-            credentials = Some(credentials::keys(id, &percent_decode_str(secret).decode_utf8_lossy(), None)?);
+            credentials = Some(S3Keys::new(id, &percent_decode_str(secret).decode_utf8_lossy(), None)?);
             rest = behind;
         }
         let (bucket, folder) = rest.split_once('/').unwrap_or((rest, ""));

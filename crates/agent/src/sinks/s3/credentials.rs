@@ -22,52 +22,6 @@ pub(super) enum Origin {
     },
 }
 
-pub(super) fn keys(id: &str, secret: &str, token: Option<&str>) -> Result<S3Keys, String> {
-    let token = token.map(str::trim).filter(|token| !token.is_empty());
-    let (id, secret) = (id.trim(), secret.trim());
-    if id.is_empty() || secret.is_empty() {
-        return Err("both an access key and its secret key are needed".to_owned());
-    }
-    if !id
-        .bytes()
-        .chain(token.unwrap_or_default().bytes())
-        .all(|byte| byte.is_ascii_graphic())
-    {
-        return Err("an access key or a session token must be ASCII without spaces".to_owned());
-    }
-    Ok(S3Keys {
-        id: id.to_owned(),
-        secret: secret.to_owned(),
-        token: token.map(str::to_owned),
-    })
-}
-
-/// Of a profile in a file such as `~/.aws/credentials`.
-fn parse(bytes: &[u8], profile: &str) -> Result<S3Keys, String> {
-    let text = dohle_text::decode(bytes).map_err(|error| error.to_string())?;
-    let (mut is_within, mut values) = (false, BTreeMap::new());
-    for line in text.split(['\n', '\r']).map(str::trim) {
-        if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            is_within = name.trim().trim_start_matches("profile ").trim() == profile;
-        } else if let (true, Some((key, value))) = (is_within, line.split_once(['=', ':'])) {
-            // A comment may follow.
-            let value = value.split_whitespace().next().unwrap_or_default();
-            values.insert(key.trim().to_ascii_lowercase(), value.trim_matches(['"', '\'']));
-        }
-    }
-    let value = |key: &str| {
-        values
-            .get(key)
-            .copied()
-            .ok_or_else(|| format!("there is no {key} in profile [{profile}]"))
-    };
-    keys(
-        value("aws_access_key_id")?,
-        value("aws_secret_access_key")?,
-        value("aws_session_token").ok(),
-    )
-}
-
 impl Origin {
     /// The configuration counts before the environment, that before the usual file, and the file before a role.
     pub(super) fn read(settings: &mut Settings, in_path: Option<S3Keys>, region: &str, environment: Environment<'_>) -> Origin {
@@ -85,7 +39,7 @@ impl Origin {
         }
         if keys.iter().any(Option::is_some) {
             let [id, secret, token] = keys.map(Option::unwrap_or_default);
-            match self::keys(&id, &secret, Some(&token)) {
+            match S3Keys::new(&id, &secret, Some(&token)) {
                 Ok(_) if file.is_some() => settings.refuse("credentialsFile", "either this or accessKey can be given"),
                 Ok(credentials) => return Origin::Given(credentials),
                 Err(reason) => settings.refuse("accessKey", format!("{reason}{place}")),
@@ -122,7 +76,7 @@ impl Origin {
             return Ok(role.keys().await?);
         }
         let parsed = match read {
-            Ok(bytes) => parse(&bytes, profile),
+            Ok(bytes) => S3Keys::of_profile(&bytes, profile),
             Err(error) => Err(format!(
                 "{error}; credentials come from this file, accessKey, AWS_ACCESS_KEY_ID, a web identity, or instanceRole=true"
             )),
@@ -143,8 +97,6 @@ fn role_options(settings: &mut Settings, region: &str) -> BTreeMap<String, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     #[test]
     fn the_configuration_counts_before_the_environment() {
@@ -165,19 +117,5 @@ mod tests {
             origin(&[], &|name| all(name).filter(|_| name == "HOME")),
             "HOME/.aws/credentials default"
         );
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-        #[test]
-        fn a_profile_is_found_among_others(secret in "[A-Za-z0-9/+=]{1,40}", blank in "[ \t]{0,2}", end in "\n|\r\n", other in "\\PC{0,40}") {
-            let text = format!(
-                "\u{feff}[profile p]{end}AWS_ACCESS_KEY_ID=\"id\" # mine{end}{blank}aws_secret_access_key{blank}={blank}{secret}{blank}{end}\
-                 #aws_session_token=old{end}[q]{end}aws_session_token=q{end}{other}"
-            );
-            let found = parse(text.as_bytes(), "p").unwrap();
-            prop_assert_eq!((found.id, found.secret, found.token), ("id".to_owned(), secret, None));
-            prop_assert_eq!(parse(text.as_bytes(), "q").err().unwrap(), "there is no aws_access_key_id in profile [q]");
-        }
     }
 }
