@@ -1,57 +1,43 @@
-//! The rounds of a broker's backup.
+//! When a broker makes its backups, and what it reports about them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use dohle_backup::{Object, PartitionProgress, Progress, SECRET_KEY, STATE_TOPICS, names};
-use dohle_metadata::config::tiering::is_tiered;
+use dohle_backup::limits::CLOCK_SKEW_MS_MAX;
 use dohle_metadata::image::ClusterImage;
-use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
-use dohle_remote_store::{Range, Store};
-use dohle_replica::{LocalReplica, PartitionView, ReplicaNode};
+use dohle_protocol::id::BrokerId;
+use dohle_remote_store::Store;
+use dohle_replica::ReplicaNode;
 use dohle_service::clock::now_ms;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use tokio::time::{Instant, sleep};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::limits::{CLEANING_INTERVAL, FAILURE_LOG_INTERVAL, LISTED_MAX, OWNER_RETRY};
-use crate::log_copy::LogCopy;
-use crate::metadata::MetadataWriter;
-use crate::progress::CommitScan;
-use crate::pruning;
-
-const INTERVAL_KEY: &str = "remote.log.backup.interval.ms";
+use crate::limits::{FAILURE_LOG_INTERVAL, FAILURES_REPORTED_FROM, LAST_ROUND_TIME_MAX, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
+use crate::rounds::{Rounds, led_by};
 
 /// A broker's backups, as far as others ask about them.
 #[derive(Debug, Default)]
 pub struct Backups {
-    /// When the last round without an error began, or else the first round; 0 if the broker makes no backups.
-    completed_ms: AtomicI64,
+    status: watch::Sender<Status>,
     age_seconds: Gauge,
 }
 
-/// What a leader keeps of a partition from round to round.
 #[derive(Debug, Default)]
-struct Led {
-    copy: Option<LogCopy>,
-    scan: CommitScan,
-}
-
-struct Rounds {
-    node: Arc<ReplicaNode>,
-    interval: Duration,
-    started_ms: i64,
-    metadata: MetadataWriter,
-    led: BTreeMap<(TopicId, PartitionIndex, LeaderEpoch), Led>,
-    /// The last entry of each partition, while this broker leads it or nobody does.
-    reported: BTreeMap<(TopicId, PartitionIndex), PartitionProgress>,
-    has_last_report: bool,
-    /// When this broker last deleted what interrupted writes have left.
-    cleaned_at: Option<Instant>,
+struct Status {
+    /// When the last complete round began, or else the first round; 0 if the broker makes no backups.
+    completed_ms: i64,
+    /// The number of requests for an extra round, and its value at the start of the last round and of the last complete one.
+    requested: u64,
+    attempted: u64,
+    completed: u64,
+    /// The wait before the requested round.
+    delay: Duration,
+    /// The rounds that have failed in a row, and the last error.
+    failures: u32,
+    error: Option<String>,
 }
 
 impl Backups {
@@ -61,12 +47,63 @@ impl Backups {
     }
 
     pub fn update_metrics(&self) {
-        let completed_ms = self.completed_ms.load(Ordering::Relaxed);
+        let completed_ms = self.status.borrow().completed_ms;
         self.age_seconds.set(if completed_ms > 0 {
             (now_ms() - completed_ms).max(0) / 1000
         } else {
             0
         });
+    }
+
+    /// False on a node without a store.
+    pub fn is_running(&self) -> bool {
+        self.status.borrow().completed_ms > 0
+    }
+
+    /// Why the backups fail at present.
+    pub fn error(&self) -> Option<String> {
+        let status = self.status.borrow();
+        status.error.clone().filter(|_| status.failures >= FAILURES_REPORTED_FROM)
+    }
+
+    /// Requests a round that is late enough for a restore to keep the transactions that have ended by now.
+    pub fn flush(&self) {
+        self.request(Duration::from_millis(CLOCK_SKEW_MS_MAX.cast_unsigned() + 1));
+    }
+
+    /// What a flush is waiting for, apart from the uploads of this broker's tiered partitions.
+    pub fn flush_pending(&self, image: &ClusterImage) -> Option<String> {
+        if let Some((topic, index)) = led_by(image, BrokerId::NONE).next() {
+            return Some(format!("{topic}-{index} has no leader"));
+        }
+        let status = self.status.borrow();
+        (status.completed < status.requested).then(|| match &status.error {
+            Some(error) => format!("the backup fails: {error}"),
+            None => "the backup is not complete yet".to_owned(),
+        })
+    }
+
+    /// Makes one more round before a shutdown, so that a restore has the last offsets, and can count the records that were not uploaded.
+    pub async fn finish(&self) {
+        if !self.is_running() {
+            return;
+        }
+        self.request(Duration::ZERO);
+        let mut status = self.status.subscribe();
+        if timeout(LAST_ROUND_TIME_MAX, status.wait_for(|status| status.attempted == status.requested))
+            .await
+            .is_err()
+        {
+            tracing::warn!(
+                "stopping without a last backup: it took more than {} s",
+                LAST_ROUND_TIME_MAX.as_secs()
+            );
+        }
+    }
+
+    fn request(&self, delay: Duration) {
+        self.status
+            .send_modify(|status| (status.requested, status.delay) = (status.requested + 1, delay));
     }
 
     /// Runs until `stop`. `writable_store` gives the store only while this cluster owns it.
@@ -76,149 +113,45 @@ impl Backups {
         writable_store: impl Fn() -> F,
         stop: CancellationToken,
     ) {
-        let mut rounds = Rounds {
-            interval: node.config.values.milliseconds(INTERVAL_KEY),
-            node,
-            started_ms: now_ms(),
-            metadata: MetadataWriter::default(),
-            led: BTreeMap::new(),
-            reported: BTreeMap::new(),
-            has_last_report: false,
-            cleaned_at: None,
-        };
-        self.completed_ms.store(now_ms(), Ordering::Relaxed);
-        let mut logged_at: Option<Instant> = None;
+        let interval = node.config.values.milliseconds("remote.log.backup.interval.ms");
+        let (mut rounds, mut changes) = (Rounds::new(node, interval), self.status.subscribe());
+        self.status.send_modify(|status| status.completed_ms = now_ms());
+        let (mut logged_at, mut retry_delay, mut request) = (None::<Instant>, RETRY_DELAY_MIN, 0);
         let running = async {
             loop {
-                let Some(store) = writable_store().await else {
-                    sleep(rounds.interval.min(OWNER_RETRY)).await;
-                    continue;
-                };
                 let began_ms = now_ms();
-                match rounds.run(&store, &writable_store, began_ms).await {
-                    Ok(true) => self.completed_ms.store(began_ms, Ordering::Relaxed),
-                    Ok(false) => {}
-                    Err(_) if logged_at.is_some_and(|at| at.elapsed() < FAILURE_LOG_INTERVAL) => {}
-                    Err(error) => {
-                        logged_at = Some(Instant::now());
-                        tracing::warn!("the backup is incomplete, and will be retried: {error:#}");
-                    }
+                let outcome = rounds.run(&writable_store, began_ms).await.map_err(|error| format!("{error:#}"));
+                if let Err(error) = &outcome
+                    && logged_at.is_none_or(|at| at.elapsed() >= FAILURE_LOG_INTERVAL)
+                {
+                    logged_at = Some(Instant::now());
+                    tracing::warn!("the backup is incomplete, and will be retried: {error}");
                 }
-                sleep(rounds.interval).await;
+                let is_complete = outcome == Ok(true);
+                self.status.send_modify(|status| {
+                    status.failures = if outcome.is_ok() { 0 } else { status.failures.saturating_add(1) };
+                    (status.attempted, status.error) = (request, outcome.err());
+                    if is_complete {
+                        (status.completed, status.completed_ms) = (request, began_ms);
+                    }
+                });
+                let wait = if is_complete { interval } else { retry_delay.min(interval) };
+                retry_delay = if is_complete {
+                    RETRY_DELAY_MIN
+                } else {
+                    RETRY_DELAY_MAX.min(retry_delay * 2)
+                };
+                let requested = async {
+                    let status = changes.wait_for(|status| status.requested > request).await.ok()?;
+                    Some((status.requested, status.delay))
+                };
+                let requested = timeout(wait, requested).await;
+                if let Ok(Some((number, delay))) = requested {
+                    (request, retry_delay) = (number, RETRY_DELAY_MIN);
+                    sleep(delay).await;
+                }
             }
         };
         stop.run_until_cancelled(running).await;
-    }
-}
-
-impl Rounds {
-    /// Returns whether every partition was examined. One that fails does not hold up the others.
-    async fn run<F: Future<Output = Option<Store>>>(
-        &mut self,
-        store: &Store,
-        writable_store: &impl Fn() -> F,
-        taken_ms: i64,
-    ) -> Result<bool> {
-        const FENCED: &str = "this cluster cannot confirm that it owns the store";
-        let (node, image) = (Arc::clone(&self.node), self.node.quorum.image());
-        let (me, mut outcome, mut has_metadata) = (node.services.me, Ok(()), false);
-        if image.brokers().iter().filter(|broker| !broker.fenced).map(|broker| broker.id).min() == Some(me) {
-            outcome = self.metadata.write(store, &image, node.config.values.optional(SECRET_KEY)).await;
-            has_metadata = outcome.is_ok();
-        }
-        let cluster_folder = names::progress_folder(image.cluster_id().unwrap_or_default());
-        let (folder, mut examined, mut still_led) = (format!("{cluster_folder}/{me}"), 0, BTreeMap::new());
-        if !self.has_last_report {
-            (self.reported, self.has_last_report) = (last_report(store, &folder).await?, true);
-        }
-        let leaders = self.leaders(&image);
-        for (replica, view) in &leaders {
-            let key = (replica.topic_id, replica.partition, view.leader_epoch);
-            let led = still_led.entry(key).or_insert(self.led.remove(&key).unwrap_or_default());
-            let Some(store) = writable_store().await else {
-                outcome = Err(anyhow::anyhow!(FENCED));
-                continue;
-            };
-            match led.back_up(&store, &image, replica, view, self.started_ms).await {
-                Ok(Some(progress)) => {
-                    examined += 1;
-                    self.reported
-                        .insert((replica.topic_id, replica.partition), PartitionProgress { taken_ms, ..progress });
-                }
-                Ok(None) => {}
-                Err(error) => outcome = Err(error.context(format!("{}-{}", replica.topic, replica.partition))),
-            }
-        }
-        self.led = still_led;
-        self.reported.retain(|(topic, index), _| {
-            let partition = image
-                .topic_by_id(*topic)
-                .filter(|topic| is_stored(&image, &topic.name))
-                .and_then(|topic| topic.partitions.get(index));
-            partition.is_some_and(|partition| partition.leader == me || partition.leader == BrokerId::NONE)
-        });
-        let progress = Progress {
-            taken_ms,
-            has_metadata,
-            interval_ms: self.interval.as_millis() as i64,
-            partitions: self.reported.values().cloned().collect(),
-            ..Progress::default()
-        };
-        pruning::rotate(&writable_store().await.context(FENCED)?, &folder, progress.to_bytes()?).await?;
-        if has_metadata && self.cleaned_at.is_none_or(|at| at.elapsed() >= CLEANING_INTERVAL) {
-            self.cleaned_at = Some(Instant::now());
-            if let Err(error) = store.delete_unfinished(&names::TOP_FOLDERS).await {
-                tracing::warn!("cannot delete the files of interrupted uploads: {error}");
-            }
-        }
-        outcome.map(|()| examined == leaders.len())
-    }
-
-    /// The partitions that go to the store and that this broker leads.
-    fn leaders(&self, image: &ClusterImage) -> Vec<(Arc<LocalReplica>, PartitionView)> {
-        let topics = self.node.replicas.topics();
-        let replicas = topics
-            .iter()
-            .flat_map(|topic| topic.replicas())
-            .filter(|replica| is_stored(image, &replica.topic));
-        let with_view = |replica: &Arc<LocalReplica>| Some((Arc::clone(replica), replica.view(LeaderEpoch::NONE).ok()?));
-        replicas.filter_map(with_view).filter(|(_, view)| view.is_settled).collect()
-    }
-}
-
-fn is_stored(image: &ClusterImage, topic: &str) -> bool {
-    STATE_TOPICS.contains(&topic) || is_tiered(image.topic_config(topic))
-}
-
-/// What this broker reported before its restart. A corrupt report counts as none.
-async fn last_report(store: &Store, folder: &str) -> Result<BTreeMap<(TopicId, PartitionIndex), PartitionProgress>> {
-    let Some(newest) = store.list(folder, None, LISTED_MAX).await?.pop() else {
-        return Ok(BTreeMap::new());
-    };
-    let report = Progress::from_bytes(&store.get(&newest.name, Range::All).await?.bytes).unwrap_or_default();
-    let entry = |it: PartitionProgress| ((TopicId(it.topic_id), PartitionIndex(it.partition)), it);
-    Ok(report.partitions.into_iter().map(entry).collect())
-}
-
-impl Led {
-    async fn back_up(
-        &mut self,
-        store: &Store,
-        image: &ClusterImage,
-        replica: &Arc<LocalReplica>,
-        view: &PartitionView,
-        loaded_ms: i64,
-    ) -> Result<Option<PartitionProgress>> {
-        let uploaded_to = if is_tiered(image.topic_config(&replica.topic)) {
-            let pointer = image.tiers().pointer(replica.topic_id, replica.partition);
-            Offset(pointer.map_or(0, |pointer| pointer.end_offset))
-        } else {
-            LogCopy::extend(&mut self.copy, store, replica, view).await?
-        };
-        let progress = self.scan.progress(replica, view.leader_epoch, uploaded_to, loaded_ms).await?;
-        Ok(progress.map(|progress| PartitionProgress {
-            high_watermark: view.high_watermark.0,
-            ..progress
-        }))
     }
 }

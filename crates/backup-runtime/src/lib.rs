@@ -10,5 +10,6 @@ mod log_copy;
 mod metadata;
 mod progress;
 mod pruning;
+mod rounds;
 
 pub use backups::Backups;

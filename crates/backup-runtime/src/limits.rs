@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Backups of the metadata, reports of each broker, and copies of each log that stay in the store. A restore falls back on the older ones.
 pub(crate) const VERSIONS_KEPT: usize = 5;
 
-/// Then the reports of a broker that is gone, and the plan of a restore, are deleted.
+/// Then the reports of a broker that is gone, and the plans of earlier restores, are deleted.
 pub(crate) const LEFTOVER_AGE_MS_MAX: i64 = 30 * 24 * 60 * 60 * 1000;
 
 /// A copy of a log is kept for so long after the next one began.
@@ -23,8 +23,15 @@ pub(crate) const GENERATION_EXCESS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Of one partition in one round, in search of commit markers. The search continues in the next.
 pub(crate) const SCANNED_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// Until the next round while the cluster has not yet confirmed that it owns the store, if the interval is longer.
-pub(crate) const OWNER_RETRY: Duration = Duration::from_secs(5);
+/// Until the next round after an incomplete one. It doubles between these, unless the interval is shorter.
+pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(15);
+pub(crate) const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+
+/// Rounds that fail in a row before `dohle status` says so. A single one may have met a leader change.
+pub(crate) const FAILURES_REPORTED_FROM: u32 = 2;
+
+/// How long a shutdown waits for the last round.
+pub(crate) const LAST_ROUND_TIME_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 

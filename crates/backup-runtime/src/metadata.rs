@@ -41,8 +41,13 @@ impl MetadataWriter {
         pruning::rotate(store, &names::metadata_folder(image.cluster_id().unwrap_or_default()), bytes).await?;
         if self.written.replace(Arc::clone(image)).is_none() {
             let is_leftover = |object: &Listed| taken_ms - object.modified_ms > LEFTOVER_AGE_MS_MAX;
-            pruning::delete_if(store, names::PROGRESS_FOLDER, is_leftover).await?;
-            pruning::delete_if(store, names::PLAN_FOLDER, is_leftover).await?;
+            // Other clusters need their reports to be restored, and this one its plan.
+            let cluster_id = image.cluster_id().unwrap_or_default();
+            pruning::delete_if(store, &names::progress_folder(cluster_id), is_leftover).await?;
+            pruning::delete_if(store, names::PLAN_FOLDER, |plan| {
+                is_leftover(plan) && plan.name != names::plan(cluster_id)
+            })
+            .await?;
         }
         Ok(())
     }

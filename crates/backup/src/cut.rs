@@ -2,8 +2,8 @@
 //!
 //! Partitions upload independently, so the store may hold only a part of a transaction. All markers of a transaction carry one timestamp,
 //! the time of its decision. Each leader reports, for each producer, the earliest decision of which it has not uploaded everything. A
-//! transaction is whole if it was decided before all such times of its producer, and before every partition's last report. The answer
-//! depends only on the producer and the timestamp, so it is the same in every partition, and in the group offsets.
+//! restore keeps the transactions that were decided before all those times, and before every partition's last report. It is one point for
+//! all producers, because a transaction may continue the input, or consume the output, of another producer's.
 
 use std::collections::BTreeMap;
 
@@ -49,23 +49,19 @@ impl MissingCommits {
 /// The default keeps every transaction that has a commit marker.
 #[derive(Debug, Clone, Default)]
 pub struct Cut {
-    /// Nothing is known about transactions that were decided from here on.
-    unknown_from_ms: Option<i64>,
-    missing: MissingCommits,
+    /// The earliest decision of a transaction that may be incomplete.
+    at_ms: Option<i64>,
 }
 
 impl Cut {
     /// Takes in the newest report of a partition.
     pub fn add(&mut self, progress: &PartitionProgress) {
-        let from_ms = progress.taken_ms.saturating_sub(CLOCK_SKEW_MS_MAX);
-        self.unknown_from_ms = Some(self.unknown_from_ms.map_or(from_ms, |known| known.min(from_ms)));
-        for commit in &progress.missing {
-            self.missing.add(ProducerId(commit.producer_id), commit.decided_ms);
-        }
+        let unknown_from_ms = progress.taken_ms.saturating_sub(CLOCK_SKEW_MS_MAX);
+        let missing = progress.missing.iter().map(|commit| commit.decided_ms);
+        self.at_ms = missing.chain([unknown_from_ms]).chain(self.at_ms).min();
     }
 
-    pub fn keeps(&self, producer: ProducerId, decided_ms: i64) -> bool {
-        let mut bounds = self.unknown_from_ms.iter().chain(self.missing.0.get(&producer));
-        bounds.all(|bound| decided_ms < *bound)
+    pub fn keeps(&self, decided_ms: i64) -> bool {
+        self.at_ms.is_none_or(|at_ms| decided_ms < at_ms)
     }
 }

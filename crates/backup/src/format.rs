@@ -86,6 +86,9 @@ pub struct Progress {
     /// Until the next report.
     pub interval_ms: i64,
     pub partitions: Vec<PartitionProgress>,
+    /// This broker's defaults for the [`crate::RETENTION_KEYS`], as `KEY=VALUE`. Empty from 0.3.0.
+    #[field(tag = 0)]
+    pub topic_defaults: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -20,6 +20,7 @@ mod rollback;
 mod state_log;
 #[cfg(test)]
 mod tests;
+mod topic_defaults;
 
 pub use cut::{Cut, MissingCommits};
 pub use format::{FormatError, LogChunk, MetadataBackup, Object, PartitionProgress, Progress, RestorePlan, RestoredLog};
@@ -27,3 +28,4 @@ pub use metadata_backup::{Encryption, SECRET_KEY, SecretsError};
 pub use new_cluster::{NewCluster, RESTORED_BROKER_EPOCH};
 pub use rollback::{MarkerScan, Rollback};
 pub use state_log::{LogEnds, Restored, STATE_TOPICS, restore_log};
+pub use topic_defaults::{RETENTION_KEYS, topic_default};

@@ -64,7 +64,7 @@ impl<'a> MarkerScan<'a> {
                 // With LogAppendTime it is from the leader's clock.
                 None => Some(producer.last_timestamp.saturating_add(CLOCK_SKEW_MS_MAX)),
             };
-            decided_ms.is_none_or(|decided_ms| !self.cut.keeps(producer.producer_id, decided_ms))
+            decided_ms.is_none_or(|decided_ms| !self.cut.keeps(decided_ms))
         })
     }
 
@@ -99,9 +99,7 @@ impl<'a> MarkerScan<'a> {
             match event {
                 Event::Write => drop(open.entry(producer).or_insert(offset)),
                 Event::End { committed, decided_ms } => {
-                    let first = open
-                        .remove(&producer)
-                        .filter(|_| committed && !self.cut.keeps(producer, decided_ms));
+                    let first = open.remove(&producer).filter(|_| committed && !self.cut.keeps(decided_ms));
                     if let Some(first) = first {
                         rollback.reversed.insert(offset);
                         rollback.first_reversed = Some(first.min(rollback.first_reversed.unwrap_or(first)));

@@ -2,7 +2,7 @@
 //!
 //! `__transaction_state` is not restored: no transaction is open afterwards, and a producer that starts gets a new id.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dohle_metadata::topic_name::{CONSUMER_OFFSETS, SCHEMAS, SHARE_GROUP_STATE};
@@ -14,10 +14,11 @@ use dohle_protocol::id::{LeaderEpoch, Offset, ProducerId};
 use dohle_protocol::record::{DecodeLimits, Record, RecordError};
 use dohle_protocol::share_state_records::{ShareStateRecord, StateBatch};
 use dohle_protocol::wire::DecodeError;
+use dohle_registry::{Registry, StoredRecord};
 use uuid::Uuid;
 
 use crate::cut::Cut;
-use crate::limits::{BATCH_BYTES_DECOMPRESSED_MAX, RESTORED_BATCH_BYTES};
+use crate::limits::{BATCH_BYTES_DECOMPRESSED_MAX, RESTORED_BATCH_BYTES, SCHEMA_IDS_SKIPPED};
 
 /// The topics whose logs are copied whole.
 pub const STATE_TOPICS: [&str; 3] = [CONSUMER_OFFSETS, SHARE_GROUP_STATE, SCHEMAS];
@@ -38,6 +39,9 @@ pub struct Restored {
     pub lowered: usize,
     /// Offsets, as `GROUP TOPIC-PARTITION`, of which the copy has only commits by transactions that are not restored.
     pub dropped: Vec<String>,
+    /// Offsets, in the same form, with a restored commit behind one that is not: it was made outside a transaction, or the coordinators'
+    /// clocks differed.
+    pub overtaken: Vec<String>,
     /// What cannot be decoded and is left out, by its offset in the old log.
     pub unreadable: Vec<String>,
 }
@@ -66,8 +70,37 @@ pub fn restore_log(topic: &str, copy: &[Bytes], cut: &Cut, ends: &LogEnds, now_m
             Err(error) => restored.unreadable.push(format!("the record at offset {offset} ({error})")),
         }
     }
-    (restored.records, restored.batches) = (records.len(), to_batches(&records));
+    restored.records = records.len();
+    if topic == SCHEMAS {
+        records.extend(skipped_schema_ids(&records, now_ms));
+    }
+    restored.batches = to_batches(&records);
     restored
+}
+
+/// Records and clients may carry ids that were issued after the backup. A new schema with such an id would decode them wrongly.
+fn skipped_schema_ids(records: &[Record], now_ms: i64) -> Vec<Record> {
+    let decode = |record: &Record| dohle_registry::Record::decode(record.offset.0, record.key.as_ref()?, record.value.as_deref()).ok()?;
+    let registry = Registry::default();
+    registry.replay(records.iter().filter_map(decode).collect(), 0);
+    let to_record = |stored: StoredRecord| Record {
+        offset: Offset::NONE,
+        timestamp: now_ms,
+        key: Some(stored.key.into()),
+        value: stored.value.map(Bytes::from),
+        headers: Vec::new(),
+    };
+    registry.skip_ids(SCHEMA_IDS_SKIPPED).into_iter().map(to_record).collect()
+}
+
+/// `GROUP TOPIC-PARTITION`, for the key of an offset commit.
+fn offset_name(key: Bytes) -> Option<String> {
+    match GroupRecord::decode(key, None).ok()?? {
+        GroupRecord::OffsetCommit {
+            group, topic, partition, ..
+        } => Some(format!("{} {}-{partition}", group.escape_debug(), topic.escape_debug())),
+        _ => None,
+    }
 }
 
 /// A marker, or the records of a batch that is not a control batch.
@@ -88,9 +121,10 @@ impl LogEnds {
 }
 
 impl Restored {
-    /// Passes on what was written outside transactions or by those that the cut keeps. Returns the keys that the other committed ones wrote.
-    fn replay(&mut self, copy: &[Bytes], cut: &Cut, mut keep: impl FnMut(Record)) -> BTreeSet<Bytes> {
-        let (mut pending, mut reversed) = (BTreeMap::<ProducerId, Vec<Record>>::new(), BTreeSet::new());
+    /// Passes on what was written outside transactions or by those that the cut keeps. Returns the keys that the other committed ones wrote,
+    /// each with its first offset.
+    fn replay(&mut self, copy: &[Bytes], cut: &Cut, mut keep: impl FnMut(Record)) -> BTreeMap<Bytes, Offset> {
+        let (mut pending, mut reversed) = (BTreeMap::<ProducerId, Vec<Record>>::new(), BTreeMap::new());
         let mut previous = Offset(-1);
         for batch in copy.iter().cloned().flat_map(batch::batches) {
             let batch = match batch {
@@ -108,10 +142,12 @@ impl Restored {
             match content(&batch) {
                 Ok((Some(marker), _)) => {
                     let records = pending.remove(&producer).filter(|_| marker.committed).into_iter().flatten();
-                    if cut.keeps(producer, header.base_timestamp) {
+                    if cut.keeps(header.base_timestamp) {
                         records.for_each(&mut keep);
                     } else {
-                        reversed.extend(records.filter_map(|record| record.key));
+                        for (key, offset) in records.filter_map(|record| Some((record.key?, record.offset))) {
+                            reversed.entry(key).or_insert(offset);
+                        }
                     }
                 }
                 Ok((None, records)) if header.is_transactional() => pending.entry(producer).or_default().extend(records),
@@ -139,13 +175,11 @@ impl Restored {
                 records.insert(key, record);
             }
         });
-        for key in reversed.into_iter().filter(|key| !latest.contains_key(key)) {
-            if let Ok(Some(GroupRecord::OffsetCommit {
-                group, topic, partition, ..
-            })) = GroupRecord::decode(key, None)
-            {
-                self.dropped
-                    .push(format!("{} {}-{partition}", group.escape_debug(), topic.escape_debug()));
+        for (key, offset) in reversed {
+            match latest.get(&key) {
+                None => self.dropped.extend(offset_name(key)),
+                Some(kept) if kept.offset > offset && kept.value.is_some() => self.overtaken.extend(offset_name(key)),
+                Some(_) => {}
             }
         }
         unreadable.retain(|key, record| latest.get(key).is_none_or(|known| known.offset < record.offset));

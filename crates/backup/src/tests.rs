@@ -147,7 +147,11 @@ fn commits(restored: &Restored) -> Vec<String> {
         GroupRecord::OffsetCommit { group, value, .. } => format!("{group} {}", value.unwrap().offset),
         other => panic!("{other:?}"),
     };
-    records(restored.batches.clone()).into_iter().map(offset).collect()
+    records(restored.batches.clone())
+        .into_iter()
+        .take(restored.records)
+        .map(offset)
+        .collect()
 }
 
 #[test]
@@ -166,6 +170,32 @@ fn an_offset_goes_back_to_the_last_whole_transaction_and_never_beyond_the_end() 
     let restored = restore_log(CONSUMER_OFFSETS, &[joined(&log.0)], &cut, &ends(100), 1);
     assert_eq!(commits(&restored), ["ahead 100", "eos 10"]);
     assert_eq!((restored.lowered, restored.dropped), (1, vec!["new t-0".to_owned()]));
+}
+
+#[test]
+fn a_group_goes_back_across_producers_or_is_named() {
+    for (successor_ms, kept, overtaken) in [(30, "app 100", ""), (19, "app 300", "app t-0")] {
+        let (mut log, mut cut) = (Log::default(), Cut::default());
+        for (producer, offset, decided_ms) in [(1, 100, 10), (1, 200, 20), (2, 300, successor_ms)] {
+            log.write(Some(producer), commit("app", offset));
+            log.end(producer, true, decided_ms);
+        }
+        cut_of(&log.0[3..4], &mut cut);
+        let restored = restore_log(CONSUMER_OFFSETS, &[joined(&log.0)], &cut, &ends(300), 1);
+        assert_eq!([commits(&restored).concat(), restored.overtaken.concat()], [kept, overtaken]);
+    }
+}
+
+#[test]
+fn each_restore_skips_schema_ids_in_every_context() {
+    let mut log = Log::default();
+    let key = r#"{"keytype":"SCHEMA","subject":":.c:s","version":1,"magic":1}"#;
+    let value = r#"{"subject":":.c:s","version":1,"id":7,"schema":"\"long\"","deleted":false}"#;
+    log.write(None, (key.into(), Some(value.into())));
+    let restore = |batches| restore_log(SCHEMAS, &[batches], &Cut::default(), &ends(0), 1).batches;
+    let skips = records(restore(restore(joined(&log.0)))).split_off(3);
+    let values = BTreeSet::from_iter(skips.into_iter().filter_map(|record| record.value));
+    assert_eq!(Vec::from_iter(values), [r#"{"id":200000}"#, r#"{"id":200007}"#]);
 }
 
 #[test]

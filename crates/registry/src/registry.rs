@@ -5,9 +5,10 @@ use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::content::{Content, Digests, digest};
 use crate::error::ApiError;
-use crate::record::{Record, RecordError};
+use crate::record::{Change, Record, RecordError, StoredRecord};
 use crate::references::Dependencies;
 use crate::state::{State, latest};
+use crate::subject::DEFAULT_CONTEXT;
 
 #[derive(Debug, Default)]
 pub struct Registry {
@@ -28,6 +29,15 @@ impl Registry {
         let mut state = self.state.write();
         state.next_offset = next_offset;
         records.into_iter().filter_map(|record| state.replay(record).err()).collect()
+    }
+
+    /// The records that keep the next `count` ids of each context from being issued.
+    pub fn skip_ids(&self, count: i32) -> Vec<StoredRecord> {
+        let state = self.read();
+        let used = state.contexts.iter().map(|(name, context)| (name.as_str(), context.highest_id));
+        let unused = (!state.contexts.contains_key(DEFAULT_CONTEXT)).then_some((DEFAULT_CONTEXT, 0));
+        let skip = |(name, id): (&str, i32)| Change::HighestId(name.to_owned(), id.saturating_add(count)).encode();
+        used.chain(unused).map(skip).collect()
     }
 
     /// The offset behind the replayed records.

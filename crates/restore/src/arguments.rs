@@ -18,7 +18,7 @@ Options:
   --cluster-id ID       on the other nodes: writes the directories for the cluster that the first node has restored
   --from-cluster ID     the cluster to restore, if the store has backups of several; by default the last that used it
   --brokers IDS         the brokers of the new cluster, separated by commas; by default its controllers
-  --accept RISKS        goes on despite these, separated by commas: running, secrets, damage, transactions
+  --accept RISKS        goes on despite these, separated by commas: running, secrets, damage, transactions, retention
   --keep-partial        keeps committed transactions of which the store may hold only a part, instead of aborting them
   --set KEY=VALUE       sets a configuration key over the file; may be given several times
   --data-dir DIR        the data directory (log.dirs)
@@ -37,8 +37,10 @@ pub(crate) enum Risk {
     Secrets,
     /// Objects are missing or corrupt.
     Damage,
-    /// Transactions are aborted that ended long ago, or that compaction has relied on.
+    /// Transactions are aborted that ended long ago, that compaction has relied on, or whose groups cannot go back.
     Transactions,
+    /// The new cluster would delete records under defaults that the old one may not have had.
+    Retention,
 }
 
 #[derive(Debug, Parser)]

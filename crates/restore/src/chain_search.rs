@@ -1,35 +1,40 @@
 //! Finds the longest chain among the objects of a partition.
 //!
-//! The new cluster deletes whatever its chain does not name. So a missing object stays in the chain, and costs only its own records.
+//! A missing object stays in the chain unless it has expired. So it costs only its own records, and can be put back.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::Result;
 use dohle_protocol::id::Offset;
-use dohle_tier::{Chain, Footer, Kind, Missing, ObjectId, Pointer, restore_candidates};
+use dohle_tier::{Chain, Entry, Footer, Inventory, Kind, Missing, ObjectId, Pointer, Policy, era_of, restore_candidates};
 
 use crate::folder::Folder;
-use crate::limits::{HEADS_TRIED_MAX, HOLES_MAX};
+use crate::limits::HEADS_TRIED_MAX;
+use crate::report::some_of;
 
-pub(crate) struct ChainSearch<'a> {
-    pub(crate) folder: &'a Folder,
+pub(crate) struct ChainSearch {
+    pub(crate) folder: Folder,
     /// The pointer in the backup of the metadata.
     pub(crate) known: Pointer,
     /// By the leader's last report.
     pub(crate) uploaded_to: Offset,
+    /// When the old cluster began and ended.
+    pub(crate) founded_ms: i64,
+    pub(crate) ended_ms: i64,
+    /// The old cluster's retention.
+    pub(crate) policy: Policy,
 }
 
 pub(crate) struct Found {
     pub(crate) chain: Chain,
     pub(crate) damage: Vec<String>,
-    /// The oldest offsets that the head lists, if their objects are gone. Retention may have deleted them since.
-    pub(crate) vanished: Option<Range<Offset>>,
+    /// Describes the oldest objects, if they are gone before their time. Unlike other damage, that does not speak against this head.
+    pub(crate) vanished: Option<String>,
 }
 
-impl ChainSearch<'_> {
+impl ChainSearch {
     /// Of the heads that begin `below` an offset. Without a readable one the chain is empty.
     pub(crate) async fn find(&self, below: Offset) -> Result<Found> {
         let mut damage = Vec::new();
@@ -53,9 +58,8 @@ impl ChainSearch<'_> {
 
     /// The partition continues where the backup of the metadata has its end.
     pub(crate) fn nothing(&self) -> Found {
-        let sequence = self.known.sequence.max(self.folder.listed.last().map_or(0, |id| id.sequence));
         Found {
-            chain: empty_chain(sequence, self.known.end),
+            chain: empty_chain(self.known.sequence, self.known.end),
             damage: Vec::new(),
             vanished: None,
         }
@@ -65,16 +69,22 @@ impl ChainSearch<'_> {
     async fn heads(&self, below: Offset, damage: &mut Vec<String>) -> Result<Vec<Arc<Footer>>> {
         let (known, listed) = (&self.known, &self.folder.listed);
         let mut ids = restore_candidates(known, listed);
-        let is_before_known = |id: &&ObjectId| id.kind == Kind::Data && known.head.is_some_and(|head| id.sequence < head.id.sequence);
+        let is_before_known = |id: &&ObjectId| {
+            id.kind == Kind::Data
+                && known
+                    .head
+                    .is_some_and(|head| id.sequence < head.id.sequence && id.base_offset < head.id.base_offset)
+        };
         ids.extend(listed.iter().rev().filter(is_before_known));
         ids.retain(|id| id.base_offset < below);
         // An interrupted restore leaves the beginning of a chain, with higher sequence numbers than the whole one.
         ids.sort_by_key(|id| Reverse(id.base_offset));
-        let mut heads = Vec::new();
-        for attempts in ids.chunk_by(|a, b| a.base_offset == b.base_offset).take(HEADS_TRIED_MAX) {
+        let (mut heads, mut failed) = (Vec::new(), 0);
+        for attempts in ids.chunk_by(|a, b| a.base_offset == b.base_offset) {
             let (has_best, mut problems) = (!heads.is_empty(), Vec::new());
             for id in attempts.iter().take(HEADS_TRIED_MAX) {
                 match self.folder.footer(*id).await? {
+                    Ok(head) if self.is_leftover(&head) => {}
                     Ok(head) => heads.push(head),
                     // Compaction deletes the head that it has superseded.
                     Err(_) if !listed.contains(id) && !heads.is_empty() => {}
@@ -84,39 +94,57 @@ impl ChainSearch<'_> {
             if has_best {
                 break;
             }
+            failed += usize::from(!problems.is_empty());
             damage.extend(problems);
+            if failed >= HEADS_TRIED_MAX {
+                break;
+            }
         }
         heads.sort_by_key(|head| Reverse(head.end_offset));
         Ok(heads)
     }
 
+    /// Whether a head belongs to an earlier history of the partition.
+    fn is_leftover(&self, head: &Footer) -> bool {
+        if head.id.sequence <= self.known.sequence {
+            return self
+                .known
+                .head
+                .is_some_and(|known| known.id != head.id && head.end_offset > known.id.base_offset);
+        }
+        // A restore by 0.3.0 began no era.
+        era_of(self.known.sequence) == 0 && head.written_ms < self.founded_ms
+    }
+
     async fn chain_from(&self, head: Arc<Footer>) -> Result<Found> {
-        let (mut whole, mut named) = (Chain::from_head(&self.known, head), Cow::Borrowed(&self.folder.listed));
-        let (mut damage, mut is_broken) = (Vec::new(), false);
-        let chain = loop {
-            match whole.restored(&named) {
-                Ok(Ok(chain)) => break chain,
-                Ok(Err(hole)) => {
-                    damage.push(format!("in {}, {hole}", self.folder.url()));
-                    if hole.object.kind.height() > 0 || damage.len() > HOLES_MAX {
-                        is_broken = true;
-                        break *hole.rest;
-                    }
-                    named.to_mut().insert(hole.object);
-                }
+        let (mut whole, mut readable) = (Chain::from_head(&self.known, head), Cow::Borrowed(&self.folder.listed));
+        let mut damage = Vec::new();
+        let mut inventory = loop {
+            match whole.restored(&readable) {
+                Ok(inventory) => break inventory,
                 Err(Missing(page)) => match self.folder.footer(page.id).await? {
                     Ok(page) => whole.add_page(page),
                     Err(problem) => {
-                        is_broken = true;
                         damage.push(problem);
-                        named.to_mut().remove(&page.id);
+                        readable.to_mut().remove(&page.id);
                     }
                 },
             }
         };
-        let (from, start) = (whole.pointer().start, chain.pointer().start);
-        damage.extend(is_broken.then(|| format!("it starts at offset {start}, and the new cluster will delete the older objects")));
-        let vanished = (from < start && !is_broken).then_some(from..start);
+        inventory.drop_expired(self.policy.retention_ms, self.policy.retention_bytes, self.ended_ms);
+        let Inventory { chain, vanished, holes } = inventory;
+        let names = |entries: &[Entry]| {
+            let name = |entry: &Entry| format!("{} (offsets {} to {})", entry.object.id, entry.base_offset(), entry.end_offset - 1);
+            format!("{} lacks {}", self.folder.url(), some_of(&Vec::from_iter(entries.iter().map(name))))
+        };
+        damage.extend((!holes.is_empty()).then(|| names(&holes)));
+        let vanished = vanished.last().map(|last| {
+            let (first, last) = (chain.pointer().start, last.end_offset - 1);
+            format!(
+                "offsets {first} to {last} are no longer in the store, although they do not expire yet: {}",
+                names(&vanished)
+            )
+        });
         Ok(Found { chain, damage, vanished })
     }
 }

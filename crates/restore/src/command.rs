@@ -75,7 +75,7 @@ impl Restore<'_> {
             cluster_id: &source,
             secret: self.secret(),
             keep_partial: arguments.keep_partial,
-            roll_ms: self.config.values.number("remote.log.roll.ms"),
+            config: &self.config,
         };
         let plan = Plan::new(store, &options).await?;
         let accepted = plan.report.check(&arguments.accept);
@@ -84,7 +84,13 @@ impl Restore<'_> {
             say(format!(
                 "Nothing was restored. With --execute, the new cluster has the brokers {brokers:?}."
             ));
-            return if arguments.execute { accepted } else { Ok(()) };
+            // A dry run also serves to check the backups of a running cluster.
+            let harmless = [&arguments.accept[..], &[Risk::Running]].concat();
+            return if arguments.execute {
+                accepted
+            } else {
+                plan.report.check(&harmless)
+            };
         }
         store.probe().await?.iter().for_each(|lack| say(format!("Warning: {lack}")));
         let cluster_id = identity::new_cluster_id();

@@ -29,6 +29,10 @@ impl Folder {
         })
     }
 
+    pub(crate) fn highest_sequence(&self) -> u64 {
+        self.listed.last().map_or(0, |id| id.sequence)
+    }
+
     pub(crate) fn url(&self) -> String {
         self.store.url_of(&self.prefix)
     }

@@ -8,10 +8,12 @@
 mod arguments;
 mod chain_search;
 mod command;
+mod defaults;
 mod folder;
 mod heads;
 mod limits;
 mod node_files;
+mod origin;
 mod partition;
 mod plan;
 mod report;

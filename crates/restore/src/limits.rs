@@ -10,8 +10,8 @@ pub(crate) const CHUNKS_IN_FLIGHT_MAX: usize = 16;
 /// Damaged objects at the end of one partition that a restore goes back over, and heads with one base offset that it compares.
 pub(crate) const HEADS_TRIED_MAX: usize = 16;
 
-/// Missing objects that stay in one partition's chain. With more, the partition starts behind the next.
-pub(crate) const HOLES_MAX: usize = 1000;
+/// Partitions that may have been added to a topic since the backup. A folder with a higher number is not a partition's.
+pub(crate) const ADDED_PARTITIONS_MAX: i32 = 10_000;
 
 /// Read from the end of an object whose footer has an unknown length. Most footers are shorter.
 pub(crate) const FOOTER_GUESS_BYTES: u64 = 64 * 1024;

@@ -1,6 +1,5 @@
 //! One tiered partition: its chain, and the rewrite of its end after which only whole transactions are committed.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
@@ -10,7 +9,7 @@ use dohle_backup::{Cut, MarkerScan, Rollback};
 use dohle_protocol::batch;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_service::clock::now_ms;
-use dohle_tier::{Chain, Footer, Missing, ObjectBuilder, ObjectId, Pointer, Upload, Writer};
+use dohle_tier::{Chain, Footer, LocalLog, Missing, ObjectBuilder, ObjectId, Pointer, Policy, Upload, Writer, era_of};
 use uuid::Uuid;
 
 use crate::chain_search::{ChainSearch, Found, empty_chain};
@@ -22,8 +21,10 @@ pub(crate) struct TieredPartition {
     pub(crate) chain: Chain,
     pub(crate) rollback: Rollback,
     pub(crate) damage: Vec<String>,
-    /// See [`Found::vanished`].
-    pub(crate) vanished: Option<Range<Offset>>,
+    /// Where the new chain begins, if it is empty because no head is readable.
+    pub(crate) spared_below: Offset,
+    /// Whether another restore, or the cluster that it made, has written objects.
+    pub(crate) has_later_era: bool,
 }
 
 /// An object that the rollback has to read, and cannot.
@@ -33,17 +34,12 @@ struct Unreadable {
 }
 
 impl TieredPartition {
-    /// Only reads. [`ChainSearch`] describes the arguments.
-    pub(crate) async fn find(folder: Folder, known: Pointer, uploaded_to: Offset, cut: &Cut) -> Result<TieredPartition> {
-        let search = ChainSearch {
-            folder: &folder,
-            known,
-            uploaded_to,
-        };
+    /// Only reads.
+    pub(crate) async fn find(search: ChainSearch, cut: &Cut) -> Result<TieredPartition> {
         let (mut below, mut ends_early, mut usable) = (Offset(i64::MAX), Vec::new(), None);
         while usable.is_none() && ends_early.len() < HEADS_TRIED_MAX {
             let found = search.find(below).await?;
-            match scan(&folder, &found.chain, cut).await? {
+            match scan(&search.folder, &found.chain, cut).await? {
                 Ok(rollback) => usable = Some((found, rollback)),
                 Err(Unreadable { base_offset, problem }) => {
                     ends_early.push(format!(
@@ -61,14 +57,30 @@ impl TieredPartition {
             },
             rollback,
         ) = usable.unwrap_or_else(|| (search.nothing(), Rollback::default()));
-        damage.extend(ends_early);
+        let is_abandoned = chain.head().is_none() && !(damage.is_empty() && ends_early.is_empty());
+        damage.extend(ends_early.into_iter().chain(vanished));
+        let highest = search.folder.highest_sequence();
         Ok(TieredPartition {
-            folder,
-            chain,
+            spared_below: if is_abandoned { chain.pointer().start } else { Offset::ZERO },
+            has_later_era: era_of(highest) > era_of(search.known.sequence),
+            chain: chain.in_next_era(highest),
+            folder: search.folder,
             rollback,
             damage,
-            vanished,
         })
+    }
+
+    /// The start that this retention would give the partition now. A missing page ends the search.
+    pub(crate) fn start_under(&self, policy: &Policy) -> Offset {
+        let Pointer { start, end, .. } = *self.chain.pointer();
+        let log = LocalLog {
+            log_start: start,
+            last_stable_offset: end,
+            segments: &[],
+        };
+        self.chain
+            .retention(&log, policy, now_ms())
+            .unwrap_or_else(|Missing(page)| page.id.base_offset.max(start))
     }
 
     /// The rewritten objects have it. The new cluster starts above it.
@@ -98,7 +110,7 @@ impl TieredPartition {
                 .is_none_or(|entry| entry.object.id.sequence <= compaction.sequence)
     }
 
-    /// Writes the objects of the rollback, oldest first, and makes their chain the restored one. The new cluster sweeps those that they replace.
+    /// Writes the objects of the rollback, oldest first, and makes their chain the restored one. Those that they replace stay until they expire.
     pub(crate) async fn rewrite(&mut self) -> Result<()> {
         let old = *self.chain.pointer();
         let Some(from) = self.rollback.from else { return Ok(()) };
@@ -163,8 +175,11 @@ async fn scan(folder: &Folder, chain: &Chain, cut: &Cut) -> Result<Result<Rollba
             Ok(batches) => scan.scan(&footer, batches)?,
             Err(problem) => return Ok(Err(Unreadable { base_offset, problem })),
         }
-        let Some(id) = object_at(folder, chain, base_offset - 1).await? else {
-            break;
+        // The search for the chain has loaded all pages that are readable.
+        let id = match chain.find_offset(base_offset - 1) {
+            Ok(Some(entry)) => entry.object.id,
+            Ok(None) => break,
+            Err(Missing(page)) => page.id,
         };
         let base_offset = id.base_offset;
         match folder.footer(id).await? {

@@ -1,28 +1,32 @@
 //! Decides what the new cluster starts with.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use dohle_backup::{Cut, LogEnds, MetadataBackup, RestoredLog, STATE_TOPICS, restore_log};
+use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::tiering::is_tiered;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::TopicImage;
-use dohle_metadata::record::MetadataRecord;
+use dohle_metadata::record::{MetadataRecord, PartitionRecord};
 use dohle_metadata::topic_name::{self, CONSUMER_OFFSETS};
-use dohle_protocol::id::{Offset, PartitionIndex};
+use dohle_node::config::NodeConfig;
+use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_remote_store::Store;
 use dohle_service::clock::now_ms;
 use dohle_text::date_format::format_ms;
-use dohle_tier::{Pointer, TOPICS_PREFIX, topic_prefix};
+use dohle_tier::{Pointer, TOPICS_PREFIX, next_era, topic_prefix};
 use dohle_tier_runtime::pointer;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use uuid::Uuid;
 
 use crate::arguments::Risk;
+use crate::chain_search::{ChainSearch, empty_chain};
+use crate::defaults::Retention;
 use crate::folder::Folder;
-use crate::limits::{METADATA_LAG_MS_MAX, PARTITIONS_IN_FLIGHT_MAX, ROLLS_ABORTED_MAX};
+use crate::limits::{ADDED_PARTITIONS_MAX, METADATA_LAG_MS_MAX, PARTITIONS_IN_FLIGHT_MAX, ROLLS_ABORTED_MAX};
+use crate::origin::Origin;
 use crate::partition::TieredPartition;
 use crate::report::{Report, some_of};
 use crate::survey::{self, Reports};
@@ -34,8 +38,7 @@ pub(crate) struct Options<'a> {
     pub(crate) cluster_id: &'a str,
     pub(crate) secret: Option<&'a str>,
     pub(crate) keep_partial: bool,
-    /// `remote.log.roll.ms`.
-    pub(crate) roll_ms: i64,
+    pub(crate) config: &'a NodeConfig,
 }
 
 /// What the store holds, as a restore would use it.
@@ -43,6 +46,10 @@ pub(crate) struct Plan {
     /// The old cluster's.
     pub(crate) records: Vec<MetadataRecord>,
     image: ClusterImage,
+    origin: Origin,
+    retention: BTreeMap<TopicId, Retention>,
+    /// The empty pointers of partitions that have objects, but are not tiered in the backup.
+    untiered: Vec<MetadataRecord>,
     tiered: Vec<(Partition, TieredPartition)>,
     pub(crate) logs: Vec<RestoredLog>,
     pub(crate) leader_epochs: BTreeMap<(Uuid, i32), i32>,
@@ -79,12 +86,6 @@ fn is_transactional(name: &str, is_tiered: bool) -> bool {
     is_tiered || name == CONSUMER_OFFSETS
 }
 
-/// As far as the topic's own configuration tells.
-fn never_expires(config: &BTreeMap<String, String>) -> bool {
-    let is = |key: &str, expected: &str| config.get(key).map(|value| value.trim() == expected);
-    is("cleanup.policy", "compact") == Some(true) || is("retention.ms", "-1") == Some(true) && is("retention.bytes", "-1") != Some(false)
-}
-
 impl Plan {
     /// Only reads.
     pub(crate) async fn new(store: &Store, options: &Options<'_>) -> Result<Plan> {
@@ -108,16 +109,24 @@ impl Plan {
         let mut plan = Plan {
             records,
             image,
+            origin: Origin::load(store, options.cluster_id, &mut damage).await?,
+            retention: BTreeMap::new(),
+            untiered: Vec::new(),
             tiered: Vec::new(),
             logs: Vec::new(),
             leader_epochs: BTreeMap::new(),
             report,
         };
+        let folders = BTreeSet::from_iter(store.folders(TOPICS_PREFIX).await?.into_iter().map(|folder| folder + "/"));
+        plan.add_partitions(store, &folders).await?;
+        plan.spare_untiered(store, &folders).await?;
+        plan.pin_defaults(&reports, options.config);
         let cut = if options.keep_partial { Cut::default() } else { plan.cut(&reports) };
         plan.find_chains(store, &cut, &reports, &mut damage).await?;
-        plan.judge_rollbacks(&reports, options.roll_ms);
+        plan.check_retention();
+        plan.judge_rollbacks(&reports, options.config.values.number("remote.log.roll.ms"));
         plan.restore_logs(store, &cut, &reports, &mut damage).await?;
-        plan.note_what_is_left_out(store).await?;
+        plan.note_what_is_left_out(&folders);
         plan.report.risks.extend(damage.into_iter().map(|problem| (Risk::Damage, problem)));
         Ok(plan)
     }
@@ -128,6 +137,118 @@ impl Plan {
         wanted
             .flat_map(|topic| topic.partitions.keys().map(|index| (Arc::clone(topic), *index)))
             .collect()
+    }
+
+    /// Adds the partitions that were created after the backup and have a folder. They get the replicas of the older ones in turn.
+    async fn add_partitions(&mut self, store: &Store, folders: &BTreeSet<String>) -> Result<()> {
+        let (mut added, mut names) = (Vec::new(), Vec::new());
+        let topics = Vec::from_iter(self.image.topics().iter().filter(|topic| folders.contains(&topic_prefix(topic.id))));
+        for topic in topics {
+            let stored = store.folders(&topic_prefix(topic.id)).await?;
+            let known = Vec::from_iter(topic.partitions.values());
+            let count = known.len() as i32;
+            let indexes = stored.iter().filter_map(|folder| folder.rsplit('/').next()?.parse::<i32>().ok());
+            let last = indexes.filter(|index| *index < count + ADDED_PARTITIONS_MAX).max().unwrap_or(-1);
+            for (partition_index, model) in (count..=last).zip(known.iter().cycle()) {
+                let replicas = Vec::from_iter(
+                    model
+                        .replicas
+                        .iter()
+                        .filter(|id| !model.removing_replicas.contains(id))
+                        .map(|id| id.0),
+                );
+                names.push(format!("{}-{partition_index}", topic.name));
+                added.push(MetadataRecord::from(PartitionRecord {
+                    topic_id: topic.id.0,
+                    partition_index,
+                    isr: replicas.clone(),
+                    replicas,
+                    leader: -1,
+                    leader_epoch: 0,
+                    ..PartitionRecord::default()
+                }));
+            }
+        }
+        if !added.is_empty() {
+            self.report
+                .notes
+                .push(format!("Partitions that were added after the backup: {}.", some_of(&names)));
+            self.records.extend(added);
+            self.image = dohle_quorum::stopped::image_of(&self.records).context("cannot add the newer partitions")?;
+        }
+        Ok(())
+    }
+
+    /// Tiering may have been enabled after the backup. Those objects must neither be swept nor mistaken for new ones if it is enabled again.
+    async fn spare_untiered(&mut self, store: &Store, folders: &BTreeSet<String>) -> Result<()> {
+        for (topic, index) in self.partitions(|_, is_tiered| !is_tiered) {
+            if folders.contains(&topic_prefix(topic.id)) {
+                let sequence = next_era(Folder::list(store, topic.id, index).await?.highest_sequence());
+                let mut record = pointer::to_record(topic.id, index, &empty_chain(sequence, Offset::ZERO));
+                record.spared_below = i64::MAX;
+                self.untiered.push(record.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn pin_defaults(&mut self, reports: &Reports, node: &NodeConfig) {
+        let mut topics_by_note = BTreeMap::<String, Vec<String>>::new();
+        for topic in self
+            .image
+            .topics()
+            .iter()
+            .filter(|topic| is_tiered(self.image.topic_config(&topic.name)))
+        {
+            let retention = Retention::of(topic, &self.image, reports, node);
+            let mut note = |text| topics_by_note.entry(text).or_default().push(topic.name.to_string());
+            for (key, value) in &retention.pinned {
+                self.records
+                    .push(ConfigResource::Topic(topic.name.to_string()).to_record(key, Some(value)).into());
+                note(format!(
+                    "The old brokers' default {key}={} becomes a setting of",
+                    value.escape_debug()
+                ));
+            }
+            if !retention.unknown.is_empty() {
+                note(format!(
+                    "The old defaults for {} are unknown, so those of the new nodes apply to",
+                    retention.unknown.join(", ")
+                ));
+            }
+            self.retention.insert(topic.id, retention);
+        }
+        self.report
+            .notes
+            .extend(topics_by_note.iter().map(|(text, topics)| format!("{text} {}.", some_of(topics))));
+    }
+
+    /// Names the records that the new cluster will delete at once. That is a risk if the old one may have kept them.
+    fn check_retention(&mut self) {
+        let (mut expired, mut endangered) = (Vec::new(), Vec::new());
+        for ((topic, index), found) in self.tiered.iter().filter(|(_, found)| found.chain.head().is_some()) {
+            let retention = &self.retention[&topic.id];
+            let (start, kept_from) = (found.chain.pointer().start, found.start_under(&retention.new_policy()));
+            let was_compacted = found.chain.compaction().first_dirty > Offset::ZERO;
+            let offsets = format!("{}-{index} (offsets {start} to {})", topic.name, kept_from - 1);
+            if retention.unknown.contains(&"cleanup.policy") && retention.config.compact != was_compacted {
+                endangered.push(format!("{}-{index} (cleanup.policy)", topic.name));
+            } else if kept_from > found.start_under(&retention.old_policy()) {
+                endangered.push(offsets);
+            } else if kept_from > start {
+                expired.push(offsets);
+            }
+        }
+        if !expired.is_empty() {
+            self.report
+                .notes
+                .push(format!("Records that have expired, and will be deleted: {}.", some_of(&expired)));
+        }
+        if !endangered.is_empty() {
+            let advice = "Give all new nodes the old log.retention.* and log.cleanup.policy";
+            let text = format!("this node's defaults would delete records of {}. {advice}.", some_of(&endangered));
+            self.report.risks.push((Risk::Retention, text));
+        }
     }
 
     fn cut(&mut self, reports: &Reports) -> Cut {
@@ -148,7 +269,7 @@ impl Plan {
     }
 
     async fn find_chains(&mut self, store: &Store, cut: &Cut, reports: &Reports, damage: &mut Vec<String>) -> Result<()> {
-        let image = &self.image;
+        let (image, retention, founded_ms) = (&self.image, &self.retention, self.origin.founded_ms());
         let finding = stream::iter(self.partitions(|_, is_tiered| is_tiered)).map(async |(topic, index)| {
             let known = image
                 .tiers()
@@ -157,7 +278,15 @@ impl Plan {
                 .transpose()?;
             let uploaded_to = Offset(reports.of(topic.id, index).map_or(0, |progress| progress.uploaded_to));
             let folder = Folder::list(store, topic.id, index).await?;
-            let found = TieredPartition::find(folder, known.unwrap_or_default(), uploaded_to, cut).await;
+            let search = ChainSearch {
+                folder,
+                known: known.unwrap_or_default(),
+                uploaded_to,
+                founded_ms,
+                ended_ms: reports.ended_ms,
+                policy: retention[&topic.id].old_policy(),
+            };
+            let found = TieredPartition::find(search, cut).await;
             let found = found.with_context(|| format!("cannot restore {}-{index}", topic.name))?;
             anyhow::Ok(((topic, index), found))
         });
@@ -178,16 +307,12 @@ impl Plan {
             self.leader_epochs.insert(key, found.leader_epoch().0.saturating_add(1));
             let named = |text: &String| format!("{}-{index}: {text}", topic.name);
             damage.extend(found.damage.iter().chain(&reports.shortfall(topic.id, *index, end.0)).map(named));
-            if let Some(Range { start, end }) = found.vanished {
-                let text = named(&format!("offsets {start} to {} are no longer in the store", end - 1));
-                if never_expires(self.image.topic_config(&topic.name)) {
-                    damage.push(format!("{text}, although they do not expire"));
-                } else {
-                    self.report
-                        .notes
-                        .push(format!("{text}. They have expired since the backup, or are lost."));
-                }
-            }
+        }
+        let continued = self.tiered.iter().filter(|(_, found)| found.has_later_era);
+        let names = Vec::from_iter(continued.map(|((topic, index), _)| format!("{}-{index}", topic.name)));
+        if !names.is_empty() {
+            let text = "Objects that an earlier restore of this cluster, or its successor, has written are not restored";
+            self.report.notes.push(format!("{text}: {}.", some_of(&names)));
         }
         Ok(())
     }
@@ -239,9 +364,10 @@ impl Plan {
                 .collect(),
             ends: self.tiered.iter().map(end).collect(),
         };
-        let (mut counts, mut lowered, mut dropped) = (BTreeMap::new(), 0, Vec::new());
+        let (mut counts, mut lowered, mut dropped, mut overtaken) = (BTreeMap::new(), 0, Vec::new(), Vec::new());
         for (topic, index) in self.partitions(|name, is_tiered| !is_tiered && STATE_TOPICS.contains(&name)) {
-            let copy = survey::log_copy(store, topic.id, index).await?;
+            let known_epoch = topic.partitions.get(&index).map_or(0, |partition| partition.leader_epoch.0);
+            let copy = survey::log_copy(store, (topic.id, index), known_epoch, &self.origin).await?;
             let epoch = copy.leader_epoch.saturating_add(dohle_backup::limits::LEADER_EPOCHS_SKIPPED);
             self.leader_epochs.insert((topic.id.0, index.0), epoch);
             let shortfall = reports.shortfall(topic.id, index, copy.end_offset);
@@ -262,6 +388,7 @@ impl Plan {
             *counts.entry(Arc::clone(&topic.name)).or_insert(0) += restored.records;
             lowered += restored.lowered;
             dropped.extend(restored.dropped);
+            overtaken.extend(restored.overtaken);
             self.logs.push(RestoredLog {
                 topic: topic.name.to_string(),
                 partition: index.0,
@@ -272,16 +399,28 @@ impl Plan {
         let notes = &mut self.report.notes;
         notes.extend(counts.iter().map(|(topic, count)| format!("Records of {topic}: {count}.")));
         notes.extend((lowered > 0).then(|| format!("Group offsets that move back to the restored end: {lowered}.")));
-        if !dropped.is_empty() {
-            notes.push(format!(
-                "Group offsets that only aborted transactions have committed, and that are dropped: {}.",
-                some_of(&dropped)
-            ));
+        for (offsets, problem) in [
+            (
+                dropped,
+                "have no commit from before the aborted transactions, and would start at auto.offset.reset",
+            ),
+            (
+                overtaken,
+                "have a commit from after aborted transactions, and would skip their input",
+            ),
+        ] {
+            if !offsets.is_empty() {
+                let text = format!(
+                    "these groups {problem}: {}. Reset their offsets before they start.",
+                    some_of(&offsets)
+                );
+                self.report.risks.push((Risk::Transactions, text));
+            }
         }
         Ok(())
     }
 
-    async fn note_what_is_left_out(&mut self, store: &Store) -> Result<()> {
+    fn note_what_is_left_out(&mut self, folders: &BTreeSet<String>) {
         let is_local = |name: &str, is_tiered: bool| !is_tiered && !STATE_TOPICS.contains(&name) && !topic_name::is_internal(name);
         let mut empty: Vec<String> = self.partitions(is_local).iter().map(|(topic, _)| topic.name.to_string()).collect();
         empty.dedup();
@@ -293,26 +432,25 @@ impl Plan {
         let stored = self.partitions(|_, is_tiered| is_tiered);
         let ids = stored.iter().map(|(topic, _)| topic.id).chain(self.image.tiers().removed_topics());
         let known: BTreeSet<String> = ids.map(topic_prefix).collect();
-        let mut unknown = store.folders(TOPICS_PREFIX).await?;
-        unknown.retain(|folder| !known.contains(&format!("{folder}/")));
+        let unknown = Vec::from_iter(folders.difference(&known).map(|folder| folder.trim_end_matches('/')));
         if !unknown.is_empty() {
             let names = some_of(&unknown.iter().map(|folder| folder.escape_debug().to_string()).collect::<Vec<_>>());
             self.report.notes.push(format!(
                 "Objects of topics that the backup of the metadata does not have as tiered are not restored: {names}."
             ));
         }
-        Ok(())
     }
 
     /// Writes the objects that abort incomplete transactions. Returns the pointers of the new cluster.
     pub(crate) async fn rewrite(&mut self) -> Result<Vec<MetadataRecord>> {
-        let mut records = Vec::new();
+        let mut records = self.untiered.clone();
         for ((topic, index), partition) in &mut self.tiered {
             let rewritten = partition.rewrite().await;
             rewritten.with_context(|| format!("cannot abort the incomplete transactions of {}-{index}", topic.name))?;
-            if partition.chain.pointer().sequence > 0 {
-                records.push(pointer::to_record(topic.id, *index, &partition.chain).into());
-            }
+            let mut record = pointer::to_record(topic.id, *index, &partition.chain);
+            let old = self.image.tiers().pointer(topic.id, *index);
+            record.spared_below = partition.spared_below.0.max(old.map_or(0, |old| old.spared_below));
+            records.push(record.into());
         }
         Ok(records)
     }

@@ -1,18 +1,21 @@
 //! Reads the backups in a store. A failure of the store ends the restore; a missing or corrupt object is damage, which can be accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use dohle_backup::limits::LEADER_EPOCHS_SKIPPED;
 use dohle_backup::names::{self, ChunkId, Generation};
 use dohle_backup::{LogChunk, MetadataBackup, Object, PartitionProgress, Progress};
+use dohle_protocol::batch;
 use dohle_protocol::id::{PartitionIndex, TopicId};
 use dohle_remote_store::{ErrorKind, Range, Store};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use uuid::Uuid;
 
 use crate::limits::{CHUNKS_IN_FLIGHT_MAX, MISSED_ROUNDS};
+use crate::origin::Origin;
 
 /// The inner error names an object that is missing or corrupt.
 pub(crate) type Loaded<T> = Result<Result<T, String>>;
@@ -60,10 +63,16 @@ pub(crate) async fn metadata(store: &Store, cluster_id: &str, damage: &mut Vec<S
     bail!("no backup of the metadata is readable: {}", damage.join("; "))
 }
 
+type TopicDefaults = Arc<[String]>;
+
 /// The newest report of each partition.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
-    partitions: BTreeMap<(Uuid, i32), PartitionProgress>,
+    /// Each with the topic defaults of its leader.
+    partitions: BTreeMap<(Uuid, i32), (PartitionProgress, TopicDefaults)>,
+    newest_defaults: TopicDefaults,
+    /// The cluster had ended by this time, unless its backups were failing.
+    pub(crate) ended_ms: i64,
     pub(crate) newest_ms: i64,
     /// When a broker last found the backup of the metadata up to date, plus the rounds that it may miss.
     pub(crate) metadata_due_ms: i64,
@@ -73,7 +82,14 @@ pub(crate) struct Reports {
 
 impl Reports {
     pub(crate) fn of(&self, topic: TopicId, partition: PartitionIndex) -> Option<&PartitionProgress> {
-        self.partitions.get(&(topic.0, partition.0))
+        self.partitions.get(&(topic.0, partition.0)).map(|(progress, _)| progress)
+    }
+
+    /// The default of a topic key on the partition's last leader.
+    pub(crate) fn topic_default(&self, topic: TopicId, partition: PartitionIndex, key: &str) -> Option<&str> {
+        let reported = self.partitions.get(&(topic.0, partition.0));
+        let defaults = reported.map_or(&self.newest_defaults, |(_, defaults)| defaults);
+        defaults.iter().find_map(|setting| setting.strip_prefix(key)?.strip_prefix('='))
     }
 
     /// The damage, if the partition's leader had uploaded more than reaches to `end`.
@@ -108,14 +124,21 @@ pub(crate) async fn reports(store: &Store, cluster_id: &str, damage: &mut Vec<St
         if !name.starts_with(&own) {
             continue;
         }
-        reports.newest_ms = reports.newest_ms.max(progress.taken_ms);
+        let defaults = TopicDefaults::from(progress.topic_defaults);
+        if progress.taken_ms >= reports.newest_ms {
+            (reports.newest_ms, reports.ended_ms, reports.newest_defaults) = (progress.taken_ms, due_ms, Arc::clone(&defaults));
+        }
         if progress.has_metadata {
             reports.metadata_due_ms = reports.metadata_due_ms.max(due_ms);
         }
         for partition in progress.partitions {
             let key = (partition.topic_id, partition.partition);
-            if reports.partitions.get(&key).is_none_or(|known| known.taken_ms < partition.taken_ms) {
-                reports.partitions.insert(key, partition);
+            if reports
+                .partitions
+                .get(&key)
+                .is_none_or(|(known, _)| known.taken_ms < partition.taken_ms)
+            {
+                reports.partitions.insert(key, (partition, Arc::clone(&defaults)));
             }
         }
     }
@@ -134,8 +157,14 @@ pub(crate) struct LogCopy {
     pub(crate) longer: Option<String>,
 }
 
-/// The newest generation that had caught up with the log.
-pub(crate) async fn log_copy(store: &Store, topic: TopicId, partition: PartitionIndex) -> Result<LogCopy> {
+/// The cluster's newest generation that had caught up with the log, or else the log with which it was restored. `leader_epoch` is the
+/// partition's in the backup of the metadata.
+pub(crate) async fn log_copy(
+    store: &Store,
+    (topic, partition): (TopicId, PartitionIndex),
+    leader_epoch: i32,
+    origin: &Origin,
+) -> Result<LogCopy> {
     let folder = names::log_folder(topic, partition);
     let listed: BTreeSet<ChunkId> = names_in(store, &folder)
         .await?
@@ -146,7 +175,10 @@ pub(crate) async fn log_copy(store: &Store, topic: TopicId, partition: Partition
         leader_epoch: listed.last().map_or(0, |id| id.generation.leader_epoch.0),
         ..LogCopy::default()
     };
-    let ids = Vec::from_iter(listed);
+    // Lower epochs are those of the cluster's predecessors, and much higher ones those of clusters that were restored from it.
+    let first = origin.log(topic, partition);
+    let epochs = first.as_ref().map_or(0, |(epoch, _)| *epoch)..leader_epoch.saturating_add(LEADER_EPOCHS_SKIPPED);
+    let ids = Vec::from_iter(listed.into_iter().filter(|id| epochs.contains(&id.generation.leader_epoch.0)));
     for generation in ids.chunk_by(|a, b| a.generation == b.generation).rev() {
         // A gap is found by the name that is missing.
         let names = (0..generation.len() as u32).map(|number| format!("{folder}/{}", ChunkId { number, ..generation[0] }));
@@ -169,6 +201,15 @@ pub(crate) async fn log_copy(store: &Store, topic: TopicId, partition: Partition
         if is_caught_up {
             copy.longer = longer_copy(store, &folder, &ids, generation[0].generation, copy.end_offset).await?;
             return Ok(copy);
+        }
+    }
+    if let Some((_, batches)) = first {
+        let end = batch::batches(batches.clone())
+            .map_while(Result::ok)
+            .last()
+            .map_or(0, |last| last.header.next_offset().0);
+        if end >= copy.end_offset {
+            (copy.batches, copy.end_offset) = (vec![batches], end);
         }
     }
     if !ids.is_empty() {

@@ -146,8 +146,8 @@ impl Checker {
             head.id
         );
         let restored = store.query(&mut Chain::from_head(known, head), |chain| chain.restored(&listed));
-        let restored = restored.map(|restored| *restored.unwrap_or_else(|hole| *hole.rest).pointer());
         let highest = listed.last().map_or(0, |id| id.sequence);
+        let restored = restored.map(|restored| *restored.chain.in_next_era(highest).pointer());
         demand!(
             restored.is_some_and(|it| it.start <= pointer.start && it.end == pointer.end && it.sequence >= highest),
             "a restore makes {restored:?} of {pointer:?}"

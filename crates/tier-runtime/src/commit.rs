@@ -8,7 +8,7 @@ use dohle_metadata::record::MetadataRecord;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replica::LocalReplica;
-use dohle_tier::{Change, ObjectId, Put};
+use dohle_tier::{Change, Footer, ObjectId, Put};
 
 use crate::bucket::object_name;
 use crate::error::TierError;
@@ -67,11 +67,18 @@ impl TieredStorage {
 
     /// Returns when this node has applied the pointer, with the objects that it no longer names.
     pub(crate) async fn commit(&self, partition: PartitionId, epoch: LeaderEpoch, change: Change) -> Result<Vec<ObjectId>, Uncommitted> {
+        // A search by time needs them to pass over the tiered records, also while the store is down.
+        let pages = change.puts.iter().filter(|put| put.id.kind.height() > 0);
+        for page in pages.filter_map(|put| Footer::decode(put.id, put.parts.last()?).ok()) {
+            self.bucket.remember(partition, &Arc::new(page));
+        }
         let objects = self.write(partition, change.puts).await?;
         if let Some(head) = change.chain.head() {
             self.bucket.remember(partition, head);
         }
-        let record = pointer::to_record(partition.0, partition.1, &change.chain);
+        let mut record = pointer::to_record(partition.0, partition.1, &change.chain);
+        let current = self.node.quorum.image().tiers().pointer(partition.0, partition.1).cloned();
+        record.spared_below = current.map_or(0, |current| current.spared_below);
         match self.propose(epoch, record.into()).await {
             Ok(()) => Ok(change.obsolete),
             Err(error) => Err(Uncommitted {
@@ -126,13 +133,21 @@ impl TieredStorage {
     pub(crate) async fn trim(&self, replica: &LocalReplica, epoch: LeaderEpoch, start: Offset) -> Result<(), TierError> {
         let partition = (replica.topic_id, replica.partition);
         let before = pointer::applied(replica)?;
-        let mut change = Change::emptying(&before, start);
+        let (mut change, mut needs_sweep) = (Change::emptying(&before, start), false);
         if change.is_none() {
             let mut chain = self.bucket.chain(partition, before).await?;
-            change = self.bucket.query(partition, &mut chain, |chain| chain.trim(start)).await?;
+            change = match self.bucket.query(partition, &mut chain, |chain| chain.trim(start)).await {
+                Err(error) if error.is_damage() => {
+                    needs_sweep = true;
+                    self.bucket
+                        .query(partition, &mut chain, |chain| chain.trim_past_pages(start))
+                        .await?
+                }
+                trimmed => trimmed?,
+            };
         }
         let Some(change) = change else { return Ok(()) };
-        let needs_sweep = before.is_abandoned_by(change.chain.pointer());
+        needs_sweep |= before.is_abandoned_by(change.chain.pointer());
         let committed = self.commit(partition, epoch, change).await;
         if let Some(inbox) = self.inbox(partition) {
             match &committed {

@@ -2,7 +2,7 @@
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
-use dohle_remote_store::StoreError;
+use dohle_remote_store::{ErrorKind, StoreError};
 use dohle_storage::{AppendError, CleanError, LogError};
 use dohle_tier::BuildError;
 
@@ -51,6 +51,11 @@ pub enum TierError {
 }
 
 impl TierError {
+    /// Whether an object is missing or corrupt.
+    pub(crate) fn is_damage(&self) -> bool {
+        matches!(self, TierError::Corrupt { .. }) || matches!(self, TierError::Store(error) if error.kind() == ErrorKind::NotFound)
+    }
+
     /// Whether the leader, the pointer or the topic has changed meanwhile, which is no failure.
     pub(crate) fn is_outdated(&self) -> bool {
         use ErrorCode::{FencedLeaderEpoch, InvalidUpdateVersion, NotLeaderOrFollower, OffsetOutOfRange, UnknownTopicId};

@@ -1,7 +1,8 @@
 //! Deletes objects: those that no pointer names, and those of deleted topics.
 
+use dohle_metadata::config::tiering::is_tiered;
 use dohle_metadata::record::TierRemovalRecord;
-use dohle_protocol::id::{LeaderEpoch, TopicId};
+use dohle_protocol::id::{LeaderEpoch, Offset, TopicId};
 use dohle_tier::{Chain, Missing, ObjectId, Pointer, partition_prefix, topic_prefix};
 
 use crate::error::TierError;
@@ -34,6 +35,10 @@ impl TieredStorage {
         };
         let record = image.tiers().pointer(partition.0, partition.1);
         let pointer = record.map_or(Ok(Pointer::default()), |record| pointer::from_record(record))?;
+        let spared_below = Offset(record.map_or(0, |record| record.spared_below));
+        let is_tiered = image
+            .topic_by_id(partition.0)
+            .is_some_and(|topic| is_tiered(image.topic_config(&topic.name)));
         let head = match pointer.head {
             Some(head) => Some(self.bucket.footer_once(partition, head).await?),
             None => None,
@@ -48,6 +53,7 @@ impl TieredStorage {
             let mut garbage = Vec::new();
             for object in listed {
                 if let Some(id) = ObjectId::from_name(&object.name).filter(|id| !is_spared(id))
+                    && chain.may_sweep(id, spared_below, is_tiered)
                     && self.is_garbage(partition, &mut chain, id, epoch).await?
                 {
                     garbage.push(object.name);
@@ -101,13 +107,20 @@ impl TieredStorage {
     }
 
     async fn remove_topic(&self, topic: TopicId) -> Result<(), TierError> {
+        // Each name is tried once, so this ends even if the store goes on listing one.
+        let mut after: Option<String> = None;
         loop {
-            let listed = self.bucket.store()?.list(&topic_prefix(topic), None, limits::LIST_PAGE).await?;
+            let listed = self
+                .bucket
+                .store()?
+                .list(&topic_prefix(topic), after.as_deref(), limits::LIST_PAGE)
+                .await?;
             if listed.is_empty() {
                 break;
             }
             let names: Vec<String> = listed.into_iter().map(|object| object.name).collect();
             self.delete(&names, drop).await?;
+            after = names.last().cloned();
         }
         let finished = TierRemovalRecord {
             topic_id: topic.0,

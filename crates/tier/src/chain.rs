@@ -212,6 +212,15 @@ impl Chain {
 
     /// Moves the start up, for retention or DeleteRecords. `None` if it is there already. A start beyond the end moves the end too.
     pub fn trim(&self, start: Offset) -> Result<Option<Change>, Missing> {
+        self.trim_with(start, true)
+    }
+
+    /// [`Chain::trim`] without loading the pages that end at or below `start`, which may be lost. Their objects are left to a sweep.
+    pub fn trim_past_pages(&self, start: Offset) -> Result<Option<Change>, Missing> {
+        self.trim_with(start, false)
+    }
+
+    fn trim_with(&self, start: Offset, lists_all: bool) -> Result<Option<Change>, Missing> {
         if start <= self.pointer.start {
             return Ok(None);
         }
@@ -222,7 +231,10 @@ impl Chain {
             }
             if entry.end_offset <= start {
                 obsolete.push(entry.object.id);
-                bytes = bytes.saturating_sub(if entry.is_page() { 0 } else { entry.bytes });
+                if !(entry.is_page() && lists_all) {
+                    bytes = bytes.saturating_sub(entry.bytes);
+                    return Visit::Skip;
+                }
             }
             Visit::Enter
         })?;

@@ -32,3 +32,6 @@ pub const SLICE_BYTES_MAX: u64 = 16 << 20;
 
 /// Slices that a sequential reader has requested beyond the one that it is reading.
 pub const SLICES_AHEAD: usize = 4;
+
+/// A sequential reader of small objects has up to this many slices, as long as they are smaller than one large slice together.
+pub const SMALL_SLICES_MAX: usize = 64;

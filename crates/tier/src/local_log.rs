@@ -56,8 +56,8 @@ impl Default for Policy {
 }
 
 impl Policy {
-    /// Milliseconds and bytes.
-    fn local_retention(&self) -> (i64, i64) {
+    /// The local retention in milliseconds and in bytes.
+    pub fn local_retention(&self) -> (i64, i64) {
         let or_total = |local, total| if local == -2 { total } else { local };
         (
             or_total(self.local_retention_ms, self.retention_ms),
@@ -164,4 +164,14 @@ pub fn untiered_bytes(pointer: &Pointer, log: &LocalLog<'_>) -> u64 {
         .take_while(|segment| segment.end_offset > from)
         .map(|segment| segment.bytes)
         .sum()
+}
+
+/// The size over both tiers. A segment that is tiered in part counts in proportion to its other offsets.
+pub fn total_bytes(pointer: &Pointer, log: &LocalLog<'_>) -> u64 {
+    let untiered = |segment: &LocalSegment| {
+        let offsets = (segment.end_offset - segment.base_offset).max(1);
+        let share = (segment.end_offset - pointer.end).clamp(0, offsets) as f64 / offsets as f64;
+        (segment.bytes as f64 * share) as u64
+    };
+    pointer.bytes.saturating_add(log.segments.iter().map(untiered).sum())
 }

@@ -53,7 +53,9 @@ impl ReadAhead {
 
     /// The offset at which another slice should be requested now, if it is below the tiered end.
     pub fn wanted(&self) -> Option<Offset> {
-        (self.slices.len() < self.window).then_some(self.next_offset)
+        let bytes = || self.slices.iter().map(|slice| slice.bytes.end - slice.bytes.start).sum::<u64>();
+        let has_few_bytes = self.is_sequential() && self.slices.len() < limits::SMALL_SLICES_MAX && bytes() < limits::SLICE_BYTES_MAX;
+        (self.slices.len() < self.window || has_few_bytes).then_some(self.next_offset)
     }
 
     /// Plans the slice for the wanted offset. `footer` is that of the object which covers it.

@@ -4,31 +4,34 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
 use crate::chain::{Chain, Missing, Visit};
+use crate::era::era_of;
 use crate::footer::{Entry, Footer};
+use crate::local_log::Expiry;
 use crate::name::{Kind, ObjectId};
 use crate::pointer::Pointer;
 
-/// An object is missing although older ones are there: it was lost, or retention was deleting when the cluster ended.
-#[derive(Debug, Clone, thiserror::Error)]
-#[error("object {object} with offsets {} to {} is missing", offsets.start, offsets.end - 1)]
-pub struct Hole {
-    /// The newest of the missing objects.
-    pub object: ObjectId,
-    pub offsets: Range<Offset>,
-    /// The restored chain of the objects after it.
-    pub rest: Box<Chain>,
+/// A chain, compared with the objects in the store.
+#[derive(Debug, Clone)]
+pub struct Inventory {
+    /// It still names the missing objects, so they can be put back.
+    pub chain: Chain,
+    /// The missing objects and pages at the start of the chain, which retention or DeleteRecords may have deleted since its pointer.
+    pub vanished: Vec<Entry>,
+    /// The other missing ones.
+    pub holes: Vec<Entry>,
 }
 
 /// The heads to try, best first. `known` is the pointer in the latest backup of the metadata.
 pub fn restore_candidates(known: &Pointer, listed: &BTreeSet<ObjectId>) -> Vec<ObjectId> {
     let is_newer = |id: &&ObjectId| matches!(id.kind, Kind::Data | Kind::List) && id.sequence > known.sequence;
     let mut candidates: Vec<ObjectId> = listed.iter().filter(is_newer).copied().collect();
+    // Later eras belong to clusters that were restored from this one.
+    candidates.retain(|id| era_of(id.sequence) == era_of(known.sequence));
     candidates.sort_by_key(|id| Reverse((id.sequence, id.leader_epoch, id.kind == Kind::Data, id.base_offset)));
     candidates.extend(known.head.map(|head| head.id));
     candidates
@@ -91,10 +94,10 @@ impl Chain {
         Ok(self.followed_by(pointer, head))
     }
 
-    /// This chain without the objects that retention has deleted, and with a sequence number that no listed object exceeds.
-    pub fn restored(&self, listed: &BTreeSet<ObjectId>) -> Result<Result<Chain, Hole>, Missing> {
-        let (mut start, mut bytes) = (self.pointer.start, 0u64);
-        let (mut has_older, mut hole) = (false, None);
+    /// Completes the pointer, and finds the objects that are not `listed`. The start stays where it is.
+    pub fn restored(&self, listed: &BTreeSet<ObjectId>) -> Result<Inventory, Missing> {
+        let (start, mut bytes) = (self.pointer.start, 0u64);
+        let (mut has_older, mut vanished, mut holes) = (false, Vec::new(), Vec::new());
         // Retention does not explain a missing object if compaction has replaced it since this head, or has written it for this head.
         let cleaned = listed.iter().filter(|id| id.kind == Kind::Cleaned);
         let head_sequence = self.pointer.head.map_or(0, |head| head.id.sequence);
@@ -104,25 +107,45 @@ impl Chain {
             is_new || replaced_from.is_some_and(|from| from < entry.end_offset)
         };
         self.walk(start, |entry| {
-            if !listed.contains(&entry.object.id) {
-                (start, bytes) = (entry.end_offset, 0);
-                hole = (has_older || is_unexplained(entry)).then_some(*entry);
-                return Visit::Skip;
+            let is_listed = listed.contains(&entry.object.id);
+            if is_listed && entry.is_page() {
+                return Visit::Enter;
             }
-            if !entry.is_page() {
-                (has_older, bytes) = (true, bytes.saturating_add(entry.bytes));
+            has_older |= is_listed || is_unexplained(entry);
+            match (is_listed, has_older) {
+                (true, _) => {}
+                (false, true) => holes.push(*entry),
+                (false, false) => vanished.push(*entry),
             }
-            Visit::Enter
+            // The total of a page that begins below the start includes deleted objects. Too small a size only delays retention.
+            if !entry.is_page() || entry.base_offset() >= start {
+                bytes = bytes.saturating_add(entry.bytes);
+            }
+            Visit::Skip
         })?;
-        let mut chain = self.starting_at(start, bytes);
-        chain.pointer.sequence = chain.pointer.sequence.max(listed.last().map_or(0, |id| id.sequence));
-        Ok(match hole {
-            None => Ok(chain),
-            Some(entry) => Err(Hole {
-                object: entry.object.id,
-                offsets: entry.base_offset()..entry.end_offset,
-                rest: Box::new(chain),
-            }),
-        })
+        let chain = self.starting_at(start, bytes);
+        Ok(Inventory { chain, vanished, holes })
+    }
+}
+
+impl Inventory {
+    /// Moves the start past the vanished objects that had expired by `now_ms`.
+    pub fn drop_expired(&mut self, retention_ms: i64, retention_bytes: i64, now_ms: i64) {
+        let Pointer { mut start, mut bytes, .. } = self.chain.pointer;
+        let (mut expiry, mut count) = (Expiry::new(bytes, retention_ms, retention_bytes, now_ms), 0);
+        for entry in &self.vanished {
+            let counted = if entry.is_page() && entry.base_offset() < start {
+                0
+            } else {
+                entry.bytes
+            };
+            if !expiry.is_expired(counted, entry.newest_ms) {
+                break;
+            }
+            expiry.remove(counted);
+            (start, bytes, count) = (entry.end_offset, bytes.saturating_sub(counted), count + 1);
+        }
+        self.vanished.drain(..count);
+        self.chain = self.chain.starting_at(start, bytes);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dohle_protocol::id::{LeaderEpoch, Offset};
-use dohle_tier::{Chain, Hole, Kind, ObjectId, Pointer, restore_candidates};
+use dohle_tier::{Chain, Inventory, Kind, ObjectId, Pointer, next_era, restore_candidates};
 use proptest::prelude::*;
 
 use crate::support::{Partition, batch_bytes, seeded};
@@ -13,7 +13,7 @@ fn data_object(partition: &Partition, base: i64) -> ObjectId {
 }
 
 /// From the best candidate, as if the backup had no pointer.
-fn restore(partition: &Partition) -> Result<Chain, Hole> {
+fn restore(partition: &Partition) -> Inventory {
     let (known, listed) = (Pointer::default(), BTreeSet::from_iter(partition.objects.keys().copied()));
     let head = partition.footer(restore_candidates(&known, &listed)[0]);
     partition
@@ -68,18 +68,59 @@ fn an_unnamed_object_is_garbage_once_its_pointer_can_no_longer_be_committed() {
 }
 
 #[test]
-fn a_restore_follows_retention_and_names_a_missing_object() {
+fn a_restore_passes_over_missing_objects_only_if_they_have_expired() {
     let mut partition = Partition::of(2, 0..8);
     partition.trim(4);
-    let restored = *restore(&partition).unwrap().pointer();
-    assert_eq!(Pointer { sequence: 9, ..restored }, partition.pointer);
+    let mut restored = restore(&partition);
+    restored.drop_expired(1000, -1, 100);
+    assert_eq!((restored.chain.pointer().start, restored.vanished.len()), (Offset::ZERO, 1));
+    for (ms, bytes) in [(10, -1), (-1, 6 * batch_bytes() as i64)] {
+        let mut expired = restored.clone();
+        expired.drop_expired(ms, bytes, 100);
+        assert_eq!(
+            Pointer {
+                sequence: 9,
+                ..*expired.chain.pointer()
+            },
+            partition.pointer
+        );
+        assert!(expired.vanished.is_empty());
+    }
     let lost = data_object(&partition, 8);
     partition.objects.remove(&lost);
-    let hole = restore(&partition).unwrap_err();
-    assert_eq!((hole.object, hole.offsets.clone()), (lost, Offset(8)..Offset(10)));
+    assert!(restore(&partition).holes.iter().map(|entry| entry.object.id).eq([lost]));
+}
+
+#[test]
+fn the_start_can_move_past_a_lost_page() {
+    let partition = Partition::of(2, 0..8);
+    assert!(partition.chain().trim(Offset(8)).is_err());
+    let listed = partition.query(|chain| chain.trim(Offset(8))).unwrap();
+    let unlisted = partition.chain().trim_past_pages(Offset(8)).unwrap().unwrap();
+    assert_eq!(unlisted.chain.pointer(), listed.chain.pointer());
+}
+
+#[test]
+fn an_object_of_another_era_is_swept_only_after_a_decision_about_its_offsets() {
+    let partition = Partition::of(10, 0..3);
+    let (old, restored) = (data_object(&partition, 2), partition.chain().in_next_era(7));
+    let in_era = |era: u64| ObjectId {
+        sequence: era * next_era(0) + 1,
+        ..old
+    };
     assert_eq!(
-        (hole.rest.pointer().start, hole.rest.pointer().bytes),
-        (Offset(10), 3 * batch_bytes())
+        [0, 1, 2].map(|era| restored.may_sweep(in_era(era), Offset::ZERO, true)),
+        [false, true, false]
+    );
+    let trimmed = |start| restored.trim(Offset(start)).unwrap().unwrap().chain;
+    assert_eq!([2, 4].map(|start| trimmed(start).may_sweep(old, Offset::ZERO, true)), [false, true]);
+    assert!(!trimmed(4).may_sweep(old, Offset(4), true), "the restore has set that start");
+    assert!(!restored.may_sweep(old, Offset::ZERO, false), "it was restored without tiering");
+    assert!(trimmed(2).may_sweep(old, Offset::ZERO, false), "tiering was disabled since");
+    let listed = BTreeSet::from([0, 1, 2].map(in_era));
+    assert_eq!(
+        restore_candidates(restored.pointer(), &listed),
+        [in_era(1), data_object(&partition, 4)]
     );
 }
 

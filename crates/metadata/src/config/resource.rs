@@ -40,7 +40,7 @@ impl ConfigResource {
         }
     }
 
-    pub(crate) fn to_record(&self, name: &str, value: Option<&str>) -> ConfigRecord {
+    pub fn to_record(&self, name: &str, value: Option<&str>) -> ConfigRecord {
         ConfigRecord {
             resource_type: self.type_id(),
             resource_name: self.name(),

@@ -29,6 +29,9 @@ pub struct TierPointerRecord {
     pub rewritten_end: i64,
     /// The sequence number of the last pointer that replaced objects.
     pub rewrite_sequence: i64,
+    /// A restore has left out the objects below this offset without a decision to delete them, so sweeps spare them.
+    #[field(tag = 0)]
+    pub spared_below: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -1,0 +1,63 @@
+//! Keeps the retention and compaction that a tiered topic has inherited from the old brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dohle_backup::{RETENTION_KEYS, topic_default};
+use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::config::topic_config::TopicConfig;
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::image::topics::TopicImage;
+use dohle_node::config::NodeConfig;
+use dohle_protocol::id::BrokerId;
+use dohle_tier::Policy;
+
+use crate::survey::Reports;
+
+/// The settings that decide which records a restored topic keeps.
+pub(crate) struct Retention {
+    /// Old defaults that become the topic's own settings, because a new node may have others.
+    pub(crate) pinned: BTreeMap<String, String>,
+    /// Inherited keys whose old value is not in the backup, or differed between the leaders.
+    pub(crate) unknown: Vec<&'static str>,
+    /// What will be in force.
+    pub(crate) config: TopicConfig,
+}
+
+impl Retention {
+    pub(crate) fn of(topic: &TopicImage, image: &ClusterImage, reports: &Reports, node: &NodeConfig) -> Retention {
+        let (mut own, none) = (image.topic_config(&topic.name).clone(), BTreeMap::new());
+        let new = BrokerView::of(image, BrokerId(node.node_id), node.values.as_map());
+        let unconfigured = BrokerView::of(image, BrokerId::NONE, &none);
+        let (mut pinned, mut unknown) = (BTreeMap::new(), Vec::new());
+        for key in RETENTION_KEYS.into_iter().filter(|key| !own.contains_key(*key)) {
+            let mut old = BTreeSet::from_iter(topic.partitions.keys().map(|index| reports.topic_default(topic.id, *index, key)));
+            match old.pop_first().flatten().filter(|_| old.is_empty()) {
+                Some(old) if [new, unconfigured].iter().all(|broker| topic_default(*broker, key) == old) => {}
+                Some(old) => drop(pinned.insert(key.to_owned(), old.to_owned())),
+                None => unknown.push(key),
+            }
+        }
+        own.extend(pinned.clone());
+        let config = TopicConfig::resolve(&own, new);
+        Retention { pinned, unknown, config }
+    }
+
+    /// The limits that the old cluster is known to have had.
+    pub(crate) fn old_policy(&self) -> Policy {
+        // Whoever sets a topic's retention means it to apply, so the cleanup policy need not be known.
+        self.policy(|key| !self.unknown.contains(&key))
+    }
+
+    pub(crate) fn new_policy(&self) -> Policy {
+        self.policy(|_| true)
+    }
+
+    fn policy(&self, counts: impl Fn(&'static str) -> bool) -> Policy {
+        let limit = |key, value| if self.config.delete && counts(key) { value } else { -1 };
+        Policy {
+            retention_ms: limit("retention.ms", self.config.retention_ms),
+            retention_bytes: limit("retention.bytes", self.config.retention_bytes),
+            ..Policy::default()
+        }
+    }
+}
