@@ -374,6 +374,7 @@ impl Broker {
         self.zookeeper.end().await;
         let is_alone = self.state.controller.is_alone();
         if let Some(member) = self.member.as_mut().filter(|_| !is_alone) {
+            self.state.backups.finish().await;
             // Controlled shutdown: leadership moves while clients are still served.
             member.leave().await;
         }
@@ -384,6 +385,9 @@ impl Broker {
         // Only now, so that the acknowledgements of the last requests are written.
         self.state.share_manager.close();
         self.state.share_state.coordinator.shards.close();
+        if is_alone {
+            self.state.backups.finish().await;
+        }
         self.background.end().await;
         self.state.share_state.coordinator.shards.ended().await;
         self.state.groups.shards.ended().await;

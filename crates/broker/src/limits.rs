@@ -81,5 +81,8 @@ pub(crate) const HEALTH_CACHE_TIME: Duration = Duration::from_millis(500);
 /// A list of topics in an error message is cut after so many bytes.
 pub(crate) const TOPIC_LIST_BYTES_MAX: usize = 4_096;
 
+/// How long a request that disables tiering waits for the replicas to report where they begin.
+pub(crate) const LOCAL_STARTS_WAIT_MAX: Duration = Duration::from_secs(10);
+
 /// A segment of a tiered topic is closed at this size, so that it becomes one object.
 pub(crate) const TIERED_SEGMENT_BYTES_MAX: u32 = 128 << 20;

@@ -12,10 +12,26 @@ const TAG: u32 = 20_000;
 /// The first version of DescribeLogDirs that has tagged fields.
 pub const ASKED_FROM: i16 = 2;
 
+/// The values of [`NodeQuestion::flush_step`].
+pub mod flush_step {
+    /// Only reports what is pending.
+    pub const POLL: i8 = 1;
+    /// Starts to upload all records that tiered partitions have now.
+    pub const UPLOAD: i8 = 2;
+    /// Starts a backup.
+    pub const BACK_UP: i8 = 3;
+}
+
 /// What the report is to hold beside the process.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
 pub struct NodeQuestion {
+    /// A tiered topic for which to report [`NodeReport::local_starts`]. Only nodes may ask.
+    #[field(tag = 0)]
+    pub local_starts_of: Option<String>,
+    /// A step of `dohle cluster flush`, from [`flush_step`]; 0 for none. It needs Alter permission on the cluster.
+    #[field(tag = 1)]
+    pub flush_step: i8,
     /// The use of each replica.
     pub with_use: bool,
     /// The broker watches its producers for so many milliseconds before it answers; 0: it does not.
@@ -48,6 +64,17 @@ pub struct NodeReport {
     /// The commit that the node was built from. `None` from 0.2.0, and from a build without one.
     #[field(tag = 1)]
     pub commit: Option<String>,
+    /// Why the broker's backups fail at present.
+    #[field(tag = 4)]
+    pub backup_error: Option<String>,
+    #[field(tag = 5)]
+    pub local_starts: Vec<LocalStart>,
+    /// Whether the broker has carried out [`NodeQuestion::flush_step`]. It needs a store, and release 0.4.0.
+    #[field(tag = 6)]
+    pub is_flush_accepted: bool,
+    /// What a flush is waiting for; `None` if its steps so far are complete.
+    #[field(tag = 7)]
+    pub flush_pending: Option<String>,
     /// The topics with tiered storage of which this broker leads partitions.
     #[field(tag = 2)]
     pub tiered_topics: Vec<TieredTopic>,
@@ -75,6 +102,26 @@ pub struct DirectoryRoom {
     pub unknown_tagged_fields: TaggedFields,
 }
 
+/// The size of a partition over both tiers.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct TieredSize {
+    pub partition: i32,
+    pub bytes: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// Where a replica of a tiered partition would begin without the store.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct LocalStart {
+    pub partition: i32,
+    pub offset: i64,
+    /// The replica's first offset that is within the local retention. Earlier ones only wait for the deletion of their segment.
+    pub retained_from: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
 /// The sums over the partitions of a topic that the broker leads.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(flexible = "0+")]
@@ -87,6 +134,9 @@ pub struct TieredTopic {
     pub upload_lag_ms: i64,
     /// The error of a partition whose last upload, deletion or read has failed.
     pub error: Option<String>,
+    /// Empty from 0.3.0.
+    #[field(tag = 0)]
+    pub sizes: Vec<TieredSize>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -27,6 +27,7 @@ pub trait RemoteLog: fmt::Debug + Send + Sync {
     fn read(&self, replica: &LocalReplica, request: ReadRequest, ready: &Arc<Notify>) -> Result<Option<RemoteRead>, ErrorCode>;
 
     /// The first tiered record whose timestamp is at least `timestamp`; for `None`, the first with the largest timestamp.
+    /// It may pass over records that are also local, so take the view of the local log first.
     fn search(&self, replica: &LocalReplica, timestamp: Option<i64>) -> RemoteSearch;
 }
 

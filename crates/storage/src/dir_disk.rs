@@ -239,6 +239,10 @@ impl Disk for DirDisk {
         self.disk.len(path)
     }
 
+    fn created_ms(&self, path: &Path) -> io::Result<i64> {
+        self.disk.created_ms(path)
+    }
+
     fn modified_ms(&self, path: &Path) -> io::Result<i64> {
         self.disk.modified_ms(path)
     }

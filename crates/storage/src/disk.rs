@@ -38,6 +38,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Length of a regular file, `None` if it does not exist; anything else than a regular file is an error.
     fn len(&self, path: &Path) -> io::Result<Option<u64>>;
 
+    /// Time of the file's creation in milliseconds since 1970. Not every file system records it.
+    fn created_ms(&self, _path: &Path) -> io::Result<i64> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Time of the last modification in milliseconds since 1970.
     fn modified_ms(&self, path: &Path) -> io::Result<i64>;
 

@@ -13,7 +13,7 @@ pub(crate) const UPLOAD_READ_BYTES: usize = 256 << 10;
 /// For decoded footers and pages.
 pub(crate) const FOOTER_CACHE_BYTES: usize = 64 << 20;
 /// Concurrent requests for footers, and concurrent searches by time.
-pub(crate) const FOOTER_REQUESTS_MAX: usize = 32;
+pub(crate) const FOOTER_REQUESTS_MAX: usize = 64;
 pub(crate) const SEARCHES_MAX: usize = 16;
 
 /// What a small download counts, which bounds the number of cached ones.
@@ -22,6 +22,9 @@ pub(crate) const SLICE_CHARGE_BYTES_MIN: u64 = 256 << 10;
 pub(crate) const POOLED_SLICE_BYTES: RangeInclusive<u64> = (12 << 20)..=(18 << 20);
 /// A sequential reader has the next object's footer requested once its slices are this close to the end of the current one.
 pub(crate) const FOOTER_AHEAD_BYTES: u64 = 64 << 20;
+/// Footers that a sequential reader of small objects has requested ahead, and the objects after which it requests more.
+pub(crate) const FOOTERS_AHEAD: usize = 96;
+pub(crate) const FOOTERS_AHEAD_STEP: usize = 16;
 /// Positions in one partition that get a read-ahead of their own.
 pub(crate) const CURSORS_PER_PARTITION_MAX: usize = 32;
 /// A download that nobody has read for this long is dropped.
@@ -39,6 +42,10 @@ pub(crate) const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 /// The same while a closed segment waits for the last stable offset.
 pub(crate) const STABLE_POLL_MIN: Duration = Duration::from_millis(10);
 pub(crate) const STABLE_POLL_MAX: Duration = Duration::from_secs(1);
+/// The shortest interval at which a leader checks an empty segment for its first record.
+pub(crate) const ROLL_POLL_MIN: Duration = Duration::from_secs(1);
+/// How often a read that has failed is tried again, to find out whether its error still holds.
+pub(crate) const READ_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// An error that persists is logged this often.
 pub(crate) const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use dohle_protocol::node_report::TieredTopic;
+use dohle_protocol::node_report::{TieredSize, TieredTopic};
 use dohle_replica::LocalReplica;
-use dohle_tier::untiered_bytes;
+use dohle_tier::{total_bytes, untiered_bytes};
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -107,7 +107,7 @@ impl Health {
             .for_each(|operation| self.note_success(partition, operation));
     }
 
-    fn failure(&self, partition: PartitionId) -> Option<String> {
+    pub(crate) fn failure(&self, partition: PartitionId) -> Option<String> {
         let failures = self.failures.lock();
         let failure = Operation::ALL.iter().find_map(|operation| failures.get(&(partition, *operation)));
         failure.map(|(message, _)| message.clone())
@@ -193,6 +193,11 @@ impl TieredStorage {
             };
             let topic = topics.entry(replica.topic.to_string()).or_default();
             if let (Ok(()), Ok(Some(tiers))) = (replica.check_leader(), Tiers::of(&replica)) {
+                topic.sizes.push(TieredSize {
+                    partition: replica.partition.0,
+                    bytes: total_bytes(&tiers.pointer, &tiers.log()).cast_signed(),
+                    ..TieredSize::default()
+                });
                 topic.remote_bytes += tiers.pointer.bytes.cast_signed();
                 topic.upload_lag_bytes += untiered_bytes(&tiers.pointer, &tiers.log()).cast_signed();
             }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -40,6 +41,10 @@ pub(crate) struct Inbox {
     needs_sweep: AtomicBool,
     /// Since when an upload has been due without one completing.
     pub(crate) upload_due_since: Mutex<Option<Instant>>,
+    /// The records below this offset are uploaded without delay.
+    pub(crate) flush_to: Mutex<Offset>,
+    /// The offsets of the last read that has failed.
+    pub(crate) unreadable: Mutex<Option<Range<Offset>>>,
 }
 
 impl Inbox {
@@ -51,6 +56,8 @@ impl Inbox {
             obsolete: Mutex::default(),
             needs_sweep: AtomicBool::new(false),
             upload_due_since: Mutex::default(),
+            flush_to: Mutex::new(Offset::ZERO),
+            unreadable: Mutex::default(),
         }
     }
 
@@ -120,8 +127,10 @@ pub(crate) struct PartitionTask {
     next_round: Instant,
     retry_delay: Duration,
     stable_poll: Duration,
-    /// The active segment, and since when it has been seen with records that are not tiered.
-    active_since: Option<(Offset, Instant)>,
+    /// The active segment, and a time before its first record that is not tiered.
+    active_since_ms: Option<(Offset, i64)>,
+    /// When this task last looked at the active segment as the leader.
+    polled_ms: Option<i64>,
     next_sweep: Option<Instant>,
     /// Acquired between two rounds, for the next one.
     sweep_permit: Option<OwnedSemaphorePermit>,
@@ -147,7 +156,8 @@ impl PartitionTask {
             next_round: Instant::now(),
             retry_delay: limits::RETRY_DELAY_MIN,
             stable_poll: limits::STABLE_POLL_MIN,
-            active_since: None,
+            active_since_ms: None,
+            polled_ms: None,
             next_sweep: None,
             sweep_permit: None,
             swept_for: None,
@@ -270,7 +280,7 @@ impl PartitionTask {
             _ => None,
         };
         let Some((policy, epoch, tiers)) = led else {
-            (*self.inbox.upload_due_since.lock(), self.active_since) = (None, None);
+            (*self.inbox.upload_due_since.lock(), self.active_since_ms, self.polled_ms) = (None, None, None);
             self.sweeps_after_commit |= self.first_upload.take().is_some();
             return Ok(());
         };
@@ -307,7 +317,9 @@ impl PartitionTask {
             self.takes_turns |= voided.epoch == epoch;
             self.sweeps_after_commit = true;
         }
-        let due = next_upload(&pointer, &log, policy, now_ms);
+        let at_once = Policy { copy_lag_ms: 0, ..*policy };
+        let is_flushing = *self.inbox.flush_to.lock() > pointer.end;
+        let due = next_upload(&pointer, &log, if is_flushing { &at_once } else { policy }, now_ms);
         let is_first = pointer.head.is_none() && due.is_some();
         if is_first && self.first_upload.is_none() && replica.inspect(|log| log.config().compact || log.cleaned_to().is_some()) {
             self.first_upload = Some(FirstUpload {
@@ -322,27 +334,39 @@ impl PartitionTask {
             let (replica, base_offset) = (Arc::clone(replica), active.base_offset);
             blocking(move || replica.roll_for_upload(base_offset)).await?;
         }
-        let at_once = Policy { copy_lag_ms: 0, ..*policy };
         Ok(next_upload(first.chain.pointer(), &log, &at_once, now_ms))
     }
 
     /// The records of a silent partition must reach the store too.
     async fn roll_if_old(&mut self, replica: &Arc<LocalReplica>, tiers: &Tiers, config: &TopicConfig) -> Result<(), TierError> {
-        let from = tiers.pointer.end.max(tiers.local.log_start);
+        let lag_ms_max = if config.compact { config.max_compaction_lag_ms } else { i64::MAX };
+        let age_max = self
+            .tier
+            .interval("remote.log.roll.ms")
+            .min(milliseconds(config.segment_ms.min(lag_ms_max)));
+        let (from, now_ms) = (tiers.pointer.end.max(tiers.local.log_start), clock::now_ms());
+        let polled_ms = self.polled_ms.replace(now_ms);
         let Some(active) = tiers.segments.last().filter(|active| active.bytes > 0 && active.end_offset > from) else {
+            self.active_since_ms = None;
+            self.wake_at(Instant::now() + age_max.max(limits::ROLL_POLL_MIN));
             return Ok(());
         };
         let base_offset = active.base_offset;
-        let known = self.active_since.filter(|(known, _)| *known == base_offset);
-        let (_, since) = *self.active_since.insert(known.unwrap_or((base_offset, Instant::now())));
-        let lag_ms_max = if config.compact { config.max_compaction_lag_ms } else { i64::MAX };
-        let due = since
-            + self
-                .tier
-                .interval("remote.log.roll.ms")
-                .min(milliseconds(config.segment_ms.min(lag_ms_max)));
-        if due > Instant::now() {
-            self.wake_at(due);
+        let known = self.active_since_ms.filter(|(known, _)| *known == base_offset);
+        let since_ms = match known.map(|(_, since_ms)| since_ms).or(polled_ms) {
+            Some(since_ms) => since_ms,
+            // After a restart or a leader change. Records of unknown age are due.
+            None => {
+                let replica = Arc::clone(replica);
+                blocking(move || replica.inspect(|log| log.active_segment_created_ms()))
+                    .await
+                    .unwrap_or(0)
+            }
+        };
+        self.active_since_ms = Some((base_offset, since_ms.min(now_ms)));
+        let left = age_max.saturating_sub(milliseconds(now_ms - since_ms));
+        if !left.is_zero() && *self.inbox.flush_to.lock() <= base_offset.max(from) {
+            self.wake_at(Instant::now() + left);
             return Ok(());
         }
         let replica = Arc::clone(replica);
@@ -530,7 +554,7 @@ async fn keep_deleting_segments(tier: &TieredStorage, replica: &Arc<LocalReplica
     }
 }
 
-fn topic_config(tier: &TieredStorage, replica: &LocalReplica) -> TopicConfig {
+pub(crate) fn topic_config(tier: &TieredStorage, replica: &LocalReplica) -> TopicConfig {
     let (node, image) = (&tier.node, tier.node.quorum.image());
     let broker = BrokerView::of(&image, node.services.me, node.config.values.as_map());
     TopicConfig::resolve(image.topic_config(&replica.topic), broker)
@@ -542,7 +566,7 @@ async fn tiers(replica: &Arc<LocalReplica>) -> Result<Option<Tiers>, TierError> 
 }
 
 /// `None` if the topic is not tiered.
-fn policy(config: &TopicConfig) -> Option<Policy> {
+pub(crate) fn policy(config: &TopicConfig) -> Option<Policy> {
     let tiering = config.tiering?;
     let total = |retention| if config.delete { retention } else { -1 };
     Some(Policy {

@@ -7,12 +7,13 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_replica::{LocalReplica, RemoteLog, RemoteRead, RemoteSearch};
 use dohle_storage::ReadRequest;
+use dohle_tier::limits::SLICE_BYTES_MAX;
 use dohle_tier::{Footer, Read, ReadAhead, Slice};
 use tokio::sync::Notify;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::error::TierError;
-use crate::metrics::Operation;
 use crate::service::TieredStorage;
 use crate::slice_cache::{Cursor, Download, DownloadState, Partitions, Progress};
 use crate::{PartitionId, aborted, limits, pointer};
@@ -28,8 +29,11 @@ impl RemoteLog for Reader {
     fn read(&self, replica: &LocalReplica, request: ReadRequest, ready: &Arc<Notify>) -> Result<Option<RemoteRead>, ErrorCode> {
         let tier = self.0.upgrade().ok_or(UNAVAILABLE)?;
         let Some(pointer) = replica.tier_pointer().filter(|pointer| request.offset.0 < pointer.end_offset) else {
-            tier.health
-                .note_failure(replica, Operation::Read, &TierError::Missing(request.offset));
+            tier.note_read_error(
+                (replica.topic_id, replica.partition),
+                request.offset..request.offset + 1,
+                &TierError::Missing(request.offset),
+            );
             return Err(UNAVAILABLE);
         };
         let (mut offset, end) = (request.offset, Offset(pointer.end_offset));
@@ -45,7 +49,8 @@ impl RemoteLog for Reader {
 
     fn search(&self, replica: &LocalReplica, timestamp: Option<i64>) -> RemoteSearch {
         let (tier, partition) = (self.0.upgrade(), (replica.topic_id, replica.partition));
-        Box::pin(async move { tier.ok_or(UNAVAILABLE)?.search(partition, timestamp).await })
+        let local_start = replica.inspect(|log| log.log_start_offset());
+        Box::pin(async move { tier.ok_or(UNAVAILABLE)?.search(partition, timestamp, local_start).await })
     }
 }
 
@@ -126,7 +131,7 @@ impl TieredStorage {
             match self.footer_at(&replica, offset).await {
                 Ok(footer) => self.request_slice(partition, &planner, offset, footer),
                 Err(error) => {
-                    self.note_read_error(partition, offset, &error);
+                    self.note_read_error(partition, offset..offset + 1, &error);
                     failure = Some(Instant::now());
                     break;
                 }
@@ -152,7 +157,7 @@ impl TieredStorage {
             .filter(|wanted| *wanted < end && (has_room || *wanted <= cursor.offset))
     }
 
-    async fn footer_at(&self, replica: &LocalReplica, offset: Offset) -> Result<Arc<Footer>, TierError> {
+    pub(crate) async fn footer_at(&self, replica: &LocalReplica, offset: Offset) -> Result<Arc<Footer>, TierError> {
         let partition = (replica.topic_id, replica.partition);
         let mut chain = self.bucket.chain(partition, pointer::applied(replica)?).await?;
         let entry = self.bucket.query(partition, &mut chain, |chain| chain.find_offset(offset)).await?;
@@ -177,6 +182,12 @@ impl TieredStorage {
         if cursor.plan.is_sequential() && (1..=limits::FOOTER_AHEAD_BYTES).contains(&(footer.batch_bytes() - slice.bytes.end)) {
             tokio::spawn(Arc::clone(self).prefetch_footer(partition, footer.end_offset));
         }
+        if cursor.plan.is_sequential() && footer.batch_bytes() < SLICE_BYTES_MAX {
+            if cursor.small_objects.is_multiple_of(limits::FOOTERS_AHEAD_STEP) {
+                tokio::spawn(Arc::clone(self).prefetch_small_footers(partition, footer.end_offset));
+            }
+            cursor.small_objects += 1;
+        }
         let downloads = &mut partitions.entry(partition).or_default().downloads;
         let covers = |other: &Slice| other.offsets.start <= offset && slice.offsets.end <= other.offsets.end;
         if downloads.iter().any(|download| covers(&download.slice)) {
@@ -200,6 +211,23 @@ impl TieredStorage {
         }
     }
 
+    /// Requests the footers of the next objects concurrently. The planner reports any error when it gets there.
+    async fn prefetch_small_footers(self: Arc<Self>, partition: PartitionId, mut offset: Offset) -> Option<()> {
+        let pointer = pointer::applied(&*self.replica(partition)?).ok()?;
+        let mut chain = self.bucket.chain(partition, pointer).await.ok()?;
+        let (mut requests, mut bytes) = (JoinSet::new(), 0u64);
+        while requests.len() < limits::FOOTERS_AHEAD && bytes < limits::FOOTER_AHEAD_BYTES {
+            let found = self.bucket.query(partition, &mut chain, |chain| chain.find_offset(offset)).await;
+            let Ok(Some(entry)) = found else { break };
+            let tier = Arc::clone(&self);
+            requests.spawn(async move { tier.bucket.footer(partition, entry.object).await.is_ok() });
+            offset = entry.end_offset;
+            bytes = bytes.saturating_add(entry.bytes).saturating_add(entry.object.footer_bytes.into());
+        }
+        while requests.join_next().await.is_some() {}
+        Some(())
+    }
+
     async fn download(self: Arc<Self>, partition: PartitionId, footer: Arc<Footer>, slice: Slice) {
         let (permit, bytes) = (self.slices.reserve(&slice).await, slice.bytes.end - slice.bytes.start);
         let buffer = self.slices.buffer_for(&slice);
@@ -209,11 +237,11 @@ impl TieredStorage {
         let state = match self.bucket.slice_into(partition, &footer, &slice, buffer).await {
             Ok(batches) => {
                 self.health.downloaded_bytes.inc_by(bytes);
-                self.health.note_success(partition, Operation::Read);
+                self.note_readable(partition, &slice.offsets);
                 DownloadState::Ready(self.slices.charged(batches, permit))
             }
             Err(error) => {
-                self.note_read_error(partition, slice.offsets.end - 1, &error);
+                self.note_read_error(partition, slice.offsets.clone(), &error);
                 DownloadState::Failed(Instant::now())
             }
         };
@@ -223,15 +251,5 @@ impl TieredStorage {
             (download.state, download.used_at) = (state, Instant::now());
         }
         reads.wake_waiters();
-    }
-
-    /// It is no error that records are gone which were deleted meanwhile.
-    fn note_read_error(&self, partition: PartitionId, offset: Offset, error: &TierError) {
-        if let Some(replica) = self
-            .replica(partition)
-            .filter(|replica| replica.inspect(|log| log.earliest_offset() <= offset))
-        {
-            self.health.note_failure(&replica, Operation::Read, error);
-        }
     }
 }

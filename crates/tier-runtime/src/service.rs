@@ -96,7 +96,12 @@ impl TieredStorage {
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let with_store = async {
             if self.bucket.store().is_ok() {
-                tokio::join!(self.watch_store(), self.remove_deleted_topics(), self.drop_idle_slices());
+                tokio::join!(
+                    self.watch_store(),
+                    self.remove_deleted_topics(),
+                    self.drop_idle_slices(),
+                    self.recheck_failed_reads()
+                );
             }
         };
         let all = Box::pin(async { tokio::join!(with_store, self.run_partitions()) });

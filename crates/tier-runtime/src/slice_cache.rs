@@ -75,6 +75,8 @@ pub(crate) struct Cursor {
     pub(crate) offset: Offset,
     pub(crate) used_at: Instant,
     pub(crate) failed_at: Option<Instant>,
+    /// The number of small objects that it has requested.
+    pub(crate) small_objects: usize,
 }
 
 /// Bytes that return their share of the budget when they are dropped.
@@ -151,6 +153,7 @@ impl PartitionReads {
                 offset,
                 used_at: now,
                 failed_at: None,
+                small_objects: 0,
             });
             self.cursors.len() - 1
         });

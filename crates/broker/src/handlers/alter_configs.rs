@@ -8,6 +8,7 @@ use dohle_protocol::messages::alter_configs::{AlterConfigsRequest, AlterConfigsR
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_server::RequestContext;
 
+use super::disable_tiering;
 use super::security_configs::{Change, Deleted, Resource, SecurityChanges, is_of_security};
 use crate::state::BrokerState;
 
@@ -17,6 +18,20 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, mut 
         let kind = resource.resource_type;
         let changes: Vec<Change> = resource.configs.iter().map(|it| (&*it.name, it.value.as_deref())).collect();
         let named = (kind, resource.resource_name.clone());
+        let starts = Box::pin(disable_tiering::check(
+            broker,
+            (kind, &resource.resource_name),
+            &changes,
+            Deleted::AllOthers,
+        ))
+        .await;
+        match starts {
+            Ok(fields) => resource.unknown_tagged_fields = fields,
+            Err(refusal) => {
+                checked.refuse(named, refusal);
+                continue;
+            }
+        }
         if checked.admit_stores(&broker.config, ctx, named, &changes, Deleted::AllOthers).await
             && checked.admit(&broker.config, kind, &resource.resource_name, &changes).await
         {

@@ -12,6 +12,7 @@ use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_server::RequestContext;
 
 use super::broker_loggers;
+use super::disable_tiering;
 use super::security_configs::{Change, Deleted, Resource, SecurityChanges, is_of_security};
 use crate::state::BrokerState;
 
@@ -56,6 +57,20 @@ async fn alter(
         let deleted = resource.configs.iter().filter(|it| it.config_operation == DELETE);
         let deleted: Vec<&str> = deleted.map(|it| &*it.name).collect();
         let named = (kind, resource.resource_name.clone());
+        let starts = Box::pin(disable_tiering::check(
+            broker,
+            (kind, &resource.resource_name),
+            &changes,
+            Deleted::These(&deleted),
+        ))
+        .await;
+        match starts {
+            Ok(fields) => resource.unknown_tagged_fields = fields,
+            Err(refusal) => {
+                checked.refuse(named, refusal);
+                continue;
+            }
+        }
         if checked
             .admit_stores(&broker.config, ctx, named, &changes, Deleted::These(&deleted))
             .await

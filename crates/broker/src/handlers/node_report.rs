@@ -8,7 +8,7 @@ use dohle_protocol::acl::{Operation, ResourceType};
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::TopicId;
 use dohle_protocol::messages::produce::ProduceRequest;
-use dohle_protocol::node_report::{NodeQuestion, NodeReport, TopicUse};
+use dohle_protocol::node_report::{NodeQuestion, NodeReport, TopicUse, flush_step};
 use dohle_protocol::version;
 use dohle_server::RequestContext;
 use dohle_service::system;
@@ -32,6 +32,22 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
     let tier = Arc::clone(&broker.tier);
     report.tiered_topics = system::spawn_blocking(move || tier.topics()).await.unwrap_or_default();
     report.tier_error = broker.tier.store_error();
+    report.backup_error = broker.backups.error();
+    if let Some(topic) = question.local_starts_of.clone() {
+        let tier = Arc::clone(&broker.tier);
+        report.local_starts = system::spawn_blocking(move || tier.local_starts(&topic)).await.unwrap_or_default();
+    } else if question.flush_step != 0 && broker.backups.is_running() {
+        match question.flush_step {
+            flush_step::UPLOAD => broker.tier.flush(),
+            flush_step::BACK_UP => broker.backups.flush(),
+            _ => {}
+        }
+        report.is_flush_accepted = true;
+        report.flush_pending = broker
+            .tier
+            .flush_pending()
+            .or_else(|| broker.backups.flush_pending(&broker.quorum.image()));
+    }
     if question.with_use {
         let topics = broker.replicas.topics().into_iter().map(|topic| TopicUse {
             name: topic.name.to_string(),

@@ -133,6 +133,11 @@ impl SecurityChanges {
         true
     }
 
+    /// Another check has refused the resource.
+    pub(super) fn refuse(&mut self, resource: Resource, refusal: Refusal) {
+        self.refused.push((resource, refusal));
+    }
+
     /// Whether nothing is left for the controller.
     pub(super) fn are_all_refused(&self) -> bool {
         self.passed.is_empty() && !self.refused.is_empty()

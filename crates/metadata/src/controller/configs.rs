@@ -17,7 +17,6 @@ use crate::config::group::group_key;
 use crate::config::group_config::ResolvedGroupConfig;
 use crate::config::key::{ConfigKey, Dynamic, split_list};
 use crate::config::resource::ConfigResource;
-use crate::config::tiering::is_tiered;
 use crate::config::topic::{broker_keys, topic_key};
 use crate::config::topic_config::TopicConfig;
 use crate::image::ClusterImage;
@@ -75,7 +74,13 @@ impl Controller {
                 )
             })
             .collect();
+        let named = request
+            .resources
+            .iter()
+            .map(|it| (it.resource_type, &*it.resource_name, &it.unknown_tagged_fields));
+        let tiered = tiers::tiered_topics(draft.image(), named);
         let outcomes = self.alter_all(draft, &resources, true).into_iter();
+        tiers::clear_pointers(draft, &tiered);
         self.act_on_changes(draft);
         if request.validate_only {
             draft.discard();
@@ -110,7 +115,13 @@ impl Controller {
                 )
             })
             .collect();
+        let named = request
+            .resources
+            .iter()
+            .map(|it| (it.resource_type, &*it.resource_name, &it.unknown_tagged_fields));
+        let tiered = tiers::tiered_topics(draft.image(), named);
         let outcomes = self.alter_all(draft, &resources, false).into_iter();
+        tiers::clear_pointers(draft, &tiered);
         self.act_on_changes(draft);
         if request.validate_only {
             draft.discard();
@@ -184,9 +195,6 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::PolicyViolation, message));
         }
         draft.extend(records);
-        if matches!(resource, ConfigResource::Topic(_)) && is_tiered(&before) && !is_tiered(&after) {
-            tiers::clear_pointers(draft, name);
-        }
         Ok(())
     }
 

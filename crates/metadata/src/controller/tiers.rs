@@ -16,6 +16,7 @@ use super::draft::Draft;
 use super::features::require_level;
 use super::refusal::Refusal;
 use super::{Controller, TIERED_STORAGE_LEVEL};
+use crate::config::resource::ConfigResource;
 use crate::config::tiering::{self, DELETE_ON_DISABLE, ENABLE, is_tiered};
 use crate::config::topic_config::TopicConfig;
 use crate::image::ClusterImage;
@@ -29,6 +30,14 @@ struct TierProposal {
     leader_epoch: i32,
     record: Bytes,
     unknown_tagged_fields: TaggedFields,
+}
+
+/// The offset, by partition, from which all replicas have their records locally. A broker attaches it to a resource that disables tiering.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct LogStarts {
+    pub offsets: Vec<i64>,
+    pub unknown_tagged_fields: TaggedFields,
 }
 
 /// The request by which a broker proposes a record of tiered storage. The response's own error code is the outcome.
@@ -102,17 +111,38 @@ fn check_owner(image: &ClusterImage, next: &TierOwnerRecord) -> Result<bool, Err
     }
 }
 
-/// Empties the pointers of a topic whose tiering is disabled. Its leaders delete the objects that no pointer names.
-pub(super) fn clear_pointers(draft: &mut Draft, topic: &str) {
-    let Some(topic) = draft.image().topic(topic).cloned() else { return };
-    for index in topic.partitions.keys() {
-        let sequence = draft.image().tiers().pointer(topic.id, *index).map_or(0, |it| it.sequence);
-        draft.push(TierPointerRecord {
-            topic_id: topic.id.0,
-            partition_index: index.0,
-            sequence: sequence + 1,
-            ..Default::default()
-        });
+/// The tiered topics among the resources of a request that alters configurations.
+pub(super) fn tiered_topics<'a>(
+    image: &ClusterImage,
+    resources: impl Iterator<Item = (i8, &'a str, &'a TaggedFields)>,
+) -> Vec<(&'a str, LogStarts)> {
+    let tiered = resources.filter(|(kind, name, _)| *kind == ConfigResource::TOPIC && is_tiered(image.topic_config(name)));
+    tiered
+        .map(|(_, name, fields)| (name, attached(fields).ok().flatten().unwrap_or_default()))
+        .collect()
+}
+
+/// Empties the pointers of those [`tiered_topics`] whose tiering is disabled now. Their leaders delete the objects that no pointer names.
+pub(super) fn clear_pointers(draft: &mut Draft, topics: &[(&str, LogStarts)]) {
+    for (name, starts) in topics {
+        let disabled = draft.image().topic(name).filter(|_| !is_tiered(draft.image().topic_config(name)));
+        let Some(topic) = disabled.cloned() else { continue };
+        for (position, index) in topic.partitions.keys().enumerate() {
+            let old = draft.image().tiers().pointer(topic.id, *index).cloned().unwrap_or_default();
+            let start = starts
+                .offsets
+                .get(position)
+                .map_or(0, |start| old.end_offset.min(*start))
+                .max(old.start_offset);
+            draft.push(TierPointerRecord {
+                topic_id: topic.id.0,
+                partition_index: index.0,
+                sequence: old.sequence + 1,
+                start_offset: start,
+                end_offset: start,
+                ..Default::default()
+            });
+        }
     }
 }
 

@@ -56,6 +56,23 @@ macro_rules! whole {
     };
 }
 
+impl Authorize for DescribeLogDirsRequest {
+    fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<DescribeLogDirsResponse> {
+        let is_allowed = match attached::<NodeQuestion>(&self.unknown_tagged_fields) {
+            Ok(Some(question)) if question.local_starts_of.is_some() => authorizer.is_node(),
+            Ok(Some(question)) if question.flush_step != 0 => authorizer.may_cluster(Alter),
+            _ => authorizer.may_cluster(Describe),
+        };
+        if is_allowed {
+            return AuthorizationOutcome::Allowed;
+        }
+        AuthorizationOutcome::Refused(DescribeLogDirsResponse {
+            error_code: REFUSED.code(),
+            ..DescribeLogDirsResponse::default()
+        })
+    }
+}
+
 /// A broker that collects controller reports for a client needs only a node's permission.
 impl Authorize for DescribeQuorumRequest {
     fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<DescribeQuorumResponse> {
@@ -73,7 +90,6 @@ impl Authorize for DescribeQuorumRequest {
 
 whole! {
     Describe: DescribeAclsRequest => DescribeAclsResponse { error_message };
-    Describe: DescribeLogDirsRequest => DescribeLogDirsResponse {};
     Describe: DescribeUserScramCredentialsRequest => DescribeUserScramCredentialsResponse { error_message };
     Describe: ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse { error_message };
     DescribeConfigs: DescribeClientQuotasRequest => DescribeClientQuotasResponse { error_message };

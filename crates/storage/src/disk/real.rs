@@ -111,6 +111,11 @@ impl Disk for RealDisk {
         }
     }
 
+    fn created_ms(&self, path: &Path) -> io::Result<i64> {
+        let created = fs::symlink_metadata(path)?.created()?;
+        Ok(created.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64))
+    }
+
     fn modified_ms(&self, path: &Path) -> io::Result<i64> {
         let modified = fs::symlink_metadata(path)?.modified()?;
         Ok(modified.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64))

@@ -6,6 +6,7 @@ use dohle_protocol::id::Offset;
 
 use super::{LogError, PartitionLog};
 use crate::epoch_cache::EpochStart;
+use crate::file_name;
 use crate::producer_snapshot::ProducerSnapshotEntry;
 use crate::producer_state::ProducerState;
 
@@ -63,6 +64,12 @@ impl PartitionLog {
         };
         let summaries: Result<_, _> = (0..self.segments.len()).map(summary).collect();
         summaries.map_err(|source| self.error("checking the age of", source))
+    }
+
+    /// No record of the active segment was written before this time. `None` if the file system does not tell.
+    pub fn active_segment_created_ms(&self) -> Option<i64> {
+        let path = self.dir.file(self.segments.active().base_offset(), file_name::LOG);
+        self.dir.disk().created_ms(&path).ok()
     }
 
     /// Deletes the segments that end at or below `offset`, but none with a record that is neither tiered nor deleted. Returns how many.
