@@ -2,12 +2,13 @@
 
 import concurrent.futures
 import pathlib
+import time
 from collections.abc import Callable, Iterator
 
 import pytest
 
 from harness import tiered
-from harness.node import Node
+from harness.node import Node, dohle
 from harness.ports import free_port
 from harness.store import Store
 from harness.store_proxy import StoreProxy
@@ -139,6 +140,65 @@ def test_schedule_23_deletions_that_the_store_refuses_are_repeated(node: Node, p
     wait("the other object is deleted", lambda: refused.hits > 1 and len(objects()) == 2)
     refused.release()
     wait("both are deleted", lambda: log.check_objects(objects()))
+
+
+def status(node: Node) -> str:
+    return str(dohle("status", "--bootstrap-server", node.address, check=False).stdout)
+
+
+def test_status_names_failing_backups_and_reads_until_the_store_is_back(node: Node, proxy: StoreProxy) -> None:
+    node.settings["remote.log.backup.interval.ms"] = 500
+    log = Partition(node.start().address, "t").create()
+    log.write(range(11))
+    log.wait_until_tiered(10)
+    proxy.inject("fail", "PUT", "backup/", status=403)
+    proxy.inject("fail", "GET", "topics/", status=403)
+    assert log.fetch(0).error == tiered.STORAGE_ERROR
+    wait("the backups are named", lambda: "Nodes whose backups fail" in status(node))
+    assert "Topics with errors in tiered storage" in status(node)
+    proxy.heal()
+    wait("all is well, without another fetch", lambda: "The cluster is well" in status(node))
+
+
+def test_a_search_for_a_local_record_needs_no_store(node: Node, proxy: StoreProxy) -> None:
+    log = Partition(node.start().address, "t").create()
+    log.write(range(11))
+    log.wait_until_tiered(10)
+    log.alter(local_retention_bytes=-2)
+    log.write(range(11, 21))
+    wait("a local segment is uploaded", lambda: log.offset(LATEST_TIERED) == 19)
+    proxy.inject("fail", status=400)
+    assert [log.offset(at) for at in (FIRST_MS + 10, FIRST_MS + 15, tiered.MAX_TIMESTAMP)] == [10, 15, 20]
+    assert log.list_offset(FIRST_MS + 9)[0] == tiered.STORAGE_ERROR
+
+
+def test_restarts_do_not_put_off_an_upload(node: Node, objects: Objects) -> None:
+    node.settings["remote.log.roll.ms"] = 5000
+    Partition(node.start().address, "t").create().write([0], size=10)
+
+    def is_uploaded_in_a_short_life() -> bool:
+        node.restart_after_kill()
+        time.sleep(2)
+        return bool(objects())
+
+    wait("the record is uploaded", is_uploaded_in_a_short_life)
+
+
+def test_small_objects_are_requested_concurrently(node: Node, proxy: StoreProxy, store: Store, prefix: str) -> None:
+    log = Partition(node.start().address, "t").create(segment_ms=1)
+    producer = log.producer()
+    for number in range(16):
+        log.write([number], producer, size=10)
+        log.wait_until_tiered(number + 1)
+    node.restart_after_kill()
+    names = sorted(store.sizes(f"{prefix}/topics/"))
+    held = proxy.inject("hold", "GET", names[2])
+    wait("the first object is read", lambda: log.fetch(0).batches)
+    log.fetch(1)
+    wait("no footer waits for the one before it", lambda: all(proxy.count("GET", name) for name in names))
+    held.release()
+    wait("the batches are read ahead too", lambda: all(proxy.count("GET", name) >= 2 for name in names))
+    assert log.read() == list(range(16))
 
 
 @pytest.mark.long

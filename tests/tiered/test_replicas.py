@@ -6,10 +6,11 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 
 from harness import cluster_view, tiered
 from harness.cluster import DohleCluster
+from harness.node import dohle
 from harness.tiered import EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED, Partition, wait
 
 
@@ -215,3 +216,37 @@ def test_a_topic_with_compact_and_delete_loses_old_keys_and_replaced_values(clus
     write_keys(cluster, topic, {b"changed": b"3"})
     wait("the new leader compacts", lambda: read_keys(cluster, topic) == [(b"new", b"1"), (b"changed", b"3")])
     wait("the store holds exactly what the chain names", lambda: cluster.check_names(topic))
+
+
+def test_tiering_is_not_disabled_while_a_replica_lacks_retained_records(cluster: TieredCluster, topic: str) -> None:
+    cluster.create_tiered(topic, [1, 2], min_insync_replicas=1)
+    log, follower = cluster.led(topic), cluster.members[2]
+    disabled = {"remote_storage_enable": "false", "remote_log_delete_on_disable": "true"}
+    follower.stop()
+    log.write(range(11))
+    log.wait_until_tiered(10)
+    log.alter(local_retention_bytes=1_500_000)
+    log.write(range(11, 21))
+    wait("a local segment is uploaded", lambda: log.offset(LATEST_TIERED) == 19)
+    with pytest.raises(KafkaException, match="broker 2 has not reported"):
+        log.alter(**disabled)
+    follower.start()
+    cluster.wait_in_sync(topic)
+    with pytest.raises(KafkaException, match="broker 2 lacks offsets 10 to 19"):
+        cluster.led(topic).alter(**disabled)
+    # The leader still has those offsets, but only because it deletes whole segments.
+    log.write(range(21, 27))
+    assert log.offset(EARLIEST_LOCAL) == 10
+    cluster.led(topic).alter(**disabled)
+    wait("the replicas begin at one offset", lambda: log.offset(EARLIEST) == 20)
+    wait("the objects are deleted", lambda: not cluster.objects(topic))
+    cluster.members[1].stop()
+    assert cluster.led(topic).read() == list(range(20, 27))
+
+
+def test_a_flush_uploads_on_every_broker(cluster: TieredCluster, topic: str) -> None:
+    for leader in (1, 2):
+        cluster.create_tiered(f"{topic}-{leader}", [leader, 3])
+        cluster.led(f"{topic}-{leader}").write(range(3), size=10)
+    dohle("cluster", "flush", "--bootstrap-server", cluster.address, "--timeout-ms", "60000")
+    assert [cluster.led(f"{topic}-{leader}").offset(LATEST_TIERED) for leader in (1, 2)] == [2, 2]

@@ -124,6 +124,7 @@ def test_a_node_comes_back_with_records_settings_users_offsets_and_schemas(
     assert after["offsets"] == {"behind": [("events", 0, 7)], "ahead": [("events", 0, 30)]}
     assert after["records"]["events-0"] == before["records"]["events-0"][:30]
     assert requests.get(f"{registry}/schemas/ids/{schema_id}", timeout=TIMEOUT_S).json()["schema"] == '"long"'
+    assert requests.post(f"{registry}/subjects/t/versions", json={"schema": '"int"'}, timeout=TIMEOUT_S).json()["id"] > 100_000
     assert "ERROR" not in new.log() and "The cluster is well" in dohle("status", "--bootstrap-server", new.address).stdout
     assert "lost" not in new.log() and Partition(new.address, "events").epoch_end(0) == (0, 30)
     assert "needs empty" in restore(new, "--execute", check=False).stderr
@@ -180,9 +181,19 @@ def test_a_transaction_that_is_only_partly_in_the_store_is_aborted_everywhere(
         assert "the old cluster is fenced already" in failure and "cannot abort the incomplete transactions of fast-0" in failure
         proxy.heal()
     report = restore(new, "--execute", "--accept", "running").stdout
-    assert row(report, "fast-0") == ["0", "26", "1", "1"]
+    assert row(report, "fast-0") == ["0", "26", "1", "2"]
+    if not interrupted:
+        # The restored cluster is lost before it has copied its group offsets.
+        proxy.inject("fail", "PUT", "backup/logs", status=403)
+        new.start()
+        wait_for_backup(lambda: store.sizes(prefix))
+        new.kill()
+        proxy.heal()
+        new, reset = make_node("third", **settings), proxy.inject("close", "PUT", "backup/restores", times=1)
+        restore(new, "--execute", "--accept", "running")
+        assert reset.hits == 1
     fast, slow = Partition(new.start().address, "fast"), Partition(new.address, "slow")
-    assert fast.read("read_committed") == [1, 3, *range(100, 120)]
+    assert fast.read("read_committed") == [1, *range(100, 120)]
     assert fast.read() == [1, 2, 3, *range(100, 120)]
     assert slow.read("read_committed") == [1, *range(100, 110)]
     assert cluster_view.group_offsets(fast.admin) == {"pipeline": [("source", 0, 1)]}
@@ -234,9 +245,9 @@ def test_10_a_cluster_that_still_runs_is_fenced(make_node: MakeNode, directory: 
     assert events.check_objects(tiered.objects_in(directory))
 
 
-def lose_cluster_of_three_objects(make_node: MakeNode, directory: pathlib.Path) -> list[pathlib.Path]:
+def lose_cluster_of_three_objects(make_node: MakeNode, directory: pathlib.Path, retention_ms: int = -1) -> list[pathlib.Path]:
     old = make_node("old", **in_directory(directory)).start()
-    events = Partition(old.address, "events").create(segment_ms=NEVER_MS)
+    events = Partition(old.address, "events").create(segment_ms=NEVER_MS, retention_ms=retention_ms)
     fill(events, 0, 11)
     fill(events, 11, 10)
     fill(events, 21, 10)
@@ -244,6 +255,15 @@ def lose_cluster_of_three_objects(make_node: MakeNode, directory: pathlib.Path) 
     wait_for_backup(lambda: files(directory))
     old.kill()
     return sorted(directory.glob("topics/*/0/*.log"))
+
+
+def wait_for_sweep(node: Node, directory: pathlib.Path) -> None:
+    """Restarts the node, and waits until it has deleted a failed attempt at its last upload."""
+    newest = max(directory.glob("topics/*/0/*.log"))
+    garbage = newest.with_name(f"{newest.name[:-20]}{0:016}.log")
+    shutil.copy(newest, garbage)
+    node.restart_after_kill()
+    wait("the partition is swept", lambda: not garbage.exists())
 
 
 def test_damage_is_named_and_a_missing_object_costs_only_its_own_records(make_node: MakeNode, directory: pathlib.Path) -> None:
@@ -276,7 +296,7 @@ def test_an_older_copy_of_the_offsets_is_named_if_the_log_has_lost_records(make_
     # A leader with only the first commit has begun another copy.
     first, last = sorted(directory.glob("backup/logs/*/*/*"))
     shorter = shutil.copy(first, first.with_name(f"{1:010}{first.name[10:]}"))
-    report = restore(new).stdout
+    report = restore(new, "--accept", "damage").stdout
     assert "it ends at offset 1, and an older copy at 2" in report and last.name in report
     pathlib.Path(shorter).unlink()
     assert "cannot be restored" not in restore(new).stdout
@@ -325,7 +345,10 @@ def test_no_loss_of_objects_is_silent_and_a_corrupt_head_leaves_the_older_ones(m
     events = Partition(new.start().address, "events")
     fill(events, 20, 11)
     assert events.read() == list(range(31))
-    wait("the corrupt object is deleted", lambda: events.check_objects(tiered.objects_in(directory)))
+    wait_for_sweep(new, directory)
+    assert head.exists()
+    Partition(new.address, "events").delete_records(30)
+    wait("it goes with its offsets", lambda: not head.exists())
 
 
 def test_of_several_attempts_at_one_upload_the_longest_counts(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str) -> None:
@@ -447,6 +470,90 @@ def test_a_compacted_topic_is_restored_and_its_open_transaction_aborted(make_nod
     table = Partition(new.start().address, "table")
     write(range(200, 201), table.producer())
     assert table.read("read_committed") == [*range(15, 21), 200]
+
+
+@pytest.mark.parametrize(("missing", "start"), [(2, 0), (3, 30)])
+def test_objects_that_arrive_after_the_restore_are_kept(make_node: MakeNode, directory: pathlib.Path, missing: int, start: int) -> None:
+    late = {path: path.read_bytes() for path in lose_cluster_of_three_objects(make_node, directory, retention_ms=NEVER_MS)[:missing]}
+    for path in late:
+        path.unlink()
+    new = make_node("new", **in_directory(directory))
+    dry_run = restore(new, check=False)
+    assert dry_run.returncode == 1 and "--accept damage" in dry_run.stderr
+    restore(new, "--execute", "--accept", "running,damage")
+    for path, content in late.items():
+        path.write_bytes(content)
+    fill(Partition(new.start().address, "events"), 30, 11)
+    wait_for_sweep(new, directory)
+    assert all(path.exists() for path in late) and Partition(new.address, "events").read() == list(range(start, 41))
+
+
+@pytest.mark.parametrize(("key", "value"), [("retention.ms", "-1"), ("cleanup.policy", "compact")])
+def test_the_defaults_of_the_lost_file_stay_in_force(make_node: MakeNode, directory: pathlib.Path, key: str, value: str) -> None:
+    old = make_node("old", **in_directory(directory), **{f"log.{key}": value}).start()
+    dohle("topics", "--bootstrap-server", old.address, "--create", "--topic", "archive", "--config", "remote.storage.enable=true")
+    producer = Partition(old.address, "archive").producer()
+    producer.produce("archive", "7", "key", timestamp=tiered.FIRST_MS)
+    assert producer.flush(TIMEOUT_S) == 0
+    dohle("cluster", "flush", "--bootstrap-server", old.address)
+    old.kill()
+    new = make_node("new", **in_directory(directory))
+    # The defaults are unknown without the reports, as with those of 0.3.0.
+    reports = (directory / "backup/progress").rename(directory.parent / "away")
+    assert "--accept retention" in restore(new, "--execute", check=False).stderr
+    reports.rename(directory / "backup/progress")
+    assert f"{key}={value} becomes a setting of archive" in restore(new, "--execute", "--accept", "running").stdout
+    assert f"{key}={value}" in dohle("topics", "--bootstrap-server", new.start().address, "--describe", "--topic", "archive").stdout
+    assert Partition(new.address, "archive").read() == [7]
+
+
+def test_each_history_of_a_partition_stays_apart_and_added_partitions_come_back(make_node: MakeNode, directory: pathlib.Path) -> None:
+    old = make_node("old", **in_directory(directory) | {"remote.log.backup.interval.ms": NEVER_MS}).start()
+    events = Partition(old.address, "events").create(segment_ms=NEVER_MS)
+    dohle("cluster", "flush", "--bootstrap-server", old.address)
+    dohle("topics", "--bootstrap-server", old.address, "--alter", "--topic", "events", "--partitions", "2")
+    fill(Partition(old.address, "events", 1), 0, 11)
+    fill(events, 0, 11)
+    fill(events, 11, 10)
+    old.kill()
+    (first,), (folder,) = directory.glob("backup/metadata/*"), directory.glob("topics/*/0")
+    late = folder.rename(directory.parent / "late")
+    second = make_node("second", **in_directory(directory))
+    assert row(restore(second, "--execute", "--accept", "running").stdout, "events-1")[:2] == ["0", "10"]
+    late.rename(folder)
+    fill(Partition(second.start().address, "events"), 100, 11)
+    wait_for_sweep(second, directory)
+    second.stop()
+    third = make_node("third", **in_directory(directory))
+    assert row(restore(third, "--from-cluster", first.name).stdout, "events-0")[:2] == ["0", "20"]
+    restore(third, "--execute", "--accept", "running")
+    assert Partition(third.start().address, "events").read() == list(range(100, 110))
+    assert Partition(third.address, "events", 1).read() == list(range(10))
+
+
+def test_a_clean_stop_reports_what_is_missing_and_a_flush_uploads_it(make_node: MakeNode, directory: pathlib.Path) -> None:
+    old, new = (make_node(name, **in_directory(directory) | {"remote.log.backup.interval.ms": NEVER_MS}) for name in ("old", "new"))
+    events = Partition(old.start().address, "events").create(segment_ms=NEVER_MS, local_retention_bytes=-2, remote_copy_lag_ms=NEVER_MS)
+    consumer = Consumer(cluster_view.client_settings(old.address) | {"group.id": "app"})
+    producer = events.producer(transactional_id="app")
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    events.write(range(5), producer, size=10)
+    producer.send_offsets_to_transaction([TopicPartition("events", 0, 1)], consumer.consumer_group_metadata(), TIMEOUT_S)
+    consumer.close()
+    blocked = dohle("cluster", "flush", "--bootstrap-server", old.address, "--timeout-ms", "1", check=False)
+    assert blocked.returncode == 1 and "events-0 are not uploaded: a transaction is open" in blocked.stderr
+    producer.commit_transaction(TIMEOUT_S)
+    wait("the flush goes on", lambda: events.offset(LATEST_TIERED) == 4)
+    wait("the offset is committed", lambda: cluster_view.group_offsets(events.admin) == {"app": [("events", 0, 1)]})
+    events.write(range(5, 8), size=10)
+    old.stop()
+    refused = restore(new, check=False)
+    assert row(refused.stdout, "events-0")[2] == "4"
+    assert "auto.offset.reset: app events-0" in refused.stdout and "--accept transactions" in refused.stderr
+    dohle("cluster", "flush", "--bootstrap-server", old.start().address)
+    old.kill()
+    assert row(restore(new).stdout, "events-0") == ["0", "9", "0", "0"]
 
 
 def test_a_secure_node_comes_back_with_its_users_and_another_joins(

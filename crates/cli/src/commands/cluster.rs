@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use dohle_client::admin::cluster_info::DescribedBroker;
@@ -14,6 +15,7 @@ use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 mod balance;
+mod flush;
 mod layout;
 mod mover;
 mod retire;
@@ -72,6 +74,14 @@ enum Action {
         #[command(flatten)]
         pace: Pace,
     },
+    /// Upload all records of tiered topics and make a backup, for a planned move with `dohle restore`
+    Flush {
+        #[command(flatten)]
+        server: Server,
+        /// Fail if that is not complete after this time
+        #[arg(long, value_name = "MS", default_value_t = 3_600_000)]
+        timeout_ms: u32,
+    },
     /// Propose reassignments that spread replicas and leaders evenly across the brokers
     Balance {
         #[command(flatten)]
@@ -109,9 +119,13 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
     | Action::ListEndpoints { server, .. }
     | Action::Unregister { server, .. }
     | Action::Decommission { server, .. }
+    | Action::Flush { server, .. }
     | Action::Balance { server, .. }) = &args.action;
     if server.bootstrap_controller.is_some() && matches!(args.action, Action::Decommission { .. } | Action::Balance { .. }) {
         return usage("Replica assignments are only available from brokers: use --bootstrap-server");
+    }
+    if server.bootstrap_controller.is_some() && matches!(args.action, Action::Flush { .. }) {
+        return usage("Only brokers upload records: use --bootstrap-server");
     }
     block_on(async {
         let bootstrap = Bootstrap::of(&server.bootstrap_server, server.bootstrap_controller.as_deref());
@@ -144,6 +158,7 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
                 retire::unregister(&admin, *id).await?;
             }
             Action::Decommission { id, dry_run, pace, .. } => retire::decommission(&admin, *id, pace, *dry_run).await?,
+            Action::Flush { timeout_ms, .. } => flush::flush(&admin, Duration::from_millis((*timeout_ms).into()), &mut out).await?,
             Action::Balance { execute, pace, format, .. } => balance::balance(&admin, pace, *execute, *format).await?,
         }
         out.flush()?;

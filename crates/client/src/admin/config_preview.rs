@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use dohle_service::clock;
 
@@ -22,6 +23,8 @@ const DEFAULTS_IN_OTHER_UNITS: [(&str, &str); 3] = [
 
 /// In the order of precedence, with their milliseconds.
 const UNITS: [(&str, i64); 3] = [("ms", 1), ("minutes", 60_000), ("hours", 3_600_000)];
+
+const TIERED_SIZES_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Values = BTreeMap<String, String>;
 
@@ -71,6 +74,8 @@ enum Tightening {
     Compaction {
         lag_ms: i64,
     },
+    /// Tiered storage is disabled.
+    LocalOnly,
     /// A limit becomes a default that cannot be read.
     Unknown,
 }
@@ -92,6 +97,7 @@ impl Tightening {
             lower("delete", "retention.ms").map(|max_ms| Tightening::Age { max_ms }),
             lower("delete", "retention.bytes").map(|max_bytes| Tightening::Size { max_bytes }),
             lower("compact", "min.compaction.lag.ms").map(|lag_ms| Tightening::Compaction { lag_ms }),
+            (is_tiered(before) && !is_tiered(after)).then_some(Tightening::LocalOnly),
             (has_unknown_limit || is_unknown("cleanup.policy")).then_some(Tightening::Unknown),
         ];
         found.into_iter().flatten().collect()
@@ -102,6 +108,7 @@ impl Tightening {
             Tightening::Age { .. } => "those older than retention.ms",
             Tightening::Size { .. } => "the oldest, beyond retention.bytes (estimated from the average size)",
             Tightening::Compaction { .. } => "compaction keeps only the last record of each key",
+            Tightening::LocalOnly => "those that are only in tiered storage",
             Tightening::Unknown => "the broker's default applies, and reading it needs DescribeConfigs on the cluster",
         }
     }
@@ -127,7 +134,9 @@ impl Admin {
             after.remove(key);
             after.extend(value.map(|value| (key.clone(), value)));
         }
-        let deletion = self.count_deletion(topic, &Tightening::between(&before, &after)).await?;
+        let deletion = self
+            .count_deletion(topic, &Tightening::between(&before, &after), is_tiered(&before))
+            .await?;
         Ok(ConfigPreview { before, after, deletion })
     }
 
@@ -146,7 +155,12 @@ impl Admin {
         in_millis(stem, &values(&of_broker.concat()))
     }
 
-    async fn count_deletion(&self, topic: &str, tightenings: &[Tightening]) -> Result<Option<RecordDeletion>, ClientError> {
+    async fn count_deletion(
+        &self,
+        topic: &str,
+        tightenings: &[Tightening],
+        is_tiered: bool,
+    ) -> Result<Option<RecordDeletion>, ClientError> {
         if tightenings.is_empty() {
             return Ok(None);
         }
@@ -162,7 +176,11 @@ impl Admin {
                 Tightening::Age { max_ms: age_ms } | Tightening::Compaction { lag_ms: age_ms @ 1.. } => {
                     self.count_older(&ranges, age_ms).await?
                 }
-                Tightening::Size { max_bytes } => self.count_beyond(&ranges, max_bytes).await,
+                Tightening::Size { max_bytes } => count_beyond(&ranges, &self.sizes(&ranges, is_tiered).await, max_bytes),
+                Tightening::LocalOnly => {
+                    let local = self.offsets_at(ranges.keys(), at::EARLIEST_LOCAL).await?;
+                    ranges.values().zip(local).map(|((start, _), local)| local - start).collect()
+                }
                 Tightening::Compaction { .. } | Tightening::Unknown => ranges.values().map(|(start, end)| end - start).collect(),
             };
             reasons.extend(counts.iter().any(|count| *count > 0).then(|| tightening.reason()));
@@ -189,8 +207,11 @@ impl Admin {
         Ok(ranges.values().zip(first_kept).map(older).collect())
     }
 
-    /// All records of a partition count if its size cannot be read.
-    async fn count_beyond(&self, ranges: &Ranges, max_bytes: i64) -> Vec<i64> {
+    /// The bytes that `retention.bytes` limits.
+    async fn sizes(&self, ranges: &Ranges, is_tiered: bool) -> BTreeMap<TopicPartition, i64> {
+        if is_tiered {
+            return self.tiered_sizes(TIERED_SIZES_TIMEOUT).await;
+        }
         let partitions: Vec<TopicPartition> = ranges.keys().cloned().collect();
         let brokers: Vec<i32> = self.cluster.metadata().brokers.keys().copied().collect();
         let mut sizes: BTreeMap<TopicPartition, i64> = BTreeMap::new();
@@ -201,13 +222,24 @@ impl Admin {
                 *size = replica.size_bytes.max(*size);
             }
         }
-        let beyond = |(tp, (start, end)): (&TopicPartition, &(i64, i64))| match sizes.get(tp) {
-            Some(&size) if size <= max_bytes => 0,
-            Some(&size) => ((end - start) as f64 * (size - max_bytes) as f64 / size as f64).ceil() as i64,
-            None => end - start,
-        };
-        ranges.iter().map(beyond).collect()
+        sizes
     }
+}
+
+/// All records of a partition count if its size is unknown.
+fn count_beyond(ranges: &Ranges, sizes: &BTreeMap<TopicPartition, i64>, max_bytes: i64) -> Vec<i64> {
+    let beyond = |(tp, (start, end)): (&TopicPartition, &(i64, i64))| match sizes.get(tp) {
+        Some(&size) if size <= max_bytes => 0,
+        Some(&size) => ((end - start) as f64 * (size - max_bytes) as f64 / size as f64).ceil() as i64,
+        None => end - start,
+    };
+    ranges.iter().map(beyond).collect()
+}
+
+fn is_tiered(values: &Values) -> bool {
+    values
+        .get("remote.storage.enable")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 fn values(entries: &[ConfigEntry]) -> Values {

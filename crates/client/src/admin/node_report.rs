@@ -1,13 +1,16 @@
 //! Fetches a Dohle broker's node report, an extension of Kafka's protocol with process information and topic usage.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use dohle_protocol::ApiKey;
 use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 use dohle_protocol::node_report::{ASKED_FROM, NodeQuestion, NodeReport, attach, attached};
+use futures_util::future::join_all;
 
 use super::Admin;
 use super::quorum::about_the_metadata;
+use crate::cluster_metadata::TopicPartition;
 use crate::error::ClientError;
 
 impl Admin {
@@ -31,6 +34,31 @@ impl Admin {
         ClientError::check(response.error_code, None)?;
         attached(&response.unknown_tagged_fields)
             .map_err(|error| ClientError::Incomplete(format!("the report of broker {broker} is malformed: {error}")))
+    }
+
+    /// Returns the bytes of each tiered partition over both tiers. Omits those whose leader does not report them within `timeout`, as
+    /// Apache Kafka and Dohle before 0.4.0 never do. Requires Describe permission on the cluster.
+    pub async fn tiered_sizes(&self, timeout: Duration) -> BTreeMap<TopicPartition, i64> {
+        let (brokers, question) = (
+            Vec::from_iter(self.cluster.metadata().brokers.keys().copied()),
+            NodeQuestion::default(),
+        );
+        let requests = Vec::from_iter(
+            brokers
+                .into_iter()
+                .map(|id| tokio::time::timeout(timeout, self.node_report(id, &question))),
+        );
+        let reports = join_all(requests).await.into_iter().filter_map(|report| report.ok()?.ok()?);
+        let mut sizes = BTreeMap::new();
+        for topic in reports.flat_map(|report| report.tiered_topics) {
+            sizes.extend(
+                topic
+                    .sizes
+                    .iter()
+                    .map(|size| (TopicPartition::new(&*topic.name, size.partition), size.bytes)),
+            );
+        }
+        sizes
     }
 
     /// Returns the reports of the voters that are not brokers, by id. Omits those that do not respond to `broker` within a second, and all

@@ -17,6 +17,7 @@ use crate::answer::{Answer, Parameters, check_topic, json};
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
+use crate::limits::CONSOLE_PROBE_TIMEOUT;
 
 /// A row for each: name, whether it is internal, partitions, replicas, partitions that are offline, and those that lack a replica.
 pub(super) async fn list(caller: Caller) -> Answer {
@@ -41,7 +42,9 @@ pub(super) async fn list(caller: Caller) -> Answer {
 
 /// Pairs of a name and the bytes of one copy of the topic.
 pub(super) async fn sizes(caller: Caller) -> Answer {
-    let partitions = largest_replicas(log_dirs(&caller.clients().admin().await?, None).await?);
+    let admin = caller.clients().admin().await?;
+    let mut partitions = largest_replicas(log_dirs(&admin, None).await?);
+    partitions.extend(admin.tiered_sizes(CONSOLE_PROBE_TIMEOUT).await);
     let mut topics: BTreeMap<&str, i64> = BTreeMap::new();
     for (tp, bytes) in &partitions {
         *topics.entry(&tp.topic).or_default() += bytes;
@@ -61,7 +64,8 @@ pub(super) async fn get(caller: Caller, Parameters(named): Parameters<Named>) ->
     let starts = offsets(&admin, &led, at::EARLIEST, IsolationLevel::ReadUncommitted).await?;
     let ends = offsets(&admin, &led, at::LATEST, IsolationLevel::ReadUncommitted).await?;
     // Sizes need a right on the cluster, which the reader of a topic may lack.
-    let sizes = largest_replicas(log_dirs(&admin, Some(&led)).await.unwrap_or_default());
+    let mut sizes = largest_replicas(log_dirs(&admin, Some(&led)).await.unwrap_or_default());
+    sizes.extend(admin.tiered_sizes(CONSOLE_PROBE_TIMEOUT).await);
     let partitions = topic.partitions.iter().map(|partition| {
         let tp = TopicPartition::new(topic.name.clone(), partition.index);
         json!({

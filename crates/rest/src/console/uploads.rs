@@ -36,7 +36,12 @@ pub(super) async fn get(caller: Caller) -> Answer {
     for (broker, report) in brokers.into_iter().zip(reports) {
         match report {
             Ok(Ok(Some(report))) => {
-                errors.extend(report.tier_error.map(|error| json!({"broker": broker, "error": error})));
+                errors.extend(
+                    report
+                        .tier_error
+                        .or(report.backup_error)
+                        .map(|error| json!({"broker": broker, "error": error})),
+                );
                 for topic in report.tiered_topics {
                     let totals = topics.entry(topic.name.clone()).or_default();
                     totals.name = topic.name;

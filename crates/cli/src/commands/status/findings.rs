@@ -136,6 +136,11 @@ pub(super) static REMOTE_STORE_UNUSABLE: Kind = trouble(
     "Nodes that cannot use tiered storage",
     "fix the store or the node's remote.log.storage.* settings. Until then records stay on the disks; see docs/operating/tiered-storage.md",
 );
+pub(super) static BACKUPS_FAIL: Kind = trouble(
+    "backups_fail",
+    "Nodes whose backups fail",
+    "fix the store or its permissions. Until then a restore lacks new topics, ACLs and group offsets; see docs/operating/restore.md",
+);
 pub(super) static REMOTE_ERRORS: Kind = trouble(
     "remote_errors",
     "Topics with errors in tiered storage",

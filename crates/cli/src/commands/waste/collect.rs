@@ -42,6 +42,11 @@ pub(super) async fn collect(admin: &Admin, idle_ms: i64, sample_ms: i64) -> Resu
                         topic.size_bytes += replica.size_bytes.max(0);
                     }
                 }
+                for tiered in &report.tiered_topics {
+                    if let Some(topic) = facts.topics.get_mut(&*tiered.name) {
+                        topic.size_bytes += tiered.remote_bytes.max(0);
+                    }
+                }
                 take_report(*id, report, &mut facts);
                 Ok(())
             }

@@ -3,7 +3,7 @@
 use indicatif::HumanBytes;
 
 use crate::commands::status::facts::Facts;
-use crate::commands::status::findings::{Findings, REMOTE_ERRORS, REMOTE_STORE_UNUSABLE, UPLOADS_LAG};
+use crate::commands::status::findings::{BACKUPS_FAIL, Findings, REMOTE_ERRORS, REMOTE_STORE_UNUSABLE, UPLOADS_LAG};
 use crate::commands::status::report::Tiering;
 use crate::limits::STATUS_UPLOAD_LAG;
 use crate::time_text::span_text;
@@ -15,6 +15,8 @@ pub(super) fn judge(facts: &Facts, findings: &mut Findings) -> Option<Tiering> {
     for (id, report) in &facts.reports {
         if let Some(error) = &report.tier_error {
             findings.add(&REMOTE_STORE_UNUSABLE, || (format!("node {id}"), error.clone()));
+        } else if let Some(error) = &report.backup_error {
+            findings.add(&BACKUPS_FAIL, || (format!("node {id}"), error.clone()));
         }
         for topic in &report.tiered_topics {
             let total = total.get_or_insert_default();
