@@ -52,7 +52,7 @@ fn named_class(scanner: &mut Scanner, is_negated: bool) -> Result<ClassUnicode, 
         scanner.next_if(|letter| Some(letter.to_string()))
     };
     let name = name.ok_or_else(|| scanner.invalid(r"unclosed \p{...}"))?;
-    let class = property::named(&name, scanner.flags);
+    let class = property::named(&name, scanner.flags).or_else(|| property::ecma(&name).filter(|_| scanner.flags.ecma_properties));
     let mut class = class.ok_or_else(|| scanner.unsupported(format_args!(r"the property \p{{{}}}", name.escape_debug())))?;
     if is_negated {
         class.negate();

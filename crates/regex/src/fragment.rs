@@ -23,6 +23,7 @@ pub(crate) const UNBOUNDED: u32 = u32::MAX;
 pub(crate) struct Needs {
     /// Look-around, back references, atomic groups or possessive quantifiers.
     pub(crate) backtracking: bool,
+    pub(crate) back_references: bool,
     /// `$` or `\Z`, which also match before a final line terminator.
     pub(crate) final_terminator: bool,
     /// `^` or `$` under `(?m)`.

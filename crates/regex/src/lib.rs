@@ -13,12 +13,14 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod alphabet;
 mod class;
 mod error;
 mod escape;
 mod fragment;
 mod limits;
 mod pattern;
+mod predicate;
 mod property;
 mod replacement;
 mod scanner;
@@ -27,4 +29,5 @@ mod translate;
 pub use error::{LimitExceeded, SyntaxError};
 pub use limits::Limits;
 pub use pattern::{Captures, Pattern};
+pub use predicate::Predicate;
 pub use replacement::Replacement;

@@ -3,6 +3,9 @@
 /// Groups and character classes within each other. The parser is recursive.
 pub(crate) const NESTING_MAX: usize = 50;
 
+/// A pattern with more distinct character classes is compiled for all of Unicode.
+pub(crate) const ALPHABET_CLASSES_MAX: usize = 256;
+
 /// The budget of one pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {

@@ -70,7 +70,11 @@ impl Pattern {
         Pattern::compile(source, translation, limits)
     }
 
-    fn compile(source: &str, Translation { fragment, needs, groups }: Translation, limits: Limits) -> Result<Pattern, SyntaxError> {
+    pub(crate) fn compile(
+        source: &str,
+        Translation { fragment, needs, groups }: Translation,
+        limits: Limits,
+    ) -> Result<Pattern, SyntaxError> {
         let linear = || {
             let config = meta::Config::new().nfa_size_limit(Some(limits.compiled_bytes));
             let built = meta::Builder::new().configure(config).build(&fragment.linear);

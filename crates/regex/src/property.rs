@@ -107,6 +107,11 @@ pub(crate) fn named(name: &str, flags: Flags) -> Option<ClassUnicode> {
     })
 }
 
+/// The class of a name in Unicode's own spelling, such as `Letter` or `Script_Extensions=Greek`.
+pub(crate) fn ecma(name: &str) -> Option<ClassUnicode> {
+    parse(&format!(r"\p{{{name}}}"))
+}
+
 fn unicode_posix(name: &str) -> Option<String> {
     let found = POSIX.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
     found.map(|(_, _, unicode)| (*unicode).to_owned())
@@ -126,7 +131,7 @@ fn script(name: &str) -> Option<String> {
 }
 
 /// A class in the syntax of `regex-syntax`, which has the Unicode tables.
-fn parse(syntax: &str) -> Option<ClassUnicode> {
+pub(crate) fn parse(syntax: &str) -> Option<ClassUnicode> {
     match regex_syntax::parse(syntax).ok()?.into_kind() {
         HirKind::Class(Class::Unicode(class)) => Some(class),
         HirKind::Literal(literal) => {

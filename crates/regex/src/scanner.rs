@@ -22,6 +22,8 @@ pub(crate) struct Flags {
     pub(crate) unicode_classes: bool,
     /// `x`
     pub(crate) comments: bool,
+    /// Not an inline flag: `\p{...}` also takes the names that only ECMAScript has.
+    pub(crate) ecma_properties: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,13 +1,18 @@
 //! The parser of Java's pattern syntax: alternatives, groups, quantifiers and assertions.
 
+use regex_syntax::hir::ClassUnicode;
+
 use crate::class;
 use crate::error::SyntaxError;
 use crate::escape::{self, Escape};
 use crate::fragment::{Fragment, Greed, Needs, Quantifier, UNBOUNDED};
-use crate::scanner::{LINE_TERMINATORS, Scanner, Token};
+use crate::scanner::{Flags, LINE_TERMINATORS, Scanner, Token};
 
 /// A line terminator other than `\n`.
 const OTHER_TERMINATOR: &str = r"[\r\x{85}\x{2028}\x{2029}]";
+
+/// The word characters of `\b`, without and with `(?U)`.
+pub(crate) const WORD_CLASSES: [&str; 2] = [r"[\p{L}\p{Nd}\p{Mn}_]", r"\w"];
 
 pub(crate) struct Translation {
     pub(crate) fragment: Fragment,
@@ -24,7 +29,8 @@ pub(crate) struct Group {
     is_closed: bool,
 }
 
-struct Parser {
+struct Parser<'a> {
+    map_class: &'a mut dyn FnMut(ClassUnicode) -> ClassUnicode,
     scanner: Scanner,
     needs: Needs,
     groups: Vec<Group>,
@@ -35,7 +41,18 @@ struct Parser {
 }
 
 pub(crate) fn translate(pattern: &str, bytes_max: usize) -> Result<Translation, SyntaxError> {
+    translate_with(pattern, bytes_max, Flags::default(), &mut |class| class)
+}
+
+/// Like [`translate`], with initial flags. Each character class and each literal goes through `map_class`.
+pub(crate) fn translate_with(
+    pattern: &str,
+    bytes_max: usize,
+    flags: Flags,
+    map_class: &mut dyn FnMut(ClassUnicode) -> ClassUnicode,
+) -> Result<Translation, SyntaxError> {
     let mut parser = Parser {
+        map_class,
         scanner: Scanner::new(pattern),
         needs: Needs::default(),
         groups: vec![Group::default()],
@@ -43,6 +60,7 @@ pub(crate) fn translate(pattern: &str, bytes_max: usize) -> Result<Translation, 
         has_atomic_group: false,
         bytes_max,
     };
+    parser.scanner.flags = flags;
     let fragment = parser.alternatives()?;
     if parser.scanner.eat(')') {
         return Err(parser.scanner.invalid("unmatched closing parenthesis"));
@@ -61,7 +79,11 @@ pub(crate) fn translate(pattern: &str, bytes_max: usize) -> Result<Translation, 
     })
 }
 
-impl Parser {
+impl Parser<'_> {
+    fn class(&mut self, class: ClassUnicode) -> Fragment {
+        Fragment::class(&(self.map_class)(class))
+    }
+
     fn alternatives(&mut self) -> Result<Fragment, SyntaxError> {
         let mut all = self.sequence()?;
         while self.scanner.eat('|') {
@@ -100,7 +122,10 @@ impl Parser {
         Ok(Some(match self.scanner.next_token() {
             None => Fragment::default(),
             Some(Token::Plain('(')) => return self.group(),
-            Some(Token::Plain('[')) => Fragment::class(&class::parse(&mut self.scanner)?),
+            Some(Token::Plain('[')) => {
+                let class = class::parse(&mut self.scanner)?;
+                self.class(class)
+            }
             Some(Token::Plain('\\')) => self.escape()?,
             Some(Token::Plain('^')) if flags.multiline => self.line_start(),
             Some(Token::Plain('^')) => Fragment::assertion(r"\A", r"\A"),
@@ -113,12 +138,12 @@ impl Parser {
                     (false, false) => &LINE_TERMINATORS,
                 });
                 any.negate();
-                Fragment::class(&any)
+                self.class(any)
             }
             Some(Token::Plain(sign @ ('?' | '*' | '+'))) => {
                 return Err(self.scanner.invalid(format_args!("dangling metacharacter {sign}")));
             }
-            Some(Token::Plain(character) | Token::Quoted(character)) => Fragment::class(&class::range(character, character, flags)),
+            Some(Token::Plain(character) | Token::Quoted(character)) => self.class(class::range(character, character, flags)),
         }))
     }
 
@@ -300,8 +325,8 @@ impl Parser {
 
     fn escape(&mut self) -> Result<Fragment, SyntaxError> {
         let letter = match escape::parse(&mut self.scanner)? {
-            Escape::Character(character) => return Ok(Fragment::class(&class::range(character, character, self.scanner.flags))),
-            Escape::Class(class) => return Ok(Fragment::class(&class)),
+            Escape::Character(character) => return Ok(self.class(class::range(character, character, self.scanner.flags))),
+            Escape::Class(class) => return Ok(self.class(class)),
             Escape::Other(letter) => letter,
         };
         match letter {
@@ -338,6 +363,7 @@ impl Parser {
             return Err(self.scanner.unsupported("a back reference under (?iu)"));
         }
         self.needs.backtracking = true;
+        self.needs.back_references = true;
         self.referenced.push(group);
         let case = if flags.ignore_case { "i" } else { "" };
         Ok(Fragment::atom(format!(r"(?{case}:\{group})"), 0, UNBOUNDED))
@@ -381,11 +407,7 @@ impl Parser {
     /// Up to Java 18 letters of all scripts are word characters here, although `\w` is ASCII.
     fn word_boundary(&mut self, letter: char) -> Fragment {
         self.needs.words = true;
-        let word = if self.scanner.flags.unicode_classes {
-            r"\w"
-        } else {
-            r"[\p{L}\p{Nd}\p{Mn}_]"
-        };
+        let word = WORD_CLASSES[usize::from(self.scanner.flags.unicode_classes)];
         let (after_word, after_other) = if letter == 'b' { ('!', '=') } else { ('=', '!') };
         let exact = format!("(?<={word})(?{after_word}{word})|(?<!{word})(?{after_other}{word})");
         Fragment::assertion(&format!(r"(?-u:\{letter})"), &exact)
