@@ -257,6 +257,7 @@ impl<S: Service> Connection<S> {
                 Poll::Ready(Ok(Some(request))) => self.begin(request, cx),
                 Poll::Ready(Ok(None)) => match self.reader.poll_read(&mut self.stream, cx) {
                     Poll::Pending => break,
+                    Poll::Ready(Ok(0) | Err(ReceiveError::Io(_))) if self.info.appends.delays_close() => break,
                     Poll::Ready(Ok(0)) => return Err(CloseReason::ByClient),
                     Poll::Ready(Ok(count)) => {
                         self.last_activity = Instant::now();

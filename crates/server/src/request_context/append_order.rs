@@ -4,13 +4,14 @@
 //! polled again when its predecessor has appended.
 
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::Poll;
 
 /// All of it happens in the task of the connection.
 #[derive(Debug, Default)]
 pub struct AppendOrder {
     unsettled: AtomicUsize,
+    finishes_after_close: AtomicBool,
 }
 
 /// A request that has not appended everything yet. Until this is dropped, those behind it wait.
@@ -21,6 +22,15 @@ impl AppendOrder {
     /// How many requests have not appended everything yet.
     pub(crate) fn unsettled(&self) -> usize {
         self.unsettled.load(Ordering::Relaxed)
+    }
+
+    /// Lets the waiting requests append even if the client closes the connection. With `acks=0` it counts them as delivered.
+    pub fn finish_after_close(&self) {
+        self.finishes_after_close.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn delays_close(&self) -> bool {
+        self.unsettled() > 0 && self.finishes_after_close.load(Ordering::Relaxed)
     }
 
     /// Waits until all earlier requests have appended. `None`: there was no need to wait.
