@@ -36,6 +36,9 @@ pub struct NodeQuestion {
     pub with_use: bool,
     /// The broker watches its producers for so many milliseconds before it answers; 0: it does not.
     pub watch_ms: i32,
+    /// The topic whose schema validation is to be reported.
+    #[field(tag = 9)]
+    pub validation_of: Option<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -81,6 +84,9 @@ pub struct NodeReport {
     /// Why the broker cannot use the store of tiered storage at present.
     #[field(tag = 3)]
     pub tier_error: Option<String>,
+    /// For the topic that the question names, if the caller may describe it.
+    #[field(tag = 9)]
+    pub validation: Vec<TopicValidation>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -137,6 +143,32 @@ pub struct TieredTopic {
     /// Empty from 0.3.0.
     #[field(tag = 0)]
     pub sizes: Vec<TieredSize>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// Schema validation of one topic on one broker.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct TopicValidation {
+    /// Settings that check nothing, and schemas that cannot be applied.
+    pub warnings: Vec<String>,
+    /// Since the broker started, or the topic's validation settings changed.
+    pub rejected_records: i64,
+    /// The latest ones, oldest first. They may quote data, so the caller must be allowed to read the topic.
+    pub rejections: Vec<Rejection>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// Why a batch failed schema validation.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct Rejection {
+    pub time_ms: i64,
+    pub partition: i32,
+    /// The producer's client id and address.
+    pub client: String,
+    /// For the batch's first bad record.
+    pub reason: String,
     pub unknown_tagged_fields: TaggedFields,
 }
 

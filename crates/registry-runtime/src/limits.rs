@@ -43,3 +43,27 @@ pub(crate) const REVALIDATION_INTERVAL_MS: i64 = 1000;
 
 /// Unknown ids of one batch that are looked up at a time.
 pub(crate) const LOOKUPS_PER_BATCH_MAX: usize = 1000;
+
+/// The memory for validating the data of ordinary batches, and that for large ones, which must not hold them up.
+pub(crate) const VALIDATION_BUDGET_BYTES: [usize; 2] = [128 << 20, 256 << 20];
+
+/// A batch that needs more memory than this is large.
+pub(crate) const ORDINARY_BATCH_MEMORY_MAX: usize = 48 << 20;
+
+/// What every batch reserves. It also limits the number of threads.
+pub(crate) const BATCH_MEMORY_MIN: usize = 4 << 20;
+
+/// The compression ratio that a batch is first assumed to stay below.
+pub(crate) const COMPRESSION_RATIO_ASSUMED: usize = 32;
+
+/// How long the data of one request may be validated. The producer is told to retry then.
+pub(crate) const VALIDATION_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The latest rejections of a topic that are kept for the console.
+pub(crate) const REJECTIONS_KEPT: usize = 10;
+
+/// Characters of a reason, a warning or a client's name that are logged and reported.
+pub(crate) const REPORTED_CHARS_MAX: usize = 1000;
+
+/// A topic logs one rejection of each cause in this time.
+pub(crate) const REJECTION_LOG_INTERVAL_MS: u64 = 10_000;

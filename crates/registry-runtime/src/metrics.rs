@@ -15,6 +15,7 @@ pub(crate) struct Metrics {
     offset: Gauge,
     pub(crate) skipped_records: Counter,
     pub(crate) rejected_records: Counter,
+    pub(crate) rejected_by_topic: Family<[(&'static str, String); 2], Counter>,
 }
 
 impl Metrics {
@@ -33,6 +34,8 @@ impl Metrics {
         registry.register("schema_registry_skipped_records", help, self.skipped_records.clone());
         let help = "Produced records that failed schema validation";
         registry.register("schema_validation_rejected_records", help, self.rejected_records.clone());
+        let help = "Produced records that failed schema validation, by topic and reason";
+        registry.register("schema_validation_topic_rejected_records", help, self.rejected_by_topic.clone());
     }
 
     /// The route is a template of the table of routes, so the labels have few values.

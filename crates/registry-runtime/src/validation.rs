@@ -3,34 +3,35 @@
 //! An append sees only the ids that its topic has accepted before. If a batch has another one, the append fails, the handler looks the id
 //! up ([`TopicValidator::look_up`]), and appends again. A record is never refused from stale knowledge: a lookup that fails first catches
 //! up. An id whose version was deleted is accepted until the next revalidation, which a topic's traffic triggers.
+//!
+//! A topic that checks the data does all of this before the first attempt to append (`data.rs`).
 
-use std::cell::RefCell;
+mod batch_check;
+mod data;
+mod rejections;
+
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::ArcSwap;
 use dohle_metadata::config::schema_validation::{SchemaValidation, SubjectStrategy};
 use dohle_metadata::image::ClusterImage;
-use dohle_protocol::record::RecordView;
-use dohle_protocol::schema_ids::SchemaIds;
+use dohle_protocol::node_report::TopicValidation;
 use dohle_registry::{Registry, SubjectName};
-use dohle_schema::framing::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
-use dohle_schema::{Schema, SpareSteps};
+use dohle_schema::framing::SchemaId;
+use dohle_schema::{Formats, Schema};
 use dohle_service::system;
-use dohle_storage::batch_validator::{RecordRejection, RejectionReason};
-use dohle_storage::record_check::{CheckOutcome, RecordCheck};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-use crate::limits::{KNOWN_ID_WAIT_MAX, LOOKUP_TIMEOUT, LOOKUPS_PER_BATCH_MAX, REVALIDATION_INTERVAL_MS};
+pub use self::batch_check::{BatchCheck, Lookup};
+use self::data::MemoryBudget;
+use self::rejections::{Rejections, printable};
+use crate::limits::{KNOWN_ID_WAIT_MAX, LOOKUP_TIMEOUT, REVALIDATION_INTERVAL_MS};
 use crate::store::Store;
-
-/// The parts of a record, by the index that they have here: their names, and their headers.
-const PARTS: [(&str, &str); 2] = [("key", KEY_HEADER), ("value", VALUE_HEADER)];
 
 /// The index of a part, and the schema that it names.
 type Named = (usize, SchemaId);
@@ -38,6 +39,7 @@ type Named = (usize, SchemaId);
 /// The topics that validate their records.
 pub struct Validators {
     store: Arc<Store>,
+    memory: Arc<MemoryBudget>,
     /// Spares a cluster without such a topic the lookup.
     has_any: AtomicBool,
     by_topic: ArcSwap<HashMap<Arc<str>, Arc<TopicValidator>>>,
@@ -45,7 +47,10 @@ pub struct Validators {
 
 pub struct TopicValidator {
     store: Arc<Store>,
+    memory: Arc<MemoryBudget>,
+    name: Arc<str>,
     settings: SchemaValidation,
+    rejections: Mutex<Rejections>,
     /// For each part that is validated.
     subjects: [Option<SubjectName>; 2],
     accepted: ArcSwap<Accepted>,
@@ -62,25 +67,11 @@ struct Accepted {
     ids: [Vec<i32>; 2],
 }
 
-/// What is known about the schemas of one batch beyond those that its topic accepts.
-#[derive(Debug, Default)]
-pub struct Lookup {
-    unknown: BTreeSet<Named>,
-    refused: BTreeMap<Named, String>,
-}
-
-/// Checks the records of one append.
-pub struct BatchCheck<'a> {
-    topic: &'a TopicValidator,
-    accepted: Guard<Arc<Accepted>>,
-    lookup: RefCell<Lookup>,
-    spare: RefCell<SpareSteps>,
-}
-
 impl Validators {
     pub(crate) fn new(store: Arc<Store>) -> Validators {
         Validators {
             store,
+            memory: Arc::default(),
             has_any: AtomicBool::new(false),
             by_topic: ArcSwap::default(),
         }
@@ -97,44 +88,112 @@ impl Validators {
 
     /// Applies the settings of these topics, which are new, changed or deleted. Calls must not overlap.
     pub fn update<'a>(&self, image: &ClusterImage, topics: impl Iterator<Item = &'a Arc<str>>) {
-        let (before, mut after) = (self.by_topic.load(), None);
+        let (before, mut after, mut changed) = (self.by_topic.load(), None, Vec::new());
         for topic in topics {
             let settings = SchemaValidation::of_topic(image.topic_config(topic));
-            if settings == before.get(topic).map(|validator| validator.settings) {
+            for warning in SchemaValidation::ineffective_settings(image.topic_config(topic)) {
+                tracing::warn!(%topic, "schema validation: {warning}");
+            }
+            if settings.as_ref() == before.get(topic).map(|validator| &validator.settings) {
                 continue;
             }
             let by_topic = after.get_or_insert_with(|| HashMap::clone(&before));
-            match settings {
-                Some(settings) => by_topic.insert(Arc::clone(topic), Arc::new(TopicValidator::new(&self.store, topic, settings))),
-                None => by_topic.remove(topic),
-            };
+            if let Some(settings) = settings {
+                let validator = Arc::new(TopicValidator::new(self, topic, settings));
+                changed.extend(validator.checks_data().then(|| Arc::clone(&validator)));
+                by_topic.insert(Arc::clone(topic), validator);
+            } else if let Some(removed) = by_topic.remove(topic) {
+                removed.remove_metrics();
+            }
         }
         if let Some(after) = after {
             let has_any = !after.is_empty();
             self.by_topic.store(Arc::new(after));
             self.has_any.store(has_any, Ordering::Release);
+            tokio::spawn(async move {
+                for validator in changed {
+                    for warning in validator.warnings().await {
+                        tracing::warn!(topic = %validator.name, "schema validation: {warning}");
+                    }
+                }
+            });
         }
+    }
+
+    /// The warnings about a topic's settings and schemas, and what this broker has rejected.
+    pub fn report<'a>(&'a self, image: &'a ClusterImage, topic: &'a str) -> BoxFuture<'a, TopicValidation> {
+        Box::pin(async move {
+            let mut report = TopicValidation::default();
+            if let Some(validator) = self.of_topic(topic) {
+                report = validator.rejections.lock().report();
+                report.warnings = validator.warnings().await;
+            }
+            report
+                .warnings
+                .extend(SchemaValidation::ineffective_settings(image.topic_config(topic)));
+            report
+        })
     }
 }
 
 impl TopicValidator {
-    fn new(store: &Arc<Store>, topic: &str, settings: SchemaValidation) -> TopicValidator {
+    fn new(all: &Validators, topic: &Arc<str>, settings: SchemaValidation) -> TopicValidator {
         let subject = |part: &str, strategy| match strategy {
             SubjectStrategy::Topic => SubjectName::Exactly(format!("{topic}-{part}")),
             SubjectStrategy::Record => SubjectName::RecordAfter(String::new()),
             SubjectStrategy::TopicRecord => SubjectName::RecordAfter(format!("{topic}-")),
         };
         TopicValidator {
-            store: Arc::clone(store),
-            settings,
+            store: Arc::clone(&all.store),
+            memory: Arc::clone(&all.memory),
+            name: Arc::clone(topic),
+            rejections: Mutex::default(),
             subjects: [
                 settings.key.map(|it| subject("key", it)),
                 settings.value.map(|it| subject("value", it)),
             ],
+            settings,
             accepted: ArcSwap::default(),
             checked_at: Mutex::default(),
             revalidated_ms: AtomicI64::new(0),
         }
+    }
+
+    /// Whether a batch has to pass [`TopicValidator::check_data`] before it is appended.
+    pub fn checks_data(&self) -> bool {
+        self.settings.checks_data
+    }
+
+    fn formats(&self) -> Formats {
+        if self.settings.checks_formats {
+            Formats::Check
+        } else {
+            Formats::Ignore
+        }
+    }
+
+    /// Empty while the registry is unavailable.
+    async fn warnings(self: &Arc<TopicValidator>) -> Vec<String> {
+        if self.store.catch_up_by(Instant::now() + LOOKUP_TIMEOUT).await.is_err() {
+            return Vec::new();
+        }
+        let topic = Arc::clone(self);
+        let examined = system::spawn_blocking(move || {
+            let (position, formats) = (topic.store.position(), topic.checks_data().then(|| topic.formats()));
+            let of = |subject| {
+                position
+                    .registry
+                    .validation_warnings(subject, topic.settings.context.as_deref(), formats)
+            };
+            topic
+                .subjects
+                .iter()
+                .flatten()
+                .flat_map(of)
+                .map(|warning| printable(&warning))
+                .collect()
+        });
+        examined.await.unwrap_or_default()
     }
 
     /// `lookup` is empty at the first attempt to append a batch.
@@ -149,12 +208,7 @@ impl TopicValidator {
                 }
             });
         }
-        BatchCheck {
-            topic: self,
-            accepted: self.accepted.load(),
-            lookup: RefCell::new(lookup),
-            spare: RefCell::default(),
-        }
+        BatchCheck::new(self, lookup)
     }
 
     /// Looks up the ids that an append did not know. They stay unknown if the registry is unavailable.
@@ -169,15 +223,10 @@ impl TopicValidator {
                 };
             }
             Lookup {
-                unknown: BTreeSet::new(),
                 refused,
+                ..Lookup::default()
             }
         })
-    }
-
-    pub fn count_rejected(&self, records: &[RecordRejection]) {
-        let of_schemas = records.iter().filter(|record| matches!(record.reason, RejectionReason::Schema(_)));
-        self.store.metrics.rejected_records.inc_by(of_schemas.count() as u64);
     }
 
     /// Adds those of `new` that are valid to the accepted ids, and drops those that no longer are. Returns the others of `new`.
@@ -189,8 +238,10 @@ impl TopicValidator {
     fn accept_now(&self, new: BTreeSet<Named>) -> BTreeMap<Named, String> {
         let mut checked_at = self.checked_at.lock();
         let position = self.store.position();
-        let validate = |(part, id): Named, needs_schema| match &self.subjects[part] {
-            Some(subject) => position.registry.validate_id(id, subject, needs_schema),
+        let validate = |(part, id): Named| match &self.subjects[part] {
+            Some(subject) => position
+                .registry
+                .validate_id(id, subject, self.settings.context.as_deref(), self.checks_data()),
             None => Ok(None),
         };
         let (mut schemas, mut refused) = (self.accepted.load().schemas.clone(), BTreeMap::new());
@@ -198,13 +249,14 @@ impl TopicValidator {
             // In a log that was loaded again, an id may stand for another schema.
             schemas.clear();
         } else if checked_at.1 != position.offset {
-            schemas.retain(|named, _| validate(*named, false).is_ok());
+            // After a change of an alias, an id may stand for the schema of another context.
+            schemas.retain(|named, schema| validate(*named).map(|current| *schema = current).is_ok());
         }
         *checked_at = (Arc::downgrade(&position.registry), position.offset);
         for named in new {
             if let Entry::Vacant(entry) = schemas.entry(named) {
-                match validate(named, self.settings.checks_data) {
-                    Ok(schema) => _ = entry.insert(schema.map(Arc::new)),
+                match validate(named) {
+                    Ok(schema) => _ = entry.insert(schema),
                     Err(reason) => drop(refused.insert(named, reason)),
                 }
             }
@@ -218,71 +270,5 @@ impl TopicValidator {
         });
         self.accepted.store(Arc::new(Accepted { schemas, ids }));
         refused
-    }
-}
-
-impl BatchCheck<'_> {
-    /// With the ids that the append did not know.
-    pub fn into_lookup(self) -> Lookup {
-        self.lookup.into_inner()
-    }
-
-    fn check_part(&self, part: usize, data: &[u8], record: &RecordView<'_>) -> CheckOutcome {
-        let (name, header) = PARTS[part];
-        let header = record.headers().filter(|(key, _)| *key == header.as_bytes()).last();
-        let Some((id, payload)) = framing::split(data, header.and_then(|(_, value)| value)) else {
-            return CheckOutcome::Invalid(format!(
-                "the {name} has no schema id: this topic accepts only what a registry's serializer writes"
-            ));
-        };
-        let mut lookup = self.lookup.borrow_mut();
-        if let Some(reason) = lookup.refused.get(&(part, id)) {
-            return CheckOutcome::Invalid(format!("the {name}'s {reason}"));
-        }
-        let validate = |schema: &Arc<Schema>| schema.validate_in_batch(&payload, &mut self.spare.borrow_mut());
-        match self.accepted.schemas.get(&(part, id)) {
-            Some(schema) => match schema.as_ref().map_or(Ok(()), validate) {
-                Ok(()) => CheckOutcome::Valid,
-                Err(error) => CheckOutcome::Invalid(format!("the {name} does not match schema {id}: {error}")),
-            },
-            // Another record gets this batch rejected, so the lookup is not needed.
-            None if !lookup.refused.is_empty() => CheckOutcome::Valid,
-            None => {
-                if lookup.unknown.len() < LOOKUPS_PER_BATCH_MAX {
-                    lookup.unknown.insert((part, id));
-                }
-                CheckOutcome::Unknown
-            }
-        }
-    }
-}
-
-impl RecordCheck for BatchCheck<'_> {
-    fn valid_ids(&self) -> Option<SchemaIds<'_>> {
-        let of = |part: usize| self.topic.subjects[part].as_ref().map(|_| self.accepted.ids[part].as_slice());
-        (!self.topic.settings.checks_data).then(|| SchemaIds { key: of(0), value: of(1) })
-    }
-
-    fn check(&self, record: &RecordView<'_>) -> CheckOutcome {
-        let mut outcome = CheckOutcome::Valid;
-        for (part, data) in [record.key, record.value].into_iter().enumerate() {
-            match data
-                .filter(|_| self.topic.subjects[part].is_some())
-                .map(|data| self.check_part(part, data, record))
-            {
-                None | Some(CheckOutcome::Valid) => {}
-                Some(CheckOutcome::Unknown) => outcome = CheckOutcome::Unknown,
-                Some(invalid) => return invalid,
-            }
-        }
-        outcome
-    }
-}
-
-impl fmt::Debug for BatchCheck<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BatchCheck")
-            .field("subjects", &self.topic.subjects)
-            .finish_non_exhaustive()
     }
 }

@@ -1,10 +1,11 @@
 //! What a schema id stands for: text, references, metadata and rules together.
 
-use std::sync::OnceLock;
+use std::sync::{OnceLock, Weak};
 
-use dohle_schema::SchemaType;
 use dohle_schema::framing::SchemaId;
+use dohle_schema::{Schema, SchemaType};
 use md5::{Digest, Md5};
+use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 
 use crate::contract::Contract;
@@ -28,6 +29,8 @@ pub(crate) struct Content {
     pub(crate) contract: Contract,
     /// Computed when they are first needed. Another registry, or an import, may have stored another spelling of the text than ours.
     pub(crate) digests: OnceLock<Option<Digests>>,
+    /// Shared by the topics that validate with it.
+    pub(crate) parsed: Mutex<Weak<Schema>>,
 }
 
 /// Of a schema as we print it.
@@ -82,6 +85,7 @@ impl Content {
             references,
             contract,
             digests: OnceLock::new(),
+            parsed: Mutex::default(),
         }
     }
 

@@ -12,6 +12,9 @@ pub const SUBJECT_BYTES_MAX: usize = 4096;
 /// The schemas that one schema refers to, directly or not.
 pub const REFERENCES_MAX: usize = 2000;
 
+/// The newest versions of a topic's subjects that are examined for warnings about validation.
+pub(crate) const EXAMINED_VERSIONS_MAX: usize = 20;
+
 /// Incompatibilities that a response lists.
 pub(crate) const MESSAGES_MAX: usize = 20;
 

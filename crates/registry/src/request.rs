@@ -62,7 +62,7 @@ static ROUTES: &[(&str, &str, Handler)] = &[
 ];
 
 /// The fields of bodies that some route reads. Others are ignored, as newer clients send more.
-const FIELDS: [&str; 18] = [
+const FIELDS: [&str; 19] = [
     "schema",
     "schemaType",
     "references",
@@ -77,6 +77,7 @@ const FIELDS: [&str; 18] = [
     "compatibilityPolicy",
     "alias",
     "normalize",
+    "validateNewSchemas",
     "defaultMetadata",
     "overrideMetadata",
     "defaultRuleSet",

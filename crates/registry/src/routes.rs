@@ -4,6 +4,7 @@ mod candidate;
 pub(crate) mod compatibility;
 pub(crate) mod configure;
 pub(crate) mod delete;
+mod flaws;
 pub(crate) mod ids;
 pub(crate) mod register;
 pub(crate) mod server;
@@ -77,9 +78,8 @@ impl Call<'_> {
     fn subject(&self, action: Action) -> Result<String, ApiError> {
         let mut subject = self.scope()?;
         let state = self.registry.read();
-        let alias = state.configs.get(&subject).and_then(|config| config.get("alias")?.as_str());
-        if let Some(alias) = alias.filter(|alias| !alias.is_empty()) {
-            subject = subject::resolve(subject::context_of(&subject), alias);
+        if let Some(target) = state.alias_target(&subject) {
+            subject = target;
             subject::check_scope(&subject)?;
         }
         if subject::is_wide(&subject) {

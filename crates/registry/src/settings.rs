@@ -116,6 +116,10 @@ impl Settings {
         self.config.get("normalize") == Some(&Value::Bool(true))
     }
 
+    pub(crate) fn validates_new_schemas(&self) -> bool {
+        self.config.get("validateNewSchemas") != Some(&Value::Bool(false))
+    }
+
     /// A new version's metadata and rules between the defaults and the overrides.
     pub(crate) fn complete(&self, contract: &Contract) -> Contract {
         let defaults = Contract::read(&self.config, DEFAULT_CONTRACT);

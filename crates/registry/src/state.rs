@@ -193,6 +193,26 @@ impl State {
         self.subjects.get(subject)?.get(&number)
     }
 
+    /// The subject that this one is an alias for.
+    pub(crate) fn alias_target(&self, subject: &str) -> Option<String> {
+        let alias = self
+            .configs
+            .get(subject)?
+            .get("alias")?
+            .as_str()
+            .filter(|alias| !alias.is_empty())?;
+        Some(subject::resolve(subject::context_of(subject), alias))
+    }
+
+    /// The aliases of each subject that has any.
+    pub(crate) fn aliases(&self) -> BTreeMap<String, Vec<String>> {
+        let mut aliases = BTreeMap::<_, Vec<_>>::new();
+        for (alias, target) in self.configs.keys().filter_map(|alias| Some((alias, self.alias_target(alias)?))) {
+            aliases.entry(target).or_default().push(alias.clone());
+        }
+        aliases
+    }
+
     pub(crate) fn is_live(&self, (subject, number): &VersionKey) -> bool {
         self.version(subject, *number).is_some_and(|version| !version.is_deleted)
     }

@@ -3,7 +3,9 @@
 mod api;
 mod cases;
 mod log;
+mod migration;
 mod reports;
+mod validation;
 
 use std::collections::BTreeMap;
 

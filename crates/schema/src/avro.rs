@@ -4,14 +4,16 @@ mod compatibility;
 mod decode;
 mod defaults;
 mod encode;
+mod flaws;
 mod logical;
 mod parse;
 mod print;
+mod template;
 #[cfg(test)]
 mod tests;
 mod types;
 
-use crate::{Comparison, DataError, JsonStyle, Referenced, SchemaError, SpareSteps, Strictness, json};
+use crate::{Comparison, DataError, JsonStyle, Referenced, SchemaError, Strictness, json};
 use std::collections::BTreeSet;
 use types::{TypeId, Types};
 
@@ -39,8 +41,10 @@ impl AvroSchema {
         let first_own = parser.next_id();
         let root = parser.document(text, strictness)?;
         let types = parser.finish()?;
-        if strictness == Strictness::New {
-            defaults::check(&types, first_own)?;
+        if strictness == Strictness::New
+            && let Some(problem) = defaults::problems(&types, first_own).into_iter().next()
+        {
+            return Err(SchemaError::new(problem));
         }
         let text = print::print(&types, root, first_own, false);
         // Types that are used before they are defined move to their first use, which can nest them more deeply.
@@ -75,14 +79,22 @@ impl AvroSchema {
     }
 
     pub(crate) fn decode(&self, payload: &[u8], style: JsonStyle) -> Result<String, DataError> {
-        decode::read::<true>(self, payload, style, &mut SpareSteps::default())
+        decode::read::<true>(self, payload, style)
     }
 
     pub(crate) fn encode(&self, json: &str, style: JsonStyle) -> Result<Vec<u8>, DataError> {
         encode::write(self, json, style)
     }
 
-    pub(crate) fn validate(&self, payload: &[u8], spare: &mut SpareSteps) -> Result<(), DataError> {
-        decode::read::<false>(self, payload, JsonStyle::Avro, spare).map(drop)
+    pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), DataError> {
+        decode::read::<false>(self, payload, JsonStyle::Avro).map(drop)
+    }
+
+    pub(crate) fn flaws(&self) -> BTreeSet<String> {
+        flaws::list(&self.types, self.first_own)
+    }
+
+    pub(crate) fn template(&self) -> Option<String> {
+        self.decode(&template::payload(&self.types, self.root)?, JsonStyle::Plain).ok()
     }
 }

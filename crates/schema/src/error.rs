@@ -42,11 +42,27 @@ impl SchemaError {
 #[error("{message}")]
 pub struct DataError {
     message: String,
+    is_limit: bool,
 }
 
 impl DataError {
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into() }
+        Self {
+            message: message.into(),
+            is_limit: false,
+        }
+    }
+
+    pub(crate) fn limit(message: impl Into<String>) -> Self {
+        Self {
+            message: message.into(),
+            is_limit: true,
+        }
+    }
+
+    /// Whether the check ended at a limit, so that the data may be valid.
+    pub fn is_limit(&self) -> bool {
+        self.is_limit
     }
 }
 

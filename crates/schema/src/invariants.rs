@@ -1,12 +1,13 @@
 //! What holds for any schema and any data. The fuzz target and the property tests call it.
 
-use crate::{JsonStyle, Policy, Schema, SchemaType, Strictness, json, message_pack};
+use crate::{Formats, JsonStyle, Policy, Schema, SchemaType, Strictness, json, message_pack};
 
 /// `input` is a schema, a zero byte, and data. Panics if an invariant is broken.
 pub fn check(input: &[u8]) {
     let mut parts = input.splitn(2, |&byte| byte == 0);
     let text = String::from_utf8_lossy(parts.next().unwrap_or_default());
     let data = parts.next().unwrap_or_default();
+    assert_parsers_agree(&text);
     message_pack::to_json(data).into_iter().for_each(|text| assert_is_json(&text));
     for kind in [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json] {
         if let Ok(schema) = Schema::parse(kind, &text, &[], Strictness::New) {
@@ -16,13 +17,18 @@ pub fn check(input: &[u8]) {
         }
         if let Ok(schema) = Schema::parse(kind, &text, &[], Strictness::Stored) {
             schema.can_read(&schema, Policy::Strict);
+            schema
+                .templates()
+                .iter()
+                .flat_map(|template| &template.json)
+                .for_each(|text| assert_is_json(text));
             check_data(&schema, data);
         }
     }
 }
 
 fn check_data(schema: &Schema, data: &[u8]) {
-    _ = schema.validate(data);
+    _ = schema.validate_with(data, Formats::Check);
     for style in [JsonStyle::Avro, JsonStyle::Plain] {
         _ = schema.encode(&String::from_utf8_lossy(data), style, None);
         if let Ok(text) = schema.decode(data, style) {
@@ -30,6 +36,16 @@ fn check_data(schema: &Schema, data: &[u8]) {
             _ = schema.encode(&text, style, None);
         }
     }
+}
+
+fn assert_parsers_agree(text: &str) {
+    let sorted = |text: &str| {
+        let mut tree = json::parse(text)?;
+        tree.sort_keys();
+        Ok(tree)
+    };
+    let document = json::Document::parse(text, usize::MAX);
+    assert_eq!(document.and_then(|document| sorted(&document.root().to_json())), sorted(text));
 }
 
 fn assert_is_json(text: &str) {

@@ -1,5 +1,6 @@
 //! A JSON tree that keeps the order of keys and the spelling of numbers, with bounded depth.
 
+mod document;
 mod parser;
 #[cfg(test)]
 mod tests;
@@ -7,9 +8,12 @@ mod tests;
 use std::cmp::Ordering;
 use std::fmt::{self, Write};
 
+pub use document::{Document, Item, Kind};
 pub use parser::ParseError;
 
+use crate::DataError;
 use crate::decimal::Decimal;
+use crate::limits::JSON_VALUES_MAX;
 
 /// A JSON value. `Display` prints it without spaces. Equality is that of the printed text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +36,24 @@ pub fn parse(text: &str) -> Result<Value, ParseError> {
 /// Like [`parse`], but skips `/* */` and `//` comments, as Avro does.
 pub fn parse_with_comments(text: &str) -> Result<Value, ParseError> {
     parser::parse(text, true)
+}
+
+/// Like [`parse`], for a record. A tree takes 30 times the size of its text, so the values of a large one are counted first.
+pub(crate) fn parse_data(text: &str) -> Result<Value, DataError> {
+    if text.len() > JSON_VALUES_MAX {
+        Document::parse(text, JSON_VALUES_MAX)?;
+    }
+    Ok(parse(text)?)
+}
+
+impl From<ParseError> for DataError {
+    fn from(error: ParseError) -> Self {
+        if error.is_limit {
+            Self::limit(error.to_string())
+        } else {
+            Self::new(error.to_string())
+        }
+    }
 }
 
 /// The exact order of two decimal numbers of any length. `None` if one of the texts is no number.

@@ -1,25 +1,35 @@
 //! JSON Schema, drafts 4 to 2020-12. A `$ref` leads into the schema or into one of its references, and is never fetched.
 //!
-//! `format` and the `content*` keywords are annotations: they restrict nothing. Patterns have Java's syntax.
+//! The `content*` keywords restrict nothing, and `format` does only on request. Patterns have Java's syntax.
 
+mod alternatives;
+mod canonical;
 mod compatibility;
 mod compile;
+mod cost;
+mod failure;
+mod format;
+mod meta_schema;
 mod node;
 mod pattern;
 mod resources;
+mod template;
 #[cfg(test)]
 mod tests;
 mod uri;
 mod validate;
 
-use crate::json::{self, Value};
-use crate::{Comparison, DataError, Policy, Referenced, SchemaError, SpareSteps, Strictness};
+use crate::error::excerpt;
+use crate::json::{self, Document, Value};
+use crate::limits::JSON_VALUES_MAX;
+use crate::{Comparison, DataError, Formats, Policy, Referenced, SchemaError, Strictness};
 use node::Graph;
 use std::collections::BTreeSet;
 
 #[derive(Debug)]
 pub(crate) struct JsonSchema {
     graph: Graph,
+    cost: cost::Cost,
     title: Option<String>,
     text: String,
 }
@@ -34,16 +44,19 @@ impl JsonSchema {
                 root.describe()
             )));
         }
-        let mut names = BTreeSet::new();
+        // Documents of one name can still be told apart by their `$id`.
+        let mut seen = BTreeSet::new();
         let mut documents = Vec::new();
-        for reference in references.iter().filter(|reference| names.insert(reference.name)) {
+        for reference in references.iter().filter(|reference| seen.insert((reference.name, reference.text))) {
             documents.push((
                 reference.name,
                 parse(reference.text).map_err(|error| error.in_reference(reference.name))?,
             ));
         }
+        let graph = compile::compile(&root, &documents, strictness)?;
         Ok(Self {
-            graph: compile::compile(&root, &documents, strictness)?,
+            cost: cost::Cost::of(&graph),
+            graph,
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
             text: root.to_string(),
         })
@@ -69,21 +82,47 @@ impl JsonSchema {
 
     /// Data is shown even if it does not match the schema: serializers do not validate by default.
     pub(crate) fn decode(payload: &[u8]) -> Result<String, DataError> {
-        Ok(parse_data(payload)?.to_string())
+        Ok(parse_data(payload, usize::MAX)?.root().to_json())
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>, DataError> {
-        let value = parse_data(json.as_bytes())?;
-        validate::validate(&self.graph, &value, json.len(), &mut SpareSteps::default())?;
-        Ok(value.to_string().into_bytes())
+        let document = parse_data(json.as_bytes(), usize::MAX)?;
+        validate::validate(&self.graph, document.root(), self.cost.budget(json.len()), Formats::Ignore)?;
+        Ok(document.root().to_json().into_bytes())
     }
 
-    pub(crate) fn validate(&self, payload: &[u8], spare: &mut SpareSteps) -> Result<(), DataError> {
-        validate::validate(&self.graph, &parse_data(payload)?, payload.len(), spare)
+    pub(crate) fn validate(&self, payload: &[u8], formats: Formats) -> Result<(), DataError> {
+        let document = parse_data(payload, JSON_VALUES_MAX)?;
+        validate::validate(&self.graph, document.root(), self.cost.budget(payload.len()), formats)
+    }
+
+    pub(crate) fn check_cost(&self) -> Result<(), SchemaError> {
+        self.cost.check()
+    }
+
+    pub(crate) fn validation_warnings(&self, formats: Formats) -> BTreeSet<String> {
+        let mut warnings = BTreeSet::from_iter(self.check_cost().err().map(|error| error.to_string()));
+        for node in &self.graph.nodes {
+            warnings.extend(
+                node.defect
+                    .iter()
+                    .map(|defect| format!("records that reach this part are rejected: {defect}")),
+            );
+            let unknown = node
+                .format
+                .iter()
+                .filter(|name| formats == Formats::Check && format::checker(name).is_none());
+            warnings.extend(unknown.map(|name| format!("the format '{}' is not checked", excerpt(name))));
+        }
+        warnings
+    }
+
+    pub(crate) fn template(&self) -> Option<String> {
+        template::json(&self.graph)
     }
 }
 
-fn parse_data(payload: &[u8]) -> Result<Value, DataError> {
+fn parse_data(payload: &[u8], values_max: usize) -> Result<Document<'_>, DataError> {
     let text = str::from_utf8(payload).map_err(|error| DataError::new(format!("the data is not UTF-8: {error}")))?;
-    json::parse(text).map_err(|error| DataError::new(error.to_string()))
+    Ok(Document::parse(text, values_max)?)
 }

@@ -26,6 +26,5 @@ mod mismatch;
 mod protobuf;
 mod schema;
 
-pub use budget::SpareSteps;
 pub use error::{DataError, SchemaError};
-pub use schema::{Comparison, JsonStyle, Policy, Referenced, Schema, SchemaType, Strictness};
+pub use schema::{Comparison, Formats, JsonStyle, Policy, Referenced, Schema, SchemaType, Strictness, Template};

@@ -36,8 +36,40 @@ pub const DATA_STEPS_BASE: usize = 10_000;
 /// Further steps for one JSON value, which may leave out fields and be tried against many alternatives.
 pub const JSON_DATA_STEPS_BASE: usize = 100_000;
 
-/// All of these further steps in one batch of records.
-pub const BATCH_SPARE_STEPS: usize = 10_000_000;
+/// Steps for one JSON record, whatever its size and its schema.
+pub const JSON_DATA_STEPS_MAX: usize = 1_000_000_000;
+
+/// Values and keys in a JSON record that is validated, or encoded as Avro or Protobuf.
+pub const JSON_VALUES_MAX: usize = 4_000_000;
+
+/// Subschemas that a JSON Schema may apply to one value, each counted as often as references lead to it.
+pub const JSON_APPLICATIONS_MAX: usize = 250_000;
+
+/// The validator caches the result of a subschema that took this many steps on a value.
+pub(crate) const JSON_CACHED_STEPS_MIN: usize = 128;
+
+/// Cached results for one record.
+pub(crate) const JSON_CACHED_RESULTS_MAX: usize = 8192;
+
+/// The longest constant by which an alternative of `anyOf` or `oneOf` is indexed.
+pub(crate) const JSON_INDEXED_CONSTANT_BYTES_MAX: usize = 256;
+
+/// The memory to reserve for validating a record of this size. The limits on the number of values cap it.
+pub fn validation_bytes(record_bytes: usize) -> usize {
+    record_bytes.saturating_mul(40).min(192 << 20)
+}
+
+/// Values in a template.
+pub(crate) const TEMPLATE_VALUES_MAX: usize = 5000;
+
+/// Nesting of a template.
+pub(crate) const TEMPLATE_DEPTH_MAX: usize = 32;
+
+/// The size of a template.
+pub(crate) const TEMPLATE_BYTES_MAX: usize = 256 << 10;
+
+/// Messages of a Protobuf file that get a template.
+pub(crate) const TEMPLATES_MAX: usize = 100;
 
 /// Bytes of a string or number that count as one step.
 pub(crate) const TEXT_BYTES_PER_STEP: usize = 16;
@@ -66,12 +98,17 @@ pub const JSON_PATTERNS_MAX: usize = 1000;
 /// Those among them that exceed [`SMALL_PATTERN`].
 pub const JSON_LARGE_PATTERNS_MAX: usize = 16;
 
-/// Backtracking steps of one pattern on one string.
-pub const PATTERN_BACKTRACKS_MAX: usize = 100_000;
+/// The limits on backtracking with which a string is tried again, in turn, after that of [`SMALL_PATTERN`].
+pub const PATTERN_RETRY_BACKTRACKS: [usize; 5] = [4_000, 20_000, 100_000, 1_000_000, 10_000_000];
 
-/// What a string costs on which a pattern backtracks more than [`SMALL_PATTERN`] allows. A search backtracks once for each character, so
-/// a string that exceeds that by its length alone has this many steps of its own.
-pub(crate) const PATTERN_RETRY_STEPS: usize = 25_000;
+/// The backtracks that any string may take.
+pub const PATTERN_BACKTRACKS_BASE: usize = 100_000;
+
+/// The backtracks that a long string may take for each byte.
+pub const PATTERN_BACKTRACKS_PER_BYTE: usize = 200;
+
+/// Backtracks that count as one step.
+pub(crate) const PATTERN_BACKTRACKS_PER_STEP: usize = 4;
 
 /// What most patterns and strings stay within.
 pub const SMALL_PATTERN: dohle_regex::Limits = dohle_regex::Limits {

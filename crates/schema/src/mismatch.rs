@@ -65,12 +65,13 @@ impl From<Exhausted> for Mismatch {
 
 impl From<Mismatch> for DataError {
     fn from(mismatch: Mismatch) -> Self {
-        let Details { problem, path, .. } = *mismatch.0;
+        let Details { problem, path, is_limit } = *mismatch.0;
+        let new = if is_limit { Self::limit } else { Self::new };
         if path.is_empty() {
-            return Self::new(problem);
+            return new(problem);
         }
         let cut = if path.len() > PATH_SEGMENTS_MAX { "..." } else { "" };
         let path = String::from_iter(path.into_iter().rev().take(PATH_SEGMENTS_MAX));
-        Self::new(format!("at ${path}{cut}: {problem}"))
+        new(format!("at ${path}{cut}: {problem}"))
     }
 }

@@ -21,11 +21,14 @@ mod pool;
 mod printer;
 mod record;
 mod symbols;
+mod template;
 #[cfg(test)]
 mod tests;
 mod to_json;
 mod well_known;
 mod wire;
+
+use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -34,8 +37,8 @@ use self::ast::{File, package_scope, shown};
 use self::linker::Linker;
 use self::pool::{MessageType, Pool};
 use self::record::{Record, Unknown};
-use crate::limits::SCHEMA_BYTES_MAX;
-use crate::{Comparison, DataError, Referenced, SchemaError, Strictness, json};
+use crate::limits::{SCHEMA_BYTES_MAX, TEMPLATES_MAX};
+use crate::{Comparison, DataError, Referenced, SchemaError, Strictness, Template, json};
 
 #[derive(Debug)]
 pub(crate) struct ProtobufSchema {
@@ -121,11 +124,11 @@ impl ProtobufSchema {
     pub(crate) fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
         self.split(payload)
             .and_then(|(ty, data)| to_json::to_json(&self.pool, ty, &Record::read(&self.pool, ty, data, Unknown::Skip, 0)?))
-            .map_err(DataError::new)
+            .map_err(data_error)
     }
 
     pub(crate) fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>, DataError> {
-        let json = json::parse(json).map_err(|error| DataError::new(error.to_string()))?;
+        let json = json::parse_data(json)?;
         let (name, mut payload) = indexes::write(&self.file, message).map_err(DataError::new)?;
         payload.extend(
             self.pool
@@ -140,13 +143,38 @@ impl ProtobufSchema {
     pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), DataError> {
         self.split(payload)
             .and_then(|(ty, data)| Record::validate(&self.pool, ty, data))
-            .map_err(DataError::new)
+            .map_err(data_error)
+    }
+
+    pub(crate) fn templates(&self) -> Vec<Template> {
+        let messages = self.file.types.messages.iter().take(TEMPLATES_MAX);
+        let names = messages.map(|message| format!("{}.{}", package_scope(&self.file.package), message.name));
+        names
+            .map(|name| Template {
+                json: template::json(&self.pool, &name),
+                message: Some(shown(&name).to_owned()),
+            })
+            .collect()
+    }
+
+    pub(crate) fn renamed_fields(&self) -> BTreeSet<(&str, &str)> {
+        let fields = self.pool.messages.values().flat_map(|message| message.fields.values());
+        let names = fields.map(|field| (field.json_name.as_str(), field.name.as_str()));
+        names.filter(|(in_json, declared)| in_json != declared).collect()
     }
 
     /// The type that the message indexes name, and the data behind them.
     fn split<'a>(&self, payload: &'a [u8]) -> Result<(&MessageType, &'a [u8]), String> {
         let (name, data) = indexes::read(&self.file, payload)?;
         Ok((self.pool.message(&name)?, data))
+    }
+}
+
+fn data_error(message: String) -> DataError {
+    if message.starts_with(record::LIMIT) {
+        DataError::limit(message)
+    } else {
+        DataError::new(message)
     }
 }
 

@@ -1,11 +1,11 @@
 //! A parsed schema of any of the three formats.
 
 use crate::avro::AvroSchema;
-use crate::budget::SpareSteps;
 use crate::error::{DataError, SchemaError, excerpt};
 use crate::json_schema::JsonSchema;
 use crate::limits::{REFERENCED_BYTES_MAX, SCHEMA_BYTES_MAX};
 use crate::protobuf::ProtobufSchema;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -71,6 +71,22 @@ pub enum JsonStyle {
     Plain,
 }
 
+/// Whether JSON Schema's keyword `format` restricts a string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Formats {
+    Ignore,
+    Check,
+}
+
+/// A value with placeholders, for a person to fill in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Template {
+    /// The full name of the Protobuf message.
+    pub message: Option<String>,
+    /// In [`JsonStyle::Plain`]. `None` if it would be too large.
+    pub json: Option<String>,
+}
+
 /// JSON Schema's `compatibilityPolicy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Policy {
@@ -86,6 +102,8 @@ pub struct Comparison {
     pub incompatibilities: Vec<String>,
     /// Changes that the format's rules allow, but that alter what the data means.
     pub warnings: Vec<String>,
+    /// The comparison ended at a limit, which is its only incompatibility. The schemas may be compatible.
+    pub is_incomplete: bool,
 }
 
 impl Comparison {
@@ -96,6 +114,7 @@ impl Comparison {
                 "the comparison exceeds a limit: {limit}: simplify the schema, or set the compatibility level to NONE"
             )],
             warnings: Vec::new(),
+            is_incomplete: true,
         }
     }
 }
@@ -197,7 +216,7 @@ impl Schema {
                     self.kind(),
                     writer.kind()
                 )],
-                warnings: Vec::new(),
+                ..Comparison::default()
             },
         }
     }
@@ -222,15 +241,57 @@ impl Schema {
 
     /// Checks that `payload` is one whole value of this schema.
     pub fn validate(&self, payload: &[u8]) -> Result<(), DataError> {
-        self.validate_in_batch(payload, &mut SpareSteps::default())
+        self.validate_with(payload, Formats::Ignore)
     }
 
-    /// Like [`Schema::validate`], for one of many values that share a limit.
-    pub fn validate_in_batch(&self, payload: &[u8], spare: &mut SpareSteps) -> Result<(), DataError> {
+    /// Like [`Schema::validate`]. The result depends on nothing but the arguments.
+    pub fn validate_with(&self, payload: &[u8], formats: Formats) -> Result<(), DataError> {
         match &self.0 {
-            Format::Avro(schema) => schema.validate(payload, spare),
+            Format::Avro(schema) => schema.validate(payload),
             Format::Protobuf(schema) => schema.validate(payload),
-            Format::Json(schema) => schema.validate(payload, spare),
+            Format::Json(schema) => schema.validate(payload, formats),
+        }
+    }
+
+    /// Fails if even a tiny record can be too expensive to validate.
+    pub fn check_cost(&self) -> Result<(), SchemaError> {
+        match &self.0 {
+            Format::Json(schema) => schema.check_cost(),
+            Format::Avro(_) | Format::Protobuf(_) => Ok(()),
+        }
+    }
+
+    /// The parts of the schema that validation cannot apply, or only within limits that a valid record may exceed.
+    pub fn validation_warnings(&self, formats: Formats) -> BTreeSet<String> {
+        match &self.0 {
+            Format::Json(schema) => schema.validation_warnings(formats),
+            Format::Avro(_) | Format::Protobuf(_) => BTreeSet::new(),
+        }
+    }
+
+    /// For Avro, all the names and defaults that [`Strictness::New`] refuses.
+    pub fn flaws(&self) -> Option<BTreeSet<String>> {
+        match &self.0 {
+            Format::Avro(schema) => Some(schema.flaws()),
+            Format::Protobuf(_) | Format::Json(_) => None,
+        }
+    }
+
+    /// One template, or for Protobuf one for each top-level message.
+    pub fn templates(&self) -> Vec<Template> {
+        let json = match &self.0 {
+            Format::Avro(schema) => schema.template(),
+            Format::Protobuf(schema) => return schema.templates(),
+            Format::Json(schema) => schema.template(),
+        };
+        vec![Template { message: None, json }]
+    }
+
+    /// For Protobuf, the name in JSON and the declared name of each field for which they differ.
+    pub fn renamed_fields(&self) -> BTreeSet<(&str, &str)> {
+        match &self.0 {
+            Format::Protobuf(schema) => schema.renamed_fields(),
+            Format::Avro(_) | Format::Json(_) => BTreeSet::new(),
         }
     }
 }
@@ -247,21 +308,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tiny_and_costly_values_share_the_limit_of_their_batch() {
-        // A block of 8,000 nulls.
-        let nulls = Schema::parse(SchemaType::Avro, r#"{"type":"array","items":"null"}"#, &[], Strictness::New).unwrap();
-        let conditions = format!(r#"{{"allOf":[{}]}}"#, ["{}"; 8000].join(","));
-        let conditions = Schema::parse(SchemaType::Json, &conditions, &[], Strictness::New).unwrap();
-        let mut spare = SpareSteps::default();
-        let accepted = (0..2000)
-            .take_while(|_| nulls.validate_in_batch(b"\x80\x7d\0", &mut spare).is_ok())
-            .count();
-        assert!((1000..2000).contains(&accepted), "{accepted}");
-        assert!(conditions.validate_in_batch(b"1", &mut spare).is_err());
-        assert_eq!(
-            (nulls.validate_in_batch(b"\x02\0", &mut spare), conditions.validate(b"1")),
-            (Ok(()), Ok(()))
-        );
+    fn templates_can_be_encoded() {
+        let avro = r#"{"type":"record","name":"R","fields":[{"name":"day","type":{"type":"int","logicalType":"date"}},
+            {"name":"tags","type":["null",{"type":"array","items":"string"}]},{"name":"next","type":["R","null"]}]}"#;
+        let protobuf = r#"syntax = "proto3"; import "google/protobuf/timestamp.proto";
+            message M { repeated int32 item_ids = 1; oneof o { string a = 2; bool b = 3; } M next = 4; google.protobuf.Timestamp at = 5; }"#;
+        let json = r##"{"properties":{"kind":{"oneOf":[{"const":"a"}]},"n":{"type":"integer","minimum":3},"next":{"$ref":"#"}},
+            "allOf":[{"properties":{"tags":{"items":{"type":["null","string"]}}}}]}"##;
+        for (kind, text, expected) in [
+            (SchemaType::Avro, avro, r#"{"day":"1970-01-01","tags":[""],"next":null}"#),
+            (
+                SchemaType::Protobuf,
+                protobuf,
+                r#"{"itemIds":[0],"a":"","at":"1970-01-01T00:00:00Z"}"#,
+            ),
+            (SchemaType::Json, json, r#"{"kind":"a","n":3,"tags":[""]}"#),
+        ] {
+            let schema = Schema::parse(kind, text, &[], Strictness::New).unwrap();
+            let Template { message, json } = schema.templates().remove(0);
+            assert_eq!(json.unwrap(), expected);
+            schema.encode(expected, JsonStyle::Plain, message.as_deref()).unwrap();
+        }
     }
 
     #[test]

@@ -56,10 +56,21 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
         });
         report.topics = topics.collect();
     }
+    if let Some(topic) = &question.validation_of {
+        report
+            .validation
+            .push(broker.schema_registry.validators.report(&broker.quorum.image(), topic).await);
+    }
     if let Some(authorizer) = broker.authorizer.for_request(ApiKey::DescribeLogDirs, ctx) {
         let sees = |topic: &str| authorizer.sees_listed(Operation::Describe, ResourceType::Topic, topic);
         report.topics.retain(|topic| sees(&topic.name));
         report.tiered_topics.retain(|topic| sees(&topic.name));
+        if let Some(topic) = &question.validation_of {
+            report.validation.retain(|_| sees(topic));
+            if !authorizer.sees_listed(Operation::Read, ResourceType::Topic, topic) {
+                report.validation.iter_mut().for_each(|validation| validation.rejections.clear());
+            }
+        }
         report.senders.retain(|sender| sees(&sender.topic));
     }
     report

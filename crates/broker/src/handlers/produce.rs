@@ -50,6 +50,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     // A batch waits for the registry at most once, and may need verification before and after that.
     while !produce.unverified.is_empty() || !produce.awaiting_lookup.is_empty() {
         turn.get_or_insert_with(|| ctx.connection.appends.hold_back());
+        if request.acks == 0 {
+            ctx.connection.appends.finish_after_close();
+        }
         let id = request.transactional_id.as_deref().unwrap_or_default();
         if !produce.unverified.is_empty() {
             produce.append_verified(id, &mut responses).await;
@@ -104,6 +107,7 @@ fn patience_ms(timeout_ms: i32) -> i64 {
 
 struct Produce<'a> {
     broker: &'a Arc<BrokerState>,
+    ctx: &'a RequestContext,
     by_id: bool,
     transaction: RequestTransaction,
     /// Batches that wait for verification by their transaction's coordinator.
@@ -121,7 +125,7 @@ struct Produce<'a> {
 }
 
 impl Produce<'_> {
-    fn new<'a>(broker: &'a Arc<BrokerState>, ctx: &RequestContext, request: &ProduceRequest) -> Produce<'a> {
+    fn new<'a>(broker: &'a Arc<BrokerState>, ctx: &'a RequestContext, request: &ProduceRequest) -> Produce<'a> {
         let zstd_allowed = ctx.api_version >= ZSTD_FROM;
         let is_v2 = ctx.api_version >= verification::SECOND_PROTOCOL_FROM;
         let context = match Acks::try_from(request.acks) {
@@ -150,6 +154,7 @@ impl Produce<'_> {
         };
         Produce {
             broker,
+            ctx,
             by_id: ctx.api_version >= TOPIC_IDS_FROM,
             transaction: RequestTransaction::new(request.transactional_id.is_some(), ctx.api_version),
             unverified: Vec::new(),

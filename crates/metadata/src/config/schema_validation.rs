@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use super::key::{ConfigKind, ConfigValue};
 use super::topic::topic_key;
 
+const CONTEXT: &str = "confluent.schema.validation.context.name";
+const FORMATS: &str = "schema.validation.formats";
+
 pub(super) const STRATEGIES: ConfigKind = ConfigKind::Enum(&[
     "io.confluent.kafka.serializers.subject.TopicNameStrategy",
     "io.confluent.kafka.serializers.subject.RecordNameStrategy",
@@ -25,13 +28,17 @@ pub enum SubjectStrategy {
     TopicRecord,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SchemaValidation {
     /// `None`: keys are not validated.
     pub key: Option<SubjectStrategy>,
     pub value: Option<SubjectStrategy>,
     /// The data is decoded with its schema too.
     pub checks_data: bool,
+    /// JSON Schema's `format` is checked too.
+    pub checks_formats: bool,
+    /// The registry context, with its leading dot. `None`: any.
+    pub context: Option<String>,
 }
 
 impl SchemaValidation {
@@ -55,11 +62,43 @@ impl SchemaValidation {
             key,
             value,
             checks_data: text("schema.validation.depth") == "record",
+            checks_formats: get(FORMATS) == Some(ConfigValue::Boolean(true)),
+            context: match text(CONTEXT).trim().trim_matches(':') {
+                "" | "default" => None,
+                name => Some(format!(".{}", name.trim_start_matches('.'))),
+            },
         })
+    }
+
+    /// A warning for each setting that checks nothing without another one.
+    pub fn ineffective_settings(overrides: &BTreeMap<String, String>) -> Vec<String> {
+        const EITHER: &str = "confluent.value.schema.validation=true or confluent.key.schema.validation=true";
+        let active = SchemaValidation::of_topic(overrides);
+        let is = |test: fn(&SchemaValidation) -> bool| active.as_ref().is_some_and(test);
+        let requirements = [
+            ("schema.validation.depth", active.is_some(), EITHER),
+            (CONTEXT, active.is_some(), EITHER),
+            (FORMATS, is(|it| it.checks_data), "validation at schema.validation.depth=record"),
+            (
+                "confluent.key.subject.name.strategy",
+                is(|it| it.key.is_some()),
+                "confluent.key.schema.validation=true",
+            ),
+            (
+                "confluent.value.subject.name.strategy",
+                is(|it| it.value.is_some()),
+                "confluent.value.schema.validation=true",
+            ),
+        ];
+        let warning = |(name, is_met, required): (&str, bool, &str)| {
+            let (value, key) = (overrides.get(name)?, topic_key(name)?.key);
+            (!is_met && key.parse(value).ok() != key.default_value()).then(|| format!("{name} checks nothing without {required}"))
+        };
+        requirements.into_iter().filter_map(warning).collect()
     }
 
     /// Whether it is one of the keys above, which nodes of 0.2.0 do not know.
     pub(crate) fn is_key(name: &str) -> bool {
-        name.starts_with("confluent.") || name == "schema.validation.depth"
+        name.starts_with("confluent.") || name.starts_with("schema.validation.")
     }
 }

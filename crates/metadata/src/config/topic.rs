@@ -70,6 +70,8 @@ topic_keys! {
     "Whether a key must be null or name a schema of the topic's subject in the schema registry (docs/operating/schema-registry.md).";
     "confluent.key.subject.name.strategy", STRATEGIES, "io.confluent.kafka.serializers.subject.TopicNameStrategy", [], Support::ActedOn,
     "With `confluent.key.schema.validation`: how the subject is named.";
+    "confluent.schema.validation.context.name", ConfigKind::String, "default", [], Support::ActedOn,
+    "The registry context in which validation looks for the subject, such as `.eu`. `default` tries the default context, then all others.";
     "confluent.value.schema.validation", ConfigKind::Boolean, "false", [], Support::ActedOn,
     "Whether a value must be null or name a schema of the topic's subject in the schema registry.";
     "confluent.value.subject.name.strategy", STRATEGIES, "io.confluent.kafka.serializers.subject.TopicNameStrategy", [], Support::ActedOn,
@@ -141,6 +143,8 @@ topic_keys! {
     "A segment is deleted when its newest record is older than this; -1 is no limit.";
     "schema.validation.depth", ConfigKind::Enum(&["id", "record"]), "id", [], Support::ActedOn,
     "What schema validation checks (not a Kafka setting): only the schema `id`, or also that the `record` decodes with that schema.";
+    "schema.validation.formats", ConfigKind::Boolean, "false", [], Support::ActedOn,
+    "With `schema.validation.depth=record`: whether JSON Schema's keyword `format` is checked (not a Kafka setting).";
     "segment.bytes", ConfigKind::int_from(1 << 20), "1073741824", ["log.segment.bytes"], Support::ActedOn,
     "Size at which a new segment is rolled.";
     "segment.index.bytes", ConfigKind::int_from(4), "10485760", ["log.index.size.max.bytes"], Support::ActedOn,

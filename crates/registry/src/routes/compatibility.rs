@@ -1,10 +1,10 @@
 //! Compares a schema with the versions of its subject, as the subject's level demands: for a registration, or as a test.
 
-use dohle_schema::{Comparison, Schema, Strictness};
+use dohle_schema::{Comparison, Schema};
 use serde_json::json;
 
 use super::candidate::Candidate;
-use super::{Call, Outcome, find_version, respond};
+use super::{Call, Outcome, find_version, flaws, respond};
 use crate::access::Action;
 use crate::contract::Contract;
 use crate::error::ApiError;
@@ -29,10 +29,14 @@ pub(crate) fn test(call: &Call<'_>) -> Outcome {
     let parsed = candidate
         .deleted_reference
         .clone()
-        .map_or_else(|| candidate.parse(Strictness::New), Err);
+        .map_or_else(|| flaws::admit(call, &candidate), Err);
     let comparison = match parsed {
-        Ok(schema) => compare(call, &candidate, &schema, &versions),
-        Err(error) if is_verbose => refusal(error.message),
+        Ok((schema, warnings)) => {
+            let mut comparison = completed(compare(call, &candidate, &schema, &versions))?;
+            comparison.warnings.extend(warnings);
+            comparison
+        }
+        Err(error) if is_verbose && error.code != ApiError::TOO_LARGE => refusal(error.message),
         Err(error) => return Err(error),
     };
     let mut response = json!({"is_compatible": comparison.incompatibilities.is_empty()});
@@ -45,7 +49,7 @@ pub(crate) fn test(call: &Call<'_>) -> Outcome {
 
 /// Refuses an incompatible schema. Returns warnings.
 pub(super) fn enforce(call: &Call<'_>, candidate: &Candidate, schema: &Schema, contract: &Contract) -> Result<Vec<String>, ApiError> {
-    let comparison = compare(call, candidate, schema, &predecessors(candidate, contract));
+    let comparison = completed(compare(call, candidate, schema, &predecessors(candidate, contract)))?;
     if comparison.incompatibilities.is_empty() {
         return Ok(comparison.warnings);
     }
@@ -92,6 +96,12 @@ fn compare(call: &Call<'_>, candidate: &Candidate, new: &Schema, versions: &[(i3
             Err(error) => return refusal(format!("Version {number} cannot be compared ({error}): {WAY_OUT}")),
         };
         let mut add = |direction: String, found: Comparison| {
+            all.is_incomplete |= found.is_incomplete;
+            let direction = if found.is_incomplete {
+                format!("With version {number}")
+            } else {
+                direction
+            };
             let messages = found.incompatibilities.into_iter();
             all.incompatibilities
                 .extend(messages.map(|message| format!("{direction}: {message}")));
@@ -126,9 +136,21 @@ fn compare(call: &Call<'_>, candidate: &Candidate, new: &Schema, versions: &[(i3
     all
 }
 
+/// A comparison that ended at a limit has no verdict.
+fn completed(comparison: Comparison) -> Result<Comparison, ApiError> {
+    if comparison.is_incomplete {
+        let message = format!(
+            "The schema is too expensive to compare. {}",
+            comparison.incompatibilities.join("; ")
+        );
+        return Err(ApiError::new(ApiError::TOO_LARGE, message));
+    }
+    Ok(comparison)
+}
+
 fn refusal(message: String) -> Comparison {
     Comparison {
         incompatibilities: vec![message],
-        warnings: Vec::new(),
+        ..Comparison::default()
     }
 }

@@ -134,8 +134,10 @@ fn given_settings(body: &Map<String, Value>) -> Result<Map<String, Value>, ApiEr
                 Some(policy @ ("STRICT" | "LENIENT")) => (name.as_str(), json!(policy)),
                 _ => return Err(ApiError::field(name, "STRICT or LENIENT")),
             },
-            ("normalize", Value::Bool(_)) | ("alias" | "compatibilityGroup", Value::String(_)) => (name.as_str(), value.clone()),
-            ("normalize", _) => return Err(ApiError::field(name, "true or false")),
+            ("normalize" | "validateNewSchemas", Value::Bool(_)) | ("alias" | "compatibilityGroup", Value::String(_)) => {
+                (name.as_str(), value.clone())
+            }
+            ("normalize" | "validateNewSchemas", _) => return Err(ApiError::field(name, "true or false")),
             ("alias" | "compatibilityGroup", _) => return Err(ApiError::field(name, "a string")),
             (name, _) if DEFAULT_CONTRACT.contains(&name) || OVERRIDE_CONTRACT.contains(&name) => (name, value.clone()),
             _ => continue,

@@ -91,7 +91,14 @@ fn by_id(call: &Call<'_>, state: &State) -> Result<Found, ApiError> {
         .keys()
         .map(String::as_str)
         .filter(|_| !name.is_empty() && name == hint);
-    let context = [named].into_iter().chain(others).find(has_subject).unwrap_or(named);
+    let is_used_by = |target: &String| state.versions_in(target).any(|(_, version)| version.id == id);
+    let target = state
+        .alias_target(&hint)
+        .filter(|target| !has_subject(&named) && is_used_by(target));
+    let context = target.as_deref().map(subject::context_of);
+    let context = context
+        .or_else(|| [named].into_iter().chain(others).find(has_subject))
+        .unwrap_or(named);
     in_context(call, state, context, id).ok_or_else(|| not_found(text))?
 }
 

@@ -6,7 +6,7 @@ use dohle_schema::{SchemaType, Strictness};
 use serde_json::Value;
 
 use super::candidate::Candidate;
-use super::{Call, Outcome, compatibility, respond, write};
+use super::{Call, Outcome, compatibility, flaws, respond, write};
 use crate::access::Action;
 use crate::content::{Content, number};
 use crate::error::ApiError;
@@ -84,9 +84,14 @@ fn evaluate(call: &Call<'_>, candidate: &Candidate) -> Result<(i32, Plan), ApiEr
     if let Some(id) = id.filter(|_| is_import) {
         return import(call, candidate, id, wanted);
     }
-    let strict = candidate.parse(Strictness::New);
+    let strict = flaws::admit(call, candidate);
     let lenient = strict.is_err().then(|| candidate.parse(Strictness::Stored).ok()).flatten();
-    let printed = strict.as_ref().ok().or(lenient.as_ref()).map(|schema| candidate.printed(schema));
+    let printed = strict
+        .as_ref()
+        .ok()
+        .map(|(schema, _)| schema)
+        .or(lenient.as_ref())
+        .map(|schema| candidate.printed(schema));
     let found = candidate.find(call, printed.as_deref(), false);
     let is_meant = |(number, version): &(i32, &Version)| id.is_none_or(|id| id == version.id) && wanted.is_none_or(|it| it == *number);
     if let Some((number, version)) = found.filter(is_meant) {
@@ -100,7 +105,7 @@ fn evaluate(call: &Call<'_>, candidate: &Candidate) -> Result<(i32, Plan), ApiEr
         };
         return Err(ApiError::new(ApiError::NOT_PERMITTED, message));
     }
-    let (schema, number) = (strict?, next_number(candidate)?);
+    let ((schema, mut warnings), number) = (strict?, next_number(candidate)?);
     if let Some(error) = &candidate.deleted_reference {
         return Err(error.clone());
     }
@@ -110,7 +115,7 @@ fn evaluate(call: &Call<'_>, candidate: &Candidate) -> Result<(i32, Plan), ApiEr
         )));
     }
     let contract = candidate.inherited_contract();
-    let warnings = compatibility::enforce(call, candidate, &schema, &contract)?;
+    warnings.extend(compatibility::enforce(call, candidate, &schema, &contract)?);
     let content = Arc::new(candidate.content(printed.unwrap_or_default(), contract));
     Ok((number, Plan::New { content, warnings }))
 }
@@ -189,7 +194,11 @@ fn decide(state: &State, candidate: &Candidate, number: i32, plan: &Plan) -> Res
                 let message = format!("The id {id} belongs to another schema. To keep both, import into a context of its own.");
                 return Err(ApiError::new(ApiError::NOT_PERMITTED, message));
             }
-            (content, *id, Vec::new())
+            let conflicts = candidate
+                .dependencies
+                .iter()
+                .flat_map(|dependencies| dependencies.conflicts.values());
+            (content, *id, conflicts.cloned().collect())
         }
         Plan::New { content, warnings } => {
             let known = context.and_then(|context| context.ids_of(content.guid).rfind(|id| context.by_id[id] == *content));

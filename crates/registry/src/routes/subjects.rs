@@ -1,6 +1,6 @@
 //! Routes that list subjects and read their versions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::json;
@@ -18,7 +18,14 @@ pub(crate) fn list(call: &Call<'_>) -> Outcome {
     let is_listed = deleted_filter(call)?;
     let state = call.registry.read();
     let listed = with_prefix(call, &state).filter(|(_, versions)| is_listed(latest(versions, false).is_none()));
-    respond(&json!(call.page(listed.map(|(subject, _)| &**subject))?))
+    let mut names: BTreeSet<&str> = listed.map(|(subject, _)| &**subject).collect();
+    if call.flag("configured")? {
+        // Our own parameter. Without it an export cannot find the subjects that have settings but no version.
+        let scopes = state.configs.keys().chain(state.modes.keys()).map(String::as_str);
+        let is_wanted = prefix_filter(call);
+        names.extend(scopes.filter(|scope| !subject::is_wide(scope) && is_wanted(scope)));
+    }
+    respond(&json!(call.page(names.into_iter())?))
 }
 
 pub(crate) fn schemas(call: &Call<'_>) -> Outcome {
@@ -34,10 +41,15 @@ pub(crate) fn schemas(call: &Call<'_>) -> Outcome {
         wanted.map(|(number, version)| (Arc::clone(subject), *number, version.clone()))
     });
     let page = call.page(all)?;
+    let aliases = if call.flag("aliases")? { state.aliases() } else { BTreeMap::new() };
     drop(state);
-    let texts = page
-        .iter()
-        .map(|(subject, number, version)| Ok(call.version_json(subject, *number, version)?.to_string()));
+    let texts = page.iter().map(|(subject, number, version)| {
+        let mut fields = call.version_json(subject, *number, version)?;
+        if let Some(aliases) = aliases.get(&**subject) {
+            fields["aliases"] = aliases.iter().map(String::as_str).filter(|alias| call.sees(alias)).collect();
+        }
+        Ok(fields.to_string())
+    });
     respond(&format!("[{}]", texts.collect::<Result<Vec<_>, ApiError>>()?.join(",")))
 }
 
@@ -99,16 +111,21 @@ fn deleted_filter(call: &Call<'_>) -> Result<impl Fn(bool) -> bool + use<>, ApiE
 
 /// The subjects that start with `subjectPrefix` and that the caller may read. Without the parameter: those of all contexts.
 fn with_prefix<'a>(call: &'a Call<'_>, state: &'a State) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<Versions>)> {
+    let is_wanted = prefix_filter(call);
+    state.subjects.iter().filter(move |(subject, _)| is_wanted(subject))
+}
+
+fn prefix_filter<'a>(call: &'a Call<'_>) -> impl Fn(&str) -> bool + 'a {
     let of_path = call.request.context.as_str();
     let prefix = call
         .parameter("subjectPrefix")
         .unwrap_or(if of_path == DEFAULT_CONTEXT { ANY_CONTEXT } else { "" });
     let resolved = subject::resolve(of_path, prefix);
-    state.subjects.iter().filter(move |(subject, _)| {
+    move |subject: &str| {
         let (context, name) = subject::split(subject);
         let (wanted, start) = prefix
             .strip_prefix(ANY_CONTEXT)
             .map_or_else(|| subject::split(&resolved), |start| (context, start));
         context == wanted && name.starts_with(start) && call.sees(subject)
-    })
+    }
 }

@@ -318,7 +318,8 @@ fn an_id_is_valid_only_under_the_subject_of_the_strategy_and_while_it_is_not_del
         SubjectName::RecordAfter("t-".to_owned()),
         SubjectName::RecordAfter(String::new()),
     ];
-    let valid = |node: &Node, name| Vec::from_iter((0..5).filter(|id| node.registry.validate_id(SchemaId::Id(*id), name, true).is_ok()));
+    let valid =
+        |node: &Node, name| Vec::from_iter((0..5).filter(|id| node.registry.validate_id(SchemaId::Id(*id), name, None, true).is_ok()));
     assert_eq!(names.each_ref().map(|name| valid(&node, name)), [[1], [2], [3]]);
     node.delete("/subjects/t-value");
     assert_eq!(valid(&node, &names[0]), [0; 0]);

@@ -3,9 +3,9 @@
 use super::AvroSchema;
 use super::parse::java_double;
 use super::types::{Kind, Record, Type, TypeId, Types};
-use crate::budget::{Budget, SpareSteps};
+use crate::budget::Budget;
 use crate::json::write_string;
-use crate::limits::{DATA_STEPS_BASE, JSON_DEPTH_MAX, OUTPUT_BYTES_MAX};
+use crate::limits::{DATA_STEPS_BASE, DATA_STEPS_PER_BYTE, JSON_DEPTH_MAX, OUTPUT_BYTES_MAX};
 use crate::mismatch::Mismatch;
 use crate::{DataError, JsonStyle};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -13,23 +13,16 @@ use std::fmt::{Debug, Write};
 
 type Result<T> = std::result::Result<T, Mismatch>;
 
-pub(super) fn read<const JSON: bool>(
-    schema: &AvroSchema,
-    payload: &[u8],
-    style: JsonStyle,
-    spare: &mut SpareSteps,
-) -> std::result::Result<String, DataError> {
+pub(super) fn read<const JSON: bool>(schema: &AvroSchema, payload: &[u8], style: JsonStyle) -> std::result::Result<String, DataError> {
     let mut decoder = Decoder::<JSON> {
         types: &schema.types,
         input: payload,
         style,
         // Nulls and empty records take no bytes, so the payload's end alone would not bound the work.
-        budget: spare.budget(DATA_STEPS_BASE, payload.len(), JSON_DEPTH_MAX),
+        budget: Budget::new(DATA_STEPS_BASE + DATA_STEPS_PER_BYTE * payload.len(), JSON_DEPTH_MAX),
         out: String::new(),
     };
-    let read = decoder.value(schema.root, 0);
-    spare.charge(&decoder.budget, payload.len());
-    read?;
+    decoder.value(schema.root, 0)?;
     match decoder.input.len() {
         0 => Ok(decoder.out),
         left => Err(DataError::new(format!("the value ends {left} bytes before the data does"))),

@@ -2,13 +2,13 @@
 
 use super::parse::parse_double;
 use super::types::{Kind, Record, TypeId, Types};
-use crate::SchemaError;
 use crate::budget::{Budget, Exhausted};
 use crate::error::excerpt;
 use crate::json::Value;
 use crate::limits::{JSON_DEPTH_MAX, SCHEMA_STEPS_MAX};
 
-pub(super) fn check(types: &Types, first_own: TypeId) -> Result<(), SchemaError> {
+pub(super) fn problems(types: &Types, first_own: TypeId) -> Vec<String> {
+    let mut problems = Vec::new();
     let mut checker = Checker {
         types,
         budget: Budget::new(SCHEMA_STEPS_MAX, JSON_DEPTH_MAX),
@@ -23,12 +23,10 @@ pub(super) fn check(types: &Types, first_own: TypeId) -> Result<(), SchemaError>
                 Err(limit) => format!("cannot be checked: {limit}"),
             };
             let (field, owner, default) = (excerpt(&field.name), excerpt(owner.name()), excerpt(&default.to_string()));
-            return Err(SchemaError::new(format!(
-                "field '{field}' of {owner}: the default {default} {problem}"
-            )));
+            problems.push(format!("field '{field}' of {owner}: the default {default} {problem}"));
         }
     }
-    Ok(())
+    problems
 }
 
 struct Checker<'a> {

@@ -23,7 +23,7 @@ enum Notation {
 }
 
 pub(super) fn write(schema: &AvroSchema, text: &str, style: JsonStyle) -> std::result::Result<Vec<u8>, DataError> {
-    let value = json::parse(text).map_err(|error| DataError::new(error.to_string()))?;
+    let value = json::parse_data(text)?;
     let mut encoder = Encoder {
         types: &schema.types,
         budget: Budget::new(JSON_DATA_STEPS_BASE + DATA_STEPS_PER_BYTE * text.len(), JSON_DEPTH_MAX),

@@ -30,6 +30,8 @@ pub(super) struct Parser {
     /// Names that were used and are not defined yet. Their types are placeholders.
     undefined: BTreeSet<String>,
     name_bytes: usize,
+    /// The types before this one are from earlier documents.
+    document_start: TypeId,
     strictness: Strictness,
 }
 
@@ -40,6 +42,7 @@ impl Parser {
             by_name: BTreeMap::new(),
             undefined: BTreeSet::new(),
             name_bytes: 0,
+            document_start: 0,
             strictness: Strictness::New,
         }
     }
@@ -51,6 +54,7 @@ impl Parser {
     /// Adds the types of one schema. Later ones can use its names.
     pub(super) fn document(&mut self, text: &str, strictness: Strictness) -> Result<TypeId> {
         self.strictness = strictness;
+        self.document_start = self.next_id();
         let tree = json::parse_with_comments(text).map_err(|error| SchemaError::new(error.to_string()))?;
         let root = self.any(&tree, "")?;
         match self.undefined.first() {
@@ -139,8 +143,7 @@ impl Parser {
     }
 
     fn check_identifier(&self, what: &str, text: &str) -> Result<()> {
-        let valid = text.starts_with(|c: char| c.is_alphabetic() || c == '_') && text.chars().all(|c| c.is_alphanumeric() || c == '_');
-        if valid || self.strictness == Strictness::Stored {
+        if is_identifier(text) || self.strictness == Strictness::Stored {
             return Ok(());
         }
         Err(invalid(
@@ -192,13 +195,14 @@ impl Parser {
             return Ok(id);
         }
         let old = &self.types[id];
-        // Java lets an enum or a fixed be repeated, but not a record.
+        // Java lets an enum or a fixed be repeated, and a record of an earlier document, whose fields the caller compares.
         let repeated = match (&old.kind, &new.kind) {
             (Kind::Enum(old), Kind::Enum(new)) => old.symbols == new.symbols,
             (Kind::Fixed(old), Kind::Fixed(new)) => old == new,
+            (Kind::Record(_), Kind::Record(_)) => id < self.document_start,
             _ => false,
         };
-        if repeated && old.attributes == new.attributes {
+        if repeated && same_attributes(&old.attributes, &new.attributes) {
             return Ok(id);
         }
         Err(invalid(
@@ -228,8 +232,37 @@ impl Parser {
             }
             record.fields.push(field);
         }
-        self.types[id].kind = Kind::Record(record);
+        if id >= self.document_start {
+            self.types[id].kind = Kind::Record(record);
+        } else if !matches!(&self.types[id].kind, Kind::Record(known) if self.same_fields(known, &record)) {
+            return Err(invalid("the record", name.full(), "is defined twice, with different fields"));
+        }
         Ok(id)
+    }
+
+    /// As in Java, docs and aliases do not count.
+    fn same_fields(&self, one: &Record, other: &Record) -> bool {
+        let same = |(one, other): (&Field, &Field)| {
+            (&one.name, &one.default, one.order) == (&other.name, &other.default, other.order)
+                && same_attributes(&one.attributes, &other.attributes)
+                && self.same_type(one.type_id, other.type_id)
+        };
+        one.fields.len() == other.fields.len() && one.fields.iter().zip(&other.fields).all(same)
+    }
+
+    fn same_type(&self, one: TypeId, other: TypeId) -> bool {
+        let (left, right) = (&self.types[one], &self.types[other]);
+        if left.named.is_some() || right.named.is_some() {
+            return one == other;
+        }
+        same_attributes(&left.attributes, &right.attributes)
+            && match (&left.kind, &right.kind) {
+                (Kind::Array(one), Kind::Array(other)) | (Kind::Map(one), Kind::Map(other)) => self.same_type(*one, *other),
+                (Kind::Union(one), Kind::Union(other)) => {
+                    one.len() == other.len() && one.iter().zip(other).all(|(one, other)| self.same_type(*one, *other))
+                }
+                (one, other) => one.keyword() == other.keyword(),
+            }
     }
 
     fn field(&mut self, value: &Value, record: &Name) -> Result<Field> {
@@ -309,6 +342,15 @@ impl Parser {
         let size = size.ok_or_else(|| invalid("the fixed", named.name.full(), "needs a \"size\" from 0 to 2147483647"))?;
         self.define(Kind::Fixed(size as usize), named, value)
     }
+}
+
+pub(super) fn is_identifier(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_alphabetic() || c == '_') && text.chars().all(|c| c.is_alphanumeric() || c == '_')
+}
+
+fn same_attributes(one: &Attributes, other: &Attributes) -> bool {
+    let [one, other] = [one, other].map(|attributes| BTreeMap::from_iter(attributes.iter().map(|(key, value)| (key, value))));
+    one == other
 }
 
 fn invalid(what: &str, name: &str, problem: &str) -> SchemaError {

@@ -1,15 +1,20 @@
 //! JSON text (RFC 8259) to a tree.
 
+use std::borrow::Cow;
+use std::ops::Range;
+
 use super::Value;
 use crate::limits::JSON_DEPTH_MAX;
 
 /// A text is not JSON, or is nested too deeply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid JSON at line {line}, column {column}: {problem}")]
+#[error("{} at line {line}, column {column}: {problem}", if *.is_limit { "the JSON exceeds a limit" } else { "invalid JSON" })]
 pub struct ParseError {
     line: usize,
     column: usize,
     problem: String,
+    /// The text may be JSON.
+    pub(crate) is_limit: bool,
 }
 
 pub(super) fn parse(text: &str, comments: bool) -> Result<Value, ParseError> {
@@ -22,24 +27,36 @@ pub(super) fn parse(text: &str, comments: bool) -> Result<Value, ParseError> {
     }
 }
 
-struct Parser<'a> {
-    text: &'a str,
+pub(super) struct Parser<'a> {
+    pub(super) text: &'a str,
     /// Always at the start of a character.
-    at: usize,
-    comments: bool,
+    pub(super) at: usize,
+    pub(super) comments: bool,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
     fn error(&self, problem: String) -> ParseError {
         let before = &self.text[..self.at];
         ParseError {
             line: before.matches('\n').count() + 1,
             column: before.rsplit('\n').next().unwrap_or_default().chars().count() + 1,
             problem,
+            is_limit: false,
         }
     }
 
-    fn expected(&self, what: &str) -> ParseError {
+    pub(super) fn limit(&self, problem: String) -> ParseError {
+        ParseError {
+            is_limit: true,
+            ..self.error(problem)
+        }
+    }
+
+    pub(super) fn too_deep(&self) -> ParseError {
+        self.limit(format!("nested more than {JSON_DEPTH_MAX} levels deep"))
+    }
+
+    pub(super) fn expected(&self, what: &str) -> ParseError {
         self.error(match self.text[self.at..].chars().next() {
             Some(found) => format!("expected {what}, found {found:?}"),
             None => format!("expected {what}, but the text ends"),
@@ -50,14 +67,14 @@ impl Parser<'_> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn take(&mut self, word: &str) -> bool {
-        let found = self.text[self.at..].starts_with(word);
+    pub(super) fn take(&mut self, word: &str) -> bool {
+        let found = self.byte() == Some(word.as_bytes()[0]) && self.text[self.at..].starts_with(word);
         self.at += if found { word.len() } else { 0 };
         found
     }
 
     /// The next byte that is not white space.
-    fn peek(&mut self) -> Result<Option<u8>, ParseError> {
+    pub(super) fn peek(&mut self) -> Result<Option<u8>, ParseError> {
         loop {
             match self.byte() {
                 Some(b' ' | b'\t' | b'\n' | b'\r') => self.at += 1,
@@ -78,7 +95,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn punctuation(&mut self, byte: u8) -> Result<bool, ParseError> {
+    pub(super) fn punctuation(&mut self, byte: u8) -> Result<bool, ParseError> {
         let found = self.peek()? == Some(byte);
         self.at += usize::from(found);
         Ok(found)
@@ -86,11 +103,11 @@ impl Parser<'_> {
 
     fn value(&mut self, depth: usize) -> Result<Value, ParseError> {
         match self.peek()? {
-            Some(b'[' | b'{') if depth == JSON_DEPTH_MAX => Err(self.error(format!("nested more than {JSON_DEPTH_MAX} levels deep"))),
+            Some(b'[' | b'{') if depth == JSON_DEPTH_MAX => Err(self.too_deep()),
             Some(b'[') => self.array(depth + 1),
             Some(b'{') => self.object(depth + 1),
-            Some(b'"') => self.string().map(Value::String),
-            Some(b'-' | b'0'..=b'9') => self.number(),
+            Some(b'"') => self.string().map(|text| Value::String(text.into_owned())),
+            Some(b'-' | b'0'..=b'9') => self.number().map(|text| Value::Number(text.to_owned())),
             _ if self.take("null") => Ok(Value::Null),
             _ if self.take("true") => Ok(Value::Bool(true)),
             _ if self.take("false") => Ok(Value::Bool(false)),
@@ -114,28 +131,30 @@ impl Parser<'_> {
         self.at += 1;
         let mut members = Vec::new();
         while !self.punctuation(b'}')? {
-            let key = self.key(members.is_empty())?;
+            let key = self.key(members.is_empty())?.0.into_owned();
             members.push((key, self.value(depth)?));
         }
         merge_repeated_keys(&mut members);
         Ok(Value::Object(members))
     }
 
-    fn key(&mut self, first: bool) -> Result<String, ParseError> {
+    /// The key, and where it is with its quotes.
+    pub(super) fn key(&mut self, first: bool) -> Result<(Cow<'a, str>, Range<usize>), ParseError> {
         if !first && !self.punctuation(b',')? {
             return Err(self.expected("',' or '}'"));
         }
         if self.peek()? != Some(b'"') {
             return Err(self.expected("a key in double quotes"));
         }
-        let key = self.string()?;
+        let start = self.at;
+        let key = (self.string()?, start..self.at);
         if !self.punctuation(b':')? {
             return Err(self.expected("':'"));
         }
         Ok(key)
     }
 
-    fn number(&mut self) -> Result<Value, ParseError> {
+    pub(super) fn number(&mut self) -> Result<&'a str, ParseError> {
         let start = self.at;
         self.take("-");
         if !self.take("0") {
@@ -148,7 +167,7 @@ impl Parser<'_> {
             _ = self.take("+") || self.take("-");
             self.digits()?;
         }
-        Ok(Value::Number(self.text[start..self.at].to_owned()))
+        Ok(&self.text[start..self.at])
     }
 
     fn digits(&mut self) -> Result<(), ParseError> {
@@ -160,7 +179,7 @@ impl Parser<'_> {
         if count == 0 { Err(self.expected("a digit")) } else { Ok(()) }
     }
 
-    fn string(&mut self) -> Result<String, ParseError> {
+    pub(super) fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         self.at += 1;
         let mut text = String::new();
         loop {
@@ -168,10 +187,15 @@ impl Parser<'_> {
             while self.byte().is_some_and(|byte| byte >= b' ' && byte != b'"' && byte != b'\\') {
                 self.at += 1;
             }
-            text.push_str(&self.text[start..self.at]);
+            let plain = &self.text[start..self.at];
             if self.take("\"") {
-                return Ok(text);
+                return Ok(if text.is_empty() {
+                    Cow::Borrowed(plain)
+                } else {
+                    Cow::Owned(text + plain)
+                });
             }
+            text.push_str(plain);
             if !self.take("\\") {
                 return Err(self.expected("the closing quote or an escaped character"));
             }

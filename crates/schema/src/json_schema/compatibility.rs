@@ -5,6 +5,7 @@
 mod keywords;
 mod unevaluated;
 
+use super::alternatives::constant;
 use super::node::{ANYTHING, Graph, Node, NodeId, TypeSet};
 use crate::budget::{Budget, Exhausted};
 use crate::error::excerpt;
@@ -215,10 +216,9 @@ impl<'a> Comparer<'a> {
                 Ok(())
             }
             (_, Part::AnyOf | Part::OneOf) => {
-                let read = self.branches(reader);
                 for (position, &branch) in self.branches(writer).iter().enumerate() {
-                    // Trying the same position first keeps the usual change, an alternative added at the end, linear.
-                    if position >= read.len() || !self.accepts((reader.at(read[position]), writer.at(branch)))? {
+                    let likeliest = self.counterpart(reader, writer.at(branch), position);
+                    if !likeliest.map_or(Ok(false), |id| self.accepts((reader.at(id), writer.at(branch))))? {
                         self.require("", (reader, writer.at(branch)), findings)?;
                     }
                 }
@@ -232,6 +232,17 @@ impl<'a> Comparer<'a> {
             }
             _ => self.any_branch(reader, writer, findings),
         }
+    }
+
+    /// The reader's alternative with the same constant, or else at the same position. Trying it first keeps the usual changes linear.
+    fn counterpart(&self, reader: View, branch: View, position: usize) -> Option<NodeId> {
+        let read = Some(self.branches(reader)).filter(|read| !read.is_empty())?;
+        let index = self.node(reader).indexes[usize::from(reader.part == Part::OneOf)].as_ref();
+        let indexed = index.zip(constant(&self.graphs[branch.graph].nodes, branch.id));
+        indexed
+            .and_then(|(index, text)| index.with_constant(text).first())
+            .or(read.get(position))
+            .copied()
     }
 
     fn any_branch(&mut self, reader: View, writer: View, findings: &mut Vec<Finding>) -> Result<()> {
@@ -282,7 +293,7 @@ impl<'a> Comparer<'a> {
         }
         Comparison {
             incompatibilities: messages,
-            warnings: Vec::new(),
+            ..Comparison::default()
         }
     }
 }

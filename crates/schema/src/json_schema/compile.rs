@@ -1,8 +1,10 @@
 //! The JSON of a schema and its references to a [`Graph`]. A new schema with a malformed keyword is refused; in a stored one it is ignored.
 
-use super::node::{ANYTHING, Bound, Contains, Count, Graph, NOTHING, Node, NodeId, TypeSet, canonical};
+use super::alternatives::Index;
+use super::node::{ANYTHING, Bound, Contains, Count, Graph, NOTHING, Node, NodeId, TypeSet};
 use super::pattern::Pattern;
 use super::resources::{Draft, Resources, Scope, address};
+use super::{canonical, meta_schema};
 use crate::decimal::Decimal;
 use crate::error::excerpt;
 use crate::json::Value;
@@ -14,6 +16,7 @@ type Result<T> = std::result::Result<T, SchemaError>;
 
 pub(super) fn compile(root: &Value, references: &[(&str, Value)], strictness: Strictness) -> Result<Graph> {
     let mut resources = Resources::default();
+    references.iter().for_each(|(name, document)| resources.add_dialect(name, document));
     let scope = resources.add_document("", root, Draft::V7, strictness == Strictness::New)?;
     for (name, document) in references {
         resources.add_document(name, document, scope.draft, false)?;
@@ -29,7 +32,7 @@ pub(super) fn compile(root: &Value, references: &[(&str, Value)], strictness: St
         node: Node::default(),
     };
     let mut graph = Graph {
-        nodes: vec![Node::default(), of_types(TypeSet::NONE), of_types(meta_schema_types())],
+        nodes: vec![Node::default(), of_types(TypeSet::NONE)],
         root: compiler.id_of(root, scope)?,
         dynamic_anchors: BTreeMap::new(),
     };
@@ -48,16 +51,14 @@ pub(super) fn compile(root: &Value, references: &[(&str, Value)], strictness: St
         let error = SchemaError::new("a $ref leads back to this schema without entering a property or an item, so no value can be checked");
         return Err(located(&error, root, compiler.sources[id - FIRST_COMPILED].0));
     }
+    for id in 0..graph.nodes.len() {
+        let node = &graph.nodes[id];
+        graph.nodes[id].indexes = [&node.any_of, &node.one_of].map(|alternatives| Index::of(&graph.nodes, alternatives));
+    }
     Ok(graph)
 }
 
-/// What a `$ref` to a draft's meta-schema leads to. It checks only that the value is an object or a boolean.
-const META_SCHEMA: NodeId = 2;
-const FIRST_COMPILED: NodeId = 3;
-
-fn meta_schema_types() -> TypeSet {
-    TypeSet::OBJECT.or(TypeSet::of(&Value::Bool(true)))
-}
+const FIRST_COMPILED: NodeId = 2;
 
 fn of_types(types: TypeSet) -> Node {
     Node {
@@ -118,7 +119,9 @@ impl<'a> Compiler<'a> {
 
     /// The value of a keyword, if it is there and `convert` takes it.
     fn read<T>(&self, key: &str, expected: &str, convert: impl FnOnce(&'a Value) -> Option<T>) -> Result<Option<T>> {
-        let Some(value) = self.value.get(key) else { return Ok(None) };
+        let Some(value) = self.value.get(key).filter(|_| !self.scope.ignores(key)) else {
+            return Ok(None);
+        };
         match convert(value) {
             None if self.scope.is_new => {
                 let found = excerpt(&value.to_string());
@@ -175,9 +178,15 @@ impl<'a> Compiler<'a> {
         let Some(text) = self.read(key, "a string", Value::as_str)? else {
             return Ok(None);
         };
-        match self.resources.find(text, self.scope)? {
-            Some((target, scope)) if is_schema(target) => return self.id_of(target, scope).map(Some),
-            None if Draft::of(text).is_some() => return Ok(Some(META_SCHEMA)),
+        match (self.resources.find(text, self.scope)?, Draft::of(text).map(meta_schema::of)) {
+            (Some((target, scope)), _) if is_schema(target) => return self.id_of(target, scope).map(Some),
+            (None, Some(target)) => {
+                if let Some(&id) = self.ids.get(&address(target)) {
+                    return Ok(Some(id));
+                }
+                let scope = self.resources.add_document("", target, Draft::V7, false)?;
+                return self.id_of(target, scope).map(Some);
+            }
             _ => {}
         }
         let text = excerpt(text);
@@ -204,6 +213,10 @@ impl<'a> Compiler<'a> {
         }
         match self.patterns[source].clone() {
             Ok(pattern) => Ok(Some(pattern)),
+            Err(error) if self.scope.is_new && error.contains("compiles to more than") => Err(SchemaError::too_large(format!(
+                "the pattern '{}' is too expensive: {error}; use maxLength instead of a count",
+                excerpt(source)
+            ))),
             Err(error) => self
                 .defect(format!("the pattern '{}' is invalid: {error}", excerpt(source)))
                 .map(|()| None),
@@ -257,10 +270,10 @@ impl<'a> Compiler<'a> {
         let constant = self
             .value
             .get("const")
-            .filter(|_| self.scope.draft > Draft::V4)
+            .filter(|_| self.scope.draft > Draft::V4 && !self.scope.ignores("const"))
             .map(std::slice::from_ref);
         for values in [listed, constant].into_iter().flatten() {
-            let mut texts = BTreeSet::from_iter(values.iter().map(canonical));
+            let mut texts = BTreeSet::from_iter(values.iter().map(canonical::of_value));
             texts.retain(|text| self.node.allowed.as_ref().is_none_or(|allowed| allowed.contains(text)));
             (self.node.allowed, self.node.restricts) = (Some(texts), true);
             self.node.types = self.node.types.and(values.iter().map(TypeSet::of).fold(TypeSet::NONE, TypeSet::or));
@@ -272,6 +285,7 @@ impl<'a> Compiler<'a> {
             Decimal::parse(value.as_number()?).filter(is_divisor)
         })?;
         self.node.multiple_of = self.number("multipleOf", false)?.filter(|divisor| is_divisor(&divisor.value));
+        self.node.format = self.value.get("format").and_then(Value::as_str).map(str::to_owned);
         self.node.length = self.count("minLength", "maxLength", 0)?;
         if let Some(source) = self.restriction("pattern", "a string", Value::as_str)? {
             self.node.pattern = self.pattern(source)?;

@@ -1,8 +1,9 @@
 //! A compiled JSON Schema: subschemas that refer to each other by index, with the drafts' spellings of a keyword made one.
 
+use super::alternatives::Index;
 use super::pattern::Pattern;
 use crate::decimal::Decimal;
-use crate::json::Value;
+use crate::json::{Item, Kind, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -42,13 +43,15 @@ pub(super) struct Node {
     pub restricts: bool,
 
     pub types: TypeSet,
-    /// `enum` and `const`, as [`canonical`] texts.
+    /// `enum` and `const`, as [canonical](super::canonical) texts.
     pub allowed: Option<BTreeSet<String>>,
     pub minimum: Option<Bound>,
     pub maximum: Option<Bound>,
     pub multiple_of: Option<Bound>,
     pub length: Count,
     pub pattern: Option<Pattern>,
+    /// Does not count for `restricts`: comparisons ignore it.
+    pub format: Option<String>,
 
     pub prefix_items: Vec<NodeId>,
     /// For the items after the prefix.
@@ -74,6 +77,8 @@ pub(super) struct Node {
     pub dynamic_ref: Option<(NodeId, String)>,
     pub any_of: Vec<NodeId>,
     pub one_of: Vec<NodeId>,
+    /// For `any_of` and `one_of`, if they have constants.
+    pub indexes: [Option<Box<Index>>; 2],
     pub not: Option<NodeId>,
     /// `if`, `then` and `else`.
     pub condition: Option<[NodeId; 3]>,
@@ -124,6 +129,8 @@ pub(super) struct TypeSet(u8);
 
 impl TypeSet {
     pub(super) const NONE: Self = Self(0);
+    pub(super) const NULL: Self = Self(1);
+    pub(super) const BOOLEAN: Self = Self(2);
     pub(super) const STRING: Self = Self(4);
     pub(super) const ARRAY: Self = Self(8);
     pub(super) const OBJECT: Self = Self(16);
@@ -131,8 +138,8 @@ impl TypeSet {
     pub(super) const NUMBER: Self = Self(32 | 64);
     pub(super) const ALL: Self = Self(127);
     const NAMED: [(&'static str, Self); 7] = [
-        ("null", Self(1)),
-        ("boolean", Self(2)),
+        ("null", Self::NULL),
+        ("boolean", Self::BOOLEAN),
         ("string", Self::STRING),
         ("array", Self::ARRAY),
         ("object", Self::OBJECT),
@@ -146,15 +153,29 @@ impl TypeSet {
 
     pub(super) fn of(value: &Value) -> Self {
         match value {
-            Value::Null => Self(1),
-            Value::Bool(_) => Self(2),
+            Value::Null => Self::NULL,
+            Value::Bool(_) => Self::BOOLEAN,
             Value::String(_) => Self::STRING,
             Value::Array(_) => Self::ARRAY,
             Value::Object(_) => Self::OBJECT,
-            Value::Number(text) if !text.contains(['.', 'e', 'E']) => Self::INTEGER,
-            Value::Number(text) if Decimal::parse(text).is_some_and(|number| number.is_integer()) => Self::INTEGER,
-            Value::Number(_) => Self(64),
+            Value::Number(text) => Self::of_number(text),
         }
+    }
+
+    pub(super) fn of_item(item: Item<'_>) -> Self {
+        match item.kind {
+            Kind::Null => Self::NULL,
+            Kind::Bool => Self::BOOLEAN,
+            Kind::String => Self::STRING,
+            Kind::Array => Self::ARRAY,
+            Kind::Object => Self::OBJECT,
+            Kind::Number => Self::of_number(item.spelling()),
+        }
+    }
+
+    fn of_number(text: &str) -> Self {
+        let is_integer = !text.contains(['.', 'e', 'E']) || Decimal::parse(text).is_some_and(|number| number.is_integer());
+        if is_integer { Self::INTEGER } else { Self(64) }
     }
 
     pub(super) fn or(self, other: Self) -> Self {
@@ -198,24 +219,4 @@ impl fmt::Display for TypeSet {
             _ => f.write_str(&Vec::from_iter(self.split().map(name)).join(" or ")),
         }
     }
-}
-
-/// A text that equal values share: keys are sorted, and numbers have one spelling.
-pub(super) fn canonical(value: &Value) -> String {
-    fn respell(value: &mut Value) {
-        match value {
-            Value::Number(text) => match Decimal::parse(text).map(|number| (number.to_i64(), number)) {
-                Some((Some(integer), _)) => *text = integer.to_string(),
-                Some((None, number)) => *text = format!("{}{}e{}", if number.negative { "-" } else { "" }, number.digits, number.exponent),
-                None => {}
-            },
-            Value::Array(items) => items.iter_mut().for_each(respell),
-            Value::Object(members) => members.iter_mut().for_each(|(_, value)| respell(value)),
-            _ => {}
-        }
-    }
-    let mut copy = value.clone();
-    respell(&mut copy);
-    copy.sort_keys();
-    copy.to_string()
 }

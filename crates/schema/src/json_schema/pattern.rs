@@ -1,22 +1,25 @@
 //! A regular expression of a schema, whose backtracking counts against the budget of the walk that uses it.
 
 use crate::budget::{Budget, Exhausted};
-use crate::limits::{LARGE_PATTERN, PATTERN_BACKTRACKS_MAX, PATTERN_RETRY_STEPS, TEXT_BYTES_PER_STEP};
-use dohle_regex::{Limits, SyntaxError};
+use crate::limits::{
+    LARGE_PATTERN, PATTERN_BACKTRACKS_BASE, PATTERN_BACKTRACKS_PER_BYTE, PATTERN_BACKTRACKS_PER_STEP, PATTERN_RETRY_BACKTRACKS,
+    TEXT_BYTES_PER_STEP,
+};
+use dohle_regex::{Limits, Predicate, SyntaxError};
 use std::sync::{Arc, OnceLock};
 
-/// The engine does not tell how much a match has cost. So a text is tried with a low limit first, and only the second try is charged.
+/// The engine does not tell how much a match has cost. So a text is tried with a low limit first, and each retry is charged its limit.
 #[derive(Debug, Clone)]
 pub(super) struct Pattern {
-    first: dohle_regex::Pattern,
-    second: Arc<OnceLock<Option<dohle_regex::Pattern>>>,
+    first: Arc<Predicate>,
+    retries: Arc<[OnceLock<Option<Predicate>>; PATTERN_RETRY_BACKTRACKS.len()]>,
 }
 
 impl Pattern {
     pub(super) fn anywhere(source: &str, limits: Limits) -> Result<Self, SyntaxError> {
         Ok(Self {
-            first: dohle_regex::Pattern::anywhere(source, limits)?,
-            second: Arc::default(),
+            first: Arc::new(Predicate::new(source, limits)?),
+            retries: Arc::default(),
         })
     }
 
@@ -30,14 +33,26 @@ impl Pattern {
         if let Ok(is_match) = self.first.is_match(text) {
             return Ok(Some(is_match));
         }
-        budget.spend(PATTERN_RETRY_STEPS)?;
-        let limits = Limits {
-            backtracks: PATTERN_BACKTRACKS_MAX,
-            ..LARGE_PATTERN
-        };
-        let second = self
-            .second
-            .get_or_init(|| dohle_regex::Pattern::anywhere(self.as_str(), limits).ok());
-        Ok(second.as_ref().and_then(|pattern| pattern.is_match(text).ok()))
+        for (retry, backtracks) in self.retries.iter().zip(PATTERN_RETRY_BACKTRACKS) {
+            // A higher limit is for long texts, where a search backtracks at each character.
+            if backtracks > PATTERN_BACKTRACKS_BASE.max(text.len().saturating_mul(PATTERN_BACKTRACKS_PER_BYTE)) {
+                break;
+            }
+            budget.spend(backtracks / PATTERN_BACKTRACKS_PER_STEP)?;
+            let retry = retry.get_or_init(|| {
+                Predicate::new(
+                    self.as_str(),
+                    Limits {
+                        backtracks,
+                        ..LARGE_PATTERN
+                    },
+                )
+                .ok()
+            });
+            if let Some(Ok(is_match)) = retry.as_ref().map(|pattern| pattern.is_match(text)) {
+                return Ok(Some(is_match));
+            }
+        }
+        Ok(None)
     }
 }

@@ -65,6 +65,24 @@ pub(super) struct Scope {
     pub draft: Draft,
     /// In the schema that is being registered, as opposed to a stored one.
     pub is_new: bool,
+    /// False under a meta-schema that leaves out the validation vocabulary.
+    pub validates: bool,
+}
+
+impl Scope {
+    pub(super) fn ignores(self, keyword: &str) -> bool {
+        const OTHERS: [&str; 8] = [
+            "type",
+            "enum",
+            "const",
+            "multipleOf",
+            "pattern",
+            "uniqueItems",
+            "required",
+            "dependentRequired",
+        ];
+        !self.validates && (OTHERS.contains(&keyword) || ["min", "max", "exclusive"].iter().any(|start| keyword.starts_with(start)))
+    }
 }
 
 /// Identifies a value within the trees, which do not move while they are compiled.
@@ -83,14 +101,30 @@ pub(super) struct Resources<'a> {
     /// The members of the objects that pointers have passed through.
     members: BTreeMap<usize, BTreeMap<&'a str, &'a Value>>,
     uri_bytes: usize,
+    /// The references that are meta-schemas, by name: their draft, and whether they have the validation vocabulary.
+    dialects: BTreeMap<&'a str, (Draft, bool)>,
 }
 
 impl<'a> Resources<'a> {
+    /// Lets `$schema` name this document, if it declares vocabularies.
+    pub(super) fn add_dialect(&mut self, name: &'a str, root: &Value) {
+        let draft = root.get("$schema").and_then(Value::as_str).and_then(Draft::of);
+        if let Some((draft, vocabularies)) = draft.zip(root.get("$vocabulary").and_then(Value::as_object)) {
+            let validates = vocabularies.iter().any(|(uri, _)| uri.ends_with("/vocab/validation"));
+            self.dialects.insert(name, (draft, validates));
+        }
+    }
+
     /// A document without `$schema` has `draft`. Of two resources with one URI, the first counts.
     pub(super) fn add_document(&mut self, name: &str, root: &'a Value, draft: Draft, is_new: bool) -> Result<Scope, SchemaError> {
         let uri = uri::resolve("", name.trim_end_matches('#'));
         let resource = self.add_resource(uri, root);
-        let scope = Scope { resource, draft, is_new };
+        let scope = Scope {
+            resource,
+            draft,
+            is_new,
+            validates: true,
+        };
         self.scan(root, scope)?;
         Ok(self.scope_of(root, scope))
     }
@@ -141,7 +175,8 @@ impl<'a> Resources<'a> {
     /// Notes the names that a subschema gives itself.
     fn identify(&mut self, value: &'a Value, mut scope: Scope) -> Result<Scope, SchemaError> {
         let text = |key: &str| value.get(key).and_then(Value::as_str);
-        scope.draft = text("$schema").and_then(Draft::of).unwrap_or(scope.draft);
+        let dialect = text("$schema").and_then(|uri| Draft::of(uri).map(|draft| (draft, true)).or(self.dialects.get(uri).copied()));
+        (scope.draft, scope.validates) = dialect.unwrap_or((scope.draft, scope.validates));
         // Until draft 7, `$ref` hides its siblings. A document's `$id` is meant all the same.
         let is_hidden = scope.draft <= Draft::V7 && text("$ref").is_some() && address(value) != address(self.roots[scope.resource].1);
         if let Some(id) = text(if scope.draft == Draft::V4 { "id" } else { "$id" }).filter(|_| !is_hidden) {

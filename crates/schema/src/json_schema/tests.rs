@@ -1,6 +1,6 @@
 //! JSON Schema: the stored text, references, validation, compatibility and limits.
 
-use crate::{JsonStyle, Policy, Referenced, Schema, SchemaError, SchemaType, Strictness};
+use crate::{Formats, JsonStyle, Policy, Referenced, Schema, SchemaError, SchemaType, Strictness};
 
 const V2020: &str = r#""$schema":"https://json-schema.org/draft/2020-12/schema""#;
 
@@ -115,7 +115,8 @@ fn case_14_deep_and_exponential_schemas_end() {
     let doubling = |last| levels(40, r#"{"oneOf":[NEXT,NEXT]}"#, last);
     assert!(messages(&doubling("number"), &doubling("integer"), Policy::Strict).is_empty());
     assert!(!messages(&doubling("string"), &doubling("integer"), Policy::Strict).is_empty());
-    assert_has(&mismatch(&parse(&doubling("string")), "1"), "steps");
+    assert_has(&mismatch(&parse(&doubling("string")), "1"), "matches no schema");
+    assert_has(&parse(&doubling("string")).check_cost().unwrap_err().to_string(), "too expensive");
     for level in [
         r#"{"properties":{"a":NEXT},"allOf":[{"type":"object"}]}"#,
         r#"{"items":NEXT}"#,
@@ -287,4 +288,102 @@ fn a_new_pattern_does_not_hide_a_change_of_type() {
     let new = |kind: &str| format!(r#"{{"patternProperties":{{"^a":{{"type":"{kind}"}}}}}}"#);
     assert_has(&messages(&new("integer"), old, Policy::Strict)[0], "property '^ab'");
     assert!(messages(&new("string"), old, Policy::Strict).is_empty());
+}
+
+#[test]
+fn many_alternatives_do_not_exhaust_the_budget() {
+    let schema = |form: &str, numbers: std::ops::Range<i32>| {
+        let alternatives = Vec::from_iter(numbers.map(|number| form.replace('N', &number.to_string())));
+        format!(r#"{{"items":{{"oneOf":[{}]}}}}"#, alternatives.join(","))
+    };
+    let constant = r#"{"const":N,"title":"Code N"}"#;
+    for form in [constant, r#"{"enum":[N,"N"]}"#] {
+        let schema = parse(&schema(form, 0..500));
+        assert_eq!(schema.validate(format!("[{}7.0]", "7,".repeat(200)).as_bytes()), Ok(()));
+        assert_has(&mismatch(&schema, "[7,500]"), "at $[1]: the value matches no schema");
+    }
+    assert_has(&mismatch(&parse(r#"{"oneOf":[{"const":1},{"minimum":0}]}"#), "1"), "more than one");
+    assert_eq!(
+        messages(&schema(constant, 0..2000), &schema(constant, 1..2000), Policy::Strict),
+        [""; 0]
+    );
+}
+
+#[test]
+fn recursive_alternatives_take_no_exponential_time() {
+    for (head, reference) in [
+        ("", r##"{"$ref":"#"}"##),
+        (
+            r#""$dynamicAnchor":"e","unevaluatedProperties":false,"#,
+            r##"{"$dynamicRef":"#e"}"##,
+        ),
+    ] {
+        let operators =
+            ["and", "or", "not"].map(|name| format!(r#"{{"properties":{{"of":{{"items":{reference}}},"op":{{"const":"{name}"}}}}}}"#));
+        let schema = parse(&format!(r#"{{{V2020},{head}"oneOf":[{}]}}"#, operators.join(",")));
+        let nested = |leaf: &str| r#"{"of":["#.repeat(60) + leaf + &r#"],"op":"or"}"#.repeat(60);
+        assert_eq!(schema.validate(nested(r#"{"op":"not"}"#).as_bytes()), Ok(()));
+        assert_has(&mismatch(&schema, &nested(r#"{"op":"xor"}"#)), r#""xor" is not among"#);
+    }
+}
+
+#[test]
+fn the_last_of_repeated_keys_counts_however_it_is_spelt() {
+    let schema = parse(r#"{"properties":{"a":{"const":"b"}},"required":["a","c"],"maxProperties":2}"#);
+    assert_eq!(schema.validate(br#"{"a":[1],"c":1,"\u0061":"\u0062"}"#), Ok(()));
+    assert_eq!(
+        mismatch(&schema, r#"{"a":"b","a":"b"}"#),
+        "at $.c: the required property is missing"
+    );
+}
+
+#[test]
+fn a_limit_is_told_apart_from_a_mismatch() {
+    let is_limit = |data: &str| parse("false").validate(data.as_bytes()).unwrap_err().is_limit();
+    assert_eq!(["1", "[", &"[".repeat(300)].map(is_limit), [false, false, true]);
+    assert_has(
+        &crate::json::Document::parse("[1,2,3]", 3).unwrap_err().to_string(),
+        "more than 3 values",
+    );
+}
+
+#[test]
+fn formats_are_checked_on_request() {
+    for (name, good, bad) in [
+        ("date", "2024-02-29", "2023-02-29"),
+        ("time", "00:59:60.5+01:00", "12:00:60Z"),
+        ("date-time", "2024-02-29T12:00:00Z", "2024-02-29T12:00:00"),
+        ("duration", "P1DT2H0.5S", "P1H"),
+        ("email", "a.b+c@example.org", "a..b@example.org"),
+        ("hostname", "db-1.example", "db_1.example"),
+        ("ipv4", "192.0.2.1", "192.0.2"),
+        ("ipv6", "2001:db8::1", "2001:db8:::1"),
+        ("uri", "app://me@[::1]:80/a%20b?c#d", "/a"),
+        ("uri-reference", "../a", "a%2"),
+        ("uuid", "00000000-0000-4000-8000-00000000000F", "0-0-0-0-0"),
+        ("json-pointer", "/a~1b", "/a~b"),
+    ] {
+        let schema = parse(&format!(r#"{{"format":"{name}"}}"#));
+        let passes = |text: &str, formats| schema.validate_with(format!("{text:?}").as_bytes(), formats).is_ok();
+        assert!(
+            passes(good, Formats::Check) && !passes(bad, Formats::Check) && passes(bad, Formats::Ignore),
+            "{name}"
+        );
+    }
+    assert_has(
+        parse(r#"{"format":"iban"}"#).validation_warnings(Formats::Check).first().unwrap(),
+        "'iban' is not checked",
+    );
+}
+
+#[test]
+fn meta_schemas_are_applied() {
+    let schema = parse(r#"{"items":{"$ref":"http://json-schema.org/draft-07/schema#"}}"#);
+    assert_eq!(schema.validate(br#"[true,{"items":[{"type":["null"]}]}]"#), Ok(()));
+    assert_has(&mismatch(&schema, r#"[{"not":{"maxItems":"1"}}]"#), "at $[0].not.maxItems");
+    assert!(schema.can_read(&schema, Policy::Strict).incompatibilities.is_empty());
+    let dialect = format!(r#"{{{V2020},"$vocabulary":{{"https://json-schema.org/draft/2020-12/vocab/applicator":true}}}}"#);
+    let text = r#"{"$schema":"app:lax","prefixItems":[{"type":"null"},false]}"#;
+    let lax = try_parse(text, &[("app:lax", &dialect)], Strictness::New).unwrap();
+    assert!(lax.validate(b"[1]").is_ok() && lax.validate(b"[1,2]").is_err());
 }

@@ -14,6 +14,7 @@ pub(super) fn compare(reader: &ProtobufSchema, writer: &ProtobufSchema) -> Compa
     let mut comparer = Comparer {
         reader: &reader.pool,
         writer: &writer.pool,
+        declared: BTreeSet::new(),
         pending: VecDeque::new(),
         seen: BTreeSet::new(),
         result: Comparison::default(),
@@ -26,8 +27,8 @@ pub(super) fn compare(reader: &ProtobufSchema, writer: &ProtobufSchema) -> Compa
         return comparer.result;
     }
     comparer.enqueue_declared(&writer.file.types, &package_scope(&writer.file.package));
-    while let Some(wrote) = comparer.pending.pop_front() {
-        match reader.pool.messages.get(&wrote.name) {
+    while let Some((name, wrote)) = comparer.pending.pop_front() {
+        match reader.pool.messages.get(&name) {
             Some(reads) => comparer.message(reads, wrote),
             None => comparer.refuse(format!(
                 "the writer has the message {}, and the reader does not: keep the message, and mark it as deprecated if it is unused",
@@ -41,9 +42,11 @@ pub(super) fn compare(reader: &ProtobufSchema, writer: &ProtobufSchema) -> Compa
 struct Comparer<'a> {
     reader: &'a Pool,
     writer: &'a Pool,
-    /// The writer's own messages, and the imported ones that fields of both sides use.
-    pending: VecDeque<&'a MessageType>,
-    seen: BTreeSet<&'a str>,
+    /// The messages of the writer's own file.
+    declared: BTreeSet<String>,
+    /// Those, and the imported ones that fields of both sides use, each after the name that it has for the reader.
+    pending: VecDeque<(String, &'a MessageType)>,
+    seen: BTreeSet<(String, &'a str)>,
     result: Comparison,
 }
 
@@ -80,6 +83,15 @@ fn spell(pool: &Pool, field: &FieldType) -> String {
     }
 }
 
+/// `.Outer.Inner` for `.some.package.Outer.Inner`. `None` if the message is not defined.
+fn without_package<'n>(pool: &Pool, name: &'n str) -> Option<&'n str> {
+    let mut scope = name;
+    while pool.messages.contains_key(scope) {
+        scope = scope.rsplit_once('.')?.0;
+    }
+    name.strip_prefix(scope).filter(|rest| !rest.is_empty())
+}
+
 fn place(message: &MessageType, field: &FieldType) -> String {
     format!("{} (number {})", message.describe(field), field.number)
 }
@@ -97,20 +109,28 @@ impl<'a> Comparer<'a> {
         }
     }
 
-    fn enqueue(&mut self, name: &str) {
+    fn enqueue(&mut self, read_as: &str, name: &str) {
         if let Some(message) = self.writer.messages.get(name).filter(|message| !message.map_entry)
-            && self.seen.insert(&message.name)
+            && self.seen.insert((read_as.to_owned(), &message.name))
         {
-            self.pending.push_back(message);
+            self.pending.push_back((read_as.to_owned(), message));
         }
     }
 
     fn enqueue_declared(&mut self, types: &Types, scope: &str) {
         for message in &types.messages {
             let name = format!("{scope}.{}", message.name);
-            self.enqueue(&name);
+            self.enqueue(&name, &name);
+            self.declared.insert(name.clone());
             self.enqueue_declared(&message.types, &name);
         }
+    }
+
+    /// An imported message may move to another package. Its fields are compared all the same.
+    fn is_same_message(&self, reads: &str, wrote: &str) -> bool {
+        let is_imported = |name: &str| !self.declared.contains(name);
+        let has_moved = || without_package(self.writer, wrote).is_some_and(|name| Some(name) == without_package(self.reader, reads));
+        reads == wrote || is_imported(reads) && is_imported(wrote) && has_moved()
     }
 
     fn message(&mut self, reads: &MessageType, wrote: &MessageType) {
@@ -151,7 +171,7 @@ impl<'a> Comparer<'a> {
             )
         };
         let same = |(new, old): &(&FieldType, &FieldType)| match (family(&new.ty), family(&old.ty)) {
-            (None, None) => new.ty.name() == old.ty.name() && new.delimited == old.delimited,
+            (None, None) => self.is_same_message(new.ty.name(), old.ty.name()) && new.delimited == old.delimited,
             (new, old) => new == old,
         };
         if one_is_map || !pairs.iter().all(same) {
@@ -163,7 +183,7 @@ impl<'a> Comparer<'a> {
                 types()
             ));
         }
-        pairs.iter().for_each(|(_, old)| self.enqueue(old.ty.name()));
+        pairs.iter().for_each(|(new, old)| self.enqueue(new.ty.name(), old.ty.name()));
 
         let explicit = reads.label != Label::None && wrote.label != Label::None;
         if explicit && reads.label != wrote.label && reads.ty.is_numeric() && reads.label != Label::Required {

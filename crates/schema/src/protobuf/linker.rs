@@ -42,7 +42,8 @@ pub(super) struct Linker {
 impl Linker {
     /// Loads all that `file` imports. A reference takes precedence over a built-in file.
     pub(super) fn for_imports(file: &File, references: &[Referenced<'_>]) -> Result<Linker> {
-        let references = references.iter().map(|reference| (reference.name, reference.text)).collect();
+        // Of two with one name the first counts, as in the registry.
+        let references = references.iter().rev().map(|reference| (reference.name, reference.text)).collect();
         let mut linker = Linker::default();
         file.imports.iter().try_for_each(|import| linker.load(&import.path, &references))?;
         Ok(linker)

@@ -10,6 +10,9 @@ use crate::limits::{PROTOBUF_DATA_DEPTH_MAX, PROTOBUF_VALUES_MAX};
 
 type Result<T> = std::result::Result<T, String>;
 
+/// The start of every error that leaves open whether the data is valid.
+pub(super) const LIMIT: &str = "the value exceeds a limit";
+
 #[derive(Debug)]
 pub(super) enum Datum<'a> {
     /// The bits as they are on the wire.
@@ -61,7 +64,7 @@ pub(super) fn deeper(depth: usize) -> Result<usize> {
     if depth < PROTOBUF_DATA_DEPTH_MAX {
         Ok(depth + 1)
     } else {
-        Err(format!("messages are nested more than {PROTOBUF_DATA_DEPTH_MAX} deep"))
+        Err(format!("{LIMIT}: messages are nested more than {PROTOBUF_DATA_DEPTH_MAX} deep"))
     }
 }
 
@@ -285,7 +288,7 @@ impl<'p> Decoder<'p> {
         }
         self.values += 1;
         if self.values > PROTOBUF_VALUES_MAX {
-            return Err(format!("the record has more than {PROTOBUF_VALUES_MAX} values"));
+            return Err(format!("{LIMIT}: the record has more than {PROTOBUF_VALUES_MAX} values"));
         }
         record.push(field.number, datum);
         Ok(())

@@ -1,4 +1,5 @@
 //! Schema validation: a batch with a schema id that its topic has not accepted before is appended again once the registry is asked.
+//! If the topic checks the data, every batch waits for that before it is appended.
 
 use std::mem;
 use std::sync::Arc;
@@ -26,6 +27,8 @@ pub(super) struct AwaitingLookup {
     topic: (String, Uuid),
     index: i32,
     records: Bytes,
+    /// The topic's `max.message.bytes`.
+    bytes_max: usize,
     validator: Arc<TopicValidator>,
     lookup: Lookup,
 }
@@ -43,6 +46,19 @@ impl Produce<'_> {
     ) -> Result<Option<(AppendInfo, bool)>, ProduceError> {
         let looked_up = self.looked_up.remove(&place);
         let is_first_attempt = looked_up.is_none();
+        let awaiting = |records, lookup| AwaitingLookup {
+            place,
+            topic: (replica.topic.to_string(), replica.topic_id.0),
+            index: replica.partition.0,
+            records,
+            bytes_max: replica.inspect(|log| log.config().max_message_bytes as usize),
+            validator: Arc::clone(validator),
+            lookup,
+        };
+        if is_first_attempt && validator.checks_data() {
+            self.awaiting_lookup.push(awaiting(batch.records, Lookup::default()));
+            return Ok(None);
+        }
         let check = validator.check(looked_up.unwrap_or_default(), context.now_ms);
         let batch = NewBatch {
             check: Some(&check),
@@ -51,19 +67,19 @@ impl Produce<'_> {
         let wait = &mut self.wait;
         match replica.append(batch, context, || wait.get_or_insert_default().ticket(place).into()) {
             Err(ProduceError::Log(AppendError::Invalid(ValidationError::SchemaUnknown(records)))) if is_first_attempt => {
-                self.awaiting_lookup.push(AwaitingLookup {
-                    place,
-                    topic: (replica.topic.to_string(), replica.topic_id.0),
-                    index: replica.partition.0,
-                    records,
-                    validator: Arc::clone(validator),
-                    lookup: check.into_lookup(),
-                });
+                self.awaiting_lookup.push(awaiting(records, check.into_lookup()));
                 Ok(None)
             }
             Err(ProduceError::Log(AppendError::Invalid(ValidationError::SchemaUnknown(_)))) => Err(REGISTRY_UNAVAILABLE.into()),
             Err(ProduceError::Log(error)) => {
-                validator.count_rejected(error.rejections());
+                if !error.rejections().is_empty() {
+                    let client = format!(
+                        "{:.200} at {}",
+                        self.ctx.client_id.as_deref().unwrap_or_default(),
+                        self.ctx.connection.peer_addr.ip()
+                    );
+                    validator.report_rejected(&check.into_lookup(), replica.partition.0, &client);
+                }
                 Err(ProduceError::Log(error))
             }
             Err(error) => {
@@ -86,7 +102,11 @@ impl Produce<'_> {
             responses.iter_mut().flat_map(|topic| &mut topic.partition_responses).collect();
         for waiting in mem::take(&mut self.awaiting_lookup) {
             let (place, (name, id)) = (waiting.place, waiting.topic);
-            self.looked_up.insert(place, waiting.validator.look_up(waiting.lookup, began).await);
+            let lookup = match waiting.validator.checks_data() {
+                true => waiting.validator.check_data(waiting.records.clone(), waiting.bytes_max, began),
+                false => waiting.validator.look_up(waiting.lookup, began),
+            };
+            self.looked_up.insert(place, lookup.await);
             let partition = PartitionProduceData {
                 index: waiting.index,
                 records: Some(waiting.records),
