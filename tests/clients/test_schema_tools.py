@@ -13,6 +13,7 @@ from harness.formats import SCHEMAS, USER, WAIT_S, Gateway, RegistryNode
 from harness.load import eventually
 from harness.node import BINARY, ROOT, dohle
 from harness.program import Program
+from harness.registry import Registry, numbered
 
 Finished = subprocess.CompletedProcess[str]
 LINE = json.dumps(USER, ensure_ascii=False, separators=(",", ":"))
@@ -216,3 +217,19 @@ def test_a_permanent_deletion_that_stops_halfway_says_so(node: RegistryNode, top
     assert refused.returncode == 1 and f"Soft-deleted {topic}, but" in refused.stderr and f"{topic}-maybe" in refused.stderr
     schemas(node, f"delete --subject {topic}-maybe --permanent")
     assert schemas(node, f"delete --subject {topic} --permanent").stdout == f"Permanently deleted {topic}.\n"
+
+
+def test_an_export_keeps_aliases_and_subjects_that_have_only_settings(tmp_path: Path) -> None:
+    node = RegistryNode(tmp_path).start()
+    try:
+        source, target = Registry(node.registry), Registry(f"{node.registry}/contexts/.copy")
+        ids = [source.register(subject, numbered(number)) for number, subject in enumerate(["orders", "renamed"])]
+        for subject, config in {"retry": {"alias": "orders"}, "renamed": {"alias": "orders"}, "planned": {"compatibility": "FULL"}}.items():
+            source.json("PUT", f"/config/{subject}", config)
+        (tmp_path / "export.json").write_text(schemas(node, "export").stdout)
+        subprocess.run([BINARY, "schemas", "import", "--schema-registry", target.url, "--file", tmp_path / "export.json"], check=True)
+        assert [target.json("GET", f"/subjects/{alias}/versions/latest")["id"] for alias in ("retry", "renamed")] == [ids[0]] * 2
+        assert target.json("GET", f"/schemas/ids/{ids[1]}")["schema"] == numbered(1)["schema"]
+        assert target.json("GET", "/config/planned")["compatibilityLevel"] == "FULL"
+    finally:
+        node.kill()

@@ -1,24 +1,34 @@
 """Topics that validate their records against the schema registry."""
 
+import json
+import pathlib
+import re
+import subprocess
 import uuid
+from typing import Any
 
 import pytest
+import requests
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness.formats import SCHEMAS, USER, RegistryNode
 from harness.load import eventually
-from harness.node import dohle
+from harness.node import BINARY, dohle
+from harness.ports import free_port
 from harness.registry import INVALID_RECORD, WAIT_S, Registry, framed, numbered, produce_batch
 
 VALUES = {"confluent.value.schema.validation": "true"}
+RECORDS = VALUES | {"schema.validation.depth": "record"}
 ACCEPTED: tuple[int, dict[int, str]] = (0, {})
 GZIP = 1
 
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> RegistryNode:
-    node = RegistryNode(tmp_path_factory.mktemp("node"), transaction_state_log_num_partitions=1)
+    node = RegistryNode(
+        tmp_path_factory.mktemp("node"), transaction_state_log_num_partitions=1, metrics_listener=f"127.0.0.1:{free_port()}"
+    )
     request.addfinalizer(node.kill)
     return node.start()
 
@@ -83,9 +93,10 @@ def test_the_depth_record_checks_the_data(node: RegistryNode, topic: str, format
     assert produce_batch(node.address, topic, [good, None]) == ACCEPTED
 
 
+@pytest.mark.parametrize("depth", ["id", "record"])
 @pytest.mark.parametrize("kind", ["idempotent", "transactional"])
-def test_batches_keep_their_order_while_new_ids_are_looked_up(node: RegistryNode, topic: str, kind: str) -> None:
-    registry = create(node, topic, VALUES, partitions=2)
+def test_batches_keep_their_order_while_new_ids_are_looked_up(node: RegistryNode, topic: str, kind: str, depth: str) -> None:
+    registry = create(node, topic, VALUES | {"schema.validation.depth": depth}, partitions=2)
     ids = [registry.register(f"{topic}-value", numbered(number)) for number in range(5)]
     settings = {"enable.idempotence": True} if kind == "idempotent" else {"transactional.id": topic}
     producer, errors = Producer({"bootstrap.servers": node.address, "batch.num.messages": 2, **settings}), []
@@ -104,3 +115,93 @@ def test_batches_keep_their_order_while_new_ids_are_looked_up(node: RegistryNode
     producer.produce(topic, b"plain text", on_delivery=lambda error, _: errors.append(error.code()))
     eventually(lambda: producer.poll(0.05) or errors)
     assert errors == [KafkaError.INVALID_RECORD]
+
+
+def with_json_schema(node: RegistryNode, topic: str, schema: Any, config: dict[str, str] = RECORDS) -> int:
+    return create(node, topic, config).register(f"{topic}-value", {"schemaType": "JSON", "schema": json.dumps(schema)})
+
+
+def send(node: RegistryNode, topic: str, values: list[bytes], settings: dict[str, Any]) -> set[int | None]:
+    producer, results = Producer({"bootstrap.servers": node.address, **settings}), set()
+    for value in values:
+        producer.produce(topic, value, on_delivery=lambda error, _: results.add(error and error.code()))
+    assert producer.flush(WAIT_S) == 0
+    return results
+
+
+def memory_mib(node: RegistryNode, kind: str) -> int:
+    return int(re.findall(rf"{kind}:\s+(\d+)", pathlib.Path(f"/proc/{node.process.pid}/status").read_text())[0]) >> 10
+
+
+def test_a_full_batch_of_valid_records_is_accepted(node: RegistryNode, topic: str) -> None:
+    schema_id = with_json_schema(node, topic, {"items": {"oneOf": [{"const": f"c{n}", "title": str(n)} for n in range(250)]}})
+    value = framed(schema_id, json.dumps([f"c{n}" for n in range(30)]).encode())
+    assert produce_batch(node.address, topic, [value] * 3000, codec=GZIP) == ACCEPTED
+
+
+def test_a_large_record_takes_memory_near_its_size(node: RegistryNode, topic: str) -> None:
+    schema_id = with_json_schema(node, topic, {"type": "array"})
+    before, settings = memory_mib(node, "VmHWM"), {"compression.type": "zstd", "message.max.bytes": 10**7}
+    assert send(node, topic, [framed(schema_id, b"[" + b"0," * 2_500_000 + b"0]")], settings) == {None}
+    assert memory_mib(node, "VmHWM") - before < 80
+
+
+def test_topics_with_unicode_patterns_take_little_memory(node: RegistryNode, topic: str) -> None:
+    before = memory_mib(node, "RssAnon")
+    for most in range(250, 256):
+        schema_id = with_json_schema(node, f"{topic}-{most}", {"pattern": rf"^[\p{{L}}\p{{N}} ]{{1,{most}}}$"})
+        values = [framed(schema_id, json.dumps("é" * count).encode()) for count in (most, most + 1)]
+        assert list(produce_batch(node.address, f"{topic}-{most}", values)[1]) == [1]
+    assert memory_mib(node, "RssAnon") - before < 40
+
+
+def test_a_slow_batch_holds_up_neither_its_partition_nor_other_connections(tmp_path: pathlib.Path) -> None:
+    node = RegistryNode(tmp_path).start()
+    try:
+        schema_id = with_json_schema(node, "t", {"items": {"allOf": [{"minimum": -n} for n in range(2000)]}})
+        # This batch takes minutes. With acks=0 it is on its way when the call returns.
+        send(node, "t", [framed(schema_id, b"[" + b"1," * 400_000 + b"1]")], {"acks": 0})
+        for _ in range(10):
+            assert produce_batch(node.address, "t", [framed(schema_id, b"[]")]) == ACCEPTED
+        assert {record.value() for record in node.consume("t", 10)} == {framed(schema_id, b"[]")}
+    finally:
+        node.kill()
+
+
+def test_records_without_acknowledgement_outlive_their_connection(node: RegistryNode, topic: str) -> None:
+    schema_id = with_json_schema(node, topic, {"items": {"allOf": [{"minimum": -n} for n in range(100)]}})
+    values = [framed(schema_id, json.dumps([n] * 200).encode()) for n in range(10)]
+    send(node, topic, values, {"acks": 0, "batch.num.messages": 1})
+    assert [record.value() for record in node.consume(topic, 10)] == values
+
+
+def test_the_reason_reaches_the_log_and_a_metric(node: RegistryNode, topic: str) -> None:
+    schema_id = with_json_schema(node, topic, {"properties": {"due": {"format": "date"}}}, RECORDS | {"schema.validation.formats": "true"})
+    values = [framed(schema_id, data) for data in (b'{"due":"2024-02-29"}', b'{"due":"soon"}', b"[" * 300 + b"]" * 300)]
+    rejected = produce_batch(node.address, topic, [*values, b"text"])[1]
+    assert list(rejected) == [1, 2, 3] and "cannot be checked" in rejected[2]
+    eventually(lambda: any(topic in line and "$.due" in line for line in node.log_path.read_text().splitlines()))
+    page = requests.get(f"http://{node.settings['metrics_listener']}/metrics", timeout=WAIT_S).text
+    counts = re.findall(rf'dohle_schema_validation_topic_rejected_records_total{{topic="{topic}",reason="(\w+)"}} (\d+)', page)
+    assert dict(counts) == {"mismatch": "1", "limit": "1", "no_schema_id": "1"}
+
+
+def test_a_topic_validates_through_an_alias_in_its_context(node: RegistryNode, topic: str) -> None:
+    registry = create(node, topic, RECORDS | {"confluent.schema.validation.context.name": ".eu"})
+    value = framed(registry.register(":.eu:shared", {"schema": '"string"'}), b"\x04hi")
+    registry.json("PUT", f"/config/{topic}-value", {"alias": ":.eu:shared"})
+    assert f":.eu:{topic}-value" in produce_batch(node.address, topic, [value])[1][0]
+    registry.json("PUT", f"/config/:.eu:{topic}-value", {"alias": "shared"})
+    assert produce_batch(node.address, topic, [value]) == ACCEPTED
+
+
+def test_the_tools_warn_of_a_setting_that_checks_nothing(node: RegistryNode, topic: str) -> None:
+    def warnings(tool: str, *flags: str) -> str:
+        command = [BINARY, tool, "--bootstrap-server", node.address, "--topic", topic, *flags]
+        return subprocess.run(command, capture_output=True, text=True, check=True, timeout=WAIT_S).stderr
+
+    assert "depth checks nothing without confluent.value" in warnings("topics", "--create", "--config", "schema.validation.depth=record")
+    turn_on = ("configs", "--alter", "--add-config", "confluent.value.schema.validation=true")
+    assert f"{topic}-value has no schema yet" in warnings(*turn_on)
+    Registry(node.registry).register(f"{topic}-value", numbered(1))
+    assert warnings(*turn_on) == ""

@@ -29,6 +29,7 @@ mod profiles;
 mod progress;
 mod prove;
 mod schema_registry;
+mod schema_validation;
 mod secrets;
 mod stop_signal;
 mod table;

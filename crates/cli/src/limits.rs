@@ -143,3 +143,7 @@ pub(crate) const REGISTRY_REQUESTS_IN_FLIGHT: usize = 8;
 /// The entries that it asks for in one page of a list, and in all its pages.
 pub(crate) const REGISTRY_PAGE_ENTRIES: usize = 1000;
 pub(crate) const REGISTRY_LIST_MAX: usize = 10_000_000;
+
+/// How long a tool waits for the brokers' warnings about schema validation, and between two requests for them.
+pub(crate) const VALIDATION_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const VALIDATION_REPORT_BACKOFF: Duration = Duration::from_millis(100);

@@ -145,6 +145,9 @@ async fn alter(admin: &Admin, entity: Entity, changes: &[ConfigChange], out: &mu
     if let Some(deletion) = deletion {
         eprintln!("WARNING: this deletes {deletion}.");
     }
+    if let Resource::Topic(topic) = &resource {
+        crate::schema_validation::warn(admin, topic, &Vec::from_iter(changes.iter().map(quotas::key_of))).await;
+    }
     writeln!(out, "Completed updating {name}.")?;
     Ok(())
 }

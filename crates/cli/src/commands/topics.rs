@@ -197,7 +197,11 @@ async fn create(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyho
         name,
     };
     match admin.create_topic(&topic).await {
-        Ok(_) => writeln!(out, "Created topic {}.", topic.name)?,
+        Ok(_) => {
+            writeln!(out, "Created topic {}.", topic.name)?;
+            let keys = Vec::from_iter(topic.configs.iter().map(|(key, _)| key.as_str()));
+            crate::schema_validation::warn(admin, &topic.name, &keys).await;
+        }
         Err(error) if args.if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
         Err(error) => return Err(error.into()),
     }

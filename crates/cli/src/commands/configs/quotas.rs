@@ -46,7 +46,7 @@ pub(super) async fn alter(
     Ok(())
 }
 
-fn key_of(change: &ConfigChange) -> &str {
+pub(super) fn key_of(change: &ConfigChange) -> &str {
     let (ConfigChange::Set(key, _) | ConfigChange::Delete(key)) = change;
     key
 }

@@ -56,7 +56,11 @@ pub(super) async fn version_of(registry: &RegistryClient, subject: &str, version
 }
 
 /// Reads all pages of a list. Some registries cut a list that is not asked for in pages, others ignore the paging.
-async fn list<T: Ord>(registry: &RegistryClient, path: &str, read: impl Fn(&Value) -> Option<T>) -> anyhow::Result<Option<BTreeSet<T>>> {
+pub(super) async fn list<T: Ord>(
+    registry: &RegistryClient,
+    path: &str,
+    read: impl Fn(&Value) -> Option<T>,
+) -> anyhow::Result<Option<BTreeSet<T>>> {
     let (mut entries, mut offset) = (BTreeSet::new(), 0);
     loop {
         let page = format!("{path}&offset={offset}&limit={REGISTRY_PAGE_ENTRIES}");
