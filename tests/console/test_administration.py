@@ -171,6 +171,7 @@ def test_a_read_only_console_shows_and_changes_nothing(open_console: OpenConsole
         how = {"headers": {"X-Dohle-Console": "1"}, "timeout": TIMEOUT_S}
         kept = f"v3/clusters/{requests.get(f'{node.console}/api/cluster', **how).json()['id']}/topics/kept"
         posts = [f"{kept}/records", f"{kept}/configs:alter", "api/group/move", "api/users", "api/quotas", "api/transactions/abort"]
+        posts += ["api/records/copy", "api/records/delete", "api/schema", "api/compatibility"]
         for method, path in [("DELETE", kept), ("PATCH", kept), ("DELETE", "api/group?group=g"), *(("POST", path) for path in posts)]:
             response = requests.request(method, f"{node.console}/{path}", json={}, **how)
             assert response.status_code == 403 and "console.read.only" in response.text, path

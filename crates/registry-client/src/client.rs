@@ -77,6 +77,11 @@ impl RegistryClient {
         }
     }
 
+    /// The URLs of the servers, with commas between them and without credentials.
+    pub fn urls(&self) -> String {
+        Vec::from_iter(self.shared.settings.servers.iter().map(|server| server.url.as_str())).join(",")
+    }
+
     /// Sends a request, and returns the JSON of a successful response. After a transient error each other server is tried once, so the
     /// request may arrive twice. Redirects are not followed.
     pub async fn request(&self, method: &str, path_and_query: &str, body: Option<&Value>) -> Result<Value, RegistryError> {

@@ -67,7 +67,8 @@ impl Decoder {
         Ok(Some(Decoded { id, kind, json }))
     }
 
-    async fn schema(&mut self, topic: &Arc<str>, part: Part, id: SchemaId) -> Result<Arc<Schema>, DecodeError> {
+    /// The schema that a key or value of `topic` names.
+    pub async fn schema(&mut self, topic: &Arc<str>, part: Part, id: SchemaId) -> Result<Arc<Schema>, DecodeError> {
         let key = (Arc::clone(topic), part, id);
         if let Some(known) = self.schemas.get(&key) {
             return known.clone();

@@ -2,7 +2,7 @@
 
 import { h, notice, replace } from "./dom.js";
 
-/** What /api/cluster has said last. */
+/** What /api/cluster has said last. @type {Record<string, any>} */
 export const cluster = {};
 
 /** The value of `Authorization` and the user's name. They last as long as the tab. */

@@ -5,8 +5,9 @@ import { button, copyButton, dialog, field, h, input, notice, replace, toast } f
 
 /**
  * `command` and `run` get the values of the fields by name; `run` returns the sentence to show when it is done.
+ * It also gets a signal for the closing of the dialog. `command` is left out where no tool does the same.
  * `danger` says what is lost, and `confirm` is a name that has to be typed first.
- * @param {{title: string, verb: string, fields?: unknown, command: Function, run: Function, danger?: string | false, confirm?: string}} dialog
+ * @param {{title: string, verb: string, fields?: unknown, command?: Function, run: Function, danger?: string | false, confirm?: string}} dialog
  */
 export function change({ title, verb, fields, command, run, danger, confirm }) {
   const [preview, problem] = [h("code"), h("div")];
@@ -14,19 +15,20 @@ export function change({ title, verb, fields, command, run, danger, confirm }) {
   const form = h(
     "form",
     { oninput: update, onsubmit },
-    cluster.is_read_only && notice("", "This console is read-only. Use the command instead."),
+    cluster.is_read_only && notice("", "This console is read-only.", command && " Use the command instead."),
     danger && notice("warn", danger),
     fields,
     confirm && field(`Type ${confirm} to confirm`, input("confirm")),
-    h("div", { class: "command" }, h("div", null, "Equivalent command", copyButton(preview, "Copy the command")), preview),
+    command && h("div", { class: "command" }, h("div", null, "Equivalent command", copyButton(preview, "Copy the command")), preview),
     problem,
     h("div", { class: "actions" }, button("Cancel", () => shown.close()), submit),
   );
   const values = () => Object.fromEntries(new FormData(form));
+  const closed = new AbortController();
   let isRunning = false;
 
   function update() {
-    preview.textContent = command(values());
+    preview.textContent = command?.(values());
     submit.disabled = cluster.is_read_only || (Boolean(confirm) && values().confirm !== confirm);
   }
 
@@ -36,7 +38,7 @@ export function change({ title, verb, fields, command, run, danger, confirm }) {
     isRunning = true;
     replace(problem, h("p", { class: "loading" }, "Waiting for the cluster…"));
     try {
-      toast(await run(values()));
+      toast(await run(values(), closed.signal));
       shown.close();
       dispatchEvent(new Event("changed"));
     } catch (error) {
@@ -48,4 +50,5 @@ export function change({ title, verb, fields, command, run, danger, confirm }) {
 
   update();
   const shown = dialog(title, "", form);
+  shown.addEventListener("close", () => closed.abort());
 }

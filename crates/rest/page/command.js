@@ -13,7 +13,8 @@ export function quote(word) {
 /** A flag is its name, or a pair of name and value; one with an empty value is left out. */
 export function command(tool, ...flags) {
   const server = cluster.brokers.find((broker) => !broker.is_fenced)?.address ?? "HOST:PORT";
-  const all = [["--bootstrap-server", server], cluster.tools_need_settings && ["--command-config", "client.properties"], ...flags];
+  const target = tool.startsWith("schemas ") ? ["--schema-registry", cluster.registry] : ["--bootstrap-server", server];
+  const all = [target, cluster.tools_need_settings && ["--command-config", "client.properties"], ...flags];
   const words = all.filter(Boolean).flatMap((flag) => {
     if (typeof flag === "string") return [flag];
     const value = String(flag[1] ?? "");

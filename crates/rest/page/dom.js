@@ -106,6 +106,10 @@ let toastEnds;
 export function toast(text) {
   const place = document.querySelector("#toast");
   place.textContent = text;
+  // Above a dialog that stays open.
+  place.popover = "manual";
+  place.togglePopover(false);
+  place.togglePopover(true);
   clearTimeout(toastEnds);
   toastEnds = setTimeout(() => (place.textContent = ""), 5000);
 }

@@ -8,7 +8,9 @@ import { bar, button, field, figures, h, heading, href, input, muted, replace, s
 import { count, counted, partitionList, sum, visible } from "./format.js";
 import { isRebalancing, stateBadge, typeName } from "./groups.js";
 import { hostOf, memberName, rebalances } from "./rebalances.js";
+import { markStuck, watch } from "./stuck.js";
 import { numbers, table } from "./table.js";
+import { showNext, stuckNotice } from "./unblock.js";
 
 const SAMPLE_MS = 2000;
 /** The past may take a long scan, which is not begun again at once after it has failed. */
@@ -22,7 +24,7 @@ const SOURCES = { classic: `${ESTIMATED} Triangles mark rebalances.`, share: `La
 
 export function group(parameters, signal) {
   const { name = "" } = parameters;
-  const [summary, timeline, source] = [h("div"), h("div", { class: "card past", tabindex: 0 }), h("p", { class: "muted" })];
+  const [alert, summary, timeline, source] = [h("div"), h("div"), h("div", { class: "card past", tabindex: 0 }), h("p", { class: "muted" })];
   const plot = chart("Lag over time");
   const minutes = select("minutes", "Time shown", WINDOWS, "60");
   const past = { lag: [], generations: [], next: undefined, minutes: null, lacking: null, retryAt: 0 };
@@ -36,6 +38,7 @@ export function group(parameters, signal) {
     const isNew = past.minutes !== asked;
     try {
       const told = await call("api/group/history", { query: { group: name, ...(isNew ? { minutes: asked } : { from: past.next }) }, signal });
+      markStuck(name, told.stuck ?? []);
       const generations = isNew ? told.generations : [...past.generations, ...told.generations].slice(-100);
       Object.assign(past, { generations, next: told.next, minutes: asked, lacking: null }, isNew && { lag: told.lag });
     } catch (error) {
@@ -64,7 +67,9 @@ export function group(parameters, signal) {
     const isSettled = !isRebalancing(now.state);
     if (isSettled && JSON.stringify(seen.at(-1)?.members) !== JSON.stringify(now.members)) seen = [...seen.slice(-99), now];
     const facts = [["Members", count(now.members.length)], ["Total lag", count(lag)], ["Assignor", visible(now.assignor) || "–"]];
-    replace(summary, figures(["Type", typeName(now.type)], ["State", stateBadge(now.state)], ...facts, ["Coordinator", `Node ${now.coordinator}`]));
+    const stuck = watch(name, now);
+    replace(alert, stuckNotice(stuck, now.members.length > 0, (position) => nextMessage(name, now.type, position)));
+    replace(summary, figures(["Type", typeName(now.type)], ["State", stateBadge(now.state, stuck.length > 0)], ...facts, ["Coordinator", `Node ${now.coordinator}`]));
     partitions.set(now.partitions);
     members.set(now.members);
     draw();
@@ -72,7 +77,7 @@ export function group(parameters, signal) {
   };
   minutes.addEventListener("change", () => dispatchEvent(new Event("changed")));
   const lag = section("Lag", h("div", { class: "card plot" }, h("div", { class: "tools" }, plot.reading, minutes), plot.node, source));
-  const content = [summary, lag, section("Rebalances", timeline), section("Partitions", partitions.node), section("Members", members.node)];
+  const content = [alert, summary, lag, section("Rebalances", timeline), section("Partitions", partitions.node), section("Members", members.node)];
   const topics = () => [...new Set(now?.partitions.map((partition) => partition.topic))];
   const actions = [button("Reset offsets", () => reset(name, now?.type, topics())), button("Delete", () => remove(name, now?.type), "danger")];
   return [heading("Groups", visible(name), actions), live(signal, SAMPLE_MS, content, update)];
@@ -82,10 +87,11 @@ function partitionTable(name, group) {
   const largest = () => group().partitions.reduce((most, partition) => Math.max(most, partition.lag), 1);
   const member = (id) => group().members.find((member) => member.id === id);
   const reader = ({ readers, member: id }) => (readers > 1 ? counted(readers, "member") : id ? memberName(member(id)) : muted("none"));
-  const moveButton = ({ topic, partition }) => {
+  const actions = ({ topic, partition, lag }) => {
     // The row may be older than the offsets.
     const latest = () => group().partitions.find((other) => other.topic === topic && other.partition === partition);
-    return button("Move", () => move(name, group().type, latest()), "small", `Move ${topic} ${partition}`);
+    const next = lag > 0 && button("Next message", () => nextMessage(name, group().type, latest()), "small", `Next message of ${topic} ${partition}`);
+    return [button("Move", () => move(name, group().type, latest()), "small", `Move ${topic} ${partition}`), next];
   };
   return table({
     label: "Partitions",
@@ -98,7 +104,7 @@ function partitionTable(name, group) {
       numbers("Committed", (partition) => partition.committed),
       numbers("End", (partition) => partition.end),
       numbers("Lag", (partition) => partition.lag, (lag) => [count(lag), bar(lag / largest(), "Share of the largest lag")]),
-      { title: "Actions", class: "tight", cell: moveButton },
+      { title: "Actions", class: "tight", cell: actions },
     ],
   });
 }
@@ -122,6 +128,8 @@ function resetCommand(group, type, partitions, target) {
   const scope = [type === "streams" ? "--input-topic" : "--topic", partitions];
   return command(TOOLS[type] ?? "consumer-groups", "--reset-offsets", ["--group", group], scope, target, "--execute");
 }
+
+const nextMessage = (group, type, at) => showNext(group, at, (offset) => resetCommand(group, type, `${at.topic}:${at.partition}`, ["--to-offset", offset]));
 
 /** Proposes to skip one message. */
 function move(group, type, { topic, partition, committed, end }) {

@@ -3,6 +3,7 @@
 import { call, liveTable } from "./api.js";
 import { badge, h, heading, href, muted, topicLink } from "./dom.js";
 import { count, visible } from "./format.js";
+import { watch } from "./stuck.js";
 import { numbers, table } from "./table.js";
 
 const TOPICS_NAMED = 3;
@@ -13,7 +14,10 @@ export const isRebalancing = (state) => /Rebalance$|^Assigning$|^Reconciling$/.t
 
 export const typeName = (type) => ({ classic: "Classic", consumer: "Consumer", share: "Share", streams: "Streams" })[type] ?? visible(type);
 
-export function stateBadge(state) {
+export const loadGroups = async (signal) => (await call("api/groups", { signal })).map((group) => ({ ...group, isStuck: watch(group.name, group).length > 0 }));
+
+export function stateBadge(state, isStuck) {
+  if (isStuck) return [badge("Stuck", "bad"), state !== "Stable" && stateBadge(state)];
   return isRebalancing(state) ? badge("Rebalancing", "warn") : badge(state, { Stable: "good", NotReady: "warn" }[state] ?? "");
 }
 
@@ -25,7 +29,7 @@ function topicLinks({ topics }) {
 export const groupColumns = [
   { title: "Name", class: "name", value: (group) => group.name, cell: (group) => groupLink(group.name) },
   { title: "Type", value: (group) => typeName(group.type) },
-  { title: "State", value: (group) => group.state, cell: (group) => stateBadge(group.state) },
+  { title: "State", value: (group) => (group.isStuck ? "Stuck" : group.state), cell: (group) => stateBadge(group.state, group.isStuck) },
   { title: "Topics", cell: topicLinks },
   numbers("Members", (group) => group.members),
   numbers("Total lag", (group) => group.lag),
@@ -38,7 +42,7 @@ export function groupList(parameters, signal, topic) {
     filter: { label: "Filter by group or topic", text: (group) => [group.name, ...group.topics].join(" "), typed: parameters.filter },
     columns: groupColumns,
   });
-  const load = async () => (await call("api/groups", { signal })).filter((group) => !topic || group.topics.includes(topic));
+  const load = async () => (await loadGroups(signal)).filter((group) => !topic || group.topics.includes(topic));
   return liveTable(signal, 5000, list, load);
 }
 

@@ -2,8 +2,11 @@
 
 import { call, pause, request } from "./api.js";
 import { decode, dump, json, line, textOf } from "./bytes.js";
-import { button, copyButton, dialog, field, h, input, muted, notice, remember, replace, section, select } from "./dom.js";
+import { badge, button, copyButton, dialog, field, h, input, muted, notice, remember, replace, section, select } from "./dom.js";
+import { downloadMatches, saveFile } from "./download.js";
 import { count, counted, size, sum, time, visible } from "./format.js";
+import { copyMessage } from "./records.js";
+import { schemaOf } from "./schemas.js";
 import { numbers, table } from "./table.js";
 
 const PAGE = 50;
@@ -18,7 +21,7 @@ const FORMATS = Object.entries({ auto: "Automatic", raw: "Text or hex", integer:
 const offsetsIn = (stretches) => sum(stretches, ([, from, to]) => to - from);
 
 export function messages(topic, parameters, signal) {
-  const [status, more] = [h("div", { class: "progress" }), h("div", { class: "pager" })];
+  const [status, downloads, more] = [h("div", { class: "progress" }), h("div"), h("div", { class: "pager" })];
   const list = table({ label: "Messages", pageRows: ROWS_MAX, columns: columns(topic) });
   const tail = button("Live tail", () => (tail.ariaPressed === "true" ? stopTail() : start(true)));
   const form = searchForm(parameters, tail, () => start(false));
@@ -31,6 +34,7 @@ export function messages(topic, parameters, signal) {
     running.abort();
     const own = (running = new AbortController()).signal;
     replace(more);
+    replace(downloads);
     try {
       await task(own);
     } catch (error) {
@@ -70,8 +74,20 @@ export function messages(topic, parameters, signal) {
     const isFiltered = ["key", "text", "fields"].some((name) => search.query[name] !== undefined);
     const scope = isFiltered ? ` in ${count(searched)} of ${counted(search.total, "offset")}` : search.left.length ? ", and more" : "";
     const text = search.found || stop || isFiltered ? `${counted(search.found, "message")}${scope}` : "There are no messages here.";
+    const saver = ([format, name]) => button(`Download ${name}`, () => run((own) => save(search, format, own)), "small");
+    const savers = !stop && search.found > 0 && Object.entries({ jsonl: "JSON lines", csv: "CSV" }).map(saver);
     replace(status, h("span", { class: stop ? "loading" : "muted" }, text), stop, offline(search), undecoded(search));
+    replace(downloads, savers);
     replace(more, !stop && search.left.length > 0 && button("Load more", () => run((own) => nextPage(search, own))));
+  }
+
+  async function save(shown, format, own) {
+    const stop = button("Stop", () => run(() => tell(shown, false)), "small");
+    const onProgress = (found) => replace(status, h("span", { class: "loading" }, `Collected ${counted(found, "message")}…`), stop);
+    onProgress(0);
+    const { search, saved, warnings } = await downloadMatches(shown.query, format, (search, wanted) => step(search, wanted, own), onProgress);
+    tell(shown, false);
+    replace(status, muted(`Saved ${counted(saved, "message")}`), warnings.map((text) => notice("warn", text)), offline(search), undecoded(search));
   }
 
   /** Asks for the newest of what has come since the last time. A reader cannot follow more than a page each time. */
@@ -101,11 +117,11 @@ export function messages(topic, parameters, signal) {
   }
 
   start(false);
-  return h("div", { class: "messages" }, form, status, list.node, more);
+  return h("div", { class: "messages" }, form, h("div", { class: "outcome" }, status, downloads), list.node, more);
 }
 
 /** One request of a search, which notes where the next goes on. */
-async function step(search, wanted, signal) {
+export async function step(search, wanted, signal) {
   const answer = await call("api/messages", { signal, body: { ...search.query, count: wanted, left: search.left, span: search.span } });
   const isStuck = search.span === 1 && !answer.messages.length && answer.left.length && offsetsIn(answer.left) === offsetsIn(search.left);
   if (isStuck) throw new Error("The brokers send no messages. Try again later.");
@@ -182,15 +198,25 @@ function searchForm(given, tail, search) {
 function columns(topic) {
   const label = (message) => `Open offset ${message.offset} of partition ${message.partition}`;
   return [
-    { title: "Time", class: "tight", cell: (message) => button(time(message.time_ms, true), () => open(topic, message), "link", label(message)) },
+    { title: "Time", class: "tight", cell: (message) => button(time(message.time_ms, true), () => openMessage(topic, message), "link", label(message)) },
     numbers("Partition", (message) => message.partition),
     numbers("Offset", (message) => message.offset, String),
     { title: "Key", class: "data key", cell: (message) => line(message.key, 60) },
     { title: "Value", class: "data value", cell: (message) => line(message.value) },
+    { title: "Format", class: "tight", cell: ({ key, value }) => [key?.problem && formatBadge(key, "Key: "), value && formatBadge(value)] },
   ];
 }
 
-function open(topic, message) {
+function formatBadge(part, prefix = "") {
+  if (part.problem) {
+    const text = part.is_invalid ? (part.decoded ? "Violates its schema" : "Cannot be decoded") : "Not decoded";
+    return Object.assign(badge(prefix + text, part.is_invalid ? "bad" : "warn"), { title: visible(part.problem) });
+  }
+  return badge(part.decoded?.format ?? (textOf(part) === null ? "Binary" : "Text"));
+}
+
+/** `action` is a further button. Returns the dialog. */
+export function openMessage(topic, message, action) {
   const headers = table({
     label: "Headers",
     pageRows: ROWS_MAX,
@@ -198,10 +224,12 @@ function open(topic, message) {
   });
   headers.set(message.headers);
   const unshown = message.header_count - message.headers.length;
-  dialog(
+  const copy = (text, target) => button(text, () => copyMessage(topic, message, target));
+  return dialog(
     `Partition ${message.partition}, offset ${message.offset}`,
     "drawer",
     h("p", { class: "muted" }, time(message.time_ms, true)),
+    h("div", { class: "tools" }, action, copy("Copy to another topic", ""), copy("Produce again", topic)),
     ["Key", "Value"].map((title) => part(topic, message, title)),
     message.header_count > 0 && section("Headers", headers.node, unshown > 0 && muted(`and ${count(unshown)} more`)),
   );
@@ -210,7 +238,7 @@ function open(topic, message) {
 function part(topic, message, title) {
   const name = title.toLowerCase();
   const { partition, offset, [name]: first } = message;
-  if (!first?.size && !first?.decoded) return section(title, line(first));
+  if (!first?.size && !first?.decoded) return section(title, line(first), first?.problem && notice("warn", visible(first.problem)));
   const [content, forms, note] = [h("pre", { tabindex: 0, "aria-label": title }), h("span", { class: "forms" }), h("div")];
   const failed = (error) => replace(note, notice("bad", error.message));
   const read = (more) => request("api/bytes", { query: { topic, partition, offset, part: name, ...more } });
@@ -233,9 +261,7 @@ function part(topic, message, title) {
   }
 
   async function download() {
-    const url = URL.createObjectURL(await (await read()).blob());
-    h("a", { href: url, download: `${topic}-${partition}-${offset}-${name}.bin` }).click();
-    setTimeout(() => URL.revokeObjectURL(url), 60_000);
+    saveFile(await (await read()).blob(), `${topic}-${partition}-${offset}-${name}.bin`);
   }
 
   show();
@@ -248,5 +274,5 @@ function part(topic, message, title) {
   showMore().catch(failed);
   const save = button("Download", () => download().catch(failed), "small", `Download the ${name}`);
   const tools = h("div", { class: "tools" }, forms, muted(size(first.size)), copyButton(content, `Copy the ${name}`), save);
-  return section(title, tools, content, note);
+  return section(title, tools, content, note, schemaOf(topic, name, first));
 }

@@ -3,7 +3,7 @@
 import { call, cluster, live, liveTable, pause } from "./api.js";
 import { figures, h, heading, muted, replace, section, topicLink } from "./dom.js";
 import { count, counted } from "./format.js";
-import { groupColumns } from "./groups.js";
+import { groupColumns, loadGroups } from "./groups.js";
 import { FULL, brokerTable, isSilent, loadBrokers, usedShare } from "./nodes.js";
 import { table } from "./table.js";
 import { placementColumns } from "./topic.js";
@@ -60,8 +60,8 @@ export function overview(_, signal) {
   };
   const lagging = table({ label: "Groups with the highest lag", empty: "No group lags.", columns: groupColumns });
   const loadLagging = async () => {
-    const groups = (await call("api/groups", { signal })).filter((group) => group.lag > 0);
-    return groups.sort((a, b) => b.lag - a.lag).slice(0, GROUPS_SHOWN);
+    const groups = (await loadGroups(signal)).filter((group) => group.lag > 0);
+    return groups.sort((a, b) => b.isStuck - a.isStuck || b.lag - a.lag).slice(0, GROUPS_SHOWN);
   };
   const content = live(signal, 5000, [verdict, summary, troubled, section("Brokers", brokers.node)], update);
   watch("quorum", ofQuorum);

@@ -1,16 +1,17 @@
 // The dialog that produces one message.
 
-import { call, v3 } from "./api.js";
+import { call, cluster, v3 } from "./api.js";
 import { change } from "./change.js";
 import { command, piped } from "./command.js";
 import { field, h, input } from "./dom.js";
+import { encoder } from "./encoding.js";
 
 /** @typedef {{key: string | null, value: string | null, partition: string, headers: [string, string | null][]}} Message */
 
 /** @type {(given: Record<string, string>) => Message} */
 const messageOf = (given) => ({
   key: given.key || null,
-  value: given.tombstone ? null : given.value,
+  value: given.tombstone ? null : given.value.replaceAll("\r\n", "\n"),
   partition: given.partition,
   headers: given.headers.split(/\r?\n/).filter(Boolean).map((line) => {
     const at = line.indexOf("=");
@@ -18,8 +19,19 @@ const messageOf = (given) => ({
   }),
 });
 
-/** @type {(topic: string, message: Message) => string} */
-const produceCommand = (topic, { key, value, partition, headers }) => {
+/** @typedef {import("./encoding.js").Encoding | undefined} Chosen */
+
+/** @type {(part: string, chosen: Chosen) => string[]} */
+const schemaProperties = (part, chosen) => {
+  if (!chosen) return [`${part}.serializer=org.apache.kafka.common.serialization.StringSerializer`];
+  const message = chosen.message ? [`${part}.message.full.name=${chosen.message}`] : [];
+  return [`${part}.subject=${chosen.subject}`, `${part}.schema.version=${chosen.version}`, ...message];
+};
+
+/** @type {(topic: string, message: Message, ofKey: Chosen, ofValue: Chosen) => string} */
+const produceCommand = (topic, { key, value: typed, partition, headers }, ofKey, ofValue) => {
+  const value = ofValue && typed ? typed.replace(/\n\s*/g, " ") : typed;
+  if (value?.includes("\n")) return "# The tool takes one message per line, so it cannot send this value.";
   const texts = [key, value, ...headers.flat()];
   /** A marker that occurs in none of the texts, not even across their ends. @param {string} marker */
   const unused = (marker) => {
@@ -38,19 +50,20 @@ const produceCommand = (topic, { key, value, partition, headers }) => {
     key === null ? "" : key + afterKey,
     value ?? nothing,
   ];
-  const flags = properties.map((property) => ["--reader-property", property]);
+  const hasSchema = ofValue || (ofKey && key !== null);
+  if (hasSchema) properties.push("json.style=plain", ...(key === null ? [] : schemaProperties("key", ofKey)), ...schemaProperties("value", ofValue));
+  const flags = [hasSchema && ["--schema-registry", cluster.registry], ...properties.map((property) => ["--reader-property", property])];
   return piped(line.join(""), command("console-producer", ["--topic", topic], ["--partition", partition && Number(partition)], ...flags));
 };
 
 /** @param {string} text */
 const base64 = (text) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
 
-/** @param {string | null} data */
-const string = (data) => (data === null ? null : { type: "STRING", data });
-
 /** @type {(topic: string, partitions: number) => void} */
 export const produce = (topic, partitions) => {
-  const [key, value, tombstone] = [input("key"), input("value", { required: true }), input("tombstone", { type: "checkbox" })];
+  const [key, tombstone] = [input("key"), input("tombstone", { type: "checkbox" })];
+  const value = h("textarea", { name: "value", rows: 5, spellcheck: "false", required: true });
+  const [keys, values] = [encoder(topic, "key", key), encoder(topic, "value", value)];
   tombstone.addEventListener("input", () => {
     [value.disabled, key.required] = [tombstone.checked, tombstone.checked];
   });
@@ -61,18 +74,20 @@ export const produce = (topic, partitions) => {
     verb: "Produce",
     fields: [
       h("div", { class: "pair" }, field("Key", key, "Without a key it is null."), field("Partition", partition)),
+      keys.node,
       field("Value", value),
+      values.node,
       h("label", { class: "check" }, tombstone, "Tombstone: a null value, which deletes the key from a compacted topic"),
       field("Headers", headers, "One NAME=VALUE per line. A name alone has a null value."),
     ],
-    command: (/** @type {Record<string, string>} */ given) => produceCommand(topic, messageOf(given)),
+    command: (/** @type {Record<string, string>} */ given) => produceCommand(topic, messageOf(given), keys.chosen(), values.chosen()),
     run: async (/** @type {Record<string, string>} */ given) => {
       const message = messageOf(given);
       const entry = {
         id: "1",
         partition_id: message.partition ? Number(message.partition) : undefined,
-        key: string(message.key),
-        value: string(message.value),
+        key: await keys.encode(message.key),
+        value: await values.encode(message.value),
         headers: message.headers.map(([name, text]) => ({ name, value: text === null ? null : base64(text) })),
       };
       const { successes, failures } = await call(v3("topics", topic, "records:batch"), { body: { entries: [entry] } });

@@ -1,17 +1,15 @@
 // The schema registry: its subjects, and one subject's versions with their differences.
 
-import { call, live } from "./api.js";
+import { call, cluster, live } from "./api.js";
 import { json } from "./bytes.js";
 import { diff } from "./diff.js";
-import { copyButton, field, figures, h, heading, href, muted, notice, remember, replace, section, select } from "./dom.js";
+import { button, copyButton, field, figures, h, heading, href, muted, notice, remember, replace, section, select } from "./dom.js";
 import { count, visible } from "./format.js";
+import { TYPES, register, setLevel } from "./register.js";
 import { numbers, table } from "./table.js";
 
 /** @typedef {{name: string, type: string | null, version: number | null, id: number | null}} Subject */
 /** @typedef {{version: number, id: number, type: string, text: string, references: {name: string, subject: string, version: number}[]}} Version */
-
-/** @type {Record<string, string>} */
-const TYPES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 
 /** @param {string | null} type */
 const typeName = (type) => TYPES[type ?? ""] ?? visible(type ?? "–");
@@ -35,12 +33,18 @@ export const schemas = (parameters, signal) => {
     ],
   });
   const absent = notice("", "There is no schema registry. Set schema.registry.listeners, or name another one in console.schema.registry.url.");
+  /** @type {string | undefined} */
+  let level;
+  const actions = h("div", { class: "actions" });
   const update = async () => {
     const subjects = await call("api/schemas", { signal });
     [absent.hidden, list.node.hidden] = [subjects !== null, subjects === null];
     list.set(subjects ?? []);
+    if (!subjects) return;
+    level = await call("api/compatibility", { signal }).catch(() => undefined);
+    replace(actions, button("Default compatibility", () => setLevel(undefined, level)), button("Register a schema", () => register(), "primary"));
   };
-  return [heading(null, "Schemas"), live(signal, 10_000, [absent, list.node], update)];
+  return [heading(null, "Schemas", actions), live(signal, 10_000, [absent, list.node], update)];
 };
 
 /** @type {(parameters: Record<string, string>, signal: AbortSignal) => unknown} */
@@ -50,6 +54,10 @@ export const schema = (parameters, signal) => {
   /** Versions do not change, so each is read once. @type {Map<string, Version>} */
   const known = new Map();
   let { version = "", against = "" } = parameters;
+  /** What the dialogs start with. @type {Record<string, string>} */
+  let current = {};
+  const buttons = [button("Set compatibility", () => setLevel(name, current.level)), button("New version", () => register(current), "primary")];
+  const actions = h("div", { class: "actions", hidden: true }, buttons);
 
   /** @param {string} number */
   const read = async (number) => {
@@ -62,6 +70,10 @@ export const schema = (parameters, signal) => {
     const options = /** @type {number[]} */ (subject.versions).toReversed().map((number) => [String(number), String(number)]);
     const shown = await read(version || options[0][0]);
     const older = against ? await read(against) : null;
+    const used = shown.references.map((one) => `${one.name}=${one.subject}:${one.version}`).join("\n");
+    const editable = shown.type === "PROTOBUF" ? shown.text : h("pre", null, indented(shown)).textContent;
+    current = { subject: name, type: shown.type, schema: editable, references: used, level: subject.compatibility };
+    actions.hidden = false;
     const facts = [["Type", typeName(shown.type)], ["Id", String(shown.id)], ["Versions", count(options.length)]];
     replace(summary, figures(...facts, ["Compatibility", visible(subject.compatibility ?? "–")]));
     const others = [["", "Nothing"], ...options];
@@ -74,8 +86,28 @@ export const schema = (parameters, signal) => {
     remember({ version, against });
     dispatchEvent(new Event("changed"));
   });
-  return [heading("Schemas", visible(name)), live(signal, 30_000, [summary, choices, content], update)];
+  return [heading("Schemas", visible(name), actions), live(signal, 30_000, [summary, choices, content], update)];
 };
+
+/**
+ * The schema that a key or value names, or else the one that its topic expects. It is empty until the registry has responded.
+ * @param {string} topic
+ * @param {string} part
+ * @param {{schema_id?: string, is_invalid?: boolean} | null} data
+ */
+export function schemaOf(topic, part, data) {
+  if (!cluster.registry || !(data?.schema_id || data?.is_invalid)) return null;
+  const [node, subject, id] = [h("div"), `${topic}-${part}`, data.schema_id];
+  const load = async () => {
+    const named = id && (await call("api/schema/of", { query: { subject, id } }).catch((error) => (error.status === 404 ? null : Promise.reject(error))));
+    const found = named || (await call("api/schema/of", { query: { subject } }));
+    if (!found) return;
+    const summary = h("summary", null, named ? "Schema: " : "Expected schema: ", subjectLink(found.subject, found.version), `, version ${found.version}`);
+    node.append(h("details", { open: data.is_invalid }, summary, h("pre", { tabindex: 0 }, h("span", null, indented(found)).textContent)));
+  };
+  load().catch((error) => node.append(notice("warn", error.message)));
+  return node;
+}
 
 /** @param {Version} version */
 const indented = (version) => (version.type !== "PROTOBUF" && json(version.text)) || visible(version.text);

@@ -9,8 +9,10 @@ import { count, size, sum, visible } from "./format.js";
 import { groupList } from "./groups.js";
 import { messages } from "./messages.js";
 import { produce } from "./produce.js";
+import { deleteMessages } from "./records.js";
 import { numbers, table } from "./table.js";
 import { trafficPlots } from "./traffic.js";
+import { validation } from "./validation.js";
 
 export function topic(parameters, signal) {
   const { name = "" } = parameters;
@@ -51,10 +53,11 @@ export function topic(parameters, signal) {
     replace(summary, shown);
     list.set(partitions);
     // Only a topic that exists gets its view, and can be changed.
-    if (!view.firstChild) view.append(views[tab]());
+    if (!view.firstChild) view.append(validation(name, signal), views[tab]());
     const grow = button("Add partitions", () => addPartitions(name, partitions.length));
     const send = button("Produce", () => produce(name, partitions.length));
-    replace(actions, !described.is_internal && [send, grow, button("Delete", () => remove(name), "danger")]);
+    const trim = button("Delete messages", () => deleteMessages(name, partitions), "danger");
+    replace(actions, !described.is_internal && [send, grow, trim, button("Delete", () => remove(name), "danger")]);
   };
   return [heading("Topics", visible(name), actions), links, live(signal, 5000, summary, update), view];
 }

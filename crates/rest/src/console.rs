@@ -29,14 +29,18 @@ mod json_escapes;
 mod messages;
 mod outages;
 mod preview;
+mod records;
 mod scan;
+mod schema_changes;
 mod schemas;
 mod search;
 mod security;
+mod topic_schemas;
 mod topics;
 mod traffic;
 mod transactions;
 mod uploads;
+mod validation;
 
 pub(crate) use guard::Hosts;
 
@@ -52,6 +56,11 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/sizes", get(topics::sizes))
         .route("/api/topic", get(topics::get))
         .route("/api/topic/preview", post(topics::preview))
+        .route("/api/topic/validation", get(validation::get))
+        .route("/api/topic/schemas", get(topic_schemas::encodings))
+        .route("/api/records/encode", post(topic_schemas::encode))
+        .route("/api/records/copy", post(records::copy))
+        .route("/api/records/delete", post(records::delete))
         .route("/api/messages", post(messages::find))
         .route("/api/groups", get(groups::list))
         .route("/api/group", get(groups::get).delete(groups::delete))
@@ -60,7 +69,10 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/group/move", post(groups::move_in_partition))
         .route("/api/schemas", get(schemas::list))
         .route("/api/subject", get(schemas::subject))
-        .route("/api/schema", get(schemas::version))
+        .route("/api/schema", get(schemas::version).post(schema_changes::register))
+        .route("/api/schema/of", get(topic_schemas::of_record))
+        .route("/api/schema/check", post(schema_changes::check))
+        .route("/api/compatibility", get(schemas::default_level).post(schema_changes::set_level))
         .route("/api/users", get(security::users).post(security::alter_user))
         .route("/api/quotas", get(security::quotas).post(security::alter_quota))
         .route("/api/transactions", get(transactions::list))

@@ -198,3 +198,18 @@ pub const CONSOLE_PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A voter that the leader has not heard from for so long does not count for the majority.
 pub const CONSOLE_VOTER_SILENCE: Duration = Duration::from_secs(5);
+
+/// The largest key or value that the console decodes, or filters by its fields.
+pub const CONSOLE_DECODED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// How much of each key, value and header a page of a download has. The browser fetches larger records one by one.
+pub const CONSOLE_DOWNLOAD_PREVIEW_BYTES: usize = 32 * 1024;
+
+/// The lagging partitions of each group that the list of groups watches for progress.
+pub const CONSOLE_WATCHED_PARTITIONS_MAX: usize = 200;
+
+/// A group's history shows it as stuck after this time without progress. Kafka Connect commits once a minute.
+pub const CONSOLE_STUCK_MS: i64 = 90_000;
+
+/// The JSON that the console encodes with a schema.
+pub const CONSOLE_ENCODED_BYTES_MAX: usize = 1024 * 1024;

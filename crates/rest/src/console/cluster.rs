@@ -31,6 +31,7 @@ pub(super) async fn brokers(caller: Caller) -> Answer {
         "id": cluster.cluster_id,
         "version": env!("CARGO_PKG_VERSION"),
         "brokers": brokers.collect::<Value>(),
+        "registry": caller.proxy.registry_for(&caller).map(|registry| registry.urls()),
         "is_read_only": caller.proxy.config.is_read_only,
         "tools_need_settings": security.tls.is_some() || security.login.is_some(),
     })))

@@ -1,16 +1,24 @@
 //! Turns binary keys and values into JSON: by their schema, as MessagePack or integers, and as records of the coordinators.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dohle_client::ConsumerRecord;
 use dohle_coordinator_json::{group_records, transaction_records};
 use dohle_registry_client::{self as registry, DecodeError, RegistryClient};
 use dohle_schema::framing::{self, SchemaId};
-use dohle_schema::{JsonStyle, SchemaType, message_pack};
+use dohle_schema::limits::validation_bytes;
+use dohle_schema::{JsonStyle, Schema, SchemaType, message_pack};
+use dohle_service::bulk;
 use serde::Deserialize;
 
-use crate::limits::{CONSOLE_SCHEMA_LOOKUPS_MAX, CONSOLE_SCHEMA_TIMEOUT};
+use super::field_filter::DeclaredNames;
+use super::topic_schemas;
+use crate::caller::Caller;
+use crate::limits::{CONSOLE_DECODED_BYTES_MAX, CONSOLE_PROBE_TIMEOUT, CONSOLE_SCHEMA_LOOKUPS_MAX, CONSOLE_SCHEMA_TIMEOUT};
+use crate::proxy::Proxy;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -32,6 +40,21 @@ pub(super) enum Part {
 }
 
 impl Part {
+    fn in_registry(self) -> registry::Part {
+        match self {
+            Part::Key => registry::Part::Key,
+            Part::Value => registry::Part::Value,
+        }
+    }
+
+    /// The schema that this part of the record names, and its data.
+    pub(super) fn framed(self, record: &ConsumerRecord) -> Option<(SchemaId, Cow<'_, [u8]>)> {
+        let header = record.headers.iter().rfind(|header| header.key == self.in_registry().header());
+        let framed = framing::split(self.of(record)?, header.and_then(|header| header.value.as_deref()));
+        // Small integers begin like this, and no registry issues such an id.
+        framed.filter(|(id, _)| !matches!(id, SchemaId::Id(..=0)))
+    }
+
     pub(super) fn of(self, record: &ConsumerRecord) -> Option<&Bytes> {
         match self {
             Part::Key => record.key.as_ref(),
@@ -47,10 +70,13 @@ pub(super) enum Decoded {
     Json {
         format: String,
         text: String,
+        /// The JSON violates its JSON Schema.
+        problem: Option<String>,
+        declared_names: Arc<DeclaredNames>,
     },
     /// The bytes are not what they seem or were said to be.
     Invalid(String),
-    /// The registry did not tell the schema, so the bytes may be valid.
+    /// The registry did not tell the schema, or a limit was reached, so the bytes may be valid.
     Unavailable(String),
 }
 
@@ -64,13 +90,26 @@ impl Decoded {
 
     fn new(format: impl Into<String>, result: Result<String, impl ToString>) -> Decoded {
         let format = format.into();
-        result.map_or_else(|error| Decoded::Invalid(error.to_string()), |text| Decoded::Json { format, text })
+        result.map_or_else(
+            |error| Decoded::Invalid(error.to_string()),
+            |text| Decoded::Json {
+                format,
+                text,
+                problem: None,
+                declared_names: Arc::default(),
+            },
+        )
     }
 }
 
-/// For one request. Its lookups are bounded: any binary data that begins with a zero seems to have a schema id.
+/// For one request about one topic. Its lookups are bounded: any binary data that begins with a zero seems to have a schema id.
 pub(super) struct Decoder {
+    proxy: Arc<Proxy>,
+    registry: Option<RegistryClient>,
     schemas: Option<registry::Decoder>,
+    /// The subjects of the topic's keys and values, once they have been looked up.
+    subjects: [Option<Option<String>>; 2],
+    declared_names: HashMap<SchemaId, Arc<DeclaredNames>>,
     /// The ids that were looked up, with the reason if the registry has not told the schema.
     lookups: HashMap<SchemaId, Option<String>>,
     /// Once the registry has failed, no further lookup waits for it.
@@ -78,8 +117,13 @@ pub(super) struct Decoder {
 }
 
 impl Decoder {
-    pub(super) fn new(client: Option<RegistryClient>) -> Decoder {
+    pub(super) fn new(caller: &Caller) -> Decoder {
+        let client = caller.proxy.registry_for(caller);
         Decoder {
+            proxy: Arc::clone(&caller.proxy),
+            registry: client.clone(),
+            subjects: [None, None],
+            declared_names: HashMap::new(),
             schemas: client.map(|client| registry::Decoder::new(client, JsonStyle::Plain)),
             lookups: HashMap::new(),
             outage: None,
@@ -96,53 +140,98 @@ impl Decoder {
                 if let Some(decoded) = coordinator_record(record, part) {
                     return decoded;
                 }
-                let part = if part == Part::Key {
-                    registry::Part::Key
-                } else {
-                    registry::Part::Value
-                };
-                let header = record.headers.iter().rfind(|header| header.key == part.header());
-                match framing::split(bytes, header.and_then(|header| header.value.as_deref())) {
-                    // Small integers begin like this, and no registry issues such an id.
-                    Some((SchemaId::Id(..=0), _)) => Decoded::Raw,
-                    Some((id, _)) => self.by_schema(record, part, id).await,
+                if let Some((id, payload)) = part.framed(record) {
+                    return match self.schema(record, part, id).await {
+                        Ok(schema) => self.by_schema(&schema, id, &payload),
+                        Err(undecoded) => undecoded,
+                    };
+                }
+                match self.subject(&record.topic, part).await {
+                    Some(subject) => Decoded::Invalid(format!(
+                        "This has no schema id, so consumers that expect {subject} cannot decode it."
+                    )),
                     None => guess_message_pack(bytes),
                 }
             }
         }
     }
 
-    async fn by_schema(&mut self, record: &ConsumerRecord, part: registry::Part, id: SchemaId) -> Decoded {
-        let Some(schemas) = &mut self.schemas else { return Decoded::Raw };
+    /// The subject that is named after the topic, if the registry is known to have one.
+    pub(super) async fn subject(&mut self, topic: &str, part: Part) -> Option<&str> {
+        let known = &mut self.subjects[part as usize];
+        if known.is_none() {
+            let name = format!("{topic}-{}", part.in_registry().as_str());
+            let latest = tokio::time::timeout(
+                CONSOLE_PROBE_TIMEOUT,
+                Box::pin(topic_schemas::latest(self.registry.as_ref()?, &name)),
+            )
+            .await;
+            *known = Some(matches!(latest, Ok(Ok(Some(_)))).then_some(name));
+        }
+        known.as_ref()?.as_deref()
+    }
+
+    /// Runs `work` on data of this size with memory from the node's budget, and without holding up other connections.
+    pub(super) fn within_limits<T>(&self, bytes: usize, work: impl FnOnce() -> T) -> Result<T, String> {
+        if bytes > CONSOLE_DECODED_BYTES_MAX {
+            return Err(format!(
+                "The console decodes up to {} MiB. Download larger data.",
+                CONSOLE_DECODED_BYTES_MAX >> 20
+            ));
+        }
+        let memory = self.proxy.answers.take(validation_bytes(bytes));
+        let _memory = memory.map_err(|_| "The node has no memory to spare for decoding. Try again.")?;
+        Ok(bulk::run(bytes / 16, work))
+    }
+
+    fn by_schema(&mut self, schema: &Schema, id: SchemaId, payload: &[u8]) -> Decoded {
+        let declared_names = Arc::clone(self.declared_names.entry(id).or_insert_with(|| Arc::new(DeclaredNames::of(schema))));
+        let decoded = self.within_limits(payload.len(), || match schema.decode(payload, JsonStyle::Plain) {
+            Ok(text) => {
+                let mismatch = (schema.kind() == SchemaType::Json)
+                    .then(|| schema.validate(payload).err())
+                    .flatten();
+                let problem = mismatch
+                    .filter(|error| !error.is_limit())
+                    .map(|error| format!("This does not match schema {id}: {error}"));
+                Decoded::Json {
+                    format: format!("{}, schema {id}", type_name(schema.kind())),
+                    text,
+                    problem,
+                    declared_names,
+                }
+            }
+            Err(error) if error.is_limit() => Decoded::Unavailable(format!("This cannot be shown: {error}")),
+            Err(error) => Decoded::Invalid(format!("This cannot be decoded: it does not match schema {id}: {error}")),
+        });
+        decoded.unwrap_or_else(Decoded::Unavailable)
+    }
+
+    /// The error is what to show instead.
+    async fn schema(&mut self, record: &ConsumerRecord, part: Part, id: SchemaId) -> Result<Arc<Schema>, Decoded> {
+        let schemas = self.schemas.as_mut().ok_or(Decoded::Raw)?;
         match (self.lookups.get(&id), &self.outage) {
-            (Some(Some(reason)), _) | (None, Some(reason)) => return Decoded::Unavailable(reason.clone()),
+            (Some(Some(reason)), _) | (None, Some(reason)) => return Err(Decoded::Unavailable(reason.clone())),
             (None, None) if self.lookups.len() >= CONSOLE_SCHEMA_LOOKUPS_MAX => {
                 let reason =
                     format!("There are more than {CONSOLE_SCHEMA_LOOKUPS_MAX} schema ids. If the topic uses none, choose a format.");
-                return Decoded::Unavailable(reason);
+                return Err(Decoded::Unavailable(reason));
             }
             _ => self.lookups.insert(id, None),
         };
-        let reason = match tokio::time::timeout(CONSOLE_SCHEMA_TIMEOUT, schemas.decode(record, part)).await {
-            Ok(Ok(None)) => return Decoded::Raw,
-            Ok(Ok(Some(decoded))) => {
-                let format = format!("{}, schema {id}", type_name(decoded.kind));
-                return Decoded::Json {
-                    format,
-                    text: decoded.json,
-                };
-            }
-            Ok(Err(DecodeError::Record(reason))) => return Decoded::Invalid(format!("This cannot be decoded: {reason}")),
+        let reason = match tokio::time::timeout(CONSOLE_SCHEMA_TIMEOUT, schemas.schema(&record.topic, part.in_registry(), id)).await {
+            Ok(Ok(schema)) => return Ok(schema),
+            Ok(Err(DecodeError::Record(reason))) => return Err(Decoded::Invalid(format!("This cannot be decoded: {reason}"))),
             Ok(Err(DecodeError::Registry(error))) if !error.is_transient() => format!("Schema {id}: {error}"),
             Ok(Err(DecodeError::Registry(error))) => self.outage.insert(error.to_string()).clone(),
             Err(_) => self.outage.insert("The schema registry is not responding.".to_owned()).clone(),
         };
         self.lookups.insert(id, Some(reason.clone()));
-        Decoded::Unavailable(reason)
+        Err(Decoded::Unavailable(reason))
     }
 }
 
-fn type_name(kind: SchemaType) -> &'static str {
+pub(super) fn type_name(kind: SchemaType) -> &'static str {
     match kind {
         SchemaType::Avro => "Avro",
         SchemaType::Protobuf => "Protobuf",

@@ -1,8 +1,10 @@
 //! Conditions on the fields of JSON values, such as `customer.id = 42 && total > 9.5`.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
-use dohle_schema::json::{self, Value, compare_numbers};
+use dohle_schema::Schema;
+use dohle_schema::json::{Document, Item, Kind, compare_numbers};
 
 use crate::limits::CONSOLE_FIELD_FILTER_BYTES_MAX;
 
@@ -16,6 +18,8 @@ enum Operator {
     AtLeast,
     Contains,
 }
+
+const JOINS: [&str; 2] = ["&&", "||"];
 
 /// The longer ones come first.
 const OPERATORS: [(&str, Operator); 8] = [
@@ -39,41 +43,62 @@ struct Condition {
     number: Option<String>,
 }
 
-/// All its conditions must hold.
+/// The names that a Protobuf schema declares for its fields, by their names in JSON. A filter takes either.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct DeclaredNames(BTreeMap<String, Vec<String>>);
+
+impl DeclaredNames {
+    pub(super) fn of(schema: &Schema) -> DeclaredNames {
+        let mut names = DeclaredNames::default();
+        for (in_json, declared) in schema.renamed_fields() {
+            names.0.entry(in_json.to_owned()).or_default().push(declared.to_owned());
+        }
+        names
+    }
+}
+
+/// Alternatives, joined by `||`, of conditions that are joined by `&&`.
 #[derive(Debug)]
-pub(super) struct FieldFilter(Vec<Condition>);
+pub(super) struct FieldFilter(Vec<Vec<Condition>>);
 
 impl FieldFilter {
     pub(super) fn parse(mut text: &str) -> Result<FieldFilter, String> {
         if text.len() > CONSOLE_FIELD_FILTER_BYTES_MAX {
             return Err(format!("A field filter has at most {CONSOLE_FIELD_FILTER_BYTES_MAX} bytes."));
         }
-        let mut conditions = Vec::new();
+        let (mut alternatives, mut conditions) = (Vec::new(), Vec::new());
         loop {
             let (condition, rest) = Condition::parse(text).ok_or_else(|| {
                 format!(
-                    "Invalid field filter at `{}`. Write FIELD = VALUE, with =, !=, <, <=, >, >= or ~, and join conditions by &&.",
+                    "Invalid field filter at `{}`. Write FIELD = VALUE, with =, !=, <, <=, >, >= or ~, and join conditions by && or ||, \
+                     without parentheses.",
                     text.trim()
                 )
             })?;
             conditions.push(condition);
-            match rest {
+            if !rest.starts_with("&&") {
+                alternatives.push(std::mem::take(&mut conditions));
+            }
+            match rest.get(2..) {
                 Some(rest) => text = rest,
-                None => return Ok(FieldFilter(conditions)),
+                None => return Ok(FieldFilter(alternatives)),
             }
         }
     }
 
     /// Bytes that are not JSON have no fields.
-    pub(super) fn matches(&self, bytes: &[u8]) -> bool {
-        let value = str::from_utf8(bytes).ok().and_then(|text| json::parse(text).ok());
-        value.is_some_and(|value| self.0.iter().all(|condition| condition.holds(&value, &condition.path)))
+    pub(super) fn matches(&self, bytes: &[u8], names: &DeclaredNames) -> bool {
+        let Some(document) = str::from_utf8(bytes).ok().and_then(|text| Document::parse(text, usize::MAX).ok()) else {
+            return false;
+        };
+        let holds = |condition: &Condition| condition.holds(document.root(), &condition.path, names);
+        self.0.iter().any(|conditions| conditions.iter().all(holds))
     }
 }
 
 impl Condition {
-    /// Also returns what follows `&&`.
-    fn parse(text: &str) -> Option<(Condition, Option<&str>)> {
+    /// Also returns the rest, which is empty or starts with `&&` or `||`.
+    fn parse(text: &str) -> Option<(Condition, &str)> {
         let (path, rest) = text.split_at(text.find(['=', '!', '<', '>', '~'])?);
         let (rest, operator) = OPERATORS
             .iter()
@@ -84,37 +109,40 @@ impl Condition {
             let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
             (strings.next()?.ok()?, rest[strings.byte_offset()..].trim_start())
         } else {
-            let (operand, rest) = rest.split_at(rest.find("&&").unwrap_or(rest.len()));
+            let (operand, rest) = rest.split_at(JOINS.iter().filter_map(|join| rest.find(join)).min().unwrap_or(rest.len()));
             let is_plain = !operand.trim().is_empty() && !operand.contains(['=', '<', '>', '\'', '|']);
             (is_plain.then(|| operand.trim().to_owned())?, rest)
         };
-        let rest = if rest.is_empty() { None } else { Some(rest.strip_prefix("&&")?) };
-        let is_named = !path.is_empty() && !path.contains("&&");
+        let is_ended = rest.is_empty() || JOINS.iter().any(|join| rest.starts_with(join));
+        let is_named = !path.is_empty() && !path.starts_with('(') && !JOINS.iter().any(|join| path.contains(join));
         let condition = Condition {
             path,
             operator,
             number: number(&operand).filter(|_| !is_quoted),
             operand,
         };
-        is_named.then_some((condition, rest))
+        (is_named && is_ended).then_some((condition, rest))
     }
 
     /// In an array, it is enough that one element matches. A missing field matches no condition.
-    fn holds(&self, value: &Value, path: &str) -> bool {
-        match value {
-            Value::Array(items) => {
+    fn holds(&self, value: Item<'_>, path: &str, names: &DeclaredNames) -> bool {
+        match value.kind {
+            Kind::Array => {
                 let (first, rest) = path.split_once('.').unwrap_or((path, ""));
                 match first.parse::<usize>() {
-                    Ok(index) => items.get(index).is_some_and(|item| self.holds(item, rest)),
-                    Err(_) => items.iter().any(|item| self.holds(item, path)),
+                    Ok(index) => value.items().nth(index).is_some_and(|item| self.holds(item, rest, names)),
+                    Err(_) => value.items().any(|item| self.holds(item, path, names)),
                 }
             }
-            Value::String(text) if path.is_empty() => self.compare(text),
-            _ if path.is_empty() => self.compare(&value.to_string()),
-            Value::Object(fields) => fields.iter().any(|(name, field)| match path.strip_prefix(name.as_str()) {
-                Some("") => self.holds(field, ""),
-                Some(rest) => rest.strip_prefix('.').is_some_and(|rest| self.holds(field, rest)),
-                None => false,
+            _ if path.is_empty() => self.compare(&value.text()),
+            Kind::Object => value.members().any(|(key, field)| {
+                let key = key.text();
+                let mut spellings = names.0.get(&*key).into_iter().flatten().map(String::as_str).chain([&*key]);
+                spellings.any(|name| match path.strip_prefix(name) {
+                    Some("") => self.holds(field, "", names),
+                    Some(rest) => rest.strip_prefix('.').is_some_and(|rest| self.holds(field, rest, names)),
+                    None => false,
+                })
             }),
             _ => false,
         }
@@ -157,7 +185,7 @@ mod tests {
         "customer":{"name":"Zoe","zip":"007"},"lines":[{"sku":"x","count":2},{"sku":"y","count":10}]}"#;
 
     fn matches(filter: &str) -> bool {
-        FieldFilter::parse(filter).unwrap().matches(ORDER)
+        FieldFilter::parse(filter).unwrap().matches(ORDER, &DeclaredNames::default())
     }
 
     #[test]
@@ -169,6 +197,8 @@ mod tests {
             r#"host.name = "a && b" && customer.name ~ oe"#,
             "customer.name != 3",
             "lines.sku = y",
+            "paid = true || id = 1 && id = 2",
+            r#"id = 1 && paid = true||note = "a || b" || total > 1"#,
             "lines.0.count < 10",
         ] {
             assert!(matches(filter), "{filter}");
@@ -178,12 +208,17 @@ mod tests {
             r#"customer.zip = "7""#,
             "customer.name > 3",
             "missing != 1",
+            "id = 1 || paid = true && id = 2",
             "lines.0.sku = y",
             "paid = true && total < 1",
         ] {
             assert!(!matches(filter), "{filter}");
         }
-        assert!(!FieldFilter::parse("a != 1").unwrap().matches(b"not JSON"));
+        assert!(
+            !FieldFilter::parse("a != 1")
+                .unwrap()
+                .matches(b"not JSON", &DeclaredNames::default())
+        );
     }
 
     #[test]
@@ -201,7 +236,11 @@ mod tests {
             ("code = 0", false),
             ("code = e5", true),
         ] {
-            assert_eq!(FieldFilter::parse(filter).unwrap().matches(json), expected, "{filter}");
+            assert_eq!(
+                FieldFilter::parse(filter).unwrap().matches(json, &DeclaredNames::default()),
+                expected,
+                "{filter}"
+            );
         }
     }
 
@@ -214,6 +253,9 @@ mod tests {
             "id ! 1",
             "a && b = 1",
             "a = 1 &&",
+            "a = 1 ||",
+            "a = 1 | b = 2",
+            "(a = 1 || b = 2) && c = 3",
             r#"a = "1" b"#,
             "a = 1 and b = 2",
             "a = 'x'",
@@ -225,11 +267,11 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
-        fn any_quoted_text_finds_itself(text in ".{0,20}", noise in "[a.=!<>~&\" \\\\é0]{0,12}") {
+        fn any_quoted_text_finds_itself(text in ".{0,20}", noise in "[a.=!<>~&|\" \\\\é0]{0,12}") {
             let filter = FieldFilter::parse(&format!("a = {}", serde_json::Value::from(text.as_str()))).unwrap();
             let value = serde_json::json!({"a": text}).to_string();
-            prop_assert!(filter.matches(value.as_bytes()));
-            let _ = FieldFilter::parse(&noise).map(|filter| filter.matches(ORDER));
+            prop_assert!(filter.matches(value.as_bytes(), &DeclaredNames::default()));
+            let _ = FieldFilter::parse(&noise).map(|filter| filter.matches(ORDER, &DeclaredNames::default()));
         }
     }
 }

@@ -20,6 +20,7 @@ use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
 use crate::groups::{describe, progress, readers};
+use crate::limits::CONSOLE_WATCHED_PARTITIONS_MAX;
 
 /// Names of groups stand in the query: a browser takes `..` out of a path.
 #[derive(Deserialize)]
@@ -51,10 +52,17 @@ pub(super) async fn list(caller: Caller) -> Answer {
             .flat_map(|progress| &progress.partitions);
         let assigned = members.into_iter().flatten().flat_map(|member| &member.assignment);
         let topics: BTreeSet<&str> = positions.clone().map(|(tp, _)| tp).chain(assigned).map(|tp| &*tp.topic).collect();
-        let lags = positions.filter_map(|(tp, position)| Some(position.lag(*ends.get(tp)?)));
+        let lags = positions.filter_map(|(tp, position)| Some((position.lag(*ends.get(tp)?), tp, position.offset)));
+        let mut behind = Vec::from_iter(lags.clone().filter(|(lag, ..)| *lag > 0));
+        behind.sort_unstable();
+        let behind = behind.iter().rev().take(CONSOLE_WATCHED_PARTITIONS_MAX);
+        let behind =
+            behind.map(|(lag, tp, offset)| json!({"topic": &*tp.topic, "partition": tp.partition, "committed": offset, "lag": lag}));
         json!({
             "name": listing.id, "type": listing.group_type().map_or(listing.kind.as_str(), |known| known.name()), "state": listing.state,
-            "members": members.map(Vec::len), "topics": topics, "lag": lags.reduce(i64::saturating_add),
+            "members": members.map(Vec::len), "topics": topics, "lag": lags.map(|(lag, ..)| lag).reduce(i64::saturating_add),
+            "assignor": described.get(&listing.id).and_then(|group| Some(&group.as_ref().ok()?.description.assignor)),
+            "partitions": behind.collect::<Value>(),
         })
     });
     Ok(json(&rows.collect::<Value>()))

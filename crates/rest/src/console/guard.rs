@@ -68,9 +68,9 @@ pub(super) async fn only_from_page(request: Request, next: Next) -> Response {
     RestError::forbidden("This port serves the console's own page. Programs use the REST proxy (rest.listeners).").into_response()
 }
 
-/// For `console.read.only`. Two reads are POSTs, since their queries do not fit into a URL.
+/// For `console.read.only`. Some reads are POSTs, since their queries do not fit into a URL.
 pub(super) async fn only_reads(request: Request, next: Next) -> Response {
-    if request.method() == Method::GET || matches!(request.uri().path(), "/api/messages" | "/api/topic/preview") {
+    if request.method() == Method::GET || matches!(request.uri().path(), "/api/messages" | "/api/topic/preview" | "/api/schema/check") {
         return next.run(request).await;
     }
     RestError::forbidden("The console is read-only (console.read.only).").into_response()

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::decoding::{Decoded, Decoder, Format, Part};
-use super::field_filter::FieldFilter;
+use super::field_filter::{DeclaredNames, FieldFilter};
 use super::json_escapes::unescaped;
 use super::preview::{Preview, shown};
 use super::scan::{Scan, Stretches};
@@ -23,7 +23,9 @@ use crate::answer::{Answer, Parameters, json, records};
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{CLUSTER_WAIT_MAX, CONSOLE_PAGE_MAX, CONSOLE_STEP_TIME};
+use crate::limits::{
+    CLUSTER_WAIT_MAX, CONSOLE_DECODED_BYTES_MAX, CONSOLE_DOWNLOAD_PREVIEW_BYTES, CONSOLE_PAGE_MAX, CONSOLE_PREVIEW_BYTES, CONSOLE_STEP_TIME,
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -50,6 +52,9 @@ struct Query {
     key_format: Format,
     #[serde(default)]
     value_format: Format,
+    /// More of each record is returned, and most if `count` is 1.
+    #[serde(default)]
+    is_download: bool,
     /// As the answer to the step before has them.
     left: Option<Vec<(i32, i64, i64)>>,
     span: Option<u32>,
@@ -82,7 +87,7 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> Answer {
     let time_max = if span == 1 { CLUSTER_WAIT_MAX } else { CONSOLE_STEP_TIME };
     let mut scan = Scan::begin(&caller, topic.name, search.step().clone(), query.isolation(), time_max).await?;
     let began = Instant::now();
-    let (mut decoder, mut undecoded) = (Decoder::new(caller.proxy.registry_for(&caller)), None);
+    let (mut decoder, mut undecoded) = (Decoder::new(&caller), None);
     while let Some(records) = scan.next().await? {
         for record in &records {
             let key = decoder.decode(record, Part::Key, query.key_format).await;
@@ -90,12 +95,13 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> Answer {
             if let [Decoded::Unavailable(reason), _] | [_, Decoded::Unavailable(reason)] = &decoded {
                 undecoded.get_or_insert_with(|| reason.clone());
             }
-            if filter.matches(record, &decoded) {
+            let is_match = filter.matches(record, &decoded, &decoder);
+            if is_match.map_err(|reason| undecoded = Some(reason)) == Ok(true) {
                 search.add(Found {
                     partition: record.partition,
                     offset: record.offset,
                     time_ms: record.timestamp_ms,
-                    shown: Preview::of(record, decoded),
+                    shown: Preview::of(record, decoded, query.preview_bytes()),
                 });
             }
             tokio::task::consume_budget().await;
@@ -111,6 +117,14 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> Answer {
 }
 
 impl Query {
+    fn preview_bytes(&self) -> usize {
+        match (self.is_download, self.count) {
+            (false, _) => CONSOLE_PREVIEW_BYTES,
+            (true, 1) => CONSOLE_DECODED_BYTES_MAX,
+            (true, _) => CONSOLE_DOWNLOAD_PREVIEW_BYTES,
+        }
+    }
+
     fn isolation(&self) -> IsolationLevel {
         match self.committed_only {
             true => IsolationLevel::ReadCommitted,
@@ -180,7 +194,7 @@ impl<'a> Filter<'a> {
     }
 
     /// Each condition may hold for the bytes, or for the JSON that they were decoded to.
-    fn matches(&self, record: &ConsumerRecord, [key, value]: &[Decoded; 2]) -> bool {
+    fn matches(&self, record: &ConsumerRecord, [key, value]: &[Decoded; 2], decoder: &Decoder) -> Result<bool, String> {
         let is_key = |text: &str| {
             let is_string = |json: &str| serde_json::from_str::<String>(json).is_ok_and(|string| string == text);
             let bytes = record.key.as_deref();
@@ -193,11 +207,15 @@ impl<'a> Filter<'a> {
             let mut parts = parts.chain(key.json().into_iter().chain(value.json()).map(str::as_bytes));
             parts.any(|part| text.find(part).is_some() || unescaped(part).is_some_and(|part| text.find(&part).is_some()))
         };
-        let has_fields = |fields: &FieldFilter| {
-            let json = value.json().map(str::as_bytes).or(record.value.as_deref());
-            json.is_some_and(|json| fields.matches(json))
+        let is_match = self.key.is_none_or(is_key) && self.text.as_ref().is_none_or(holds);
+        let Some(fields) = self.fields.as_ref().filter(|_| is_match) else {
+            return Ok(is_match);
         };
-        self.key.is_none_or(is_key) && self.text.as_ref().is_none_or(holds) && self.fields.as_ref().is_none_or(has_fields)
+        let (json, names) = match value {
+            Decoded::Json { text, declared_names, .. } => (text.as_bytes(), &**declared_names),
+            _ => (record.value.as_deref().unwrap_or_default(), &DeclaredNames::default()),
+        };
+        decoder.within_limits(json.len(), || fields.matches(json, names))
     }
 }
 
@@ -213,27 +231,35 @@ pub(super) struct Wanted {
 
 /// A key or a value as it is stored, or with a `format` as JSON.
 pub(super) async fn bytes(caller: Caller, Parameters(wanted): Parameters<Wanted>) -> Answer {
+    let record = read_one(&caller, &wanted.topic, wanted.partition, wanted.offset).await?;
+    let mut bytes = match Decoder::new(&caller)
+        .decode(&record, wanted.part, wanted.format.unwrap_or(Format::Raw))
+        .await
+    {
+        Decoded::Raw => wanted.part.of(&record).cloned().unwrap_or_default(),
+        Decoded::Json { text, .. } => Bytes::from(text),
+        Decoded::Invalid(reason) => return Err(RestError::unprocessable(reason)),
+        Decoded::Unavailable(reason) => return Err(RestError::unavailable(reason)),
+    };
+    bytes.truncate(wanted.bytes_max.unwrap_or(usize::MAX));
+    let permits = [caller.proxy.begin_read()?, caller.proxy.answers.take(bytes.len())?];
+    Ok(records(bytes.to_vec(), "application/octet-stream", permits))
+}
+
+pub(super) async fn read_one(caller: &Caller, topic: &str, partition: i32, offset: i64) -> Result<ConsumerRecord, RestError> {
     let admin = caller.clients().admin().await?;
-    let topic = describe(&admin, &wanted.topic).await?;
+    let topic = describe(&admin, topic).await?;
     let mut led = with_leader(&topic);
-    led.retain(|tp| tp.partition == wanted.partition);
+    led.retain(|tp| tp.partition == partition);
     let isolation = IsolationLevel::ReadUncommitted;
     let ends = offsets(&admin, &led, at::LATEST, isolation).await?;
-    let ends = ends.into_iter().filter(|(_, end)| (0..*end).contains(&wanted.offset));
-    let stretch = ends.map(|(tp, _)| (tp.partition, wanted.offset..wanted.offset + 1)).collect();
-    let mut scan = Scan::begin(&caller, topic.name, stretch, isolation, CLUSTER_WAIT_MAX).await?;
+    let ends = ends.into_iter().filter(|(_, end)| (0..*end).contains(&offset));
+    let stretch = ends.map(|(tp, _)| (tp.partition, offset..offset + 1)).collect();
+    let mut scan = Scan::begin(caller, topic.name, stretch, isolation, CLUSTER_WAIT_MAX).await?;
     while let Some(mut found) = scan.next().await? {
-        let Some(record) = found.pop() else { continue };
-        let mut decoder = Decoder::new(caller.proxy.registry_for(&caller));
-        let mut bytes = match decoder.decode(&record, wanted.part, wanted.format.unwrap_or(Format::Raw)).await {
-            Decoded::Raw => wanted.part.of(&record).cloned().unwrap_or_default(),
-            Decoded::Json { text, .. } => Bytes::from(text),
-            Decoded::Invalid(reason) => return Err(RestError::unprocessable(reason)),
-            Decoded::Unavailable(reason) => return Err(RestError::unavailable(reason)),
-        };
-        bytes.truncate(wanted.bytes_max.unwrap_or(usize::MAX));
-        let permits = [caller.proxy.begin_read()?, caller.proxy.answers.take(bytes.len())?];
-        return Ok(records(bytes.to_vec(), "application/octet-stream", permits));
+        if let Some(record) = found.pop() {
+            return Ok(record);
+        }
     }
-    Err(RestError::not_found(format!("No message can be read at offset {}.", wanted.offset)))
+    Err(RestError::not_found(format!("No message can be read at offset {offset}.")))
 }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use dohle_client::ConsumerRecord;
 use serde_json::{Value, json};
 
-use super::decoding::Decoded;
+use super::decoding::{Decoded, Part};
 use super::search::Found;
 use crate::limits::{CONSOLE_HEADERS_BYTES_MAX, CONSOLE_HEADERS_MAX, CONSOLE_PREVIEW_BYTES};
 
@@ -23,6 +23,9 @@ struct Data {
     /// The name of the format, and the JSON.
     decoded: Option<(String, Beginning)>,
     problem: Option<String>,
+    /// The problem lies with the record, not with the registry or a limit.
+    is_invalid: bool,
+    schema_id: Option<String>,
 }
 
 struct Beginning {
@@ -32,17 +35,19 @@ struct Beginning {
 }
 
 impl Preview {
-    pub(super) fn of(record: &ConsumerRecord, [key, value]: [Decoded; 2]) -> Preview {
-        let headers = record.headers.iter().take(CONSOLE_HEADERS_MAX);
+    /// Keeps `bytes_max` of each part. The limits on headers grow with it.
+    pub(super) fn of(record: &ConsumerRecord, [key, value]: [Decoded; 2], bytes_max: usize) -> Preview {
+        let (scale, beginning) = (bytes_max / CONSOLE_PREVIEW_BYTES, |bytes: &[u8]| Beginning::of(bytes, bytes_max));
+        let headers = record.headers.iter().take(CONSOLE_HEADERS_MAX * scale);
         let mut kept = 0;
-        let headers = headers.map(|header| [Some(Beginning::of(&header.key)), header.value.as_deref().map(Beginning::of)]);
+        let headers = headers.map(|header| [Some(beginning(&header.key)), header.value.as_deref().map(beginning)]);
         let headers = headers.take_while(|parts| {
             kept += parts.iter().flatten().map(|part| part.bytes.len()).sum::<usize>();
-            kept <= CONSOLE_HEADERS_BYTES_MAX
+            kept <= CONSOLE_HEADERS_BYTES_MAX.max(bytes_max)
         });
         Preview {
-            key: record.key.as_deref().map(|bytes| Data::of(bytes, key)),
-            value: record.value.as_deref().map(|bytes| Data::of(bytes, value)),
+            key: Data::of(record, Part::Key, key, bytes_max),
+            value: Data::of(record, Part::Value, value, bytes_max),
             headers: headers.collect(),
             header_count: record.headers.len(),
         }
@@ -50,14 +55,25 @@ impl Preview {
 }
 
 impl Data {
-    fn of(bytes: &[u8], decoded: Decoded) -> Data {
+    fn of(record: &ConsumerRecord, part: Part, decoded: Decoded, bytes_max: usize) -> Option<Data> {
+        let is_invalid = matches!(decoded, Decoded::Invalid(_) | Decoded::Json { problem: Some(_), .. });
+        let schema_id = part
+            .framed(record)
+            .filter(|_| decoded != Decoded::Raw)
+            .map(|(id, _)| id.to_string());
         let (decoded, problem) = match decoded {
             Decoded::Raw => (None, None),
-            Decoded::Json { format, text } => (Some((format, Beginning::of(text.as_bytes()))), None),
+            Decoded::Json { format, text, problem, .. } => (Some((format, Beginning::of(text.as_bytes(), bytes_max))), problem),
             Decoded::Invalid(reason) | Decoded::Unavailable(reason) => (None, Some(reason)),
         };
-        let stored = Beginning::of(bytes);
-        Data { stored, decoded, problem }
+        let stored = Beginning::of(part.of(record)?, bytes_max);
+        Some(Data {
+            stored,
+            decoded,
+            problem,
+            is_invalid,
+            schema_id,
+        })
     }
 
     fn to_json(&self) -> Value {
@@ -68,15 +84,19 @@ impl Data {
         }
         if let Some(problem) = &self.problem {
             shown["problem"] = json!(problem);
+            shown["is_invalid"] = json!(self.is_invalid);
+        }
+        if let Some(id) = &self.schema_id {
+            shown["schema_id"] = json!(id);
         }
         shown
     }
 }
 
 impl Beginning {
-    fn of(bytes: &[u8]) -> Beginning {
+    fn of(bytes: &[u8], bytes_max: usize) -> Beginning {
         Beginning {
-            bytes: bytes[..bytes.len().min(CONSOLE_PREVIEW_BYTES)].to_vec(),
+            bytes: bytes[..bytes.len().min(bytes_max)].to_vec(),
             size: bytes.len(),
         }
     }

@@ -48,6 +48,12 @@ pub(super) async fn subject(caller: Caller, Parameters(named): Parameters<Named>
     Ok(json(&json!({"versions": versions, "compatibility": config["compatibilityLevel"]})))
 }
 
+pub(super) async fn default_level(caller: Caller) -> Answer {
+    Ok(json(
+        &get(&registry(&caller)?, "/config?defaultToGlobal=true").await?["compatibilityLevel"],
+    ))
+}
+
 pub(super) async fn version(caller: Caller, Parameters(named): Parameters<Named>) -> Answer {
     let path = format!(
         "/subjects/{}/versions/{}",
@@ -55,10 +61,15 @@ pub(super) async fn version(caller: Caller, Parameters(named): Parameters<Named>
         named.version.unwrap_or(-1)
     );
     let found = get(&registry(&caller)?, &path).await?;
-    let references = references(&found, &named.subject);
-    Ok(json(&json!({
-        "version": found["version"], "id": found["id"], "type": schema_type(&found), "text": found["schema"], "references": references,
-    })))
+    Ok(json(&shown(&found, &named.subject)))
+}
+
+/// A registry's response for a schema of `subject`, as the page takes it.
+pub(super) fn shown(found: &Value, subject: &str) -> Value {
+    json!({
+        "subject": subject, "version": found["version"], "id": found["id"], "type": schema_type(found), "text": found["schema"],
+        "references": references(found, subject),
+    })
 }
 
 /// The page links to their subjects, so these are named with their contexts.
@@ -72,20 +83,21 @@ fn schema_type(version: &Value) -> &str {
     version["schemaType"].as_str().unwrap_or("AVRO")
 }
 
-fn registry(caller: &Caller) -> Result<RegistryClient, RestError> {
+pub(super) fn registry(caller: &Caller) -> Result<RegistryClient, RestError> {
     let registry = caller.proxy.registry_for(caller);
     registry.ok_or_else(|| RestError::not_found("There is no schema registry."))
 }
 
-async fn get(registry: &RegistryClient, path: &str) -> Result<Value, RestError> {
+pub(super) async fn get(registry: &RegistryClient, path: &str) -> Result<Value, RestError> {
     registry.request("GET", path, None).await.map_err(|error| refusal(&error))
 }
 
 /// Never 401: the page would log its user out.
-fn refusal(error: &RegistryError) -> RestError {
+pub(super) fn refusal(error: &RegistryError) -> RestError {
     match error.status() {
         Some(401 | 403) => RestError::forbidden(error.to_string()),
         Some(404) => RestError::not_found(error.to_string()),
+        Some(400 | 409 | 422) => RestError::unprocessable(error.to_string()),
         _ => RestError::unavailable(error.to_string()),
     }
 }

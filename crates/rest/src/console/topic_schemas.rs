@@ -1,0 +1,140 @@
+//! Finds the schemas of a topic's keys and values, and encodes JSON with them for the console's Produce dialog.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use dohle_registry_client::{RegistryClient, RegistryError, path_segment};
+use dohle_schema::JsonStyle;
+use dohle_schema::framing::{self, SchemaId};
+use dohle_service::bulk;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::decoding::type_name;
+use super::schemas::{get, refusal, registry, shown};
+use crate::answer::{Answer, Parameters, json};
+use crate::body::RequestBody;
+use crate::caller::Caller;
+use crate::error::RestError;
+use crate::limits::CONSOLE_ENCODED_BYTES_MAX;
+
+/// The latest version of a subject such as `orders-value`: through an alias, or else in any context.
+pub(super) async fn latest(registry: &RegistryClient, subject: &str) -> Result<Option<Value>, RegistryError> {
+    let path = |subject: &str| format!("/subjects/{}/versions/latest", path_segment(subject));
+    match registry.request("GET", &path(subject), None).await {
+        Err(error) if matches!(error.code(), Some(40401 | 40402)) => {}
+        response => return response.map(Some),
+    }
+    let others = registry
+        .request("GET", &format!("/subjects?subjectPrefix=:*:{}", path_segment(subject)), None)
+        .await?;
+    let is_namesake = |name: &&str| name.starts_with(":.") && name.splitn(3, ':').nth(2) == Some(subject);
+    let other = others.as_array().into_iter().flatten().filter_map(Value::as_str).find(is_namesake);
+    let Some(other) = other else { return Ok(None) };
+    registry.request("GET", &path(other), None).await.map(Some)
+}
+
+#[derive(Deserialize)]
+pub(super) struct Wanted {
+    /// `TOPIC-key` or `TOPIC-value`.
+    subject: String,
+    /// The id or GUID that a record names.
+    id: Option<String>,
+}
+
+/// The schema that a record names, or else the latest of the subject. Null if there is neither.
+pub(super) async fn of_record(caller: Caller, Parameters(wanted): Parameters<Wanted>) -> Answer {
+    let found = find(&caller, &wanted).await?;
+    Ok(json(
+        &found.map(|found| shown(&found, found["subject"].as_str().unwrap_or_default())),
+    ))
+}
+
+async fn find(caller: &Caller, Wanted { subject, id }: &Wanted) -> Result<Option<Value>, RestError> {
+    let Some(registry) = caller.proxy.registry_for(caller) else {
+        return Ok(None);
+    };
+    let Some(id) = id else {
+        return latest(&registry, subject).await.map_err(|error| refusal(&error));
+    };
+    let (id, hint) = match id.parse::<i64>() {
+        Ok(id) => (id, subject.clone()),
+        Err(_) => {
+            let first = &get(&registry, &format!("/schemas/guids/{}/ids", path_segment(id))).await?[0];
+            (
+                first["id"].as_i64().unwrap_or_default(),
+                format!(":{}:", first["context"].as_str().unwrap_or(".")),
+            )
+        }
+    };
+    let uses = get(
+        &registry,
+        &format!("/schemas/ids/{id}/versions?deleted=true&subject={}", path_segment(&hint)),
+    )
+    .await?;
+    let uses = uses
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|used| used["subject"].as_str().zip(used["version"].as_i64()));
+    let Some((name, version)) = uses.max_by_key(|(name, version)| (name == subject, *version)) else {
+        return Ok(None);
+    };
+    get(
+        &registry,
+        &format!("/subjects/{}/versions/{version}?deleted=true", path_segment(name)),
+    )
+    .await
+    .map(Some)
+}
+
+/// The ways to encode with the schema of [`of_record`], each with a template. Protobuf has one for each message.
+pub(super) async fn encodings(caller: Caller, Parameters(wanted): Parameters<Wanted>) -> Answer {
+    let Some(found) = find(&caller, &wanted).await? else {
+        return Ok(json(&json!([])));
+    };
+    let id = found["id"].as_i64().and_then(|id| i32::try_from(id).ok()).unwrap_or_default();
+    let subject = found["subject"].as_str().unwrap_or(&wanted.subject);
+    let schema = registry(&caller)?
+        .schema_in(SchemaId::Id(id), subject)
+        .await
+        .map_err(|error| refusal(&error))?;
+    let encodings = schema.templates().into_iter().map(|template| {
+        json!({
+            "subject": subject, "version": found["version"], "id": id, "type": type_name(schema.kind()),
+            "message": template.message, "template": template.json,
+        })
+    });
+    Ok(json(&encodings.collect::<Value>()))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Encode {
+    subject: String,
+    id: i32,
+    message: Option<String>,
+    /// In the style in which the console shows records.
+    text: String,
+}
+
+/// The key or value in base64.
+pub(super) async fn encode(caller: Caller, body: RequestBody) -> Answer {
+    let Encode {
+        subject,
+        id,
+        message,
+        text,
+    } = body.parse()?;
+    if text.len() > CONSOLE_ENCODED_BYTES_MAX {
+        return Err(RestError::too_large(format!(
+            "The console encodes at most {CONSOLE_ENCODED_BYTES_MAX} bytes of JSON."
+        )));
+    }
+    let schema = registry(&caller)?
+        .schema_in(SchemaId::Id(id), &subject)
+        .await
+        .map_err(|error| refusal(&error))?;
+    let payload = bulk::run(text.len(), || schema.encode(&text, JsonStyle::Plain, message.as_deref()));
+    let payload = payload.map_err(|error| RestError::unprocessable(format!("This does not match {subject}: {error}")))?;
+    Ok(json(&STANDARD.encode(framing::frame(id, &payload))))
+}

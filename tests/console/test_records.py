@@ -1,0 +1,188 @@
+"""Producing with a schema, finding and handling a bad record, changing schemas, and downloads."""
+
+import csv
+import io
+import json
+import re
+
+import pytest
+from confluent_kafka import TopicPartition
+from playwright.sync_api import expect
+
+from harness.console import Console, consumer, create, produce, with_console
+from harness.formats import SCHEMAS, USER, RegistryNode
+from harness.load import eventually
+from harness.registry import Registry, framed, numbered, produce_batch
+
+WAYS = ["button", "command"]
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> RegistryNode:
+    node = RegistryNode(tmp_path_factory.mktemp("console"))
+    request.addfinalizer(node.kill)
+    return with_console(node)
+
+
+def press_in_dialog(console: Console, name: str) -> None:
+    console.dialog.last.get_by_role("button", name=name, exact=True).click()
+
+
+def refresh(console: Console) -> None:
+    console.page.evaluate("dispatchEvent(new Event('changed'))")
+
+
+@pytest.mark.parametrize("format", SCHEMAS)
+def test_produce_encodes_with_the_topics_schemas(console: Console, node: RegistryNode, topic: str, format: str) -> None:
+    create(node.address, topic)
+    node.serialize(format, topic, USER)
+    key_id = Registry(node.registry).register(f"{topic}-key", {"schema": '"long"'})
+    console.go("topic", name=topic)
+    console.press("Produce")
+    press_in_dialog(console, "Insert a template for the value")
+    assert json.loads(console.dialog.locator("[name=value]").input_value()) == {"name": "", "age": 0}
+    console.fill(value='{"name": "Ann", "age": "old"}')
+    console.submit()
+    expect(console.dialog.get_by_role("alert")).to_contain_text(re.compile("does not match.*age"))
+    press_in_dialog(console, "Cancel")
+    for how in WAYS:
+        console.change(how, "Produce", key="1", value=json.dumps(USER, indent=2), key_encoding="0", value_encoding="0")
+    assert [(one.key(), node.deserialize(format, topic, one.value())) for one in node.consume(topic, 2)] == [(framed(key_id), USER)] * 2
+
+
+def test_produce_finds_a_subject_of_another_name_by_the_records(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic)
+    good = node.serialize("avro", "elsewhere", USER)
+    node.produce(topic, good)
+    console.go("topic", name=topic)
+    console.change("button", "Produce", value=json.dumps(USER))
+    console.change("button", "Produce", value="on purpose", value_encoding="text")
+    assert [record.value() for record in node.consume(topic, 3)] == [good, good, b"on purpose"]
+
+
+def test_each_row_shows_its_format_or_its_problem(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic)
+    good = node.serialize("jsonschema", topic, USER)
+    node.produce(topic, good, good[5:], good[:-1], good[:5] + b'{"age":"old"}', b"", None)
+    console.go("topic", name=topic, **{"from": "oldest"})
+    bad = "Cannot be decoded"
+    expect(console.column("Messages", 6)).to_have_text([re.compile("JSON Schema, schema"), bad, bad, "Violates its schema", bad, ""])
+    console.press("Open offset 3 of partition 0")
+    expect(console.dialog).to_contain_text("at $.age: expected integer")
+    expect(console.dialog.locator("summary")).to_have_text(f"Schema: {topic}-value, version 1")
+
+
+def test_a_stuck_group_leads_to_its_record_which_is_copied_and_skipped(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic, f"{topic}-dead")
+    good, headers = node.serialize("avro", topic, USER), [("trace", b"\xff")]
+    node.produce(topic, good, b"poison", good, key=b"k", headers=headers)
+    reader = consumer(node.address, topic)
+    try:
+        reader.subscribe([topic])
+        eventually(lambda: reader.poll(0.05) or reader.assignment())
+        reader.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
+        console.page.add_init_script("window.now = 0; performance.now = () => window.now")
+        console.go("groups", filter=topic)
+        expect(console.column("Groups", 6)).to_have_text("2")
+        console.page.evaluate("window.now = 60000")
+        node.produce(topic, good)
+        refresh(console)
+        expect(console.column("Groups", 6)).to_have_text("3")
+        expect(console.column("Groups", 3)).to_have_text("Stable")
+        console.page.evaluate("window.now = 80000")
+        refresh(console)
+        expect(console.column("Groups", 3)).to_have_text("Stuck")
+
+        console.column("Groups", 1).get_by_role("link").click()
+        console.press("Show the message")
+        expect(console.dialog).to_contain_text(re.compile("poison.*no schema id.*Expected schema.*age", re.DOTALL))
+        press_in_dialog(console, "Produce again")
+        console.submit()
+        expect(console.dialog.get_by_role("alert")).to_contain_text("could stop the consumers")
+        press_in_dialog(console, "Cancel")
+        press_in_dialog(console, "Copy to another topic")
+        console.fill(target=f"{topic}-dead")
+        console.submit()
+        assert [(one.key(), one.value(), one.headers()) for one in node.consume(f"{topic}-dead", 1)] == [(b"k", b"poison", headers)]
+        press_in_dialog(console, "Skip this message")
+        console.submit()
+        expect(console.dialog.last).to_contain_text("Stop the group's 1 consumer")
+        assert node.committed(topic, topic) == 1
+    finally:
+        reader.close()
+    expect(console.dialog).to_have_count(0)
+    expect(console.figure("State")).to_have_text("Empty")
+    assert node.committed(topic, topic) == 2
+
+
+def test_rejections_and_warnings_are_shown_with_the_topic(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic, config={"confluent.value.schema.validation": "true", "schema.validation.formats": "true"})
+    produce_batch(node.address, topic, [b"text"])
+    console.go("topic", name=topic)
+    expect(console.main).to_contain_text(re.compile("formats checks nothing.*rejected 1 record.*the value has no schema id"))
+
+
+@pytest.mark.parametrize("how", WAYS)
+def test_schemas_are_checked_and_registered_and_levels_set(console: Console, node: RegistryNode, topic: str, how: str) -> None:
+    console.go("schemas")
+    console.change(how, "Register a schema", subject=topic, schema=numbered(1)["schema"])
+    level = {"button": "FULL", "command": "BACKWARD_TRANSITIVE"}[how]
+    console.change(how, "Default compatibility", level=level)
+    console.go("schema", name=topic)
+    expect(console.figure("Compatibility")).to_have_text(level)
+    console.press("New version")
+    press_in_dialog(console, "Check compatibility")
+    expect(console.dialog.get_by_role("status")).to_have_text("The schema is compatible")
+    console.fill(schema='"string"')
+    console.submit()
+    expect(console.dialog.get_by_role("status")).to_contain_text("cannot read data of version 1")
+    press_in_dialog(console, "Cancel")
+    console.change(how, "Set compatibility", level="NONE")
+    console.change(how, "New version", schema='["null", "R"]', references=f"R={topic}:1")
+    assert Registry(node.registry).json("GET", f"/subjects/{topic}/versions/2")["schema"] == '["null","R"]'
+
+
+def test_messages_are_produced_again_and_deleted(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic, partitions=2)
+    node.produce(topic, b"a", b"b", b"c", partition=1)
+    console.go("topic", name=topic, **{"from": "oldest"})
+    console.press("Open offset 0 of partition 1")
+    press_in_dialog(console, "Produce again")
+    console.submit()
+    expect(console.dialog).to_have_count(1)
+    press_in_dialog(console, "Close")
+    for before, how in enumerate(WAYS, 1):
+        console.change(how, "Delete messages", partition=1, before=before, confirm=topic)
+        expect(console.column("Messages", 5)).to_have_text(list("abca"[before:]))
+    console.change("button", "Delete messages", confirm=topic)
+    expect(console.main).to_contain_text("There are no messages here.")
+
+
+def test_filters_take_alternatives_and_both_names_of_a_protobuf_field(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic)
+    text = 'syntax = "proto3"; message M { int32 order_id = 1; int32 line_no = 2 [json_name = "line"]; }'
+    schema_id = Registry(node.registry).register(f"{topic}-value", {"schemaType": "PROTOBUF", "schema": text})
+    node.produce(topic, *(framed(schema_id, bytes([0, 8, n, 16, n])) for n in range(5)))
+    console.go("topic", name=topic, fields="order_id = 1 || orderId = 2 || line_no > 2 && line < 4")
+    expect(console.column("Messages", 3)).to_have_text(["3", "2", "1"])
+
+
+def test_a_download_has_every_match_whole_and_text_stays_text(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic)
+    number = framed(Registry(node.registry).register(topic, {"schemaType": "JSON", "schema": "{}"}), b'{"n":9007199254740993}')
+    texts = ["=1+1", "007", 'a,"b"\nc', "é" * 40_000, *["more"] * 120]
+    matches = [{"key": "k", "value": value, "headers": [("h", "v")]} for value in [number, b"\xff", None, *texts]]
+    produce(node.address, topic, [{"key": "other"}, *matches])
+    console.go("topic", name=topic, key="k", **{"from": "oldest"})
+
+    def download(name: str) -> str:
+        with console.page.expect_download() as started:
+            console.press(f"Download {name}")
+        return started.value.path().read_bytes().decode("utf-8-sig")
+
+    lines = [json.loads(line) for line in download("JSON lines").splitlines()]
+    assert [line["value"] for line in lines] == [{"n": 2**53 + 1}, "/w==", None, *texts]
+    assert [line["value_encoding"] for line in lines[:4]] == ["json", "base64", "null", "text"]
+    assert lines[0]["headers"] == [{"name": "h", "encoding": "text", "value": "v"}]
+    rows = list(csv.DictReader(io.StringIO(download("CSV"))))
+    assert [row["value"] for row in rows[3:]] == ["'=1+1", "'007", *texts[2:]]
