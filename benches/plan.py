@@ -54,6 +54,7 @@ OPTIONAL = {
     "test_transactions.py::test_p19_transactions_of_one_record[32]": 25,
     "test_peers.py::test_p2_small_records": 30,
     "test_groups.py::test_rebalance": 10,
+    "test_schemas.py::test_p23_record_validation": 25,
     "test_security.py::test_p20_tls": 90,
     "test_tiered.py::test_p24_requests_and_a_cold_reader": 90,
     "test_group_protocols.py::test_p22_first_record_of_a_share_group": 50,
