@@ -38,7 +38,7 @@ pub fn describe_topic(overrides: &BTreeMap<String, String>, broker: BrokerView<'
     let describe = |topic_key: &TopicKey| {
         let mut topic_key = *topic_key;
         if is_replicated && topic_key.key.name == "flush.policy" {
-            topic_key.key.default = Some(FlushPolicy::REPLICATED_DEFAULT.name());
+            topic_key.key.default = Some(FlushPolicy::replicated_default(overrides, broker).name());
         }
         describe_topic_key(&topic_key, overrides, broker)
     };

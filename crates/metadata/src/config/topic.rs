@@ -83,14 +83,16 @@ topic_keys! {
     "file.delete.delay.ms", NOT_NEGATIVE_LONG, "60000", ["log.segment.delete.delay.ms"], Support::ActedOn,
     "How long the file of a deleted segment is kept for reads in progress.";
     "flush.messages", POSITIVE_LONG, LONG_MAX, ["log.flush.interval.messages"], Support::ActedOn,
-    "With `flush.policy=interval`: the number of unsynced records that triggers an fsync, even before `flush.ms` has passed. No request \
-     waits for it.";
+    "The number of unsynced records that triggers an fsync. Unless `flush.policy` is set, 1 selects `commit`, and a larger value \
+     `interval` for a replicated topic.";
     "flush.ms", NOT_NEGATIVE_LONG, "1000", ["log.flush.interval.ms", "log.flush.scheduler.interval.ms"], Support::ActedOn,
-    "With `flush.policy=interval`: the maximum time between writing a record and its fsync; at most a day. Kafka's default is never.";
+    "With `flush.policy=interval`: the maximum time between writing a record and its fsync; at most a day. Unless a policy is set, 0 \
+     selects `commit`, and a larger value `interval` for a replicated topic.";
     "flush.policy", ConfigKind::Enum(&["commit", "interval", "os"]), "commit", ["log.flush.policy"], Support::ActedOn,
     "When records are synced to disk (not a Kafka setting). `commit`: before they are acknowledged, so they survive a power failure. \
      `interval`: an fsync starts within `flush.ms`, or earlier after `flush.messages`. `os`: the operating system decides when to sync, \
-     as in Kafka. The default is `commit` for a topic with one replica, and `os` for a replicated topic.";
+     as in Kafka. The default is `commit` for a topic with one replica, and `os` for a replicated topic without `flush.messages` or \
+     `flush.ms`.";
     "follower.replication.throttled.replicas", ConfigKind::List, "", [], Support::ActedOn,
     "Replicas whose replication is throttled on the follower side: `partition:broker` pairs, or `*`.";
     "index.interval.bytes", ConfigKind::int_from(0), "65536", ["log.index.interval.bytes"], Support::ActedOn,

@@ -24,8 +24,16 @@ pub enum FlushPolicy {
 }
 
 impl FlushPolicy {
-    /// The default of a replicated topic: the other replicas take the place of the sync, as in Kafka.
-    pub const REPLICATED_DEFAULT: FlushPolicy = FlushPolicy::Os;
+    /// The default of a replicated topic follows from `flush.messages` and `flush.ms`; without those, the other
+    /// replicas take the place of the sync, as in Kafka.
+    pub(super) fn replicated_default(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> FlushPolicy {
+        let values = Resolved { overrides, broker };
+        match ["flush.messages", "flush.ms"].map(|name| if values.is_set(name) { values.long(name) } else { i64::MAX }) {
+            [1, _] | [_, 0] => FlushPolicy::Commit,
+            [i64::MAX, i64::MAX] => FlushPolicy::Os,
+            _ => FlushPolicy::Interval,
+        }
+    }
 
     pub fn name(self) -> &'static str {
         match self {
@@ -57,7 +65,7 @@ pub struct TopicConfig {
     pub flush_ms: i64,
     /// Of a partition with one replica, or with one in sync.
     pub flush_policy: FlushPolicy,
-    /// Of a partition with several in-sync replicas: [`FlushPolicy::Os`] unless the topic or the broker sets a policy.
+    /// Of a partition with several in-sync replicas: [`FlushPolicy::Os`] unless the topic or the broker asks for syncs.
     pub flush_policy_replicated: FlushPolicy,
     pub index_interval_bytes: i32,
     pub max_compaction_lag_ms: i64,
@@ -109,9 +117,9 @@ impl TopicConfig {
             flush_messages: values.long("flush.messages"),
             flush_ms: values.long("flush.ms"),
             flush_policy: values.flush_policy(),
-            flush_policy_replicated: match overrides.contains_key("flush.policy") || broker.get("log.flush.policy").is_some() {
+            flush_policy_replicated: match values.is_set("flush.policy") {
                 true => values.flush_policy(),
-                false => FlushPolicy::REPLICATED_DEFAULT,
+                false => FlushPolicy::replicated_default(overrides, broker),
             },
             index_interval_bytes: values.int("index.interval.bytes"),
             max_compaction_lag_ms: values.long("max.compaction.lag.ms"),
@@ -201,6 +209,12 @@ impl Resolved<'_> {
         set.or_else(inherited)
             .or_else(|| topic_key.key.default_value())
             .expect("every topic key has a default")
+    }
+
+    /// Whether the topic or the broker gives the key a value.
+    fn is_set(&self, name: &str) -> bool {
+        let mut synonyms = topic_key(name).expect("the name of a registered key").synonyms.iter();
+        self.overrides.contains_key(name) || synonyms.any(|synonym| self.broker.get(synonym.name).is_some())
     }
 
     fn long(&self, name: &str) -> i64 {

@@ -190,6 +190,19 @@ fn a_replicated_topic_is_described_with_the_flush_policy_in_force() {
     for (overrides, file, expected) in [
         (&[][..], &[][..], "os"),
         (&commit[..], &[][..], "commit"),
+        (&[("flush.messages", "1")][..], &[][..], "commit"),
+        (&[("flush.messages", "2")][..], &[][..], "interval"),
+        (&[("flush.ms", "0")][..], &[][..], "commit"),
+        (&[("flush.ms", "1000")][..], &[][..], "interval"),
+        (&[("flush.messages", "1"), ("flush.policy", "os")][..], &[][..], "os"),
+        (&[("flush.messages", "1")][..], &[("log.flush.interval.ms", "50")][..], "commit"),
+        (
+            &[("flush.messages", "9223372036854775807")][..],
+            &[("log.flush.interval.messages", "1")][..],
+            "os",
+        ),
+        (&[][..], &[("log.flush.interval.messages", "1")][..], "commit"),
+        (&[][..], &[("log.flush.scheduler.interval.ms", "50")][..], "interval"),
         (&[][..], &[("log.flush.policy", "commit")][..], "commit"),
         (&[][..], &[("log.flush.policy", "interval")][..], "interval"),
     ] {
