@@ -27,6 +27,7 @@ pub struct Operations(u32);
 
 impl Operations {
     pub const NONE: Operations = Operations(0);
+    pub const CLUSTER_ACTION: Operations = Operations(1 << Operation::ClusterAction as u32);
     /// Those that one can ask for: [`Operation::Any`] and [`Operation::All`] are only words for others.
     pub const EVERY: Operations = Operations(u32::MAX << Operation::Read as u32);
 

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::jaas::LoginModule;
 use crate::mechanism::Mechanism;
-use crate::scram::ScramClient;
+use crate::scram::{ScramClient, ScramCredential};
 use crate::{bearer, plain};
 
 /// The credentials that a client authenticates with on each connection.
@@ -36,6 +36,12 @@ impl ClientLogin {
     /// Later logins use this password or token, which must be one of the same user.
     pub fn renew(&self, password: &str) {
         password.clone_into(&mut self.password());
+    }
+
+    /// What a server needs to verify this login, if it is a user's SCRAM password.
+    pub fn scram_credential(&self, salt: Vec<u8>, iterations: u32) -> Option<ScramCredential> {
+        let Mechanism::Scram(mechanism) = self.mechanism else { return None };
+        (!self.is_delegation_token).then(|| ScramCredential::of_password(mechanism, &self.password(), salt, iterations))
     }
 
     fn password(&self) -> MutexGuard<'_, String> {

@@ -7,7 +7,7 @@ use dohle_auth::scram::{ScramCredential, ScramMechanism, ScramShape};
 use dohle_auth::{Delegation, DelegationKey, Token, TokenError, Users};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::scram::ScramCredential as StoredCredential;
-use dohle_node::config::SaslConfig;
+use dohle_node::config::{OutgoingSecurity, SaslConfig};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use dohle_server::{AuthenticationError, RequestContext, SaslResponse};
@@ -34,6 +34,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let known = Known {
         rules: &login.rules,
         image: &image,
+        outgoing: ctx.connection.listener.is_controller.then_some(&broker.config.outgoing),
         delegation_key: broker.config.delegation_key.as_deref(),
     };
     let welcome = broker
@@ -74,6 +75,8 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
 struct Known<'a> {
     rules: &'a SaslConfig,
     image: &'a ClusterImage,
+    /// On a controller listener. A voter with a new disk must authenticate the leader before it can receive any stored credential.
+    outgoing: Option<&'a OutgoingSecurity>,
     delegation_key: Option<&'a DelegationKey>,
 }
 
@@ -83,7 +86,8 @@ impl Users for Known<'_> {
     }
 
     fn credential(&self, user: &str, mechanism: ScramMechanism) -> Option<ScramCredential> {
-        self.image.scram_credential(user, mechanism).map(credential)
+        let stored = self.image.scram_credential(user, mechanism).map(credential);
+        stored.or_else(|| self.outgoing?.own_credential(user, mechanism).cloned())
     }
 
     fn shapes(&self, mechanism: ScramMechanism) -> Vec<ScramShape> {

@@ -5,9 +5,11 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use dohle_auth::Mechanism;
-use dohle_client::{Security, SecurityProtocol};
+use dohle_auth::scram::{ScramCredential, ScramMechanism};
+use dohle_auth::{ClientLogin, Mechanism};
+use dohle_client::{LoginSource, Security, SecurityProtocol};
 use dohle_tls::{ClientTls, ServerTls, TlsError, TlsSettings};
+use uuid::Uuid;
 
 use super::sasl;
 use super::sasl::SaslConfig;
@@ -21,6 +23,9 @@ pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
 /// A certificate that expires within this time causes a warning at startup.
 const EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
+/// The default of Kafka's tools.
+const SCRAM_ITERATIONS: u32 = 4096;
+
 /// The default is plain text without authentication.
 #[derive(Debug, Clone, Default)]
 pub struct ListenerSecurity {
@@ -33,6 +38,26 @@ pub struct ListenerSecurity {
 pub struct OutgoingSecurity {
     pub to_brokers: Security,
     pub to_controllers: Security,
+    /// Verifies the SCRAM password of `to_controllers`.
+    own_credential: Option<ScramCredential>,
+}
+
+impl OutgoingSecurity {
+    /// The user and password with which this node authenticates to controllers.
+    pub fn controller_login(&self) -> Option<&ClientLogin> {
+        match self.to_controllers.login.as_ref()? {
+            LoginSource::Password(login) => Some(login),
+            LoginSource::Token(_) => None,
+        }
+    }
+
+    /// The credential of `user`, if this node authenticates to controllers as that user.
+    pub fn own_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential> {
+        let login = self.controller_login()?;
+        self.own_credential
+            .as_ref()
+            .filter(|_| login.user == user && login.mechanism == Mechanism::Scram(mechanism))
+    }
 }
 
 impl ListenerSecurity {
@@ -104,10 +129,14 @@ pub(super) fn resolve(values: &StaticValues, listeners: &mut Listeners) -> Resul
     let to_brokers = outgoing(values, name, protocol, "sasl.mechanism.inter.broker.protocol")?;
     let (name, protocol) = (&listeners.controller, listeners.controller_protocol);
     let to_controllers = outgoing(values, name, protocol, "sasl.mechanism.controller.protocol")?;
-    let outgoing = OutgoingSecurity {
+    let mut outgoing = OutgoingSecurity {
         to_brokers,
         to_controllers,
+        own_credential: None,
     };
+    outgoing.own_credential = outgoing
+        .controller_login()
+        .and_then(|login| login.scram_credential(Uuid::new_v4().into(), SCRAM_ITERATIONS));
     Ok((outgoing, warnings))
 }
 

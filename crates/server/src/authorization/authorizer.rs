@@ -28,9 +28,11 @@ pub(super) struct AclAuthorizer {
     rules: RwLock<Rules>,
     /// Incremented on each ACL change.
     generation: AtomicU64,
-    /// Until the ACLs are loaded, only super users and anonymous peers are allowed.
+    /// Until the ACLs are loaded, only super users and peers are allowed.
     is_loaded: AtomicBool,
     super_users: BTreeSet<String>,
+    /// This node's own SASL user. It may act as a node before the ACLs are loaded, so that a voter with a new disk can receive them.
+    own_principal: Option<String>,
     /// `allow.everyone.if.no.acl.found`.
     allows_if_no_acl: bool,
     /// See [`NodeConfig::has_anonymous_peers`].
@@ -52,6 +54,7 @@ impl Authorizer {
             generation: AtomicU64::new(0),
             is_loaded: AtomicBool::new(false),
             super_users: super_users.filter(|user| !user.is_empty()).map(str::to_owned).collect(),
+            own_principal: config.outgoing.controller_login().map(|login| format!("User:{}", login.user)),
             allows_if_no_acl: config.values.text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
             has_anonymous_peers: config.has_anonymous_peers(),
             quorum: Arc::clone(quorum),
@@ -175,8 +178,9 @@ impl AclAuthorizer {
             return Operations::EVERY;
         }
         if !self.is_loaded.load(Ordering::Acquire) {
-            let is_peer = self.has_anonymous_peers && resource_type == ResourceType::Cluster;
-            return if is_peer { Operations::EVERY } else { Operations::NONE };
+            let is_node = self.has_anonymous_peers || self.own_principal.as_deref() == Some(asker.principal);
+            let is_peer = is_node && resource_type == ResourceType::Cluster;
+            return if is_peer { Operations::CLUSTER_ACTION } else { Operations::NONE };
         }
         let found = self.rules.read().operations(asker, resource_type, name);
         found.unwrap_or(if self.allows_if_no_acl {
