@@ -22,14 +22,14 @@ CAN_BE_BUILT = _minor_version() >= 21
 
 
 @functools.cache
-def _built(name, package, *verb):
+def _built(name, package, *verb, module="go"):
     path = ROOT / "target/clients-go" / name
     path.parent.mkdir(parents=True, exist_ok=True)
     # Go leaves a program that is up to date alone, so whoever waited for the lock does not replace one that runs.
     with open(f"{path}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         command = ["go", *verb, "-buildvcs=false", "-o", path, package]
-        subprocess.run(command, cwd=ROOT / "tests/clients/go", env={**os.environ, "CGO_ENABLED": "0", "GOGC": "400"}, check=True)
+        subprocess.run(command, cwd=ROOT / "tests/clients" / module, env={**os.environ, "CGO_ENABLED": "0", "GOGC": "400"}, check=True)
     return path
 
 
@@ -37,6 +37,11 @@ def exchange():
     """tests/clients/go/main.go."""
     # It sends two records: optimisation and debug information would only slow the build.
     return _built("exchange", ".", "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w")
+
+
+def sarama():
+    """tests/clients/sarama/main.go, which is a module of its own."""
+    return _built("sarama", ".", "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", module="sarama")
 
 
 def own_tests():

@@ -11,7 +11,7 @@ Generated from `crates/broker/src/dispatch.rs` by `cargo xtask fix`; do not edit
 
 Other APIs are not advertised, and a request for one closes the connection. ApiVersions advertises Produce from version 0, which some
 clients require (KAFKA-18659), but versions 0 to 2 are rejected. The two telemetry APIs are advertised only by a node that has a
-`metrics.listener`.
+`metrics.listener`. Versions that Kafka 4 has removed are switched by [`old-request-versions`](differences.md#responses-with-a-switch).
 
 | key | API | versions |
 |---|---|---|
@@ -27,7 +27,7 @@ fn render() -> String {
     keys.sort();
     let mut page = HEAD.to_string();
     for key in keys {
-        let versions = key.valid_versions();
+        let versions = key.versions_with_old();
         writeln!(page, "| {} | {key} | {} to {} |", key.code(), versions.start(), versions.end()).expect("a string takes any text");
     }
     let public = CONTROLLER_APIS.keys.iter().copied().filter(|key| !key.is_private());

@@ -308,7 +308,7 @@ fn begin(
     let Some(api) = served
         .apis
         .iter()
-        .find(|api| api.key == key && key.valid_versions().contains(&version))
+        .find(|api| api.key == key && handlers::api_versions::served_versions(broker, key).contains(&version))
     else {
         if key == ApiKey::ApiVersions {
             let answer = handlers::api_versions::unsupported_version().into();

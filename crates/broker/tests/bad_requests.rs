@@ -105,12 +105,7 @@ async fn w5_unknown_keys_and_versions() {
     assert_closes(&broker, &request(9999, 0, &[]), "unknown API key 9999").await;
     assert_closes(&broker, &flexible_request(0, 99, &[]), "version 99 of Produce is not served").await;
     let named = |key: u8| framed(&[&[0, key, 0, 0, 0, 0, 0, 1, 0, 6][..], b"burrow"].concat());
-    assert_closes(
-        &broker,
-        &named(2),
-        "ListOffsets is not served (client.id \"burrow\"). Versions 1 to",
-    )
-    .await;
+    assert_closes(&broker, &named(1), "Fetch is not served (client.id \"burrow\"). Versions 4 to").await;
     assert_closes(&broker, &named(250), "unknown API key 250 (client.id \"burrow\")").await;
     // Known to the protocol, but not served.
     assert_closes(

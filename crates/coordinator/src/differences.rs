@@ -19,6 +19,7 @@ pub enum Difference {
     FastRebalance,
     LibrdkafkaAbort,
     MarkerTime,
+    OldRequestVersions,
     ParkedHeartbeats,
     ScramBothMechanisms,
     ShareLockLimit,
@@ -149,6 +150,18 @@ pub const ROWS: &[Row] = &[
         test: (
             "tests/tiered/test_restore.py",
             "test_a_transaction_that_is_only_partly_in_the_store_is_aborted_everywhere",
+        ),
+    },
+    Row {
+        difference: Difference::OldRequestVersions,
+        name: "old-request-versions",
+        is_default: true,
+        kafka: "A request in a version that Kafka 4 has removed (KIP-896) closes the connection.",
+        dohle: "These [versions](apis.md) are served, except those for message formats 0 and 1 and for offsets in ZooKeeper.",
+        reason: "Clients of Kafka 3 keep working. Sarama 1.38 commits offsets in version 1.",
+        test: (
+            "tests/clients/test_old_versions.py",
+            "test_sarama_produces_consumes_and_administers",
         ),
     },
     Row {

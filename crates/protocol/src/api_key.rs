@@ -153,6 +153,30 @@ impl ApiKey {
         self as i16
     }
 
+    /// The valid versions, and those that Kafka 4 has removed (KIP-896) unless they need old record formats or offsets in ZooKeeper.
+    pub fn versions_with_old(self) -> RangeInclusive<i16> {
+        let (first, last) = self.valid_versions().into_inner();
+        match self {
+            ApiKey::OffsetCommit => 1..=last,
+            ApiKey::ListOffsets
+            | ApiKey::CreateTopics
+            | ApiKey::DeleteTopics
+            | ApiKey::OffsetForLeaderEpoch
+            | ApiKey::WriteTxnMarkers
+            | ApiKey::DescribeAcls
+            | ApiKey::CreateAcls
+            | ApiKey::DeleteAcls
+            | ApiKey::DescribeConfigs
+            | ApiKey::AlterReplicaLogDirs
+            | ApiKey::DescribeLogDirs
+            | ApiKey::CreateDelegationToken
+            | ApiKey::RenewDelegationToken
+            | ApiKey::ExpireDelegationToken
+            | ApiKey::DescribeDelegationToken => 0..=last,
+            _ => first..=last,
+        }
+    }
+
     /// Not Kafka's: between the nodes of this program.
     pub fn is_private(self) -> bool {
         self.code() >= ApiKey::PeerRpc.code()

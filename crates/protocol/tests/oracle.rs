@@ -89,7 +89,7 @@ fn what_members_of_a_group_tell_each_other_becomes_the_same_bytes() {
 /// The table of API keys and the structs must say the same.
 fn check_versions<R: Request>() {
     let (versions, response) = (R::SCHEMA.versions, R::Response::SCHEMA);
-    assert_eq!(R::KEY.valid_versions(), versions.first..=versions.last, "{}", R::KEY);
+    assert_eq!(R::KEY.versions_with_old(), versions.first..=versions.last, "{}", R::KEY);
     assert_eq!(response.versions, versions, "{}", response.name);
     assert_eq!(response.flexible, R::SCHEMA.flexible, "{}", response.name);
     assert_eq!(format!("{}Request", R::KEY), R::SCHEMA.name);

@@ -37,6 +37,17 @@ impl ReadView {
         Ok(None)
     }
 
+    /// The first offset of each segment, in ascending order. With `until`, up to the last segment that has no later record.
+    pub fn segment_starts(&self, until: Option<i64>) -> Result<Vec<Offset>, ReadError> {
+        let mut segments = self.segments.as_slice();
+        while let Some((until, (last, earlier))) = until.zip(segments.split_last())
+            && last.newest()?.is_none_or(|(newest, _)| newest > until)
+        {
+            segments = earlier;
+        }
+        Ok(segments.iter().map(|segment| segment.base_offset().max(self.log_start)).collect())
+    }
+
     /// The first of the records with the latest timestamp below `bound`.
     pub fn max_timestamp_offset(&self, bound: Offset) -> Result<Option<TimestampOffset>, ReadError> {
         let mut candidates: Vec<(i64, Offset, &Segment)> = Vec::new();

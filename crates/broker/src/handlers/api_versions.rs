@@ -1,7 +1,9 @@
 //! ApiVersions: the APIs and versions in the listener's dispatch table.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use dohle_coordinator::differences::Difference;
 use dohle_metadata::controller::{Feature, features};
 use dohle_protocol::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -32,7 +34,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     }
     let is_advertised = |key: &&ApiKey| !key.is_private() && !broker.client_metrics.hides(**key);
     let public = ctx.served.iter().filter(is_advertised);
-    let mut api_keys: Vec<ApiVersion> = public.map(|key| served(*key)).collect();
+    let mut api_keys: Vec<ApiVersion> = public.map(|key| served(*key, &served_versions(broker, *key))).collect();
     api_keys.sort_unstable_by_key(|api| api.api_key);
     let features = features(&broker.quorum.image());
     let in_use = features.iter().filter(|feature| feature.level > 0);
@@ -52,7 +54,7 @@ pub(crate) fn unsupported_version() -> ApiVersionsResponse {
     let error_code = ErrorCode::UnsupportedVersion.code();
     ApiVersionsResponse {
         error_code,
-        api_keys: vec![served(ApiKey::ApiVersions)],
+        api_keys: vec![served(ApiKey::ApiVersions, &ApiKey::ApiVersions.valid_versions())],
         ..ApiVersionsResponse::default()
     }
 }
@@ -75,8 +77,17 @@ fn finalized(feature: &Feature) -> FinalizedFeatureKey {
     }
 }
 
-fn served(key: ApiKey) -> ApiVersion {
-    let versions = key.valid_versions();
+/// The versions of an API that this node serves.
+pub(crate) fn served_versions(broker: &BrokerState, key: ApiKey) -> RangeInclusive<i16> {
+    let (valid, with_old) = (key.valid_versions(), key.versions_with_old());
+    if valid != with_old && broker.settings.load().differences.has(Difference::OldRequestVersions) {
+        with_old
+    } else {
+        valid
+    }
+}
+
+fn served(key: ApiKey, versions: &RangeInclusive<i16>) -> ApiVersion {
     // Clients that compare ranges before they produce expect Produce to begin at 0, though nobody sends 0 to 2 any more (KAFKA-18659).
     let min_version = if key == ApiKey::Produce { 0 } else { *versions.start() };
     ApiVersion {

@@ -11,6 +11,7 @@ use dohle_protocol::messages::list_offsets::{
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_replica::{Isolation, LocalReplica, PartitionView, not_leader};
 use dohle_server::RequestContext;
+use dohle_service::clock::now_ms;
 use dohle_service::system;
 use futures_util::future::join_all;
 
@@ -60,6 +61,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         for ListOffsetsTopicResponse { name, partitions, .. } in &mut topics {
             for response in partitions.iter_mut().filter(|response| response.error_code == 0) {
                 if let Some(timestamp) = searches.get(&(name.clone(), response.partition_index))
+                    && ctx.api_version > 0
                     && let Ok(replica) = broker.replicas.replica(name, response.partition_index)
                     && replica.inspect(|log| log.earliest_offset() < log.log_start_offset())
                 {
@@ -121,6 +123,8 @@ struct Lookup {
 /// Offset, timestamp and leader epoch.
 struct Found(Offset, i64, LeaderEpoch);
 
+const NOT_FOUND: Found = Found(Offset(UNKNOWN), UNKNOWN, LeaderEpoch::NONE);
+
 impl Lookup {
     fn all(&self, topics: Vec<ListOffsetsTopic>) -> Vec<ListOffsetsTopicResponse> {
         let mut seen = BTreeSet::new();
@@ -150,13 +154,20 @@ impl Lookup {
     }
 
     fn partition(&self, topic: &str, asked: &ListOffsetsPartition, is_twice: bool) -> ListOffsetsPartitionResponse {
+        let mut old_style_offsets = Vec::new();
         let found = if is_twice {
             Err(ErrorCode::InvalidRequest)
+        } else if self.api_version == 0 {
+            self.segment_boundaries(topic, asked).map(|offsets| {
+                old_style_offsets = offsets;
+                NOT_FOUND
+            })
         } else {
             self.find(topic, asked)
         };
         let answer = ListOffsetsPartitionResponse {
             partition_index: asked.partition_index,
+            old_style_offsets,
             ..ListOffsetsPartitionResponse::default()
         };
         match found {
@@ -183,6 +194,39 @@ impl Lookup {
         }
     }
 
+    /// The replica, its current state, and the end of what this client may see.
+    fn open(&self, topic: &str, asked: &ListOffsetsPartition) -> Result<(Arc<LocalReplica>, PartitionView, Offset), ErrorCode> {
+        let found = self.broker.replicas.replica(topic, asked.partition_index);
+        let cell = found.map_err(|error| not_leader::correct_error_by_name(&self.broker.quorum, topic, asked.partition_index, error))?;
+        let view = cell.view(LeaderEpoch(asked.current_leader_epoch))?;
+        let end = if self.is_consumer {
+            view.upper_bound(self.isolation)
+        } else {
+            view.log_end_offset
+        };
+        Ok((cell, view, end))
+    }
+
+    /// Version 0 returns the segment boundaries before a time, the latest first. Tiered records count as one segment.
+    fn segment_boundaries(&self, topic: &str, asked: &ListOffsetsPartition) -> Result<Vec<i64>, ErrorCode> {
+        let (_, view, end) = self.open(topic, asked)?;
+        let starts = |until| view.log.segment_starts(until).map_err(|error| error.error_code());
+        let mut offsets = match asked.timestamp {
+            ..EARLIEST => return Err(ErrorCode::UnsupportedVersion),
+            EARLIEST => vec![view.log_start_offset],
+            _ if self.is_consumer && !view.is_settled => return Err(ErrorCode::LeaderNotAvailable),
+            time if time == LATEST || time >= now_ms() => [starts(None)?, vec![end]].concat(),
+            time => starts(Some(time))?,
+        };
+        if !offsets.is_empty() {
+            offsets.insert(0, view.log_start_offset);
+        }
+        let mut offsets: Vec<i64> = offsets.into_iter().rev().map(|offset| offset.min(end).0).collect();
+        offsets.dedup();
+        offsets.truncate(usize::try_from(asked.max_num_offsets).unwrap_or_default());
+        Ok(offsets)
+    }
+
     fn find(&self, topic: &str, asked: &ListOffsetsPartition) -> Result<Found, ErrorCode> {
         let version_min = match asked.timestamp {
             LATEST | EARLIEST | 0.. => 1,
@@ -195,15 +239,7 @@ impl Lookup {
         if self.api_version < version_min {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        let found = self.broker.replicas.replica(topic, asked.partition_index);
-        let cell = found.map_err(|error| not_leader::correct_error_by_name(&self.broker.quorum, topic, asked.partition_index, error))?;
-        let view = cell.view(LeaderEpoch(asked.current_leader_epoch))?;
-        let end = if self.is_consumer {
-            view.upper_bound(self.isolation)
-        } else {
-            view.log_end_offset
-        };
-        let none = Found(Offset(UNKNOWN), UNKNOWN, LeaderEpoch::NONE);
+        let (cell, view, end) = self.open(topic, asked)?;
         let at = |offset| Found(offset, UNKNOWN, cell.epoch_at(offset));
         let tiered_end = || {
             cell.tier_pointer()
@@ -213,19 +249,19 @@ impl Lookup {
         match asked.timestamp {
             EARLIEST => Ok(at(view.log_start_offset)),
             EARLIEST_LOCAL => Ok(at(view.log.log_start_offset())),
-            LATEST_TIERED => Ok(tiered_end().map_or(none, |end| at(end - 1))),
+            LATEST_TIERED => Ok(tiered_end().map_or(NOT_FOUND, |end| at(end - 1))),
             // As in Kafka, a log that never had a record has no such offset.
             EARLIEST_PENDING_UPLOAD if cell.is_tiered() && view.log_end_offset > Offset::ZERO => {
                 Ok(at(tiered_end().unwrap_or(view.log_start_offset)))
             }
-            EARLIEST_PENDING_UPLOAD => Ok(none),
+            EARLIEST_PENDING_UPLOAD => Ok(NOT_FOUND),
             _ if self.is_consumer && !view.is_settled => Err(if self.api_version >= 5 {
                 ErrorCode::OffsetNotAvailable
             } else {
                 ErrorCode::LeaderNotAvailable
             }),
             LATEST => Ok(Found(end, UNKNOWN, view.leader_epoch)),
-            timestamp => Ok(search(&cell, &view, timestamp, end)?.unwrap_or(none)),
+            timestamp => Ok(search(&cell, &view, timestamp, end)?.unwrap_or(NOT_FOUND)),
         }
     }
 }

@@ -180,7 +180,10 @@ impl Turn<'_> {
                 -1
             },
             metadata: metadata.to_owned(),
-            commit_timestamp: self.now_ms,
+            commit_timestamp: match partition.commit_timestamp {
+                -1 => self.now_ms,
+                given => given,
+            },
             expire_timestamp: expire_timestamp_ms,
             topic_id,
             ..Default::default()

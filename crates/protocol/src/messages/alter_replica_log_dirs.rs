@@ -4,7 +4,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-2", flexible = "2+")]
+#[message(versions = "0-2", flexible = "2+")]
 pub struct AlterReplicaLogDirsRequest {
     pub dirs: Vec<AlterReplicaLogDir>,
     pub unknown_tagged_fields: TaggedFields,
@@ -34,7 +34,7 @@ pub struct AlterReplicaLogDirTopic {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-2", flexible = "2+")]
+#[message(versions = "0-2", flexible = "2+")]
 pub struct AlterReplicaLogDirsResponse {
     pub throttle_time_ms: i32,
     pub results: Vec<AlterReplicaLogDirTopicResult>,

@@ -4,7 +4,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct CreateAclsRequest {
     pub creations: Vec<AclCreation>,
     pub unknown_tagged_fields: TaggedFields,
@@ -20,7 +20,7 @@ impl Request for CreateAclsRequest {
 pub struct AclCreation {
     pub resource_type: i8,
     pub resource_name: String,
-    #[field(default = 3)]
+    #[field(versions = "1+", default = 3)]
     pub resource_pattern_type: i8,
     pub principal: String,
     pub host: String,
@@ -30,7 +30,7 @@ pub struct AclCreation {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct CreateAclsResponse {
     pub throttle_time_ms: i32,
     /// In the order of the request.

@@ -8,7 +8,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct CreateDelegationTokenRequest {
     #[field(versions = "3+")]
     pub owner_principal_type: Option<String>,
@@ -58,7 +58,7 @@ impl fmt::Display for TokenPrincipal {
 }
 
 #[derive(Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct CreateDelegationTokenResponse {
     pub error_code: i16,
     /// Of the owner, as is the name.

@@ -7,12 +7,13 @@ use crate::{ApiKey, Message, Request};
 
 /// Topics to create; waits up to `timeout_ms` for their leaders.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "2-7", flexible = "5+")]
+#[message(versions = "0-7", flexible = "5+")]
 pub struct CreateTopicsRequest {
     pub topics: Vec<CreatableTopic>,
     #[field(default = 60000)]
     pub timeout_ms: i32,
     /// Check without creating.
+    #[field(versions = "1+")]
     pub validate_only: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
@@ -54,8 +55,9 @@ pub struct CreatableTopicConfig {
 
 /// Per topic: created or why not; version 5 adds the topic as it was created (KIP-525).
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "2-7", flexible = "5+")]
+#[message(versions = "0-7", flexible = "5+")]
 pub struct CreateTopicsResponse {
+    #[field(versions = "2+", ignorable)]
     pub throttle_time_ms: i32,
     pub topics: Vec<CreatableTopicResult>,
     pub unknown_tagged_fields: TaggedFields,
@@ -68,6 +70,7 @@ pub struct CreatableTopicResult {
     #[field(versions = "7+", ignorable)]
     pub topic_id: Uuid,
     pub error_code: i16,
+    #[field(versions = "1+", ignorable)]
     pub error_message: Option<String>,
     /// Set if the client may not see the configuration.
     #[field(versions = "5+", tag = 0, ignorable)]

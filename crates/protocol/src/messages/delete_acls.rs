@@ -4,7 +4,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct DeleteAclsRequest {
     pub filters: Vec<DeleteAclsFilter>,
     pub unknown_tagged_fields: TaggedFields,
@@ -20,7 +20,7 @@ impl Request for DeleteAclsRequest {
 pub struct DeleteAclsFilter {
     pub resource_type_filter: i8,
     pub resource_name_filter: Option<String>,
-    #[field(default = 3)]
+    #[field(versions = "1+", default = 3)]
     pub pattern_type_filter: i8,
     pub principal_filter: Option<String>,
     pub host_filter: Option<String>,
@@ -30,7 +30,7 @@ pub struct DeleteAclsFilter {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct DeleteAclsResponse {
     pub throttle_time_ms: i32,
     /// In the order of the request.
@@ -54,7 +54,7 @@ pub struct DeleteAclsMatchingAcl {
     pub error_message: Option<String>,
     pub resource_type: i8,
     pub resource_name: String,
-    #[field(default = 3)]
+    #[field(versions = "1+", default = 3)]
     pub pattern_type: i8,
     pub principal: String,
     pub host: String,

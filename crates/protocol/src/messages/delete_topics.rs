@@ -7,11 +7,11 @@ use crate::{ApiKey, Message, Request};
 
 /// Topics to delete, by name, or by name or id from version 6 on.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-6", flexible = "4+")]
+#[message(versions = "0-6", flexible = "4+")]
 pub struct DeleteTopicsRequest {
     #[field(versions = "6+")]
     pub topics: Vec<DeleteTopicState>,
-    #[field(versions = "1-5", ignorable)]
+    #[field(versions = "0-5", ignorable)]
     pub topic_names: Vec<String>,
     pub timeout_ms: i32,
     pub unknown_tagged_fields: TaggedFields,
@@ -32,8 +32,9 @@ pub struct DeleteTopicState {
 
 /// Per topic: deleted or why not.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-6", flexible = "4+")]
+#[message(versions = "0-6", flexible = "4+")]
 pub struct DeleteTopicsResponse {
+    #[field(versions = "1+", ignorable)]
     pub throttle_time_ms: i32,
     pub responses: Vec<DeletableTopicResult>,
     pub unknown_tagged_fields: TaggedFields,

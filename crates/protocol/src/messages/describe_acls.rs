@@ -4,11 +4,11 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct DescribeAclsRequest {
     pub resource_type_filter: i8,
     pub resource_name_filter: Option<String>,
-    #[field(default = 3)]
+    #[field(versions = "1+", default = 3)]
     pub pattern_type_filter: i8,
     pub principal_filter: Option<String>,
     pub host_filter: Option<String>,
@@ -23,7 +23,7 @@ impl Request for DescribeAclsRequest {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct DescribeAclsResponse {
     pub throttle_time_ms: i32,
     pub error_code: i16,
@@ -37,7 +37,7 @@ pub struct DescribeAclsResponse {
 pub struct DescribeAclsResource {
     pub resource_type: i8,
     pub resource_name: String,
-    #[field(default = 3)]
+    #[field(versions = "1+", default = 3)]
     pub pattern_type: i8,
     pub acls: Vec<AclDescription>,
     pub unknown_tagged_fields: TaggedFields,

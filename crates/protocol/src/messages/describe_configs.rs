@@ -5,9 +5,10 @@ use crate::{ApiKey, Message, Request};
 
 /// Resources whose configuration is asked for.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-4", flexible = "4+")]
+#[message(versions = "0-4", flexible = "4+")]
 pub struct DescribeConfigsRequest {
     pub resources: Vec<DescribeConfigsResource>,
+    #[field(versions = "1+")]
     pub include_synonyms: bool,
     #[field(versions = "3+")]
     pub include_documentation: bool,
@@ -31,7 +32,7 @@ pub struct DescribeConfigsResource {
 
 /// Configuration entries with their sources and synonyms (KIP-226).
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-4", flexible = "4+")]
+#[message(versions = "0-4", flexible = "4+")]
 pub struct DescribeConfigsResponse {
     pub throttle_time_ms: i32,
     pub results: Vec<DescribeConfigsResult>,
@@ -55,9 +56,12 @@ pub struct DescribeConfigsResourceResult {
     pub name: String,
     pub value: Option<String>,
     pub read_only: bool,
-    #[field(default = -1)]
+    #[field(versions = "0", ignorable)]
+    pub is_default: bool,
+    #[field(versions = "1+", default = -1, ignorable)]
     pub config_source: i8,
     pub is_sensitive: bool,
+    #[field(versions = "1+", ignorable)]
     pub synonyms: Vec<DescribeConfigsSynonym>,
     #[field(versions = "3+", ignorable)]
     pub config_type: i8,

@@ -9,7 +9,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct DescribeDelegationTokenRequest {
     /// Only tokens that one of these owns, has requested or may renew. Null: all tokens.
     pub owners: Option<Vec<TokenPrincipal>>,
@@ -22,7 +22,7 @@ impl Request for DescribeDelegationTokenRequest {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-3", flexible = "2+")]
+#[message(versions = "0-3", flexible = "2+")]
 pub struct DescribeDelegationTokenResponse {
     pub error_code: i16,
     pub tokens: Vec<DescribedDelegationToken>,

@@ -5,7 +5,7 @@ use crate::{ApiKey, Message, Request};
 
 /// Partitions to describe; null means all.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-5", flexible = "2+")]
+#[message(versions = "0-5", flexible = "2+")]
 pub struct DescribeLogDirsRequest {
     pub topics: Option<Vec<DescribableLogDirTopic>>,
     pub unknown_tagged_fields: TaggedFields,
@@ -26,7 +26,7 @@ pub struct DescribableLogDirTopic {
 
 /// Directories, their partitions and sizes in bytes.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-5", flexible = "2+")]
+#[message(versions = "0-5", flexible = "2+")]
 pub struct DescribeLogDirsResponse {
     pub throttle_time_ms: i32,
     #[field(versions = "3+", ignorable)]

@@ -8,7 +8,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Clone, PartialEq, Message)]
-#[message(versions = "1-2", flexible = "2+")]
+#[message(versions = "0-2", flexible = "2+")]
 pub struct ExpireDelegationTokenRequest {
     /// The secret of the token, which also identifies it.
     pub hmac: Bytes,
@@ -32,7 +32,7 @@ impl fmt::Debug for ExpireDelegationTokenRequest {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-2", flexible = "2+")]
+#[message(versions = "0-2", flexible = "2+")]
 pub struct ExpireDelegationTokenResponse {
     pub error_code: i16,
     pub expiry_timestamp_ms: i64,

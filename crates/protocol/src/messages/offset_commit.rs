@@ -7,7 +7,7 @@ use crate::{ApiKey, Message, Request};
 
 /// A generation of -1 and no member id: a consumer that assigns itself its partitions, or a tool.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "2-10", flexible = "8+")]
+#[message(versions = "1-10", flexible = "8+")]
 pub struct OffsetCommitRequest {
     pub group_id: String,
     #[field(default = -1)]
@@ -30,7 +30,7 @@ impl Request for OffsetCommitRequest {
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(flexible = "8+")]
 pub struct OffsetCommitRequestTopic {
-    #[field(versions = "2-9", ignorable)]
+    #[field(versions = "1-9", ignorable)]
     pub name: String,
     #[field(versions = "10+", ignorable)]
     pub topic_id: Uuid,
@@ -45,12 +45,15 @@ pub struct OffsetCommitRequestPartition {
     pub committed_offset: i64,
     #[field(versions = "6+", default = -1, ignorable)]
     pub committed_leader_epoch: i32,
+    /// The time from which the retention counts; -1 is the time of arrival.
+    #[field(versions = "1", default = -1)]
+    pub commit_timestamp: i64,
     pub committed_metadata: Option<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "2-10", flexible = "8+")]
+#[message(versions = "1-10", flexible = "8+")]
 pub struct OffsetCommitResponse {
     #[field(versions = "3+", ignorable)]
     pub throttle_time_ms: i32,
@@ -61,7 +64,7 @@ pub struct OffsetCommitResponse {
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(flexible = "8+")]
 pub struct OffsetCommitResponseTopic {
-    #[field(versions = "2-9", ignorable)]
+    #[field(versions = "1-9", ignorable)]
     pub name: String,
     #[field(versions = "10+", ignorable)]
     pub topic_id: Uuid,

@@ -5,7 +5,7 @@ use crate::{ApiKey, Message, Request};
 
 /// Epochs to look up.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "2-4", flexible = "4+")]
+#[message(versions = "0-4", flexible = "4+")]
 pub struct OffsetForLeaderEpochRequest {
     #[field(versions = "3+", default = -2, ignorable)]
     pub replica_id: i32,
@@ -30,7 +30,7 @@ pub struct OffsetForLeaderTopic {
 #[message(flexible = "4+")]
 pub struct OffsetForLeaderPartition {
     pub partition: i32,
-    #[field(default = -1)]
+    #[field(versions = "2+", default = -1, ignorable)]
     pub current_leader_epoch: i32,
     pub leader_epoch: i32,
     pub unknown_tagged_fields: TaggedFields,
@@ -38,8 +38,9 @@ pub struct OffsetForLeaderPartition {
 
 /// The end offset of the largest epoch not above the one asked for.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "2-4", flexible = "4+")]
+#[message(versions = "0-4", flexible = "4+")]
 pub struct OffsetForLeaderEpochResponse {
+    #[field(versions = "2+", ignorable)]
     pub throttle_time_ms: i32,
     pub topics: Vec<OffsetForLeaderTopicResult>,
     pub unknown_tagged_fields: TaggedFields,
@@ -58,7 +59,7 @@ pub struct OffsetForLeaderTopicResult {
 pub struct EpochEndOffset {
     pub error_code: i16,
     pub partition: i32,
-    #[field(default = -1)]
+    #[field(versions = "1+", default = -1, ignorable)]
     pub leader_epoch: i32,
     #[field(default = -1)]
     pub end_offset: i64,

@@ -4,7 +4,7 @@ use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-2", flexible = "1+")]
+#[message(versions = "0-2", flexible = "1+")]
 pub struct WriteTxnMarkersRequest {
     pub markers: Vec<WritableTxnMarker>,
     pub unknown_tagged_fields: TaggedFields,
@@ -40,7 +40,7 @@ pub struct WritableTxnMarkerTopic {
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "1-2", flexible = "1+")]
+#[message(versions = "0-2", flexible = "1+")]
 pub struct WriteTxnMarkersResponse {
     pub markers: Vec<WritableTxnMarkerResult>,
     pub unknown_tagged_fields: TaggedFields,
