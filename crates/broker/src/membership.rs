@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dohle_controller_client::limits::{CONTROLLER_RETRY, CONTROLLER_TIMEOUT_DEFAULT};
 use dohle_controller_client::{ControllerClient, NodeConnections, voters, wait_for_change};
+use dohle_metadata::controller::broker_files;
 use dohle_metadata::controller::schemas_topic::SCHEMA_REGISTRY_FEATURE;
 use dohle_metadata::controller::{Refusal, known_to_brokers};
 use dohle_metadata::image::ClusterImage;
@@ -15,7 +16,7 @@ use dohle_metadata::image::brokers::BrokerImage;
 use dohle_metadata::membership::{Aside, Disks, Effect, Membership, Parting, Patience, Registered, is_passing};
 use dohle_node::config::NodeConfig;
 use dohle_protocol::id::Offset;
-use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse, StaticConfigs};
 use dohle_protocol::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_quorum::{Leader, MetadataVersion};
@@ -392,6 +393,10 @@ impl Task {
             Ok(response) if response.error_code == ErrorCode::StaleBrokerEpoch.code() && !want_shut_down => {
                 tracing::warn!("the registration of this broker is no longer valid; registering again");
             }
+            Ok(response) if response.error_code == ErrorCode::None.code() => {
+                let reported = StaticConfigs::read(&response.unknown_tagged_fields);
+                self.controller.controller_file.update(reported, self.node.config.values.as_map());
+            }
             Ok(_) => {}
             Err(refusal) => tracing::debug!("broker heartbeat failed: {refusal}"),
         }
@@ -421,9 +426,16 @@ impl Task {
             ..BrokerHeartbeatRequest::default()
         };
         let reports = &node.services.replica_reports;
-        let request = request
+        let mut request = request
             .with_replica_reports(reports.gather(&node.quorum.image(), &node.replicas, node.services.me))
             .map_err(|error| Refusal::new(ErrorCode::UnknownServerError, error.to_string()))?;
+        if !node.config.roles.controller {
+            StaticConfigs::attach(
+                &mut request.unknown_tagged_fields,
+                &broker_files::REPORTED_KEYS,
+                node.config.values.as_map(),
+            );
+        }
         let Some(leader) = self.controller.other_leader() else {
             return self.controller.handle_locally(request).await;
         };

@@ -15,7 +15,11 @@ use crate::mutations;
 /// an error. Internal topics and invalid names are skipped.
 pub async fn create(controller: &ControllerClient, ctx: &RequestContext, names: &[&str]) -> BTreeMap<String, ErrorCode> {
     let may_be_created = |name: &&&str| topic_name::validate(name).is_ok() && !topic_name::is_internal(name);
-    let topics: Vec<CreatableTopic> = names.iter().filter(may_be_created).map(|name| default_topic(name)).collect();
+    let topics: Vec<CreatableTopic> = names
+        .iter()
+        .filter(may_be_created)
+        .map(|name| default_topic(controller, name))
+        .collect();
     if topics.is_empty() {
         return BTreeMap::new();
     }
@@ -49,11 +53,13 @@ pub async fn create(controller: &ControllerClient, ctx: &RequestContext, names: 
     }
 }
 
-fn default_topic(name: &str) -> CreatableTopic {
+/// As in Kafka, this broker's file decides, and the controller's where it is silent.
+fn default_topic(controller: &ControllerClient, name: &str) -> CreatableTopic {
+    let own = |key: &str| controller.config.values.as_map().get(key).map_or("", |value| value.trim());
     CreatableTopic {
         name: name.to_string(),
-        num_partitions: -1,
-        replication_factor: -1,
+        num_partitions: own("num.partitions").parse().unwrap_or(-1),
+        replication_factor: own("default.replication.factor").parse().unwrap_or(-1),
         ..CreatableTopic::default()
     }
 }

@@ -20,6 +20,7 @@ use crate::applied_offset::AppliedOffset;
 use crate::audit_log::AuditDetails;
 use crate::controller_api;
 use crate::controller_api::{ControllerApi, ControllerError};
+use crate::controller_file::ControllerFile;
 use crate::limits;
 use crate::liveness_log::LivenessLog;
 use crate::moved_cluster::RegistrationHold;
@@ -36,6 +37,7 @@ pub struct ControllerClient {
     /// The metadata offset that this node has applied.
     pub applied_offset: AppliedOffset,
     pub liveness_log: LivenessLog,
+    pub controller_file: ControllerFile,
     /// Authorizes the requests that other nodes forward.
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) quotas: Arc<Quotas>,
@@ -64,6 +66,7 @@ impl ControllerClient {
             peers,
             applied_offset: AppliedOffset::default(),
             liveness_log: LivenessLog::default(),
+            controller_file: ControllerFile::default(),
             authorizer,
             quotas,
             streams_topics: streams_topics::Attempts::default(),

@@ -11,6 +11,7 @@ pub mod auto_create;
 pub mod auto_join;
 mod client;
 mod controller_api;
+pub mod controller_file;
 mod delegation_tokens;
 mod describe_quorum;
 pub mod failover;

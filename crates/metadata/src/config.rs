@@ -9,6 +9,7 @@ pub mod described;
 pub mod group;
 pub mod group_config;
 pub mod key;
+pub mod listener;
 pub mod resource;
 pub mod schema_validation;
 pub mod source;

@@ -5,6 +5,7 @@
 
 pub mod acls;
 mod alter_partition;
+pub mod broker_files;
 pub mod brokers;
 mod configs;
 pub mod delegation_tokens;

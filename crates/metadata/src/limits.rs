@@ -70,3 +70,6 @@ pub const CLIENT_METRICS_SUBSCRIPTIONS_MAX: usize = 1000;
 
 /// Longest group id or subscription name that can be configured: what a string of the protocol can hold.
 pub const RESOURCE_NAME_BYTES_MAX: usize = i16::MAX as usize;
+
+/// Dynamic settings of one broker, or of all. Clients choose the listener names in them.
+pub const BROKER_CONFIGS_MAX: usize = 1000;

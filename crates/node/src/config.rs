@@ -38,7 +38,7 @@ pub use listeners::{Endpoint, Listener, Listeners, ListenersError};
 pub(crate) use quorum_keys::QuorumKeys;
 pub use quorum_keys::Roles;
 pub use quorum_keys::{Voters, parse_voters};
-pub use registry::{alterable_keys, shown_keys};
+pub use registry::{alterable_keys, broker_key, shown_keys};
 pub use sasl::SaslConfig;
 pub use secure::{Secured, must_stay_protected};
 pub use security::OutgoingSecurity;

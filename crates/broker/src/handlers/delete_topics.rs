@@ -1,4 +1,4 @@
-//! DeleteTopics: decided by the controller. Responds when the partitions are gone from this broker. Versions 1 to 5 have a list of names;
+//! DeleteTopics: decided by the controller. Responds when the partitions are gone from this broker. Versions 0 to 5 have a list of names;
 //! version 6 has names or ids.
 
 use std::sync::Arc;
@@ -21,17 +21,14 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let outcome = if broker.settings.load().delete_topics {
         broker.controller.change_for(ctx, request, timeout).await
     } else {
-        let code = if ctx.api_version < 3 {
-            ErrorCode::InvalidRequest
-        } else {
-            ErrorCode::TopicDeletionDisabled
-        };
-        Err(Refusal::new(code, "delete.topic.enable is false"))
+        Err(Refusal::new(ErrorCode::TopicDeletionDisabled, "delete.topic.enable is false"))
     };
-    let response = match outcome {
-        Ok(response) => response,
-        Err(refusal) => refused(named, &refusal),
-    };
+    let mut response = outcome.unwrap_or_else(|refusal| refused(named, &refusal));
+    for result in &mut response.responses {
+        if ctx.api_version < 3 && result.error_code == ErrorCode::TopicDeletionDisabled.code() {
+            result.error_code = ErrorCode::InvalidRequest.code();
+        }
+    }
     broker
         .metrics
         .errors(ApiKey::DeleteTopics, response.responses.iter().map(|result| result.error_code));

@@ -2,10 +2,12 @@
 
 mod canonical;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::described::{DescribedConfig, describe_broker, describe_client_metrics, describe_group, describe_topic};
+use dohle_metadata::config::listener;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::source::ConfigSource;
 use dohle_metadata::image::ClusterImage;
@@ -36,13 +38,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
         } else {
             let configs = describe(broker, &image, resource.resource_type, &resource.resource_name);
             let to_wire = |config| to_wire(config, request.include_synonyms, request.include_documentation);
-            let is_me = resource.resource_type == ConfigResource::BROKER && resource.resource_name.parse() == Ok(broker.config.node_id);
-            let stores = if is_me {
-                describe_stores(&broker.config, to_wire)
-            } else {
-                Vec::new()
-            };
-            configs.map(|configs| configs.into_iter().map(to_wire).chain(stores).collect())
+            configs.map(|configs| {
+                let of_listeners = describe_listeners(&broker.config, &image, &resource, to_wire);
+                configs.into_iter().map(to_wire).chain(of_listeners).collect()
+            })
         };
         let (configs, (error, message)) = match described {
             Ok(configs) => (configs, (ErrorCode::None, String::new())),
@@ -80,7 +79,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
 fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, Refusal> {
     let me = BrokerId(broker.config.node_id);
     // Whichever of the two names the id was given by, or neither: tools read both.
-    let mut at_start = broker.config.values.as_map().clone();
+    let mut at_start = broker.controller.controller_file.in_force(broker.config.values.as_map());
     at_start.extend(["node.id", "broker.id"].map(|key| (key.to_owned(), me.0.to_string())));
     let stored = BrokerView::of(image, me, &at_start);
     let view = BrokerView {
@@ -121,26 +120,40 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
     }
 }
 
-/// The settings of key stores and trust stores that were altered for a listener of this node.
-fn describe_stores(
+/// The dynamic settings with a listener prefix, if the resource is this broker or all brokers.
+fn describe_listeners(
     config: &NodeConfig,
+    image: &ClusterImage,
+    resource: &DescribeConfigsResource,
     to_wire: impl Fn(DescribedConfig) -> DescribeConfigsResourceResult,
 ) -> Vec<DescribeConfigsResourceResult> {
-    let describe = |(name, value): (&String, &String)| {
-        let key = dynamic_stores::store_key(name)?;
+    if resource.resource_type != ConfigResource::BROKER {
+        return Vec::new();
+    }
+    let (keys, of_all, mut own) = (config::alterable_keys(), image.configs().broker(None), BTreeMap::new());
+    if !resource.resource_name.is_empty() {
+        own = config::altered::without_security(image.configs().broker(Some(BrokerId(config.node_id))));
+        own.extend(BTreeMap::clone(&config.stores.get()));
+    }
+    let describe = |name: &String| {
+        let key = dynamic_stores::store_key(name)
+            .copied()
+            .or_else(|| listener::stored_key(name, &keys))?;
+        let layer = |values: &BTreeMap<String, String>| BTreeMap::from_iter(values.get(name).map(|it| (key.name.to_owned(), it.clone())));
         let view = BrokerView {
-            broker: &[(key.name.to_owned(), value.clone())].into(),
-            cluster: &Default::default(),
+            broker: &layer(&own),
+            cluster: &layer(of_all),
             file: config.values.as_map(),
         };
-        let mut described = to_wire(describe_broker([key], view).pop()?);
+        let mut described = to_wire(describe_broker([&key], view).pop()?);
         described.name.clone_from(name);
-        if let Some(strongest) = described.synonyms.first_mut() {
-            strongest.name.clone_from(name);
+        for dynamic in described.synonyms.iter_mut().take(view.broker.len() + view.cluster.len()) {
+            dynamic.name.clone_from(name);
         }
         Some(described)
     };
-    config.stores.get().iter().filter_map(describe).collect()
+    let inherited = of_all.keys().filter(|name| !own.contains_key(*name));
+    own.keys().chain(inherited).filter_map(describe).collect()
 }
 
 /// Kafka describes a throttle only while it is set, and tools take one that is listed for active.
@@ -167,6 +180,7 @@ fn to_wire(config: DescribedConfig, include_synonyms: bool, include_documentatio
         name: config.name.to_string(),
         value: config.value.map(|value| canonical::value(config.wire_type, value)),
         read_only: config.read_only,
+        is_default: config.source == ConfigSource::Default,
         config_source: config.source.code(),
         is_sensitive: config.sensitive,
         synonyms: synonyms

@@ -70,7 +70,7 @@ impl SecurityChanges {
             Deleted::These(keys) => stores.values.extend(keys.iter().map(|key| ((*key).to_owned(), None))),
             Deleted::AllOthers => stores.replaces_all = !config.stores.get().is_empty(),
         }
-        stores.values.retain(|(key, _)| dynamic_stores::is_dynamic(config, key));
+        stores.values.retain(|(key, _)| dynamic_stores::store_key(key).is_some());
         let prepared = match resource.1.parse::<i32>() {
             Ok(id) if id != config.node_id && !stores.values.is_empty() => Err(must_ask_itself(config, &stores.values[0].0)),
             Ok(id) if id != config.node_id || stores.values.is_empty() && !stores.replaces_all => return true,
@@ -104,14 +104,17 @@ impl SecurityChanges {
         let Some((_, rotation)) = self.rotation.take_if(|((kind, name), _)| (*kind, name.as_str()) == resource) else {
             return Ok(());
         };
-        let (stores, config) = (&config.stores, Arc::clone(config));
+        let (stores, shared) = (&config.stores, Arc::clone(config));
         let not_stored = |error| {
             let message = format!("failed to update the key stores and trust stores; the other changes were applied: {error}");
             Refusal::new(ErrorCode::KafkaStorageError, message)
         };
-        for listener in blocking(move || rotation.commit(&config).map_err(not_stored)).await? {
+        for listener in blocking(move || rotation.commit(&shared).map_err(not_stored)).await? {
             let act = format_args!("key store and trust store of the listener {listener} loaded");
             audit::done(ctx, ErrorCode::None.code(), act);
+        }
+        for warning in stores.unused(config) {
+            tracing::warn!("{warning}");
         }
         if !stores.get().is_empty() {
             tracing::warn!("stores that were set at run time are kept in the first log directory only: set them in server.properties too");
@@ -176,7 +179,7 @@ impl SecurityChanges {
                 }
             } else if name.parse() != Ok(config.node_id) {
                 return Err(must_ask_itself(config, key));
-            } else if value.is_none() || !dynamic_stores::is_dynamic(config, key) {
+            } else if value.is_none() || dynamic_stores::store_key(key).is_none() {
                 altered::must_be_in_force(&config.values, key, value, &keys).map_err(invalid)?;
                 of_security.push(key);
             }

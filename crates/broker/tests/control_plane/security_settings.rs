@@ -164,3 +164,35 @@ async fn both_ways_to_alter_take_what_is_in_force_and_refuse_the_rest_of_a_resou
     assert_eq!(client.ask(&request).await.responses[0].error_code, invalid);
     broker.shutdown().await;
 }
+
+#[tokio::test]
+async fn settings_that_kafka_accepts_are_stored_described_and_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let keys = [
+        "sasl.kerberos.min.time.before.relogin",
+        "listener.name.later.ssl.keystore.location",
+        "listener.name.plaintext.max.connection.creation.rate",
+        "listener.name.plaintext.oauthbearer.sasl.login.refresh.buffer.seconds",
+    ];
+    let broker = node::start(dir.path(), &[]).await;
+    let admin = connect(&broker, &[]).await.unwrap();
+    let set = |key: &str, value: &str| ConfigChange::Set(key.to_owned(), value.to_owned());
+    admin
+        .alter_configs(&Resource::Broker(1), &keys.map(|key| set(key, "500")))
+        .await
+        .unwrap();
+    for refused in [set("auto.leader.rebalance.enable", "false"), set(keys[2], "many")] {
+        let error = admin.alter_configs(&Resource::Broker(1), &[refused]).await.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::InvalidRequest));
+    }
+    broker.shutdown().await;
+
+    let broker = node::start(dir.path(), &[]).await;
+    let admin = connect(&broker, &[]).await.unwrap();
+    let described = altered_keys(&admin).await;
+    assert!(keys.iter().all(|key| described.iter().any(|it| it == key)), "{described:?}");
+    let deletions = keys.map(|key| ConfigChange::Delete(key.to_owned()));
+    admin.alter_configs(&Resource::Broker(1), &deletions).await.unwrap();
+    assert_eq!(altered_keys(&admin).await, [""; 0]);
+    broker.shutdown().await;
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
-use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse, StaticConfigs};
 use dohle_protocol::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
 use super::draft::Draft;
@@ -187,6 +187,10 @@ impl Controller {
         let reports = request.replica_reports();
         let reports = reports.map_err(|error| Refusal::new(ErrorCode::InvalidRequest, format!("invalid replica reports: {error}")))?;
         soft.heard_of(id, request.current_metadata_offset);
+        let broker_file = StaticConfigs::read(&request.unknown_tagged_fields);
+        if let Some(broker_file) = &broker_file {
+            self.enforce_min_insync_replicas(draft, broker_file);
+        }
         self.hear_of_replicas(draft, soft, &broker, &reports);
         let caught_up = soft.is_caught_up(id, request.current_metadata_offset);
         let wants_shut_down = request.want_shut_down || broker.in_controlled_shutdown && !broker.fenced;
@@ -198,7 +202,7 @@ impl Controller {
             (true, false, false) => {
                 draft.push(change_of(&broker, |record| record.fenced = -1));
                 self.elect(draft);
-                self.grow_internal_topics(draft);
+                self.grow_internal_topics(draft, broker_file.as_ref().unwrap_or(&self.file));
             }
             // It is there all the same: nobody else gets its id.
             (false, true, false) => self.fence(draft, &broker, Leaving::Lost),

@@ -12,16 +12,16 @@ use super::features::require_level;
 use super::refusal::{Refusal, wire_error};
 use super::{Controller, GROUP_PROTOCOLS_LEVEL, tiers};
 use crate::config::client_metrics::{CLIENT_METRICS_KEYS, ClientMetricsSubscription};
-use crate::config::connections;
 use crate::config::group::group_key;
 use crate::config::group_config::ResolvedGroupConfig;
 use crate::config::key::{ConfigKey, Dynamic, split_list};
 use crate::config::resource::ConfigResource;
 use crate::config::topic::{broker_keys, topic_key};
 use crate::config::topic_config::TopicConfig;
+use crate::config::{connections, listener};
 use crate::image::ClusterImage;
+use crate::limits::{BROKER_CONFIGS_MAX, CONFIG_CHANGES_PER_REQUEST_MAX, CONFIG_VALUE_BYTES_MAX};
 use crate::limits::{CLIENT_METRICS_SUBSCRIPTIONS_MAX, CONFIGURED_GROUPS_MAX, RESOURCE_NAME_BYTES_MAX};
-use crate::limits::{CONFIG_CHANGES_PER_REQUEST_MAX, CONFIG_VALUE_BYTES_MAX};
 use crate::record::MetadataRecord;
 use crate::topic_name;
 
@@ -34,7 +34,7 @@ struct Change<'a> {
 }
 
 /// Leaders and controllers must agree on it: it decides who may lead.
-const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The kind and the name, as the client wrote them.
 type ResourceName<'a> = (i8, &'a str);
@@ -230,7 +230,11 @@ impl Controller {
     fn key_of(&self, resource: &ConfigResource, name: &str) -> Option<ConfigKey> {
         match resource {
             ConfigResource::Topic(_) => topic_key(name).map(|topic_key| topic_key.key),
-            ConfigResource::Broker(_) => self.broker_keys.iter().copied().chain(broker_keys()).find(|key| key.name == name),
+            ConfigResource::Broker(_) => {
+                let mut keys = self.broker_keys.iter().copied().chain(broker_keys());
+                keys.find(|key| key.name == name)
+                    .or_else(|| listener::stored_key(name, &self.broker_keys))
+            }
             ConfigResource::ClientMetrics(_) => CLIENT_METRICS_KEYS.iter().copied().find(|key| key.name == name),
             ConfigResource::Group(_) => group_key(name).map(|group_key| group_key.key),
         }
@@ -256,6 +260,10 @@ impl Controller {
             ConfigResource::Broker(id) => {
                 let mut new = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
                 new.try_for_each(|(name, value)| self.check_broker_value(id.is_some(), name, value))?;
+                if after.len() > before.len().max(BROKER_CONFIGS_MAX) {
+                    let message = format!("A broker has at most {BROKER_CONFIGS_MAX} dynamic settings; delete some first.");
+                    return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+                }
                 connections::check_change(before, after).map_err(|message| Refusal::new(ErrorCode::InvalidRequest, message))
             }
             ConfigResource::ClientMetrics(_) => ClientMetricsSubscription::parse(after).map(drop),

@@ -1,5 +1,7 @@
 //! Chooses the replication factor of internal topics, and raises it when brokers join.
 
+use std::collections::BTreeMap;
+
 use dohle_protocol::id::BrokerId;
 
 use super::Controller;
@@ -27,12 +29,12 @@ pub fn internal_replication_factor(image: &ClusterImage, configured: Option<i16>
 
 impl Controller {
     /// Whoever started first has created these topics with the brokers there were. They are moved to more as these come, up to what is
-    /// configured.
-    pub(super) fn grow_internal_topics(&self, draft: &mut Draft) {
+    /// configured in a broker's `file`.
+    pub(super) fn grow_internal_topics(&self, draft: &mut Draft, file: &BTreeMap<String, String>) {
         let schemas = (topic_name::SCHEMAS, "schema.registry.topic.replication.factor");
         let schemas = self.is_protected(draft.image(), schemas.0).then_some(schemas);
         for (name, key) in GROWING.into_iter().chain(schemas) {
-            let configured = self.view(draft.image()).get(key).and_then(|value| value.parse().ok());
+            let configured = file.get(key).and_then(|value| value.trim().parse().ok());
             let records = self.growth(draft.image(), name, configured.unwrap_or(INTERNAL_REPLICATION_FACTOR));
             draft.extend(records);
         }

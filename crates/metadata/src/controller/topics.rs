@@ -124,6 +124,18 @@ impl Controller {
         place(image.brokers(), partitions, replication_factor, random)
     }
 
+    fn check_deletion_enabled(&self) -> Result<(), Refusal> {
+        if self
+            .file
+            .get("delete.topic.enable")
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+        {
+            let message = format!("delete.topic.enable is false on the controller, node {}", self.node_id);
+            return Err(Refusal::new(ErrorCode::TopicDeletionDisabled, message));
+        }
+        Ok(())
+    }
+
     /// The default of the cluster, 1 if none is set.
     fn default_number(&self, image: &ClusterImage, name: &str) -> usize {
         self.view(image)
@@ -248,7 +260,10 @@ pub(super) fn delete_topics(controller: &Controller, draft: &mut Draft, request:
         else {
             continue;
         };
-        let outcome = find_topic(draft.image(), state, times).and_then(|found| {
+        let outcome = controller
+            .check_deletion_enabled()
+            .and_then(|()| find_topic(draft.image(), state, times));
+        let outcome = outcome.and_then(|found| {
             controller.refuse_if_protected(draft.image(), found.0.as_deref().unwrap_or_default(), "be deleted")?;
             let unique = named.insert(found.1);
             let message = "The provided topic name maps to an ID that was already supplied.";

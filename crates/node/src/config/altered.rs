@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigKey;
+use dohle_metadata::config::listener::is_java_security_key;
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::id::BrokerId;
 use dohle_tls::ServerTls;
@@ -21,7 +22,7 @@ use super::{NodeConfig, StaticValues, connection_limits, not_enforced};
 pub fn is_security_key(name: &str) -> bool {
     let bare = without_listener(name);
     let is_in_family = ["ssl.", "sasl.", "principal."].iter().any(|family| bare.starts_with(family));
-    let key = acted_on(bare).or_else(|| kafka_key(bare).filter(|_| is_in_family));
+    let key = acted_on(bare).or_else(|| kafka_key(bare).filter(|_| is_in_family && !is_java_security_key(bare)));
     key.is_some_and(|key| bare != name || !key.is_read_only())
 }
 
@@ -80,6 +81,12 @@ pub fn warn_about_ignored(config: &NodeConfig, image: &ClusterImage) {
         } else {
             lines.extend(not_enforced::lines(&[(name, value)], config.values.as_map()));
         }
+    }
+    let min_isr = |values: &Values| values.get("min.insync.replicas")?.trim().parse::<i32>().ok();
+    if let Some((own, of_all)) = min_isr(view.file).zip(min_isr(view.cluster)).filter(|(own, of_all)| own > of_all) {
+        lines.push(format!(
+            "NOT ENFORCED: min.insync.replicas={own}: the dynamic default of all brokers, {of_all}, takes precedence"
+        ));
     }
     lines.iter().for_each(|line| tracing::warn!("{line}"));
 }

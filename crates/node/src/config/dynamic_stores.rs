@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use dohle_metadata::config::key::ConfigKey;
+use dohle_metadata::limits::BROKER_CONFIGS_MAX;
 use dohle_storage::SECURITY_DIR;
 use dohle_tls::{AllowedChanges, ClientTls, ServerTls, TlsError};
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -57,7 +58,7 @@ struct Endpoints {
 }
 
 /// Whether it is a setting of a store for a listener that has TLS on this node.
-pub fn is_dynamic(config: &NodeConfig, name: &str) -> bool {
+fn is_in_use(config: &NodeConfig, name: &str) -> bool {
     store_key(name).is_some() && listener_of(name).is_some_and(|listener| has_tls(config, listener))
 }
 
@@ -93,9 +94,9 @@ impl DynamicStores {
         let parsed = serde_json::from_str(&self.folder.read(FILE)?.unwrap_or_default());
         let mut values: Values = parsed.map_err(|_| unusable(&"it is not a JSON object of strings"))?;
         let mut warnings = Vec::new();
-        for (name, _) in values.extract_if(.., |name, _| !is_dynamic(config, name)) {
+        for (name, _) in values.extract_if(.., |name, _| store_key(name).is_none()) {
             warnings.push(format!(
-                "{name}, which was set at run time, is ignored: it is not a key store or trust store setting of a TLS listener"
+                "{name}, which was set at run time, is ignored: it is not a key store or trust store setting of a listener"
             ));
         }
         for listener in listeners(values.keys()) {
@@ -110,7 +111,19 @@ impl DynamicStores {
             ));
         }
         self.values.store(Arc::new(values));
+        warnings.extend(self.unused(config));
         Ok(warnings)
+    }
+
+    /// Warnings about the settings of listeners without TLS. As in Kafka, they are kept for when the node has such a listener.
+    pub fn unused(&self, config: &NodeConfig) -> Vec<String> {
+        let warning = |name: &String| {
+            format!(
+                "{}, which was set at run time, has no effect: this node has no such TLS listener",
+                name.escape_debug()
+            )
+        };
+        self.get().keys().filter(|name| !is_in_use(config, name)).map(warning).collect()
     }
 
     pub fn get(&self) -> Arc<Values> {
@@ -157,8 +170,13 @@ impl Rotation {
             }
         }
         named.extend(before.keys().filter(|name| !values.contains_key(*name)).cloned());
+        if values.len() > BROKER_CONFIGS_MAX {
+            return Err(format!(
+                "a broker has at most {BROKER_CONFIGS_MAX} dynamic settings of stores; delete some first"
+            ));
+        }
         let mut prepared = Vec::new();
-        for listener in listeners(named.iter()) {
+        for listener in listeners(named.iter().filter(|name| is_in_use(config, name))) {
             let refused = |reason: String| {
                 format!(
                     "the certificates of the listener {} are unchanged: {reason}",

@@ -63,8 +63,7 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Boolean,
         Some("true"),
         "Whether leadership returns automatically to the preferred leader, the first replica of a partition.",
-    )
-    .dynamic(Dynamic::ClusterWide),
+    ),
     key(
         "broker.heartbeat.interval.ms",
         ConfigKind::int_from(1),
@@ -766,7 +765,7 @@ pub fn alterable_keys() -> Vec<ConfigKey> {
     own_keys().chain(KAFKA_KEYS.iter().copied()).collect()
 }
 
-pub(crate) fn broker_key(name: &str) -> Option<ConfigKey> {
+pub fn broker_key(name: &str) -> Option<ConfigKey> {
     broker_keys().find(|key| key.name == name)
 }
 

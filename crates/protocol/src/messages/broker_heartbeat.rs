@@ -1,5 +1,7 @@
 //! BrokerHeartbeat (key 63): a broker renews its session, and may ask to be fenced or to shut down (KIP-631).
 
+use std::collections::BTreeMap;
+
 use uuid::Uuid;
 
 use crate::wire::{DecodeError, Decoder, EncodeError, Encoder, TaggedFields};
@@ -76,6 +78,52 @@ impl BrokerHeartbeatRequest {
         reports.map_or(Ok(Vec::new()), |(_, content)| {
             Ok(ReplicaReports::decode(&mut Decoder::new(content.clone()), 0)?.replicas)
         })
+    }
+}
+
+/// Tag of [`StaticConfigs`] in a heartbeat and in its response. It is not Kafka's, and releases up to 0.3.0 skip it.
+const STATIC_CONFIGS_TAG: u32 = 20_002;
+
+/// The settings of the sender's file that the receiver needs.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct StaticConfigs {
+    pub configs: Vec<StaticConfig>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct StaticConfig {
+    pub name: String,
+    pub value: String,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl StaticConfigs {
+    /// Adds those of `keys` that `file` sets to the tagged fields of a message. Their values must be short, such as numbers.
+    pub fn attach(fields: &mut TaggedFields, keys: &[&str], file: &BTreeMap<String, String>) {
+        let set = keys.iter().filter_map(|key| file.get_key_value(*key));
+        let configs = set.map(|(name, value)| StaticConfig {
+            name: name.clone(),
+            value: value.trim().to_owned(),
+            ..StaticConfig::default()
+        });
+        let message = StaticConfigs {
+            configs: configs.collect(),
+            ..StaticConfigs::default()
+        };
+        let mut encoder = Encoder::new();
+        if message.encode(&mut encoder, 0).is_ok() {
+            fields.push(STATIC_CONFIGS_TAG, encoder.finish().to_bytes());
+        }
+    }
+
+    /// `None` if the sender has attached none that can be decoded.
+    pub fn read(fields: &TaggedFields) -> Option<BTreeMap<String, String>> {
+        let (_, content) = fields.iter().find(|(tag, _)| *tag == STATIC_CONFIGS_TAG)?;
+        let message = StaticConfigs::decode(&mut Decoder::new(content.clone()), 0).ok()?;
+        Some(message.configs.into_iter().map(|config| (config.name, config.value)).collect())
     }
 }
 

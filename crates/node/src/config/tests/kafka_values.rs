@@ -87,3 +87,23 @@ fn what_kafka_alters_at_run_time_can_be_altered() {
         "sockets are opened at the start"
     );
 }
+
+#[test]
+fn only_keys_that_kafka_lacks_are_dynamic_here_alone() {
+    let dynamic = alterable_keys()
+        .into_iter()
+        .chain(topic::broker_keys())
+        .filter(|key| !key.is_read_only());
+    let mut names: Vec<&str> = dynamic.map(|key| key.name).collect();
+    names.retain(|name| DYNAMIC_IN_KAFKA.lines().all(|line| line != *name));
+    names.sort_unstable();
+    let expected = [
+        "leader.imbalance.per.broker.percentage",
+        "log.flush.policy",
+        "log.message.downconversion.enable",
+        "log.scrub.interval.ms",
+        "log.scrub.io.max.bytes.per.second",
+        "log.strict.validation",
+    ];
+    assert_eq!(names, expected);
+}

@@ -115,7 +115,7 @@ fn a_setting_is_altered_only_to_what_is_in_force() {
         ("listener.name.plaintext.ssl.keystore.location=all", "not encrypted"),
         ("listener.name.other.ssl.keystore.location=all", "no listener of this name"),
         ("principal.builder.class=Own", "ignored by Dohle"),
-        ("listener.name.ssl.ssl.provider=Own", "ignored by Dohle"),
+        ("listener.name.ssl.ssl.engine.factory.class=Own", "ignored by Dohle"),
     ] {
         let (key, value) = setting.split_once('=').unwrap();
         assert!(is_security_key(key), "{key}");

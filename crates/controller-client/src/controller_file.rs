@@ -1,0 +1,66 @@
+//! The settings that the active controller takes from its own file. Brokers learn them from heartbeat responses, to describe what applies.
+
+use std::collections::BTreeMap;
+
+use dohle_node::config::broker_key;
+use parking_lot::Mutex;
+
+type Values = BTreeMap<String, String>;
+
+/// The settings that the controller reports.
+pub const REPORTED_KEYS: [&str; 11] = [
+    "auto.leader.rebalance.enable",
+    "broker.session.timeout.ms",
+    "default.replication.factor",
+    "delegation.token.expiry.check.interval.ms",
+    "delegation.token.expiry.time.ms",
+    "delegation.token.max.lifetime.ms",
+    "delete.topic.enable",
+    "leader.imbalance.check.interval.seconds",
+    "leader.imbalance.per.broker.percentage",
+    "num.partitions",
+    "unclean.leader.election.enable",
+];
+
+/// What the active controller has last reported; nothing if it is on this node, or of release 0.3.0 or earlier.
+#[derive(Debug, Default)]
+pub struct ControllerFile(Mutex<Option<Values>>);
+
+impl ControllerFile {
+    /// Stores a report. If it is new, warns about the settings in this broker's `file` that it contradicts.
+    pub fn update(&self, reported: Option<Values>, file: &Values) {
+        let mut known = self.0.lock();
+        if let Some(reported) = reported.as_ref().filter(|_| *known != reported) {
+            for (key, own) in REPORTED_KEYS.into_iter().filter_map(|key| Some((key, file.get(key)?.trim()))) {
+                let default = broker_key(key).and_then(|key| key.default);
+                let theirs = reported.get(key).map(String::as_str).or(default).unwrap_or_default();
+                if !own.eq_ignore_ascii_case(theirs) {
+                    let effect = effect_on_broker(key, own).unwrap_or("has no effect");
+                    tracing::warn!("{key}={own} {effect}: the active controller has {theirs}. Set it on the controllers too");
+                }
+            }
+        }
+        *known = reported;
+    }
+
+    /// This broker's `file`, with the controller's values where only those apply.
+    pub fn in_force(&self, file: &Values) -> Values {
+        let mut values = file.clone();
+        if let Some(reported) = &*self.0.lock() {
+            values.retain(|key, own| !REPORTED_KEYS.contains(&key.as_str()) || effect_on_broker(key, own).is_some());
+            for (key, value) in reported {
+                values.entry(key.clone()).or_insert_with(|| value.clone());
+            }
+        }
+        values
+    }
+}
+
+/// What one of the reported settings does in a broker's file, if anything.
+fn effect_on_broker(key: &str, value: &str) -> Option<&'static str> {
+    match key {
+        "default.replication.factor" | "num.partitions" => Some("applies only to topics that are created automatically"),
+        "delete.topic.enable" if value.trim().eq_ignore_ascii_case("false") => Some("applies only to requests to this broker"),
+        _ => None,
+    }
+}
