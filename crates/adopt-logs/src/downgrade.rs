@@ -6,6 +6,7 @@ use dohle_protocol::batch::{RecordBatch, TimestampType};
 use dohle_protocol::builder::{self, RecordBatchBuilder};
 use dohle_protocol::coordinator_records::GroupRecord;
 use dohle_protocol::record::{DecodeLimits, Record};
+use dohle_protocol::share_state_records::ShareStateRecord;
 use dohle_protocol::transaction_records::TransactionRecord;
 use dohle_protocol::wire::{Encoder, TaggedFields};
 use uuid::Uuid;
@@ -15,6 +16,9 @@ use crate::limits;
 /// The first values with tagged fields (KIP-915).
 const FLEXIBLE_GROUP_VALUE: i16 = 4;
 const FLEXIBLE_TRANSACTION_VALUE: i16 = 1;
+
+/// Dohle's state epochs of share partitions are the seconds since 2020, and so above this. Kafka's are group epochs.
+const CLOCK_STATE_EPOCH_MIN: i32 = 100_000_000;
 
 /// Which coordinator records the Kafka that will start on the files can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,12 +55,16 @@ impl RecordSupport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CoordinatorLog {
     Groups,
+    ShareState,
     Transactions,
 }
 
 impl CoordinatorLog {
-    pub(crate) fn of_topic(topic: &str) -> Option<CoordinatorLog> {
+    /// `None` if this Kafka needs no change in the topic.
+    pub(crate) fn of_topic(topic: &str, support: RecordSupport) -> Option<CoordinatorLog> {
         match topic {
+            "__share_group_state" => Some(CoordinatorLog::ShareState),
+            _ if support == RecordSupport::All => None,
             "__consumer_offsets" => Some(CoordinatorLog::Groups),
             "__transaction_state" => Some(CoordinatorLog::Transactions),
             _ => None,
@@ -164,6 +172,9 @@ fn change(record: &Record, log: CoordinatorLog, support: RecordSupport) -> Optio
     if log == CoordinatorLog::Groups && !support.knows_group_key(version(key)?) {
         return Some(Change::Drop);
     }
+    if log == CoordinatorLog::ShareState {
+        return without_state_epoch(key, record.value.as_ref()?).map(Change::Value);
+    }
     let value = record.value.as_ref().filter(|_| support == RecordSupport::Classic)?;
     let older = match log {
         CoordinatorLog::Groups if version(value)? >= FLEXIBLE_GROUP_VALUE => older_group_value(key, value),
@@ -171,6 +182,18 @@ fn change(record: &Record, log: CoordinatorLog, support: RecordSupport) -> Optio
         _ => return None,
     };
     Some(older.map_or(Change::Undecodable, Change::Value))
+}
+
+/// Kafka refuses to reset a share group's offsets while the stored state epoch is above the group epoch.
+fn without_state_epoch(key: &Bytes, value: &Bytes) -> Option<Bytes> {
+    let mut record = ShareStateRecord::decode(key.clone(), Some(value.clone())).ok()??;
+    match &mut record {
+        ShareStateRecord::Snapshot { value: Some(snapshot), .. } if snapshot.state_epoch >= CLOCK_STATE_EPOCH_MIN => {
+            snapshot.state_epoch = 0
+        }
+        _ => return None,
+    }
+    record.encode().1
 }
 
 /// Without a topic id, a record is encoded in a version that every Kafka since 2.1 reads.

@@ -62,9 +62,7 @@ pub fn undo(
         for path in NODE_FILES.map(|name| dir.join(name)) {
             disk.remove_file(&path).if_found(&path)?;
         }
-        if support != RecordSupport::All {
-            segments.extend(coordinator_segments(disk, dir)?);
-        }
+        segments.extend(coordinator_segments(disk, dir, support)?);
     }
     let mut meter = Meter::new(segments.iter().map(|segment| segment.bytes).sum(), progress);
     for segment in &segments {
@@ -101,10 +99,10 @@ pub fn set_aside(disk: &dyn Disk, log_dir: &Path, name: &str) -> Result<PathBuf,
     Ok(to)
 }
 
-fn coordinator_segments(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<Segment>, LogsError> {
+fn coordinator_segments(disk: &dyn Disk, log_dir: &Path, support: RecordSupport) -> Result<Vec<Segment>, LogsError> {
     let mut segments = Vec::new();
     for name in folders(disk, log_dir)? {
-        let Some(log) = log_dir::parse_log_dir(log_name(&name)).and_then(|(topic, _)| CoordinatorLog::of_topic(topic)) else {
+        let Some(log) = log_dir::parse_log_dir(log_name(&name)).and_then(|(topic, _)| CoordinatorLog::of_topic(topic, support)) else {
             continue;
         };
         let dir = log_dir.join(&name);

@@ -157,7 +157,7 @@ fn finish(node: &KafkaNode, arguments: &Arguments) -> Result<()> {
         output::warn(&undone.warnings);
         if undone.records_dropped > 0 {
             say(format!(
-                "Dropped {} records of kinds of groups that this Kafka lacks; committed offsets stay",
+                "Dropped {} records of kinds of groups that this Kafka lacks; the committed offsets of consumer and Streams groups stay",
                 undone.records_dropped
             ));
         }
