@@ -15,7 +15,7 @@ from confluent_kafka import admin as api
 from harness.cluster_view import client_settings, settled, view
 from harness.kafka import SCRIPT
 from harness.manual import Page, wait_until
-from harness.migration import BLOCKS, EXECUTE, PAGE, PROGRAMS, TIMEOUT_S, UNDO, USE_UNDO_PLAN, WRITE_UNDO_PLAN, Migration
+from harness.migration import BLOCKS, EXECUTE, PAGE, PROGRAMS, TIMEOUT_S, READ, UNDO, USE_UNDO_PLAN, WRITE_UNDO_PLAN, Migration
 from harness.node import dohle
 
 IN_USE = ("idempotent", "transactional", "traffic", "traffic-consumer", "traffic-share")
@@ -106,6 +106,7 @@ def test_one_node_follows_the_manual_there_and_back(make: Make, version: str, op
     cluster.populate(*options)
     before = view(cluster.address)
     assert len(before["records"]["orders-0"]) == 25 and set(before["offsets"]) == groups
+    assert "this is a preview" in cluster.run(READ)
     assert "is in use by a running Kafka" in cluster.run(EXECUTE, status=1)
     cluster.kafka("down")
     cluster.adopt()

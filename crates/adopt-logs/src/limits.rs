@@ -16,3 +16,6 @@ pub(crate) const INDEX_INTERVAL_BYTES: u64 = 4 << 10;
 pub(crate) const RESYNC_CANDIDATES_MAX: usize = 64;
 /// Warnings about corrupt bytes in one segment.
 pub(crate) const WARNINGS_PER_SEGMENT_MAX: usize = 8;
+
+/// How often a partition is surveyed again after an error: a running Kafka deletes segments and truncates indexes.
+pub(crate) const SURVEY_RETRIES_MAX: usize = 3;

@@ -7,6 +7,7 @@ use dohle_storage::{Disk, checkpoint};
 
 use crate::error::{AtPath, LogsError};
 use crate::identity::KafkaMeta;
+use crate::limits::SURVEY_RETRIES_MAX;
 use crate::partition_survey::{Depth, PartitionSurvey};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +120,8 @@ pub fn survey(disk: &dyn Disk, dir: &Path, depth: Depth) -> Result<Survey, LogsE
     for name in names {
         let is_partition = log_dir::parse_log_dir(&name).is_some();
         if let Some((topic, partition)) = log_dir::parse_log_dir(log_name(&name)) {
-            let mut log = PartitionSurvey::read(disk, &dir.join(&name), topic, partition, depth)?;
+            let read = || PartitionSurvey::read(disk, &dir.join(&name), topic, partition, depth);
+            let mut log = (0..SURVEY_RETRIES_MAX).find_map(|_| read().ok()).map_or_else(read, Ok)?;
             let key = (topic.to_owned(), partition);
             let checkpointed_start = log_starts.get(&key).copied().filter(|start| *start <= log.log_end);
             log.log_start = log.log_start.max(checkpointed_start.unwrap_or_default());

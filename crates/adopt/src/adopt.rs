@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_adopt_logs::{Depth, Shutdown, Survey};
-use dohle_adopt_plan::Plan;
+use dohle_adopt_plan::{Finding, Plan};
 use dohle_node::config::Voters;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::stopped::{self, FirstSnapshot};
@@ -13,6 +13,7 @@ use dohle_storage::METADATA_LOG_DIR;
 use dohle_storage::log_dir::CLEAN_SHUTDOWN;
 
 use crate::arguments::Arguments;
+use crate::checks::Identity;
 use crate::configuration::Configuration;
 use crate::kafka_node::KafkaNode;
 use crate::output::{self, say};
@@ -33,14 +34,45 @@ pub(crate) fn plan_name(plan: &Plan) -> String {
     plan.hash_hex().chars().take(limits::PLAN_NAME_CHARS).collect()
 }
 
-async fn begin(node: &mut KafkaNode, arguments: &Arguments, depth: Depth) -> Result<()> {
+/// The logs and the metadata, as they were read before any change.
+struct Inspection {
+    identity: Identity,
+    surveys: Vec<Survey>,
+    plan: Plan,
+    stale: Option<Finding>,
+}
+
+/// The logs come first: then the metadata of a running Kafka knows all their leader epochs.
+async fn inspect(node: &KafkaNode, arguments: &Arguments, depth: Depth) -> Result<Inspection> {
     let (identity, surveys) = checks::survey(node, depth)?;
-    let node_id = identity.node_id;
     if node.dohle_log() != node.kafka_log() || !node.is_kraft() {
         ensure_absent(&node.dohle_log())?;
     }
     ensure_absent(&node.saved_kafka_log())?;
     let (plan, stale) = metadata_source::plan(node, &identity, arguments).await?;
+    Ok(Inspection {
+        identity,
+        surveys,
+        plan,
+        stale,
+    })
+}
+
+async fn begin(node: &mut KafkaNode, arguments: &Arguments, depth: Depth) -> Result<()> {
+    let mut retries = if node.is_running { limits::PREVIEW_RETRIES_MAX } else { 0 };
+    let Inspection {
+        identity,
+        surveys,
+        plan,
+        stale,
+    } = loop {
+        match inspect(node, arguments, depth).await {
+            // Kafka has deleted or renamed something since it was listed.
+            Err(error) if retries > 0 && files::is_not_found(&error) => retries -= 1,
+            inspected => break inspected?,
+        }
+    };
+    let node_id = identity.node_id;
     checks::check_cluster(node, &identity, &plan)?;
     say(format!(
         "Node {node_id} of cluster {}, plan {}\n",
@@ -51,6 +83,19 @@ async fn begin(node: &mut KafkaNode, arguments: &Arguments, depth: Depth) -> Res
     let mut report = plan.report.clone();
     report.extend(stale.into_iter().chain(std::mem::take(&mut config.findings)));
     report.extend(checks::logs(&surveys, &plan.image(), node_id));
+    if node.is_running {
+        // No marker of a clean shutdown exists yet, and the last batch may be half written.
+        report
+            .findings
+            .retain(|finding| !["unclean-shutdown", "metadata-log"].contains(&finding.name.as_str()));
+        say("Kafka is running, so this is a preview. --execute and --write-plan need it stopped, and check everything again\n");
+    }
+    if !arguments.execute {
+        let obstacles = [node.check_owner(), files::check_creatable(&arguments.dohle_config())]
+            .into_iter()
+            .filter_map(Result::err);
+        output::warn(&Vec::from_iter(obstacles.map(|error| format!("--execute would fail: {error:#}"))));
+    }
     output::report(&report, arguments)?;
     config.is_written(&arguments.dohle_config())?;
     if let Some(file) = &arguments.write_plan {
@@ -176,6 +221,9 @@ fn revisit(node: &mut KafkaNode, arguments: &Arguments, depth: Depth) -> Result<
     if let Some(file) = &arguments.write_plan {
         files::replace(file, &plan.encode())?;
         say(format!("Wrote the plan to {}", file.display()));
+    }
+    if node.is_running {
+        return Ok(());
     }
     let (_, surveys) = checks::survey(node, depth)?;
     match surveys.iter().map(Survey::bytes_to_convert).sum::<u64>() {

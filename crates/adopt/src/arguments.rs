@@ -10,7 +10,7 @@ use dohle_node::config::{Voters, parse_voters};
 /// In the layout of the servers' help, from which the command reference and the man page are made.
 const USAGE: &str = "\
 Takes over a stopped Apache Kafka node in place, or gives it back. Without --execute it only reads, and prints what comes over, what
-changes, what would be lost and what forbids it.
+changes, what would be lost and what forbids it. That works while Kafka runs.
 
 Usage: dohle adopt SERVER.PROPERTIES [OPTIONS]
 
@@ -68,6 +68,11 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    /// Whether only the report of an adoption is asked for, so that Kafka may be running.
+    pub(crate) fn is_preview(&self) -> bool {
+        !self.execute && !self.undo && self.write_plan.is_none()
+    }
+
     pub(crate) fn dohle_config(&self) -> PathBuf {
         self.write_config
             .clone()

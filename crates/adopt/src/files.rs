@@ -25,6 +25,19 @@ pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<u8>> {
     read().with_context(|| format!("cannot read {}", path.display()))
 }
 
+pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes.any(|cause| cause.kind() == io::ErrorKind::NotFound)
+}
+
+/// Fails if the file does not exist, and this user cannot write to its directory.
+pub(crate) fn check_creatable(path: &Path) -> Result<()> {
+    if exists(path)? {
+        return Ok(());
+    }
+    rustix::fs::access(parent(path), rustix::fs::Access::WRITE_OK).with_context(|| format!("cannot write {}", path.display()))
+}
+
 /// The names in a directory, sorted.
 pub(crate) fn names(dir: &Path) -> Result<Vec<String>> {
     let list = || -> io::Result<Vec<String>> {
@@ -42,9 +55,13 @@ pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-fn sync_parent(path: &Path) -> io::Result<()> {
+fn parent(path: &Path) -> &Path {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+    parent.unwrap_or(Path::new("."))
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    fs::File::open(parent(path))?.sync_all()
 }
 
 /// Replaces a file atomically by one that only its owner can read: plans and configurations hold credentials.

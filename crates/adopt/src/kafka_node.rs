@@ -1,4 +1,4 @@
-//! A stopped node as Kafka's `server.properties` describes it, with the locks of its directories.
+//! A node as Kafka's `server.properties` describes it, with the locks of its directories.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -25,6 +25,8 @@ pub(crate) struct KafkaNode {
     pub(crate) log_dirs: Vec<PathBuf>,
     /// Kafka's `metadata.log.dir`; with ZooKeeper, the first log directory.
     pub(crate) metadata_dir: PathBuf,
+    /// Whether a server holds one of the directories. Then they may change at any time, and are only read.
+    pub(crate) is_running: bool,
     /// The directories that have no lock file yet.
     unlocked: Vec<PathBuf>,
     locks: Vec<Box<dyn Send + Sync>>,
@@ -47,8 +49,8 @@ fn in_use(dir: &Path) -> anyhow::Error {
 }
 
 impl KafkaNode {
-    /// Fails if a server uses one of the directories. Creates nothing.
-    pub(crate) fn open(config: &Path) -> Result<KafkaNode> {
+    /// Fails if a server uses one of the directories, unless it `may_run`. Creates nothing.
+    pub(crate) fn open(config: &Path, may_run: bool) -> Result<KafkaNode> {
         let content = files::read(config, limits::PROPERTIES_BYTES_MAX)?;
         let parsed = properties::parse(&content).with_context(|| config.display().to_string())?;
         let written: Properties = parsed.into_iter().map(|property| (property.key, property.value)).collect();
@@ -78,6 +80,7 @@ impl KafkaNode {
             properties,
             log_dirs,
             metadata_dir,
+            is_running: false,
             unlocked: Vec::new(),
             locks: Vec::new(),
         };
@@ -88,16 +91,19 @@ impl KafkaNode {
                 config.display(),
                 dir.display()
             );
-            match LogDir::try_lock(&*node.disk, &dir).map_err(|_| in_use(&dir))? {
-                Some(lock) => node.locks.push(lock),
-                None => node.unlocked.push(dir),
+            match LogDir::try_lock(&*node.disk, &dir) {
+                // A lock that is held for the whole survey would keep Kafka from restarting meanwhile.
+                Ok(Some(lock)) if !may_run => node.locks.push(lock),
+                Ok(_) => node.unlocked.push(dir),
+                Err(_) if may_run => node.is_running = true,
+                Err(_) => return Err(in_use(&dir)),
             }
         }
         Ok(node)
     }
 
-    /// To be called before the first write.
-    pub(crate) fn lock_for_writing(&mut self) -> Result<()> {
+    /// Fails unless this process runs as the owner of Kafka's files.
+    pub(crate) fn check_owner(&self) -> Result<()> {
         let user = rustix::process::geteuid().as_raw();
         for dir in self.dirs() {
             // The directory itself may be a mount point of root.
@@ -110,6 +116,13 @@ impl KafkaNode {
                 _ => {}
             }
         }
+        Ok(())
+    }
+
+    /// To be called before the first write.
+    pub(crate) fn lock_for_writing(&mut self) -> Result<()> {
+        assert!(!self.is_running, "only a preview opens a running node");
+        self.check_owner()?;
         for dir in std::mem::take(&mut self.unlocked) {
             let lock = self
                 .disk

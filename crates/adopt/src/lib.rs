@@ -43,7 +43,7 @@ pub fn main_adopt(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> anyhow::Result<()> {
-    let mut node = KafkaNode::open(&arguments.config)?;
+    let mut node = KafkaNode::open(&arguments.config, arguments.is_preview())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("cannot start the runtime")?;
     if arguments.undo {

@@ -18,3 +18,6 @@ pub(crate) const ZOOKEEPER_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Hexadecimal digits of a plan's hash that are shown and compared.
 pub(crate) const PLAN_NAME_CHARS: usize = 16;
+
+/// How often a preview starts again because a running Kafka has removed a file or a folder.
+pub(crate) const PREVIEW_RETRIES_MAX: usize = 10;

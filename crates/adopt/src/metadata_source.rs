@@ -33,19 +33,35 @@ pub(crate) async fn plan(node: &KafkaNode, identity: &Identity, arguments: &Argu
         (None, Some(dir)) => zookeeper::read_files(dir, arguments.zookeeper_log_dir.as_deref().unwrap_or(dir))?,
         (None, None) => {
             let zookeeper = ZooKeeper::connect(node).await?;
-            let nodes = zookeeper.read_stopped_cluster().await;
+            let planned = from_ensemble(&zookeeper, node, arguments).await;
             zookeeper.close().await;
-            nodes?
+            return planned;
         }
     };
     let connect = value(&node.properties, "zookeeper.connect").unwrap_or_default();
     let registrations = format!("{}/brokers/ids/", dohle_adopt_plan::zookeeper::chroot(connect));
-    let stale = nodes.keys().any(|path| path.starts_with(&registrations)).then(|| {
+    let stale = (!node.is_running && nodes.keys().any(|path| path.starts_with(&registrations))).then(|| {
         let text = "Brokers are registered in ZooKeeper's files, which may therefore be older than the cluster's last changes. That is \
                     harmless only if they are the files of the last leader, and ZooKeeper was stopped after all brokers";
         Finding::lost("registered-brokers", text)
     });
     Ok((Plan::new(&dohle_adopt_plan::zookeeper::read(&nodes, &node.properties)?), stale))
+}
+
+async fn from_ensemble(zookeeper: &ZooKeeper, node: &KafkaNode, arguments: &Arguments) -> Result<(Plan, Option<Finding>)> {
+    let (nodes, running) = if arguments.is_preview() {
+        (zookeeper.read_cluster().await?, zookeeper.registered_brokers().await?)
+    } else {
+        (zookeeper.read_stopped_cluster().await?, Vec::new())
+    };
+    let finding = (!running.is_empty()).then(|| {
+        let text = format!(
+            "Kafka is running on the brokers {}, which must all be stopped for --execute",
+            running.join(", ")
+        );
+        Finding::changed("registered-brokers", text)
+    });
+    Ok((Plan::new(&dohle_adopt_plan::zookeeper::read(&nodes, &node.properties)?), finding))
 }
 
 fn from_kraft(node: &KafkaNode, identity: &Identity, arguments: &Arguments) -> Result<(Plan, Option<Finding>)> {
@@ -60,6 +76,9 @@ fn from_kraft(node: &KafkaNode, identity: &Identity, arguments: &Arguments) -> R
         .map(|log| (log.epoch, log.end_offset));
     let plan = if let Some(file) = &arguments.plan {
         state::read_plan(file)?
+    } else if let Some(own) = own.as_ref().filter(|_| node.is_running) {
+        // A running node follows the leader, so its copy is recent enough for a preview.
+        Plan::new(own)
     } else {
         arguments.check_copies(identity.node_id.0, &node.kafka_log())?;
         let mut copies: Vec<(i32, KafkaCluster)> = own.map(|own| (identity.node_id.0, own)).into_iter().collect();

@@ -62,20 +62,29 @@ impl ZooKeeper {
         self.session.close(limits::ZOOKEEPER_CLOSE_TIMEOUT).await;
     }
 
-    /// Fails if a broker is registered.
-    pub(crate) async fn read_stopped_cluster(&self) -> Result<Nodes> {
+    pub(crate) async fn registered_brokers(&self) -> Result<Vec<String>> {
         let mut running = self
             .session
             .children(&format!("{}/brokers/ids", self.chroot))
             .await?
             .unwrap_or_default();
         running.sort_unstable();
+        Ok(running)
+    }
+
+    /// Fails if a broker is registered.
+    pub(crate) async fn read_stopped_cluster(&self) -> Result<Nodes> {
+        let running = self.registered_brokers().await?;
         ensure!(
             running.is_empty(),
             "Kafka is running: the brokers {} are registered in ZooKeeper. Stop them. One that was killed stays registered for \
              zookeeper.session.timeout.ms",
             running.join(", ").escape_debug()
         );
+        self.read_cluster().await
+    }
+
+    pub(crate) async fn read_cluster(&self) -> Result<Nodes> {
         let mut open: Vec<String> = ROOTS.iter().map(|root| format!("{}{root}", self.chroot)).collect();
         let (mut nodes, mut reading) = (Nodes::new(), JoinSet::new());
         loop {
