@@ -4,6 +4,7 @@ import re
 import shutil
 import struct
 import subprocess
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -69,15 +70,26 @@ def test_scram_users_log_in_with_their_old_passwords(make: Make, version: str) -
         assert "orders" in producer.list_topics(timeout=TIMEOUT_S).topics
 
 
+def test_an_older_kafka_keeps_its_defaults_and_what_it_ignored_blocks_nothing(make: Make) -> None:
+    cluster, _ = stopped(make, ZOOKEEPER)
+    configure(cluster, "sasl.enabled.mechanisms=GSSAPI", "ssl.client.auth=required", "kafka.ganglia.metrics.port=8671")
+    cluster.run(EXECUTE, *source(cluster))
+    cluster.start_dohle()
+    producer, errors = Producer(client_settings(cluster.address)), []
+    producer.produce("orders", b"due", timestamp=int(time.time() + 7200) * 1000, on_delivery=lambda error, _: errors.append(error))
+    producer.flush(TIMEOUT_S)
+    assert errors == [None]
+
+
 def test_a_loss_must_be_accepted_by_its_name(make: Make) -> None:
     cluster, _ = stopped(make)
-    configure(cluster, "our.plugin.setting=1")
+    configure(cluster, "metric.reporters=our.Reporter", "our.plugin.setting=1")
     shutil.rmtree(cluster.partition("profiles-0"))
     before = tree(cluster.folder)
     refused = cluster.run(EXECUTE, "--accept", "missing-logs", status=1)
-    assert "[unknown-settings] our.plugin.setting" in refused and "[missing-logs] profiles-0" in refused
-    assert "add --accept unknown-settings\n" in refused and tree(cluster.folder) == before
-    cluster.run(EXECUTE, "--accept", "missing-logs,unknown-settings")
+    assert "[plug-ins] metric.reporters" in refused and "[missing-logs] profiles-0" in refused
+    assert "add --accept plug-ins\n" in refused and tree(cluster.folder) == before
+    cluster.run(EXECUTE, "--accept", "missing-logs,plug-ins")
     assert "our.plugin" not in (cluster.home() / "dohle.properties").read_text()
     # A node that lacks a log must not be trusted to lead.
     assert not any(cluster.home().glob("data*/.kafka_cleanshutdown"))

@@ -15,7 +15,7 @@ from confluent_kafka import admin as api
 from harness.cluster_view import client_settings, settled, view
 from harness.kafka import SCRIPT
 from harness.manual import Page, wait_until
-from harness.migration import BLOCKS, EXECUTE, PAGE, PROGRAMS, TIMEOUT_S, READ, UNDO, USE_UNDO_PLAN, WRITE_UNDO_PLAN, Migration
+from harness.migration import BLOCKS, EXECUTE, PAGE, PROGRAMS, READ, TIMEOUT_S, UNDO, USE_UNDO_PLAN, WRITE_UNDO_PLAN, Migration
 from harness.node import dohle
 
 IN_USE = ("idempotent", "transactional", "traffic", "traffic-consumer", "traffic-share")

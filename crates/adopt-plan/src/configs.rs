@@ -15,22 +15,16 @@ struct Keys {
     /// The name of a finding.
     finding: &'static str,
     prefix: &'static str,
-    flush_messages: &'static str,
-    flush_ms: &'static str,
 }
 
 const OF_TOPIC: Keys = Keys {
     finding: "topic-configs",
     prefix: "",
-    flush_messages: "flush.messages",
-    flush_ms: "flush.ms",
 };
 
 const OF_BROKER: Keys = Keys {
     finding: "broker-configs",
     prefix: "log.",
-    flush_messages: "log.flush.interval.messages",
-    flush_ms: "log.flush.interval.ms",
 };
 
 /// Whether Dohle takes this dynamic setting of a Kafka broker from the node's file: listeners and their security.
@@ -92,7 +86,7 @@ pub(crate) fn of_broker(subject: &str, configs: &Properties, report: &mut Report
     others
 }
 
-/// Replaces the keys that Kafka 4 has removed, and keeps the syncs that were asked for.
+/// Replaces the keys that Kafka 4 has removed.
 fn modernized(keys: &Keys, subject: &str, configs: &Properties, report: &mut Report) -> Properties {
     let (mut configs, prefix) = (configs.clone(), keys.prefix);
     let mut changed = |text: String| report.push(Finding::changed(keys.finding, format!("{subject}: {text}")));
@@ -109,18 +103,6 @@ fn modernized(keys: &Keys, subject: &str, configs: &Properties, report: &mut Rep
         configs.entry(before).or_insert_with(|| value.clone());
         configs.entry(after).or_insert(value);
     }
-    let limit = |name: &str| configs.get(name)?.trim().parse::<i64>().ok().filter(|limit| *limit < i64::MAX);
-    let policy = match (limit(keys.flush_messages), limit(keys.flush_ms)) {
-        (None, None) => return configs,
-        (Some(..=1), _) | (_, Some(..=0)) => "commit",
-        _ => "interval",
-    };
-    configs.entry(format!("{prefix}flush.policy")).or_insert_with(|| {
-        changed(format!(
-            "{prefix}flush.policy={policy} is added, so that the configured syncs still happen."
-        ));
-        policy.to_owned()
-    });
     configs
 }
 

@@ -8,9 +8,11 @@
 mod cluster;
 mod configs;
 mod digest;
+mod ignored;
 pub mod kraft;
 pub mod limits;
 mod plan;
+mod release;
 mod report;
 pub mod settings;
 pub mod undo;

@@ -8,11 +8,13 @@ use dohle_metadata::config::topic::topic_key;
 use dohle_protocol::id::BrokerId;
 
 use crate::configs::{self, belongs_in_file, is_true};
+use crate::release::KAFKA_4_0;
 use crate::zookeeper::password;
-use crate::{Finding, Plan, Properties, Report};
+use crate::{Finding, Plan, Properties, Report, ignored};
 
-/// The first `metadata.version` of Kafka 4.
-const KAFKA_4: i16 = 22;
+/// Kafka's defaults of `zookeeper.session.timeout.ms` and of `broker.session.timeout.ms`.
+const ZOOKEEPER_SESSION_MS: i32 = 18_000;
+const BROKER_SESSION_MS: i32 = 9_000;
 
 const AUTHORIZER: &str = "authorizer.class.name";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -59,22 +61,31 @@ pub fn judge(properties: &Properties, plan: &Plan) -> Judgement {
     let id = ["node.id", "broker.id"]
         .iter()
         .find_map(|key| properties.get(*key)?.trim().parse().ok());
-    let dynamic = |resource: Option<ConfigResource>| resource.and_then(|it| plan.kafka_configs.get(&it)).cloned().unwrap_or_default();
-    let of_all = dynamic(Some(ConfigResource::Broker(None)));
-    let of_node = dynamic(id.map(|id| ConfigResource::Broker(Some(BrokerId(id)))));
+    let dynamic = |resource: ConfigResource| {
+        let stored = plan.kafka_configs.get(&resource)?;
+        Some(ignored::applied_of_stored(&resource, stored, plan.release, &mut Report::default()))
+    };
+    let of_all = dynamic(ConfigResource::Broker(None)).unwrap_or_default();
+    let of_node = id
+        .and_then(|id| dynamic(ConfigResource::Broker(Some(BrokerId(id)))))
+        .unwrap_or_default();
 
-    let mut file = configs::of_broker("server.properties", properties, &mut report);
+    let applied = ignored::applied_of_file(properties, plan, &mut report);
+    let mut file = configs::of_broker("server.properties", &applied, &mut report);
     let mut in_force = of_all.clone();
     in_force.extend(of_node.clone());
     move_into_file(&in_force, &mut file, &mut report);
-    keep_addresses(&mut file);
+    keep_addresses(&mut file, &mut report);
+    ignored::remove_unused_security(&mut file, &mut report);
+    keep_defaults(&mut file, plan, &mut report);
     replace_keys(&mut file, &mut report);
 
     let mut effective = file.clone();
     effective.extend(in_force.into_iter().filter(|(name, _)| !belongs_in_file(name)));
     judge_plug_ins(&mut file, &effective, &mut report);
     judge_unsupported(&effective, &mut report);
-    changed_defaults(&effective, plan, &mut report);
+    changed_defaults(&effective, &mut report);
+    report.extend((plan.release < KAFKA_4_0).then(|| old_clients(&applied)));
     let translated = |configs: &Properties| configs::of_broker("", configs, &mut Report::default());
     report.push(retention(BrokerView {
         broker: &translated(&of_node),
@@ -114,12 +125,18 @@ fn move_into_file(dynamic: &Properties, file: &mut Properties, report: &mut Repo
 }
 
 /// Dohle's defaults are another directory, and the loopback interface only.
-fn keep_addresses(file: &mut Properties) {
+fn keep_addresses(file: &mut Properties, report: &mut Report) {
     if !file.contains_key("log.dirs") && !file.contains_key("log.dir") {
         file.insert("log.dirs".to_owned(), "/tmp/kafka-logs".to_owned());
     }
     let [host, port, advertised_host, advertised_port] =
         ["host.name", "port", "advertised.host.name", "advertised.port"].map(|key| file.remove(key).map(|value| value.trim().to_owned()));
+    let is_used = |key: &str, old: [&Option<String>; 2]| !file.contains_key(key) && old.iter().any(|value| value.is_some());
+    if is_used("listeners", [&host, &port]) || is_used("advertised.listeners", [&advertised_host, &advertised_port]) {
+        let text = "host.name, port and their advertised forms become listeners, as in Kafka 2.8. Kafka 3 ignores them: remove them if \
+                    this is one.";
+        report.push(Finding::changed("listeners", text));
+    }
     let (host, port) = (host.unwrap_or_default(), port.unwrap_or_else(|| "9092".to_owned()));
     let listener = |host: &str, port: &str| match host.contains(':') {
         true => format!("PLAINTEXT://[{}]:{port}", host.trim_matches(['[', ']'])),
@@ -195,7 +212,7 @@ fn judge_unsupported(effective: &Properties, report: &mut Report) {
     }
 }
 
-fn changed_defaults(effective: &Properties, plan: &Plan, report: &mut Report) {
+fn changed_defaults(effective: &Properties, report: &mut Report) {
     let mut default = |name: &str, text: &str| {
         if !effective.contains_key(name) {
             report.push(Finding::changed("defaults", format!("{name}: {text}")));
@@ -206,14 +223,37 @@ fn changed_defaults(effective: &Properties, plan: &Plan, report: &mut Report) {
         "a partition with one in-sync replica is synced before a write is acknowledged; Kafka leaves that to the operating system.",
     );
     default("log.index.interval.bytes", "65536 instead of 4096, for new index entries.");
-    if plan.release < KAFKA_4 {
-        default(
-            "log.message.timestamp.after.max.ms",
-            "3600000 instead of no limit, as in Kafka 4. A record whose timestamp is more than an hour ahead is rejected.",
-        );
+}
+
+/// Writes out the defaults of an older Kafka where Dohle's are stricter.
+fn keep_defaults(file: &mut Properties, plan: &Plan, report: &mut Report) {
+    let session_ms = file.get("zookeeper.session.timeout.ms").and_then(|text| text.trim().parse().ok());
+    let session_ms = session_ms.unwrap_or(ZOOKEEPER_SESSION_MS);
+    let mut keep = |name: &str, value: i64| {
+        if !file.contains_key(name) {
+            file.insert(name.to_owned(), value.to_string());
+            let text = format!("{name}={value} is added to the configuration, to keep this Kafka's behavior");
+            report.push(Finding::carried("defaults", text));
+        }
+    };
+    if plan.release < KAFKA_4_0 {
+        keep("log.message.timestamp.after.max.ms", i64::MAX);
     }
-    let session = if plan.is_kraft() { "9000" } else { "ZooKeeper's session timeout" };
-    default("broker.session.timeout.ms", &format!("3000 instead of {session}."));
+    if !plan.is_kraft() && session_ms > BROKER_SESSION_MS {
+        keep("broker.session.timeout.ms", session_ms.into());
+    }
+}
+
+/// Kafka's files do not show which clients it had. Only a message format that is held back for old ones suggests that there are some.
+fn old_clients(file: &Properties) -> Finding {
+    let text = "Clients that use the protocol of Kafka 0.10 or earlier stop working: Produce 0 to 2, Fetch 0 to 3, and version 0 of \
+                OffsetCommit and OffsetFetch. Kafka's metric RequestsPerSec shows the versions in use.";
+    let format = file.get("log.message.format.version").map_or("", |format| format.trim());
+    if format.starts_with("0.") && !format.starts_with("0.11") {
+        Finding::lost("old-clients", format!("log.message.format.version is {format}. {text}"))
+    } else {
+        Finding::changed("old-clients", text)
+    }
 }
 
 /// What Dohle will apply to topics without settings of their own.

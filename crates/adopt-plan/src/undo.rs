@@ -10,12 +10,14 @@ use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::controller::{GROUP_FEATURE, SHARE_FEATURE, STREAMS_FEATURE, TRANSACTION_FEATURE};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::record::MetadataRecord;
+use dohle_metadata::topic_name::SHARE_GROUP_STATE;
 use dohle_protocol::id::BrokerId;
 
 pub use kraft::{Snapshot, kraft};
 pub use zookeeper::{Write, Writes, zookeeper};
 
 use crate::cluster::{Configs, describe, resource};
+use crate::release::KAFKA_4_1;
 use crate::report::counted;
 use crate::{Finding, Plan, Properties, Report};
 
@@ -38,6 +40,7 @@ impl<'a> Changes<'a> {
         };
         changes.check_cluster();
         changes.check_topics();
+        changes.check_share_groups();
         changes
     }
 
@@ -59,6 +62,24 @@ impl<'a> Changes<'a> {
                 self.report.push(Finding::lost("raised-features", text));
             }
         }
+    }
+
+    fn check_share_groups(&mut self) {
+        if self.image.topic(SHARE_GROUP_STATE).is_none() {
+            return;
+        }
+        self.report.push(if self.plan.release < KAFKA_4_1 {
+            let text = "Share groups lose their positions, also for a later adoption: Kafka before 4.1 cannot hold them. To note them, \
+                        start Dohle and run `dohle share-groups --describe --all-groups`.";
+            Finding::lost("share-groups", text)
+        } else if self.adopted.features().level(SHARE_FEATURE) == 0 {
+            Finding::changed(
+                "share-groups",
+                format!("Share groups keep their positions, but Kafka needs {SHARE_FEATURE}=1 to serve them."),
+            )
+        } else {
+            Finding::carried("share-groups", "the positions of share groups")
+        });
     }
 
     fn check_topics(&mut self) {

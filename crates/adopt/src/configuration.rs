@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_adopt_plan::{Finding, Plan, Properties, settings};
-use dohle_node::config::{ConfigError, NodeConfig, Overrides, Voters, parse_voters};
+use dohle_node::config::{ConfigError, NodeConfig, Overrides, Voters, not_enforced, parse_voters};
 use dohle_protocol::id::BrokerId;
 use dohle_text::properties;
 
@@ -71,7 +71,9 @@ impl Configuration {
             .or_else(|_| Configuration::new(node, node_id, plan, None, &[]))?
             .values;
         let keys: BTreeSet<&String> = dohles.keys().chain(kafkas.keys()).collect();
-        let changed = keys.into_iter().filter(|key| dohles.get(*key) != kafkas.get(*key));
+        let changed = keys
+            .into_iter()
+            .filter(|key| [&kafkas, &node.written].iter().all(|it| it.get(*key) != dohles.get(*key)));
         let finding = |key| {
             Finding::lost(
                 "node-settings",
@@ -206,12 +208,12 @@ impl Configuration {
 
     fn check(&mut self, node: &KafkaNode, node_id: BrokerId, set: &[(String, String)]) {
         let mut loaded = self.load();
-        // Kafka passes unknown keys to its plug-ins; Dohle takes them for mistakes.
+        // Kafka only passes unknown keys to its plug-ins, which are reported by themselves. Dohle takes them for mistakes.
         if let Err(ConfigError::UnknownKeys { unknown, .. }) = &loaded {
             for unknown in unknown.iter().filter(|unknown| set.iter().all(|(key, _)| *key != unknown.key)) {
                 self.values.remove(&unknown.key);
                 let text = format!("{} is unknown to Dohle, and is left out of its configuration", unknown.key);
-                self.findings.push(Finding::lost("unknown-settings", text));
+                self.findings.push(Finding::changed("unknown-settings", text));
             }
             loaded = self.load();
         }
@@ -223,8 +225,10 @@ impl Configuration {
             Ok((config, warnings)) => {
                 self.findings
                     .extend(warnings.into_iter().map(|text| Finding::changed("settings", text)));
-                self.findings
-                    .extend(config.not_enforced.into_iter().map(|text| Finding::lost("not-enforced", text)));
+                self.findings.extend(unenforced_settings(config.values.as_map()));
+                if self.voters.len() > 1 && !node.is_kraft() {
+                    self.findings.extend(disk_replacement(&config));
+                }
             }
             Err(error) => {
                 let text = format!("Dohle would not start (--set KEY=VALUE changes its configuration): {error}");
@@ -256,6 +260,35 @@ impl Configuration {
         }
         files::replace(path, text.as_bytes())
     }
+}
+
+fn unenforced_settings(file: &Properties) -> impl Iterator<Item = Finding> {
+    let pairs = file.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    let (lost, idle): (Vec<_>, Vec<_>) = pairs.partition(|(key, _)| not_enforced::is_only_enforced_by_kafka(key));
+    let lost = not_enforced::lines(&lost, file)
+        .into_iter()
+        .map(|text| Finding::lost("not-enforced", text));
+    let idle = not_enforced::lines(&idle, file).into_iter();
+    lost.chain(idle.map(|text| Finding::carried("not-enforced", format!("as in Kafka, {text}"))))
+}
+
+/// A controller with a new disk has neither users nor ACLs until it has admitted the leader. Kafka read both from ZooKeeper.
+fn disk_replacement(config: &NodeConfig) -> Option<Finding> {
+    let condition = match config.outgoing.controller_login() {
+        Some(login) if login.mechanism.name().starts_with("SCRAM") => {
+            format!("all controllers use the same SCRAM user, here {}", login.user)
+        }
+        _ if config.values.optional("authorizer.class.name").is_none() => return None,
+        Some(login) => format!(
+            "the others are in super.users, or authenticate as the same user, here {}",
+            login.user
+        ),
+        None => "the others are in super.users".to_owned(),
+    };
+    Some(Finding::changed(
+        "disk-replacement",
+        format!("A controller with a new disk rejoins only if {condition}"),
+    ))
 }
 
 fn read(path: &Path) -> Result<Properties> {

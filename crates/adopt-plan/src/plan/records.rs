@@ -16,7 +16,7 @@ use dohle_protocol::scram_mechanism::ScramMechanism;
 use super::partitions;
 use crate::cluster::METADATA_VERSION;
 use crate::report::counted;
-use crate::{Finding, KafkaCluster, Report, Topic, configs};
+use crate::{Finding, KafkaCluster, Report, Topic, configs, ignored};
 
 /// These keep Kafka's levels, so that Dohle writes no record into the coordinators' logs that this Kafka could not read.
 const SHARED_FEATURES: [(&str, &str); 4] = [
@@ -199,7 +199,8 @@ impl Translation<'_> {
                 ConfigResource::Group(_) => 2,
                 ConfigResource::ClientMetrics(_) => 3,
             };
-            for (name, value) in configs::translate(resource, configs, &mut self.report) {
+            let applied = ignored::applied_of_stored(resource, configs, cluster.release(), &mut self.report);
+            for (name, value) in configs::translate(resource, &applied, &mut self.report) {
                 counts[place] += 1;
                 self.push(ConfigRecord {
                     resource_type: resource.type_id(),

@@ -50,16 +50,6 @@ fn no_topic_setting_silently_gives_way_to_the_default() {
         (("segment.bytes", "14"), &[("segment.bytes", "1048576")], Severity::Changed),
         (("retention.bytes", "-2"), &[("retention.bytes", "-1")], Severity::Changed),
         (("message.timestamp.difference.max.ms", "5"), &difference, Severity::Changed),
-        (
-            ("flush.messages", "1"),
-            &[("flush.messages", "1"), ("flush.policy", "commit")],
-            Severity::Changed,
-        ),
-        (
-            ("flush.ms", "50"),
-            &[("flush.ms", "50"), ("flush.policy", "interval")],
-            Severity::Changed,
-        ),
         (("vendor.setting", "1"), &[], Severity::Lost),
         (("cleanup.policy", "keep"), &[], Severity::Refused),
         (
@@ -69,7 +59,7 @@ fn no_topic_setting_silently_gives_way_to_the_default() {
         ),
     ];
     for (setting, expected, severity) in table {
-        let mut cluster = kraft_cluster();
+        let mut cluster = zookeeper_cluster("");
         cluster
             .configs
             .insert(ConfigResource::Topic("orders".to_owned()), properties(&[setting]));

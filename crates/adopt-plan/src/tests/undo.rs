@@ -301,3 +301,15 @@ fn a_cluster_with_a_tiered_topic_is_refused() {
         ["tiered-storage"]
     );
 }
+
+#[test]
+fn the_positions_of_share_groups_are_a_loss_before_kafka_4_1() {
+    let mut cluster = kraft_cluster();
+    let topic = cluster.topics.remove("orders").unwrap();
+    cluster.topics.insert("__share_group_state".to_owned(), topic);
+    let mut plan = Plan::new(&cluster);
+    for (release, lost) in [(25, &["share-groups"][..]), (26, &[])] {
+        plan.release = release;
+        assert_eq!(names(&undo::kraft(&plan, &plan.image(), (2, 2)).report, Severity::Lost), lost);
+    }
+}

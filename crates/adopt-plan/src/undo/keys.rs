@@ -6,16 +6,7 @@ use dohle_metadata::config::group::group_keys;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::topic::TOPIC_KEYS;
 
-/// Releases, by their first `metadata.version`. ZooKeeper does not tell the release, so its clusters count as the oldest.
-const KAFKA_2_8: i16 = 0;
-const KAFKA_3_6: i16 = 12;
-const KAFKA_3_7: i16 = 15;
-const KAFKA_3_8: i16 = 20;
-const KAFKA_3_9: i16 = 21;
-const KAFKA_4_0: i16 = 22;
-const KAFKA_4_1: i16 = 26;
-const KAFKA_4_2: i16 = 28;
-const KAFKA_4_3: i16 = 30;
+use crate::release::{KAFKA_2_8, KAFKA_3_6, KAFKA_3_7, KAFKA_3_8, KAFKA_3_9, KAFKA_4_0, KAFKA_4_1, KAFKA_4_2, KAFKA_4_3};
 
 /// The releases that know each of these keys, which are separated by spaces.
 type Keys = &'static [(Range<i16>, &'static str)];

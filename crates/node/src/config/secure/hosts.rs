@@ -59,7 +59,8 @@ fn addresses_in(routes: &str, interfaces: &str) -> BTreeSet<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Endpoint, ListenerKeys, Listeners, Roles};
+    use crate::config::listeners::ListenerKeys;
+    use crate::config::{Endpoint, Listeners, Roles};
 
     fn listener(bind: &str, advertised: &str) -> Listener {
         let keys = ListenerKeys {
