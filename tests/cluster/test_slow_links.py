@@ -1,5 +1,6 @@
 """The default timeouts tolerate the delays and stalls that Kafka's tolerate, towards clients and between nodes."""
 
+import contextlib
 import json
 import pathlib
 import re
@@ -18,6 +19,7 @@ from harness.load import create_topic
 from harness.node import Node, dohle
 from harness.program import Program, java
 from harness.slow_link import SlowLink
+from harness.wire import METADATA, Connection
 
 PROGRAMS = pathlib.Path(__file__).with_name("programs")
 TOPIC = "t"
@@ -114,6 +116,10 @@ def test_slow_controllers_and_a_stalled_broker_move_no_leader(name: str, tmp_pat
         for link in links:
             link.delay_s = delay_s
         cluster.create(f"at-{delay_s}")
+    with contextlib.closing(Connection(cluster.members[cluster.controller() % 3 + 1])) as connection:
+        # This version of Metadata always creates its topics.
+        connection.call(METADATA, 1, b"\0\0\0\1\0\4auto")
+        cluster.wait("the topic is created", lambda: connection.partitions("auto"))
     assert (leaders(cluster), quorum_epoch(cluster)) == before
 
     for link in links:

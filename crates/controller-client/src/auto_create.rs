@@ -1,19 +1,21 @@
 //! Creates topics automatically on a Metadata request (`auto.create.topics.enable`).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use dohle_metadata::controller::Refusal;
 use dohle_metadata::topic_name;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use dohle_server::RequestContext;
+use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
+use dohle_server::{ClientIdentity, RequestContext};
 
 use crate::client::ControllerClient;
-use crate::limits::CONTROLLER_TIMEOUT_MIN;
+use crate::limits::{CONTROLLER_TIMEOUT_DEFAULT, CONTROLLER_TIMEOUT_MIN};
 use crate::mutations;
 
 /// Creates topics with the default number of partitions and replicas, and returns the errors. A topic that was created concurrently is not
 /// an error. Internal topics and invalid names are skipped.
-pub async fn create(controller: &ControllerClient, ctx: &RequestContext, names: &[&str]) -> BTreeMap<String, ErrorCode> {
+pub async fn create(controller: &Arc<ControllerClient>, ctx: &RequestContext, names: &[&str]) -> BTreeMap<String, ErrorCode> {
     let may_be_created = |name: &&&str| topic_name::validate(name).is_ok() && !topic_name::is_internal(name);
     let topics: Vec<CreatableTopic> = names
         .iter()
@@ -30,8 +32,7 @@ pub async fn create(controller: &ControllerClient, ctx: &RequestContext, names: 
     };
     // The broker asks in its own name, unless the partitions count against a quota.
     let client = Some(ctx.client()).filter(|client| mutations::quota_of(controller, client).is_some());
-    // The client's next requests on this connection wait behind this one.
-    match controller.apply_change(client.as_ref(), request, CONTROLLER_TIMEOUT_MIN).await {
+    match submit(controller, client, request).await {
         Ok(response) => {
             let outcomes = response
                 .topics
@@ -62,4 +63,24 @@ fn default_topic(controller: &ControllerClient, name: &str) -> CreatableTopic {
         replication_factor: own("default.replication.factor").parse().unwrap_or(-1),
         ..CreatableTopic::default()
     }
+}
+
+/// Waits only briefly, because the client's next requests on this connection wait behind this one. The creation goes on in the background:
+/// on a slow link, connecting to the controller alone takes longer.
+async fn submit(
+    controller: &Arc<ControllerClient>,
+    client: Option<ClientIdentity>,
+    request: CreateTopicsRequest,
+) -> Result<CreateTopicsResponse, Refusal> {
+    let submitted = async {
+        let permit = Arc::clone(&controller.auto_creations).acquire_owned().await.ok()?;
+        let controller = Arc::clone(controller);
+        let creation = tokio::spawn(async move {
+            let _permit = permit;
+            controller.apply_change(client.as_ref(), request, CONTROLLER_TIMEOUT_DEFAULT).await
+        });
+        creation.await.ok()
+    };
+    let outcome = tokio::time::timeout(CONTROLLER_TIMEOUT_MIN, submitted).await;
+    outcome.ok().flatten().unwrap_or_else(|| Err(controller.timed_out()))
 }

@@ -13,7 +13,7 @@ use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest;
 use dohle_quorum::{Leader, NodeId, Quorum, SubmitError};
 use dohle_server::{Authorizer, ClientIdentity, Quotas, RequestContext};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::applied_offset::AppliedOffset;
@@ -41,6 +41,8 @@ pub struct ControllerClient {
     /// Authorizes the requests that other nodes forward.
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) quotas: Arc<Quotas>,
+    /// One permit for each automatic topic creation in flight.
+    pub(super) auto_creations: Arc<Semaphore>,
     pub(super) streams_topics: streams_topics::Attempts,
     registration_hold: RegistrationHold,
 }
@@ -69,6 +71,7 @@ impl ControllerClient {
             controller_file: ControllerFile::default(),
             authorizer,
             quotas,
+            auto_creations: Arc::new(Semaphore::new(limits::AUTO_CREATIONS_MAX)),
             streams_topics: streams_topics::Attempts::default(),
             registration_hold: RegistrationHold::default(),
         }
@@ -266,7 +269,7 @@ impl ControllerClient {
         Err(Refusal::new(ErrorCode::RequestTimedOut, voters::why_no_controller(self)))
     }
 
-    fn timed_out(&self) -> Refusal {
+    pub(super) fn timed_out(&self) -> Refusal {
         let mut message = "The metadata change timed out; it may still be applied.".to_owned();
         if let Some(missing) = voters::missing(self) {
             message = format!("{message} {missing}");

@@ -33,6 +33,9 @@ pub(crate) const PROBE_DELAYS: [Duration; 4] = [
 /// A probe that times out does not count as refused.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Automatic topic creations that one broker has in flight. Further clients are told to retry.
+pub(crate) const AUTO_CREATIONS_MAX: usize = 64;
+
 /// Most partitions charged for one topic before the controller has validated the count.
 pub(crate) const MUTATIONS_PER_TOPIC_MAX: usize = 10_000;
 
