@@ -16,13 +16,21 @@ from harness.ports import free_port
 from harness.tiered import TIMEOUT_S, wait
 
 ACCOUNT, CONTAINER, KEY = "account", "container", "a2V5"
+PERMISSIONS, EXPIRY, VERSION = "rwdl", "2100-01-01T00:00:00Z", "2019-12-12"
+
+
+def _signed(fields: dict[str, str], lines: list[str]) -> str:
+    signature = hmac.digest(base64.b64decode(KEY), "\n".join(lines).encode(), "sha256")
+    return urllib.parse.urlencode(fields | {"sp": PERMISSIONS, "se": EXPIRY, "sv": VERSION, "sig": base64.b64encode(signature).decode()})
 
 
 def account_sas() -> str:
-    fields = {"sp": "rwdlc", "ss": "b", "srt": "sco", "st": "", "se": "2100-01-01T00:00:00Z", "sip": "", "spr": "", "sv": "2019-12-12"}
-    signed = "\n".join([ACCOUNT, *fields.values(), ""]).encode()
-    fields["sig"] = base64.b64encode(hmac.digest(base64.b64decode(KEY), signed, "sha256")).decode()
-    return urllib.parse.urlencode({name: value for name, value in fields.items() if value})
+    """Azurite does not accept this kind for a container's batch requests, with which brokers delete."""
+    return _signed({"ss": "b", "srt": "sco"}, [ACCOUNT, PERMISSIONS, "b", "sco", "", EXPIRY, "", "", VERSION, ""])
+
+
+def container_sas() -> str:
+    return _signed({"sr": "c"}, [PERMISSIONS, "", EXPIRY, f"/blob/{ACCOUNT}/{CONTAINER}", "", "", "", VERSION, "c", *[""] * 6])
 
 
 def _call(endpoint: str, method: str, query: str = "") -> str:

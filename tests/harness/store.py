@@ -1,5 +1,6 @@
 """A real object store (MinIO) with one bucket. Its client here is curl, which signs requests by itself."""
 
+import hashlib
 import os
 import pathlib
 import shutil
@@ -74,7 +75,9 @@ class Store:
         self._ask(f"{BUCKET}/{urllib.parse.quote(name)}", "-X", "DELETE")
 
     def enable_versioning(self):
-        self._ask(f"{BUCKET}?versioning=", "-X", "PUT", "-d", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+        body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        headers = ["-H", f"x-amz-content-sha256: {hashlib.sha256(body.encode()).hexdigest()}", "-H", "Content-Type: application/xml"]
+        self._ask(f"{BUCKET}?versioning=", "-X", "PUT", *headers, "-d", body)
 
     def temporary_keys(self):
         """The text of a credentials file. They last for 15 minutes, which is the least that can be had."""

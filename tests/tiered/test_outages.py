@@ -185,7 +185,7 @@ def test_restarts_do_not_put_off_an_upload(node: Node, objects: Objects) -> None
 
 
 def test_small_objects_are_requested_concurrently(node: Node, proxy: StoreProxy, store: Store, prefix: str) -> None:
-    log = Partition(node.start().address, "t").create(segment_ms=1)
+    log = Partition(node.start().address, "t").create(segment_ms=1, local_retention_ms=1)
     producer = log.producer()
     for number in range(16):
         log.write([number], producer, size=10)

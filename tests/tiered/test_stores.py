@@ -226,7 +226,7 @@ def emulator(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("credentials", [{"account.key": azurite.KEY}, {"sas.token": azurite.account_sas()}], ids=["key", "sas"])
+@pytest.mark.parametrize("credentials", [{"account.key": azurite.KEY}, {"sas.token": azurite.container_sas()}], ids=["key", "sas"])
 def test_azurite(make_node: MakeNode, emulator: str, prefix: str, credentials: dict[str, str]) -> None:
     options = {"url": f"az://{azurite.CONTAINER}/{prefix}", "account": azurite.ACCOUNT, "endpoint": emulator} | credentials
     use(start(make_node, {OPTION + name: value for name, value in options.items()}), lambda: azurite.names(emulator))

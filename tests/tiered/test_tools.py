@@ -18,7 +18,10 @@ def test_sizes_and_deletions_count_both_tiers(make_node: Callable[..., Node], tm
     log = Partition(node.address, "events").create()
     log.write(range(21))
     log.wait_until_tiered(20)
-    sizes = wait("the console responds", lambda: requests.get(f"{console}/api/sizes", timeout=tiered.TIMEOUT_S).json())
+    sizes = wait(
+        "the console responds",
+        lambda: requests.get(f"{console}/api/sizes", headers={"X-Dohle-Console": "1"}, timeout=tiered.TIMEOUT_S).json(),
+    )
     assert dict(sizes)["events"] // tiered.RECORD_BYTES == 21
     for configs, deleted in [
         ("retention.bytes: 550000", 16),
