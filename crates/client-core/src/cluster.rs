@@ -84,12 +84,15 @@ impl Cluster {
 
     /// Refreshes the metadata from any node, and returns it.
     pub async fn refresh(&self, topics: Topics<'_>) -> Result<Arc<ClusterMetadata>, ClientError> {
+        self.refresh_from(&*self.any().await?, topics).await
+    }
+
+    async fn refresh_from(&self, connection: &Connection, topics: Topics<'_>) -> Result<Arc<ClusterMetadata>, ClientError> {
         if self.config.to_controllers {
-            return self.refresh_controllers().await;
+            return self.refresh_controllers(connection).await;
         }
-        let connection = self.any().await?;
         let request = metadata_request(topics, connection.version_of(ApiKey::Metadata)?);
-        let response = answered(&connection, &request).await?;
+        let response = answered(connection, &request).await?;
         let mut metadata = self.metadata.write();
         let base = if matches!(topics, Topics::All) {
             ClusterMetadata::empty()
@@ -101,12 +104,12 @@ impl Cluster {
     }
 
     /// Controllers know nothing of Metadata, and describe themselves instead (KIP-919).
-    async fn refresh_controllers(&self) -> Result<Arc<ClusterMetadata>, ClientError> {
+    async fn refresh_controllers(&self, connection: &Connection) -> Result<Arc<ClusterMetadata>, ClientError> {
         let request = DescribeClusterRequest {
             endpoint_type: CONTROLLERS,
             ..Default::default()
         };
-        let response = self.any().await?.call(&request).await?;
+        let response = connection.call(&request).await?;
         ClientError::check(response.error_code, response.error_message.clone())?;
         let known = Arc::new(ClusterMetadata::of_controllers(response));
         *self.metadata.write() = Arc::clone(&known);
@@ -173,8 +176,29 @@ impl Cluster {
         self.open(Target::Node(id)).await
     }
 
-    /// In a box: this is rare, and every task that may have to do it would be larger by it.
     async fn open(&self, target: Target) -> Result<Connection, ClientError> {
+        match self.dial(target).await {
+            Err(error) if error.is_wrong_node() => {
+                Box::pin(self.rebootstrap()).await.map_err(|_| error)?;
+                self.dial(target).await
+            }
+            dialled => dialled,
+        }
+    }
+
+    /// Learns the nodes from a bootstrap server again: they may have other addresses, or the cluster may have been recreated.
+    async fn rebootstrap(&self) -> Result<(), ClientError> {
+        let attempts = (0..self.config.bootstrap_servers.len())
+            .map(|index| self.dial(Target::Bootstrap(index)).boxed())
+            .collect();
+        let connection = first_success(attempts, |error: &ClientError| !error.is_retriable())
+            .await
+            .map_err(none_reached)?;
+        self.refresh_from(&connection, Topics::None).await.map(drop)
+    }
+
+    /// In a box: this is rare, and every task that may have to do it would be larger by it.
+    async fn dial(&self, target: Target) -> Result<Connection, ClientError> {
         let address = self.address_of(target)?;
         let expected = match (target, self.metadata().cluster_id.clone()) {
             (Target::Node(node_id) | Target::Heartbeats(node_id), Some(cluster_id)) => Some(ExpectedNode { cluster_id, node_id }),
@@ -322,7 +346,11 @@ impl Cluster {
     async fn controller(&self) -> Result<Arc<Connection>, ClientError> {
         let metadata = self.metadata();
         match metadata.brokers.contains_key(&metadata.controller_id) {
-            true => self.node(metadata.controller_id).await,
+            true => match self.node(metadata.controller_id).await {
+                // One forwarded port may stand for several brokers, and each of them forwards to the controller.
+                Err(error) if error.is_wrong_node() => self.any().await,
+                connected => connected,
+            },
             false => self.any().await,
         }
     }

@@ -34,7 +34,21 @@ pub enum ClientError {
     Incomplete(String),
 }
 
+/// Begins the reason of [`ClientError::wrong_node`]. A new variant would break programs that match on all of them.
+const WRONG_NODE: &str = "the server there is not node";
+
 impl ClientError {
+    pub(crate) fn wrong_node(address: &str, node_id: i32, cluster_id: &str) -> ClientError {
+        ClientError::Unreachable {
+            address: address.to_owned(),
+            reason: format!("{WRONG_NODE} {node_id} of cluster {cluster_id}"),
+        }
+    }
+
+    pub(crate) fn is_wrong_node(&self) -> bool {
+        matches!(self, ClientError::Unreachable { reason, .. } if reason.starts_with(WRONG_NODE))
+    }
+
     /// Builds an error from the server's error code and message, with a default message if it sent none.
     pub fn refused(code: i16, message: Option<String>) -> ClientError {
         let code = ErrorCode::from_code(code);

@@ -40,10 +40,7 @@ pub(super) async fn negotiate(
         .cluster_id
         .filter(|_| answer.error_code == ErrorCode::RebootstrapRequired.code())
     {
-        return Err(ClientError::Unreachable {
-            address: address.to_owned(),
-            reason: format!("the server there is not node {} of cluster {cluster_id}", request.node_id),
-        });
+        return Err(ClientError::wrong_node(address, request.node_id, &cluster_id));
     }
     ClientError::check(answer.error_code, None)?;
     Ok(ServerVersions::new(&answer))

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use dohle_client::{ClientConfig, Cluster};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::broker_registration::{BrokerRegistrationRequest, Feature};
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -183,4 +184,19 @@ async fn g2_a_number_that_a_living_broker_has_is_refused() {
     assert!(error.contains("Another broker is registered with that broker id"), "{error}");
     assert_eq!(nodes.brokers(2).await, [1, 2]);
     assert_created(&nodes.create(2, "unharmed", 1, 2, 10_000).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_reaches_a_node_of_a_recreated_cluster() {
+    let mut nodes = Nodes::of(&[1]);
+    nodes.start(&[1]).await;
+    let client = Cluster::connect(ClientConfig::for_servers(&nodes.address(1)).unwrap())
+        .await
+        .unwrap();
+    let old_id = client.metadata().cluster_id.clone().unwrap();
+    nodes.stop(&[1]).await;
+    std::fs::remove_dir_all(nodes.dir(1)).unwrap();
+    nodes.start(&[1]).await;
+    client.call_node(1, &InitProducerIdRequest::default()).await.unwrap();
+    assert_ne!(client.metadata().cluster_id, Some(old_id));
 }
