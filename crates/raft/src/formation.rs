@@ -15,7 +15,7 @@ use crate::limits;
 use crate::log_store::LogStore;
 use crate::machine::Format;
 use crate::network::Caller;
-use crate::probe::{Probed, probe};
+use crate::probe::{Probed, probe_initial_voter};
 use crate::replica::{AppliedEnd, end_of};
 use crate::runtime::Runtime;
 use crate::start_error::StartError;
@@ -105,7 +105,7 @@ pub(crate) async fn form<R: Runtime>(raft: &Raft<TypeConfig<R>, StateMachine>, v
 pub(crate) async fn form_with_all<R: Runtime>(raft: Raft<TypeConfig<R>, StateMachine>, caller: Caller, voters: BTreeMap<NodeId, String>) {
     while matches!(raft.is_initialized().await, Ok(false)) {
         let others = voters.iter().filter(|(id, _)| **id != caller.node_id());
-        let probes = Vec::from_iter(others.map(|(id, address)| probe::<R>(&caller, *id, address)));
+        let probes = Vec::from_iter(others.map(|(id, address)| probe_initial_voter::<R>(&caller, *id, address)));
         if join_all(probes).await.iter().all(|probed| *probed == Probed::Empty) {
             // An error means that openraft has stopped, which the attendant reports.
             return drop(form(&raft, voters).await);

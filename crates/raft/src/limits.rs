@@ -130,9 +130,6 @@ pub const SETTLE_RETRY: Duration = Duration::from_secs(1);
 /// A voter that does not respond to a probe within this time counts as absent.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The longest delay of a start by the probe of this node's own address.
-pub const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// Time between the probes of a voter that waits to form a new group.
 pub const FORMATION_RETRY: Duration = Duration::from_millis(200);
 

@@ -5,7 +5,7 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use crate::limits;
 use crate::network::{CallError, Caller};
 use crate::rpc::Refusal;
-use crate::rpc::vote::AskVote;
+use crate::rpc::vote::{AskVote, VoteReply};
 use crate::runtime::Runtime;
 use crate::type_config::{NodeId, TypeConfig, Vote};
 
@@ -19,16 +19,35 @@ pub(crate) enum Probed {
     Present,
 }
 
-/// The probe is a pre-vote, which changes nothing on the receiver, and which every release serves.
+/// For an address that may be outdated.
 pub(crate) async fn probe<R: Runtime>(caller: &Caller, target: NodeId, address: &str) -> Probed {
-    let request = AskVote::new::<R>(&VoteRequest::new(Vote::new(1, caller.node_id()), None), true);
-    match caller.send::<R, AskVote>(target, address, &request, limits::PROBE_TIMEOUT).await {
+    let outcome = caller
+        .send::<R, _>(target, address, &request::<R>(caller), limits::PROBE_TIMEOUT)
+        .await;
+    classify::<R>(outcome, target == caller.node_id())
+}
+
+/// Like [`probe`], but another cluster at that address means that this node is misconfigured.
+pub(crate) async fn probe_initial_voter<R: Runtime>(caller: &Caller, target: NodeId, address: &str) -> Probed {
+    let outcome = caller
+        .call::<R, _>(target, address, &request::<R>(caller), limits::PROBE_TIMEOUT)
+        .await;
+    classify::<R>(outcome, false)
+}
+
+/// A pre-vote, which changes nothing on the receiver, and which every release serves.
+fn request<R: Runtime>(caller: &Caller) -> AskVote {
+    AskVote::new::<R>(&VoteRequest::new(Vote::new(1, caller.node_id()), None), true)
+}
+
+fn classify<R: Runtime>(outcome: Result<VoteReply, CallError>, is_own_id: bool) -> Probed {
+    match outcome {
         Ok(reply) => match VoteResponse::<TypeConfig<R>>::try_from(reply) {
             Ok(response) if response.last_log_id.is_none() => Probed::Empty,
             _ => Probed::Present,
         },
         // A voter rejects a request in its own name, but only after it has checked the cluster and the receiver.
-        Err(CallError::Refused(refusal)) if target == caller.node_id() && refusal.reason == Refusal::INVALID => Probed::Present,
+        Err(CallError::Refused(refusal)) if is_own_id && refusal.reason == Refusal::INVALID => Probed::Present,
         Err(_) => Probed::Absent,
     }
 }

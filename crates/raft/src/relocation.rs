@@ -26,15 +26,15 @@ pub(crate) async fn check_addresses<R: Runtime>(
 ) -> Result<(), StartError> {
     let voters = Vec::from_iter(logged.iter().map(|(id, address)| format!("{id}@{address}"))).join(",");
     if book.has_moved(logged) {
-        let unlisted = logged.keys().find(|id| **id != caller.node_id() && book.configured(**id).is_none());
+        let unlisted = logged.keys().find(|id| book.configured(**id).is_none());
         return unlisted.map_or(Ok(()), |id| Err(StartError::MovedWithout { node_id: *id, voters }));
     }
     let node_id = caller.node_id();
     let Some(address) = logged.get(&node_id).filter(|_| deployment.refuses_duplicate) else {
         return Ok(());
     };
-    match R::Async::timeout(limits::DUPLICATE_PROBE_TIMEOUT, probe::<R>(caller, node_id, address)).await {
-        Ok(Probed::Present) => Err(StartError::Duplicate { node_id, voters }),
+    match probe::<R>(caller, node_id, address).await {
+        Probed::Present => Err(StartError::Duplicate { node_id, voters }),
         _ => Ok(()),
     }
 }

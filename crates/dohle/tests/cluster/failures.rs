@@ -148,6 +148,9 @@ async fn one_after_the_other_is_restarted_and_none_is_missed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_waits_for_a_majority_for_as_long_as_it_takes() {
     let mut nodes = Nodes::of(&ALL);
+    for id in ALL {
+        nodes.set(id, "controller.quorum.form.with.majority", "true");
+    }
     let alone = timeout(Duration::from_secs(2), nodes.try_start(1)).await;
     assert!(alone.is_err(), "one of three is no majority");
     nodes.start(&[1, 2]).await;
