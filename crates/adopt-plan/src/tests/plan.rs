@@ -46,7 +46,7 @@ fn a_partition_starts_with_the_replicas_that_kafka_trusted() {
 #[test]
 fn no_topic_setting_silently_gives_way_to_the_default() {
     let difference = [("message.timestamp.after.max.ms", "5"), ("message.timestamp.before.max.ms", "5")];
-    let table: [(_, &[_], _); 8] = [
+    let table: [(_, &[_], _); 6] = [
         (("segment.bytes", "14"), &[("segment.bytes", "1048576")], Severity::Changed),
         (("retention.bytes", "-2"), &[("retention.bytes", "-1")], Severity::Changed),
         (("message.timestamp.difference.max.ms", "5"), &difference, Severity::Changed),
