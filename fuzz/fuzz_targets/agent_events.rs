@@ -1,6 +1,6 @@
 //! Any bytes as the JSON body of an event, as the response of an `exec` child and as a dead letter: what is accepted survives being sent again.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 #![expect(dead_code, reason = "these files serve more than the parsers")]
 
 // Without the crate around them, which takes minutes to build.

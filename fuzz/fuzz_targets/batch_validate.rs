@@ -1,6 +1,6 @@
 //! Any bytes as the records of a produce request: refused with an error, or accepted as a batch that every reader can decode.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use bytes::Bytes;
 use dohle_protocol::batch::{self, HEADER_BYTES, RecordBatch, TimestampType};

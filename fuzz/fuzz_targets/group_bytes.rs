@@ -1,6 +1,6 @@
 //! Any bytes where members and coordinators leave theirs: subscriptions, assignments, records of `__consumer_offsets`.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use bytes::Bytes;
 use dohle_protocol::consumer_protocol::{CONSUMER_PROTOCOL_VERSION_MAX, ConsumerProtocolAssignment, ConsumerProtocolSubscription};

@@ -1,6 +1,8 @@
 //! Any sequence of requests, timers and restarts: each request is answered once or still waits, and the log gives the same state again.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
+
+mod input;
 
 use std::collections::BTreeSet;
 
@@ -21,6 +23,7 @@ use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitR
 use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use dohle_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use dohle_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use input::Input;
 use libfuzzer_sys::fuzz_target;
 use uuid::Uuid;
 
@@ -39,20 +42,7 @@ fuzz_target!(|data: &[u8]| {
     world.restart();
 });
 
-/// Choices, taken from the front; zeros when there is nothing left.
-struct Input<'a>(&'a [u8]);
-
 impl Input<'_> {
-    fn byte(&mut self) -> u8 {
-        let Some((first, rest)) = self.0.split_first() else { return 0 };
-        self.0 = rest;
-        *first
-    }
-
-    fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
-        all[usize::from(self.byte()) % all.len()].clone()
-    }
-
     fn bytes(&mut self) -> Bytes {
         let count = usize::from(self.byte() % 16).min(self.0.len());
         let (taken, rest) = self.0.split_at(count);
@@ -233,10 +223,10 @@ impl World {
             12 => GroupRequest::FetchOffsets {
                 group: OffsetFetchRequestGroup {
                     group_id,
-                    topics: (input.byte() % 2 == 0).then(|| vec![fetched(input)]),
+                    topics: (input.byte().is_multiple_of(2)).then(|| vec![fetched(input)]),
                     ..Default::default()
                 },
-                require_stable: input.byte() % 2 == 0,
+                require_stable: input.byte().is_multiple_of(2),
             },
             13 => GroupRequest::DeleteOffsets(OffsetDeleteRequest {
                 group_id,
@@ -248,7 +238,7 @@ impl World {
                 }],
             }),
             14 => GroupRequest::DeleteGroup(group_id),
-            _ if input.byte() % 2 == 0 => GroupRequest::DescribeGroup(group_id),
+            _ if input.byte().is_multiple_of(2) => GroupRequest::DescribeGroup(group_id),
             _ => GroupRequest::ListGroups {
                 states: vec![input.one_of(&["Stable", "empty", "x"]).into()],
                 types: Vec::new(),

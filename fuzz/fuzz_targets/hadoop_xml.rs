@@ -1,6 +1,6 @@
 //! Any bytes as Hadoop's core-site.xml and as every file that it includes: values or an error, without a panic or an endless loop.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 #![expect(dead_code, reason = "these files serve more than the parser")]
 
 // Without the crate around them, which takes minutes to build.

@@ -1,6 +1,6 @@
 //! Any text as a pattern in Java's syntax, as its replacement and as its input: a result or an error, and no panic.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use dohle_regex::{Limits, Pattern, Replacement};
 use libfuzzer_sys::fuzz_target;

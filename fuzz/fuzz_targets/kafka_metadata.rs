@@ -1,6 +1,6 @@
 //! Any bytes as Kafka's metadata, in KRaft's log or in ZooKeeper, and as a plan file: an error, or a plan with a way back.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use libfuzzer_sys::fuzz_target;
 

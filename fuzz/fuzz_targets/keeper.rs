@@ -1,6 +1,6 @@
 //! Any bytes where clients of ZooKeeper and the log of the service leave theirs.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use bytes::{Bytes, BytesMut};
 use dohle_keeper::jute::{Jute, Reader, decode, encode};

@@ -1,6 +1,6 @@
 //! Any bytes as a message of SCRAM, as JAAS and as options of a JVM: what is read says the same when it is written again, and a fault has a line that exists.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 #![expect(dead_code, reason = "these files serve more than the parsers")]
 
 // Without the crate around them, whose ciphers take minutes to build.

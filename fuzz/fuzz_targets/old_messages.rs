@@ -1,6 +1,6 @@
 //! Any bytes as a message of format 0 or 1: refused with an error, or converted into a batch that can be decoded.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use libfuzzer_sys::fuzz_target;
 

@@ -1,6 +1,6 @@
 //! Any damage to any file of a partition: the log does not open, or it opens as a log that can be read, appended to, closed and reopened.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};

@@ -1,6 +1,6 @@
 //! Any text as a Protobuf schema, and what follows a zero byte as its data: a result or an error, and no panic.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use dohle_schema::{JsonStyle, Schema, SchemaType, Strictness};
 use libfuzzer_sys::fuzz_target;

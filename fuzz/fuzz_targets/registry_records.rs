@@ -1,6 +1,6 @@
 //! Any bytes as the records of `_schemas`.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use libfuzzer_sys::fuzz_target;
 

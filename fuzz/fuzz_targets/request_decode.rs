@@ -1,6 +1,6 @@
 //! Any bytes as the body of any request or response in any version: an error or a message, and a message survives its own encoding.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 #[path = "../../crates/protocol/tests/generator/mod.rs"]
 mod generator;

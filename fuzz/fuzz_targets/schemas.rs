@@ -1,6 +1,6 @@
 //! Any text as a schema of each format, and any bytes as its data: a result or an error, and no panic.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use libfuzzer_sys::fuzz_target;
 

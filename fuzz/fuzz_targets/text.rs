@@ -1,6 +1,6 @@
 //! Any bytes as a text, an address and a property file: text or an error, in time and memory that grow with the bytes.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use dohle_service::host_port;
 use libfuzzer_sys::fuzz_target;

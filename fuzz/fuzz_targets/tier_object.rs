@@ -1,6 +1,6 @@
 //! Any bytes as a tiered object, as a backup and as their names: a result or an error, and no panic.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 #![allow(dead_code, reason = "the included files have more than is fuzzed")]
 
 #[path = "../../crates/backup/src/cut.rs"]

@@ -1,6 +1,6 @@
 //! Any bytes as the files of a ZooKeeper: a tree in which everything hangs together, or a fault.
 
-#![no_main]
+#![cfg_attr(fuzzing, no_main)]
 
 use bytes::{BufMut, Bytes, BytesMut};
 use dohle_keeper::Zxid;

@@ -12,6 +12,8 @@ mod client;
 mod connection_tests;
 mod der;
 mod failure;
+#[doc(hidden)]
+pub mod fuzzing;
 mod jks;
 mod key_limit;
 mod limits;

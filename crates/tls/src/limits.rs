@@ -15,11 +15,15 @@ pub(crate) const REKEY_BYTES_MIN: u64 = 1 << 20;
 /// BER elements within each other.
 pub(crate) const BER_DEPTH_MAX: usize = 32;
 
+/// A fuzzer would report a key derivation at the real limits as a hang.
+#[allow(unexpected_cfgs, reason = "`cargo xtask fuzz` sets it")]
+const IS_FUZZING: bool = cfg!(fuzzing);
+
 /// Iterations of a key derivation. Java has the same limit.
-pub(crate) const ITERATIONS_MAX: u32 = 5_000_000;
+pub(crate) const ITERATIONS_MAX: u32 = if IS_FUZZING { 10_000 } else { 5_000_000 };
 
 /// The work of scrypt: 128 * N * r * p bytes.
-pub(crate) const SCRYPT_BYTES_MAX: u64 = 1 << 30;
+pub(crate) const SCRYPT_BYTES_MAX: u64 = if IS_FUZZING { 1 << 20 } else { 1 << 30 };
 
 /// An object identifier that is printed before its certificate is trusted. Printing takes quadratic time.
 pub(crate) const OBJECT_IDENTIFIER_BYTES_MAX: usize = 128;

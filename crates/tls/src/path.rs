@@ -183,3 +183,11 @@ fn validate(path: &[&Node<'_>], anchor: &Node<'_>, purpose: Purpose, now: UnixTi
     }
     policies::check(path, &extensions)
 }
+
+/// Runs the checks that follow those of the signatures, which a fuzzer's input never passes. The last of `chain` is the anchor.
+pub(crate) fn fuzz_validation(chain: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) {
+    let nodes = Vec::from_iter(chain.iter().filter_map(Node::parse).take(PATH_LENGTH_MAX + 1));
+    if let Some((anchor, path @ [_, ..])) = nodes.split_last() {
+        let _ = validate(&Vec::from_iter(path), anchor, purpose, now);
+    }
+}
