@@ -36,10 +36,10 @@ pub(crate) fn nextest(arguments: &[&str]) -> Result<Command> {
     Ok(nextest)
 }
 
-/// Builds [`ci_binary`], and the examples that Python tests run. With an example cargo also enables the features of dev-dependencies, as it
+/// Builds [`ci_binary`], and the example that a Python test runs. With an example cargo also enables the features of dev-dependencies, as it
 /// does for the tests.
 pub(crate) fn binary_command() -> Command {
-    ci_cargo(&["build", "--bin", "dohle", "--example", "compare", "--example", "write_and_read"])
+    ci_cargo(&["build", "--bin", "dohle", "--example", "write_and_read"])
 }
 
 pub(crate) fn binary() -> Result<()> {

@@ -1,17 +1,12 @@
 //! One agent as a process.
-#![allow(clippy::disallowed_methods, reason = "another process has no event that could be waited for")]
 
-use crate::harness::BINARY;
+use crate::harness::{BINARY, becomes_true};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
-
-const TIMEOUT: Duration = Duration::from_secs(90);
-const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Killed when it is dropped.
 pub(crate) struct Agent {
@@ -41,11 +36,7 @@ impl Agent {
     }
 
     pub(crate) fn wait_until(&self, what: &str, is_so: impl Fn(&Agent) -> bool) {
-        let began = Instant::now();
-        while !is_so(self) {
-            assert!(began.elapsed() < TIMEOUT, "{what}: not yet\n{}", self.log());
-            std::thread::sleep(CHECK_INTERVAL);
-        }
+        assert!(becomes_true(|| is_so(self)), "{what}: not yet\n{}", self.log());
     }
 
     /// All that it has said.
@@ -79,14 +70,9 @@ impl Agent {
     /// SIGTERM, then the exit status.
     pub(crate) fn stop(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
-        let began = Instant::now();
-        loop {
-            if let Some(status) = self.process.try_wait().unwrap() {
-                return status;
-            }
-            assert!(began.elapsed() < TIMEOUT, "the agent does not stop:\n{}", self.log());
-            std::thread::sleep(CHECK_INTERVAL);
-        }
+        let has_stopped = becomes_true(|| self.process.try_wait().unwrap().is_some());
+        assert!(has_stopped, "the agent does not stop:\n{}", self.log());
+        self.process.wait().unwrap()
     }
 
     pub(crate) fn kill(&mut self) {

@@ -2,26 +2,19 @@
 
 use super::cases::create_topic;
 use super::peer::Peer;
-use std::time::{Duration, Instant};
+use crate::harness::wait_until;
 
 const KEY: &str = "retention.ms";
-const WAIT_MAX: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns when the broker and its coordinators have applied all earlier metadata changes.
 ///
 /// It changes a setting of `topic`, which no other thread may use.
-#[allow(clippy::disallowed_methods, reason = "another process has no event that could be waited for")]
 pub(super) fn wait_for_metadata_with(peer: &mut Peer, topic: &str) {
     let current: u64 = peer.topic_config(topic, KEY).parse().expect("a number of milliseconds");
-    let began = Instant::now();
     // The broker shows a batch of changes before it acts on them, and the first change may share a batch with the caller's.
     for value in [current + 1, current + 2].map(|value| value.to_string()) {
         peer.set_topic_config(topic, KEY, &value);
-        while peer.topic_config(topic, KEY) != value {
-            assert!(began.elapsed() < WAIT_MAX, "gave up waiting until the broker has the metadata");
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        wait_until("the broker has the metadata", || peer.topic_config(topic, KEY) == value);
     }
 }
 

@@ -10,6 +10,7 @@ use crate::differential::peer::Peer;
 use dohle_protocol::ApiKey;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::path::Path;
 
 /// One question in one version. `run` returns the masked answers as text, one to a line.
 pub(crate) struct Case {
@@ -30,6 +31,24 @@ pub(crate) fn all(served: &BTreeMap<i16, RangeInclusive<i16>>) -> Vec<Case> {
         cases.extend(versions.map(|version| Case { name, version, run: *run }));
     }
     cases
+}
+
+/// Changes whenever the code of a case does, apart from indentation and comment lines. The requests themselves cannot be compared with
+/// recorded ones: they contain ids that the node has chosen, and the number of polls varies.
+pub(super) fn checksum() -> u32 {
+    append_code(0, Path::new("tests/differential/cases"))
+}
+
+fn append_code(checksum: u32, path: &Path) -> u32 {
+    if path.is_dir() {
+        let mut paths = Vec::from_iter(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        paths.retain(|path| path.is_dir() || path.extension().is_some_and(|extension| extension == "rs"));
+        paths.sort();
+        return paths.iter().fold(checksum, |checksum, path| append_code(checksum, path));
+    }
+    let source = std::fs::read_to_string(path).unwrap();
+    let code = source.lines().map(str::trim).filter(|line| !line.starts_with("//"));
+    code.fold(checksum, |checksum, line| crc32c::crc32c_append(checksum, line.as_bytes()))
 }
 
 /// Name, API whose versions are gone through, and the questions.

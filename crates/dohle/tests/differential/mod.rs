@@ -1,77 +1,60 @@
-//! Sends the same requests to a real Apache Kafka 4.x node and to ours, in every version that both serve, and compares the responses:
-//! first fixed cases, then sequences generated from seeds. Times, ids, addresses and throttling are masked.
+//! Compares our responses with the recorded ones of Apache Kafka and ZooKeeper. For Kafka there are fixed cases and sequences generated from
+//! seeds, in every version that both serve. Times, ids, addresses and throttling are masked.
 //!
 //! Our node runs with every intended difference switched off. `intended.txt` names the responses that differ without a switch; a line
 //! there that no longer differs fails the test.
 //!
-//! `DOHLE_DIFFERENTIAL=cases,transactions` runs only those suites. `DOHLE_DIFFERENTIAL_SEEDS=7` or `=100..400` chooses the seeds.
-//! `DOHLE_DIFFERENTIAL_CASES=share,consumer` runs only the fixed cases whose names begin so.
+//! `docs/internals/testing.md` explains how to record, to run against the real servers, and to select cases and seeds.
 
 mod barrier;
 mod cases;
 mod peer;
+mod recording;
 mod render;
 mod sequences;
+mod zookeeper;
 
-use peer::{Kafka, Peer, Peers};
+use peer::{Peer, Peers};
 use render::{TIMED_OUT, is_same};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 const INTENDED: &str = include_str!("intended.txt");
-const FIXED_CASES: &str = "cases";
 /// The output names the cases that take longer: they probably wait for a timeout.
 const SLOW_CASE: Duration = Duration::from_secs(2);
 
 #[test]
-fn answers_are_those_of_apache_kafka() {
-    let suites = selected_suites();
-    let kafka = Kafka::start();
-    let ours = peer::start_ours();
-    let peers = Peers {
-        kafka: kafka.port,
-        dohle: ours.port(),
-        served: peer::served_by_both(&mut Peer::open(kafka.port), &mut Peer::open(ours.port())),
-    };
-    let mut differences = Vec::new();
-    if suites.contains(&FIXED_CASES) {
-        differences = compare_cases(&peers);
-    }
-    for suite in sequences::SUITES.iter().filter(|suite| suites.contains(&suite.name)) {
-        differences.extend(suite.compare(&peers));
-    }
-    assert!(
-        differences.is_empty(),
-        "{} differences:\n{}",
-        differences.len(),
-        differences.join("\n")
-    );
-}
-
-fn selected_suites() -> Vec<&'static str> {
-    let mut suites = vec![FIXED_CASES];
-    suites.extend(sequences::SUITES.iter().map(|suite| suite.name));
-    let Ok(selected) = std::env::var("DOHLE_DIFFERENTIAL") else {
-        return suites;
-    };
-    let find = |name| {
-        let suite = suites.iter().find(|suite| **suite == name);
-        *suite.unwrap_or_else(|| panic!("DOHLE_DIFFERENTIAL: `{name}` is none of {suites:?}"))
-    };
-    selected.split(',').map(find).collect()
-}
-
-fn compare_cases(peers: &Peers) -> Vec<String> {
+fn fixed_cases_match_kafka() {
     let prefixes = std::env::var("DOHLE_DIFFERENTIAL_CASES").unwrap_or_default();
+    let condition = format!("checksum of the cases' code: {:08x}", cases::checksum());
+    let peers = Peers::start("cases", &condition, !prefixes.is_empty());
+    let differences = compare_cases(&peers, &prefixes);
+    peers.recording.finish(differences);
+}
+
+fn selected_seeds() -> Option<Range<u64>> {
+    let text = std::env::var("DOHLE_DIFFERENTIAL_SEEDS").ok()?;
+    let number = |part: &str| -> u64 {
+        part.parse()
+            .unwrap_or_else(|_| panic!("DOHLE_DIFFERENTIAL_SEEDS={text}: expected a seed or FIRST..END"))
+    };
+    Some(match text.split_once("..") {
+        Some((first, end)) => number(first)..number(end),
+        None => number(&text)..number(&text) + 1,
+    })
+}
+
+fn compare_cases(peers: &Peers, prefixes: &str) -> Vec<String> {
     let is_selected = |name: &str| prefixes.split(',').any(|prefix| name.starts_with(prefix));
     let mut intended = read_intended();
     intended.retain(|name, _| is_selected(name));
     let mut differences = Vec::new();
     let (mut requests, mut answers) = (0, 0);
     for case in cases::all(&peers.served).iter().filter(|case| is_selected(case.name)) {
-        let (expected, answered) = match (run_case(case, "kafka", peers.kafka), run_case(case, "dohle", peers.dohle)) {
-            (Ok(expected), Ok(answered)) => (expected, answered),
-            (Err(failure), _) | (_, Err(failure)) => {
+        let (expected, answered) = match run_on_both(case, peers) {
+            Ok(responses) => responses,
+            Err(failure) => {
                 differences.push(failure);
                 continue;
             }
@@ -90,9 +73,24 @@ fn compare_cases(peers: &Peers) -> Vec<String> {
         "{requests} cases, {answers} responses compared, {} intended differences",
         intended.len()
     );
+    assert!(requests > 0 || !differences.is_empty(), "no case begins with `{prefixes}`");
     let stale = intended.iter().filter(|(_, used)| !**used);
     differences.extend(stale.map(|(name, _)| format!("{name} is listed in intended.txt, but no longer differs")));
     differences
+}
+
+/// Kafka's responses and ours. A failure on Kafka ends the test, so that it is never recorded.
+fn run_on_both(case: &cases::Case, peers: &Peers) -> Result<(String, String), String> {
+    let name = format!("{} v{}", case.name, case.version);
+    std::thread::scope(|scope| {
+        let ours = scope.spawn(|| run_case(case, "dohle", peers.dohle.port()));
+        let expected = peers.ask_kafka(&name, |port| {
+            let responses = run_case(case, "kafka", port).unwrap();
+            assert!(!responses.contains(TIMED_OUT), "{name} on kafka:\n{responses}");
+            responses
+        });
+        Ok((expected, ours.join().unwrap()?))
+    })
 }
 
 /// A case that panics does not keep the others from running.
@@ -111,7 +109,7 @@ fn differing_lines<'a>(expected: &'a str, answered: &'a str) -> impl Iterator<It
     let lines = |text: &'a str| text.lines().chain(std::iter::repeat("(no answer)"));
     let pairs = lines(expected).zip(lines(answered)).take(count).enumerate();
     pairs
-        .filter(|(_, (expected, answered))| !is_same(expected, answered) || expected.starts_with(TIMED_OUT))
+        .filter(|(_, (expected, answered))| !is_same(expected, answered))
         .map(|(index, (expected, answered))| (index + 1, expected, answered))
 }
 

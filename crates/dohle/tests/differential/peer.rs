@@ -1,11 +1,13 @@
 //! The two nodes under comparison.
 
+use super::recording::Recording;
 use crate::harness::{Connection, Node, free_ports};
 use dohle_protocol::messages::api_versions::ApiVersionsRequest;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::path::Path;
 use std::process::{Command, Stdio};
+
+const KAFKA_VERSION: &str = "4.3.1";
 
 /// Of both nodes. Sessions may be short, so that they can be waited for.
 const SETTINGS: &[&str] = &[
@@ -51,21 +53,57 @@ const CONTROLLER_PORT: u16 = 101;
 /// A connection to either node.
 pub(crate) type Peer = Connection;
 
-/// The ports of both nodes, and the versions that both serve by API key.
-pub(crate) struct Peers {
-    pub(crate) kafka: u16,
-    pub(crate) dohle: u16,
-    pub(crate) served: BTreeMap<i16, RangeInclusive<i16>>,
+/// The versions of each API key.
+type Versions = BTreeMap<i16, RangeInclusive<i16>>;
+
+/// Our node, and Kafka or its recording.
+pub(super) struct Peers {
+    kafka: Option<Kafka>,
+    pub(super) recording: Recording,
+    pub(super) dohle: Node,
+    /// The versions that both serve.
+    pub(super) served: Versions,
+}
+
+impl Peers {
+    /// `condition` is what else the responses depend on, besides Kafka's version and settings.
+    pub(super) fn start(name: &str, condition: &str, is_custom: bool) -> Peers {
+        let settings = [SETTINGS, KAFKA_SETTINGS].concat().join("\n");
+        let conditions = format!("Apache Kafka {KAFKA_VERSION}\n{settings}\n{condition}\n");
+        let recording = Recording::open(&format!("kafka-{name}"), conditions, is_custom);
+        let mut peers = Peers {
+            kafka: recording.needs_server().then(Kafka::start),
+            recording,
+            dohle: start_ours(),
+            served: Versions::new(),
+        };
+        let real = peers.ask_kafka("API versions", |port| {
+            serde_json::to_string(&advertised(&mut Peer::open(port))).unwrap()
+        });
+        peers.served = served_by_both(&serde_json::from_str(&real).unwrap(), &mut peers.dohle.connect());
+        peers
+    }
+
+    /// The ports of the nodes that are running.
+    pub(super) fn ports(&self) -> impl Iterator<Item = u16> {
+        self.kafka.iter().map(|kafka| kafka.port).chain([self.dohle.port()])
+    }
+
+    /// What `run` returns for Kafka's port, or did when it was recorded.
+    pub(super) fn ask_kafka(&self, section: &str, run: impl FnOnce(u16) -> String) -> String {
+        self.recording
+            .section(section, || run(self.kafka.as_ref().expect("Kafka is running").port))
+    }
 }
 
 /// A real Kafka in a directory of its own.
-pub(crate) struct Kafka {
+struct Kafka {
     folder: tempfile::TempDir,
-    pub(crate) port: u16,
+    port: u16,
 }
 
 impl Kafka {
-    pub(crate) fn start() -> Kafka {
+    fn start() -> Kafka {
         let kafka = Kafka {
             folder: tempfile::tempdir().unwrap(),
             port: free_ports(CONTROLLER_PORT + 1),
@@ -80,8 +118,8 @@ impl Kafka {
     }
 
     fn script(&self, arguments: &[&str]) {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/servers/kafka");
-        let output = Command::new(script)
+        let output = Command::new("../../tests/servers/kafka")
+            .env("KAFKA_VERSION", KAFKA_VERSION)
             .args(arguments)
             .env("DOHLE_JVM_PROFILE", "test")
             .stdin(Stdio::null())
@@ -99,14 +137,13 @@ impl Drop for Kafka {
 }
 
 /// Our node, with the same settings and node id as the real one, and no intended difference.
-pub(crate) fn start_ours() -> Node {
+fn start_ours() -> Node {
     Node::start(&[&["node.id=1", "kafka.differences.disable=all"], SETTINGS].concat())
 }
 
 /// API key to the versions that both nodes advertise. Whatever the real node serves of an API that we serve, we must serve as well.
-pub(crate) fn served_by_both(kafka: &mut Peer, ours: &mut Peer) -> BTreeMap<i16, RangeInclusive<i16>> {
+fn served_by_both(real: &Versions, ours: &mut Peer) -> Versions {
     let mut served = advertised(ours);
-    let real = advertised(kafka);
     served.retain(|key, _| real.contains_key(key));
     for (key, versions) in &mut served {
         let real = &real[key];
@@ -117,7 +154,7 @@ pub(crate) fn served_by_both(kafka: &mut Peer, ours: &mut Peer) -> BTreeMap<i16,
     served
 }
 
-fn advertised(peer: &mut Peer) -> BTreeMap<i16, RangeInclusive<i16>> {
+fn advertised(peer: &mut Peer) -> Versions {
     let request = ApiVersionsRequest {
         client_software_name: "test".into(),
         client_software_version: "1".into(),

@@ -4,8 +4,10 @@ mod connection;
 mod node;
 mod ports;
 mod requests;
+mod wait;
 
 pub(crate) use connection::Connection;
 pub(crate) use node::{BINARY, Node};
 pub(crate) use ports::{free_port, free_ports};
 pub(crate) use requests::{EARLIEST, LATEST, fetch_request};
+pub(crate) use wait::{becomes_true, wait_until};

@@ -1,18 +1,13 @@
 //! One process of ours on loopback: started, stopped, killed, and started again on the same data.
-#![allow(clippy::disallowed_methods, reason = "another process has no event that could be waited for")]
 
-use super::{Connection, free_port};
+use super::{Connection, becomes_true, free_port};
 use dohle_protocol::messages::api_versions::ApiVersionsRequest;
 use std::fmt::Debug;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
 pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_dohle");
-const START_TIMEOUT: Duration = Duration::from_secs(90);
-const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A node with a directory of its own. The process is killed when this is dropped.
 pub(crate) struct Node {
@@ -86,19 +81,20 @@ impl Node {
             .stderr(log)
             .spawn()
             .expect("the binary runs");
-        let began = Instant::now();
-        while !answers(self.port) {
-            if let Some(status) = process.try_wait().unwrap() {
-                return Err(StartRefused {
-                    status,
-                    output: self.log(),
-                });
-            }
-            if began.elapsed() > START_TIMEOUT {
-                let _ = process.kill();
-                panic!("the node does not answer:\n{}", self.log());
-            }
-            std::thread::sleep(CHECK_INTERVAL);
+        let mut exit = None;
+        let is_decided = becomes_true(|| {
+            exit = process.try_wait().unwrap();
+            exit.is_some() || answers(self.port)
+        });
+        if !is_decided {
+            let _ = process.kill();
+            panic!("the node does not answer:\n{}", self.log());
+        }
+        if let Some(status) = exit {
+            return Err(StartRefused {
+                status,
+                output: self.log(),
+            });
         }
         self.process = Some(process);
         Ok(())
@@ -127,25 +123,15 @@ impl Node {
 
     /// Waits for the end of a process that was told to end.
     pub(crate) fn wait(&mut self) -> ExitStatus {
-        let began = Instant::now();
-        loop {
-            let process = self.process.as_mut().expect("the node runs");
-            if let Some(status) = process.try_wait().unwrap() {
-                self.process = None;
-                return status;
-            }
-            assert!(began.elapsed() < STOP_TIMEOUT, "the node does not stop:\n{}", self.log());
-            std::thread::sleep(CHECK_INTERVAL);
-        }
+        let process = self.process.as_mut().expect("the node runs");
+        let has_stopped = becomes_true(|| process.try_wait().unwrap().is_some());
+        assert!(has_stopped, "the node does not stop:\n{}", self.log());
+        self.process.take().expect("the node ran").wait().unwrap()
     }
 
     /// Waits until the process has done something that its files tell.
     pub(crate) fn wait_until(&self, what: &str, has_done: impl Fn(&Node) -> bool) {
-        let began = Instant::now();
-        while !has_done(self) {
-            assert!(began.elapsed() < STOP_TIMEOUT, "{what}: not yet\n{}", self.log());
-            std::thread::sleep(CHECK_INTERVAL);
-        }
+        assert!(becomes_true(|| has_done(self)), "{what}: not yet\n{}", self.log());
     }
 
     pub(crate) fn connect(&self) -> Connection {

@@ -1,5 +1,4 @@
 //! `dev`: three nodes that start and stop together.
-#![allow(clippy::disallowed_methods, reason = "other processes have no event that could be waited for")]
 
 use crate::harness::free_ports;
 use crate::tools::tool::{finish, run, start};
@@ -100,14 +99,9 @@ fn nothing_is_left_running_when_its_terminal_closes_or_it_is_killed() {
         kill_process(Pid::from_child(&dev), signal).unwrap();
         drop(lines);
         dev.wait().unwrap();
-        let began = std::time::Instant::now();
-        while !(1..=3).all(|node| folder.path().join(format!("node-{node}/.kafka_cleanshutdown")).exists()) {
-            assert!(
-                began.elapsed() < std::time::Duration::from_secs(60),
-                "a node goes on after {signal:?}"
-            );
-            std::thread::sleep(std::time::Duration::from_millis(20));
-        }
+        crate::harness::wait_until(&format!("all nodes stop after {signal:?}"), || {
+            (1..=3).all(|node| folder.path().join(format!("node-{node}/.kafka_cleanshutdown")).exists())
+        });
     }
 }
 

@@ -4,6 +4,7 @@ use super::Definition;
 use crate::differential::barrier::wait_for_metadata;
 use crate::differential::peer::Peer;
 use crate::differential::render::show;
+use crate::harness::wait_until;
 use dohle_protocol::ApiKey;
 use dohle_protocol::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResource, AlterableConfig};
 use dohle_protocol::messages::api_versions::ApiVersionsRequest;
@@ -95,9 +96,7 @@ pub(super) fn wait_until_served(peer: &mut Peer, name: &str, partitions: i32) {
         let answer = peer.call(5, &request).expect("an answer");
         answer.topics[0].partitions.iter().all(|partition| partition.error_code == 0)
     };
-    while topic_id(peer, name).is_none() || !is_served(peer) {
-        std::thread::yield_now();
-    }
+    wait_until("the topic is served", || topic_id(peer, name).is_some() && is_served(peer));
 }
 
 pub(crate) fn topic_id(peer: &mut Peer, name: &str) -> Option<Uuid> {

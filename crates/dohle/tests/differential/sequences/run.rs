@@ -1,9 +1,10 @@
 //! One sequence against one node: its random choices, its connection, and its transcript.
-#![allow(clippy::disallowed_methods, reason = "another process has no event that could be waited for")]
 
+use super::transactions::SHORT_TIMEOUT_MS;
 use crate::differential::cases::{create_topic, topic_id};
 use crate::differential::peer::{Peer, Peers};
 use crate::differential::render::{MemberIds, show};
+use crate::harness::{becomes_true, wait_until};
 use dohle_protocol::messages::describe_groups::DescribeGroupsRequest;
 use dohle_protocol::messages::find_coordinator::FindCoordinatorRequest;
 use dohle_protocol::{ApiKey, ErrorCode, Request};
@@ -14,11 +15,8 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-const WAIT_MAX: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Whether a node sends these depends on timing. Every client retries them, and so does a sequence.
 const TRANSIENT: [ErrorCode; 4] = [
     ErrorCode::CoordinatorLoadInProgress,
@@ -45,6 +43,29 @@ pub(super) struct Transcript {
     pub(super) was_too_slow: bool,
     /// Why the sequence ended early.
     pub(super) failure: Option<String>,
+}
+
+impl Transcript {
+    /// Two lines for each step.
+    pub(super) fn to_text(&self) -> String {
+        String::from_iter(
+            self.steps
+                .iter()
+                .flat_map(|step| [step.request.as_str(), "\n", &step.response, "\n"]),
+        )
+    }
+}
+
+/// The inverse of [`Transcript::to_text`].
+pub(super) fn parse_steps(text: &str) -> Vec<Step> {
+    let mut lines = text.lines().map(str::to_owned);
+    std::iter::from_fn(|| {
+        Some(Step {
+            request: lines.next()?,
+            response: lines.next()?,
+        })
+    })
+    .collect()
 }
 
 #[derive(Clone)]
@@ -78,7 +99,7 @@ impl<'a> Run<'a> {
     pub(super) fn new(peers: &'a Peers, port: u16, name: &str, seed: u64, attempt: u32) -> Run<'a> {
         Run {
             peers,
-            is_kafka: port == peers.kafka,
+            is_kafka: port != peers.dohle.port(),
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
             member_ids: MemberIds::default(),
             name: name.to_owned(),
@@ -135,24 +156,22 @@ impl<'a> Run<'a> {
 
     /// Sends a request until its response is not transient. Nothing is recorded.
     pub(super) fn call<R: Request<Response: Debug>>(&mut self, version: i16, request: &R) -> Option<R::Response> {
-        let began = Instant::now();
-        loop {
+        let mut response = None;
+        // An error that persists is returned, and shows as a difference.
+        let _ = becomes_true(|| {
             let is_verified = self.is_kafka && matches!(R::KEY, ApiKey::Produce | ApiKey::TxnOffsetCommit);
             let turn = is_verified.then(|| VERIFICATION.lock());
-            let response = self.peer.call(version, request);
+            response = self.peer.call(version, request);
             drop(turn);
             if response.is_none() {
                 self.reconnect();
             }
             let text = format!("{response:?}");
-            let is_transient = TRANSIENT
+            !TRANSIENT
                 .iter()
-                .any(|error| text.contains(&format!("error_code: {},", error.code())));
-            if !is_transient || began.elapsed() > WAIT_MAX {
-                return response;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
+                .any(|error| text.contains(&format!("error_code: {},", error.code())))
+        });
+        response
     }
 
     /// Sends a request, and records it with its response.
@@ -178,8 +197,16 @@ impl<'a> Run<'a> {
     pub(super) fn note(&mut self, key: ApiKey, version: i16, request: &impl Debug, response: &Option<impl Debug>) {
         let request = format!("{key} v{version} {}", self.masked(show(&Some(request)).trim_end()));
         let response = self.masked(show(response).trim_end());
+        let [request, response] = [request, response].map(|text| self.without_attempt(&text));
         self.transcript.steps.push(Step { request, response });
         self.transcript.versions.insert((key.code(), version));
+    }
+
+    /// Masks what depends on the attempt, since the recording may be of another one.
+    fn without_attempt(&self, text: &str) -> String {
+        let timeout = format!("transaction_timeout_ms: {},", SHORT_TIMEOUT_MS << self.attempt);
+        text.replace(&self.name, "<name>")
+            .replace(&timeout, "transaction_timeout_ms: <short>,")
     }
 
     /// The text with numbers for member ids.
@@ -192,11 +219,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn wait_until(&mut self, what: &str, mut is_done: impl FnMut(&mut Self) -> bool) {
-        let began = Instant::now();
-        while !is_done(self) {
-            assert!(began.elapsed() < WAIT_MAX, "gave up waiting until {what}");
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        wait_until(what, || is_done(self));
     }
 
     pub(super) fn create_topic(&mut self, suffix: &str, partitions: i32) -> Topic {

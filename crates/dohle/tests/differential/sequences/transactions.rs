@@ -8,6 +8,7 @@ mod reads;
 use super::offsets::{self, Membership, PARTITIONS};
 use super::run::{Run, Topic};
 use crate::differential::peer::Peer;
+use crate::harness::wait_until;
 use dohle_protocol::ApiKey;
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::id::{ProducerEpoch, ProducerId};
@@ -37,7 +38,7 @@ pub(super) const APIS: &[ApiKey] = &[
 
 const STEPS: usize = 40;
 const LONG_TIMEOUT_MS: i32 = 600_000;
-const SHORT_TIMEOUT_MS: i32 = 700;
+pub(super) const SHORT_TIMEOUT_MS: i32 = 700;
 const UNKNOWN_PRODUCER_ID: i64 = 1 << 40;
 
 pub(super) fn in_either_protocol(run: &mut Run) {
@@ -77,9 +78,7 @@ pub(super) fn set_feature_level(peer: &mut Peer, level: i16) {
     };
     let response = peer.call(2, &request).expect("a response");
     assert_eq!(response.error_code, 0, "{response:?}");
-    while current(peer) != level {
-        std::thread::yield_now();
-    }
+    wait_until("the level is finalized", || current(peer) == level);
 }
 
 /// A whole transaction of the first protocol that commits offsets in the name of a group member.

@@ -419,7 +419,7 @@ fn fetch_deleted_topic(peer: &mut Peer, version: i16) -> String {
     script.wait_for_metadata();
     let group = script.group.clone();
     let request = fetch_request(&mut script, &group, Some(&[(&topic, &[0])]));
-    while committed(&mut script, &request) {}
+    script.wait_until("the offset is deleted", |script| !committed(script, &request));
     script.ask(&request);
     create_topic(peer, &topic, 1, &[]);
     tell_offsets(&mut script, Some(&[(&topic, &[0])]));

@@ -4,6 +4,7 @@ use super::super::admin::{create_topic, topic_id};
 use crate::differential::barrier::wait_for_metadata;
 use crate::differential::peer::Peer;
 use crate::differential::render::{MemberIds, TIMED_OUT, show};
+use crate::harness::{becomes_true, wait_until};
 use bytes::Bytes;
 use dohle_protocol::consumer_protocol::ConsumerProtocolSubscription;
 use dohle_protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -15,7 +16,6 @@ use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitR
 use dohle_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 use dohle_protocol::{ApiKey, ErrorCode, Request};
 use std::fmt::Debug;
-use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 /// With three partitions, in every case.
@@ -25,8 +25,6 @@ pub(super) const UNKNOWN_TOPIC_ID: Uuid = Uuid::from_u128(77);
 const SESSION_TIMEOUT_MS: i32 = 20_000;
 /// For what is waited for: long enough that a slow node has answered everybody before.
 pub(super) const SHORT_MS: i32 = 3_000;
-const WAIT_MAX: Duration = Duration::from_secs(20);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One case in one version of one API; every other API is spoken in one version.
 pub(crate) struct Script {
@@ -62,7 +60,9 @@ impl Script {
             key: self.group.clone(),
             ..Default::default()
         };
-        while self.peer.call(3, &request).expect("an answer").error_code != 0 {}
+        wait_until("the group has a coordinator", || {
+            self.peer.call(3, &request).expect("a response").error_code == 0
+        });
         let is_loading = |code| {
             let loading = [
                 ErrorCode::CoordinatorLoadInProgress,
@@ -71,7 +71,7 @@ impl Script {
             ];
             loading.iter().any(|error| error.code() == code)
         };
-        while is_loading(self.described().error_code) {}
+        wait_until("the coordinator has loaded", || !is_loading(self.described().error_code));
     }
 
     pub(super) fn version_of(&self, key: ApiKey) -> i16 {
@@ -120,15 +120,9 @@ impl Script {
     }
 
     /// A wait that times out is recorded, so that it shows as a difference and the other cases still run.
-    #[allow(clippy::disallowed_methods, reason = "another process has no event that could be waited for")]
     pub(super) fn wait_until(&mut self, what: &str, mut is_done: impl FnMut(&mut Script) -> bool) {
-        let began = Instant::now();
-        while !is_done(self) {
-            if began.elapsed() > WAIT_MAX {
-                self.answers += &format!("{TIMED_OUT} {what}\n");
-                return;
-            }
-            std::thread::sleep(POLL_INTERVAL);
+        if !becomes_true(|| is_done(self)) {
+            self.answers += &format!("{TIMED_OUT} {what}\n");
         }
     }
 
@@ -249,11 +243,13 @@ impl Script {
     }
 
     pub(super) fn wait_for_state(&mut self, state: &str) {
-        while self.described().group_state != state {}
+        wait_until(&format!("the group is {state}"), || self.described().group_state == state);
     }
 
     pub(super) fn wait_for_members(&mut self, count: usize) {
-        while self.described().members.len() != count {}
+        wait_until(&format!("the group has {count} members"), || {
+            self.described().members.len() == count
+        });
     }
 
     /// The group as DescribeGroups has it, with the members in the order of their names.

@@ -1,42 +1,44 @@
 //! Compares keeper with a real ZooKeeper: the same random requests of several sessions, and the same answers, errors and events.
-//!
-//! `cargo run --example compare -- ZOOKEEPER KEEPER [REQUESTS] [SEED]`, each server as `HOST:PORT`. Both must serve alone, know
-//! `extendedTypesEnabled=true` and leave empty containers alone; everything happens below a node of its own. Only times and zxids may differ.
+//! Only times and zxids may differ.
 
 mod random;
 mod remote;
+mod server;
 
-use std::collections::VecDeque;
 use std::error::Error;
 
 use dohle_keeper::Zxid;
 use dohle_keeper::messages::{OpResult, Response, Stat, WatcherEvent};
 
+use super::recording::Recording;
+use super::selected_seeds;
 use random::{Random, Step};
 use remote::Remote;
+use server::{KEEP_CONTAINERS, SETTINGS, Server, VERSION};
 
 const SESSIONS: usize = 4;
+const RECORDED_SEED: u64 = 1;
+const RECORDED_REQUESTS: usize = 20_000;
+/// For the seeds that only run against a live ZooKeeper.
+const LIVE_REQUESTS: usize = 50_000;
 
 /// In place of a zxid: what has changed since the last reconnection counts as missed.
 const SINCE_LAST_TIME: Zxid = Zxid(1);
 
-/// One difference may be the cause of others.
-const DIFFERENCES_MAX: usize = 8;
-const REQUESTS_SHOWN: usize = 40;
+/// The steps that a report shows before the first difference.
+const STEPS_SHOWN: usize = 20;
 
 /// An event is seen with the next answer that its session gets. After so many steps, every session is asked for one.
 const STEPS_BETWEEN_LOOKS: usize = 5;
 const LETTERS_SHOWN: usize = 500;
 
 /// What a session got for a request, and which events came before that, since its last answer.
-#[derive(Debug, PartialEq)]
 struct Seen {
     answer: Result<Response, i32>,
     events: Vec<WatcherEvent>,
 }
 
 /// One step as a service answered it, and the events before and after it, if it was looked for them.
-#[derive(Debug, PartialEq)]
 struct Outcome {
     before: Vec<Vec<WatcherEvent>>,
     seen: Vec<Seen>,
@@ -93,69 +95,57 @@ fn blur(response: &mut Response, service: &Remote) {
     }
 }
 
-fn short(text: &impl std::fmt::Debug) -> String {
-    format!("{text:?}").chars().take(LETTERS_SHOWN).collect()
+fn generate(seed: u64) -> Vec<Step> {
+    let wanted = if seed == RECORDED_SEED { RECORDED_REQUESTS } else { LIVE_REQUESTS };
+    let mut random = Random::new(seed, format!("/compare-{seed}"));
+    let (mut steps, mut requests) = (vec![random.first()], 1);
+    while requests < wanted {
+        let step = random.step();
+        requests += if let Step::Calls(_, calls) = &step { calls.len() } else { 1 };
+        steps.push(step);
+    }
+    steps
 }
 
-/// Each request with the answer of the real one.
-fn shown(step: &Step, outcome: &Outcome) -> Vec<String> {
-    match step {
-        Step::Calls(client, requests) => {
-            let asked = requests.iter().zip(&outcome.seen);
-            let line = |(request, seen)| format!("{client}: {} -> {}", short(request), short(seen));
-            asked.map(line).collect()
-        }
-        other => vec![format!("{} -> {}", short(other), short(outcome))],
-    }
+/// One line for each step.
+fn transcript(server: &Server, steps: &[Step]) -> String {
+    let mut remote = Remote::new(&server.address).unwrap();
+    let lines = steps.iter().enumerate().map(|(number, step)| {
+        let outcome = run(&mut remote, step, number % STEPS_BETWEEN_LOOKS == 0);
+        let Outcome { before, seen, after } = outcome.unwrap_or_else(|error| panic!("step {number}, {step:?}: {error}"));
+        let responses = Vec::from_iter(seen.iter().map(|seen| (&seen.events, &seen.answer)));
+        format!("{before:?} {responses:?} {after:?}\n")
+    });
+    String::from_iter(lines)
 }
 
-/// What is not the same.
-fn difference(expected: &Outcome, found: &Outcome) -> String {
-    let mut answers = expected.seen.iter().zip(&found.seen).enumerate();
-    match answers.find(|(_, (expected, found))| expected != found) {
-        Some((at, (expected, found))) => format!("answer {at}:\nZooKeeper: {}\nkeeper:    {}", short(expected), short(found)),
-        None => format!("ZooKeeper: {}\nkeeper:    {}", short(expected), short(found)),
+/// The first difference and the steps before it. Later differences mostly follow from the first.
+fn report(seed: u64, steps: &[Step], expected: &str, actual: &str) -> Option<String> {
+    let [expected, actual] = [expected, actual].map(|text| Vec::from_iter(text.lines()));
+    let first = (0..steps.len()).find(|number| expected[*number] != actual[*number])?;
+    let mut text = format!("DOHLE_DIFFERENTIAL_SEEDS={seed}\n");
+    for number in first.saturating_sub(STEPS_SHOWN)..first {
+        let (step, outcome) = (format!("{:?}", steps[number]), expected[number]);
+        text += &format!("{number} {step:.LETTERS_SHOWN$}\n  -> {outcome:.LETTERS_SHOWN$}\n");
     }
+    Some(format!(
+        "{text}{first} {:?}\nZooKeeper: {}\nkeeper:    {}",
+        steps[first], expected[first], actual[first]
+    ))
 }
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let mut arguments = std::env::args().skip(1);
-    let (theirs, ours) = arguments
-        .next()
-        .zip(arguments.next())
-        .ok_or("compare ZOOKEEPER KEEPER [REQUESTS] [SEED]")?;
-    let requests: usize = arguments.next().map_or(Ok(100_000), |requests| requests.parse())?;
-    let seed: u64 = arguments.next().map_or(Ok(1), |seed| seed.parse())?;
-    let mut random = Random::new(seed, format!("/compare-{}-{seed}", std::process::id()));
-    let mut zookeeper = Remote::new(&theirs)?;
-    let mut keeper = Remote::new(&ours)?;
-    let mut recent = VecDeque::new();
-    let (mut number, mut asked, mut succeeded, mut differing) = (0, 0, 0, 0);
-    while asked < requests {
-        let step = if number == 0 { random.first() } else { random.step() };
-        let looks = number % STEPS_BETWEEN_LOOKS == 0;
-        let expected = run(&mut zookeeper, &step, looks)?;
-        let found = run(&mut keeper, &step, looks)?;
-        number += 1;
-        asked += expected.seen.len();
-        succeeded += expected.seen.iter().filter(|seen| seen.answer.is_ok()).count();
-        recent.extend(shown(&step, &expected));
-        let old = recent.len().saturating_sub(REQUESTS_SHOWN);
-        recent.drain(..old);
-        if found != expected {
-            println!("step {number} of seed {seed} differs, after {asked} requests:");
-            recent.drain(..).for_each(|step| println!("  {step}"));
-            println!("{}", difference(&expected, &found));
-            differing += 1;
-        }
-        if differing == DIFFERENCES_MAX {
-            return Err("there may be more differences".into());
-        }
+#[test]
+fn responses_and_events_match_zookeeper() {
+    let checksum = crc32c::crc32c(format!("{:?}", generate(RECORDED_SEED)).as_bytes());
+    let conditions = format!("Apache ZooKeeper {VERSION}\n{SETTINGS}\n{KEEP_CONTAINERS}\nchecksum of the requests: {checksum:08x}\n");
+    let selected = selected_seeds();
+    let recording = Recording::open("zookeeper", conditions, selected.is_some());
+    let (zookeeper, keeper) = (recording.needs_server().then(Server::zookeeper), Server::keeper());
+    let mut differences = Vec::new();
+    for seed in selected.unwrap_or(RECORDED_SEED..RECORDED_SEED + 1) {
+        let steps = generate(seed);
+        let expected = recording.section(&format!("seed {seed}"), || transcript(zookeeper.as_ref().unwrap(), &steps));
+        differences.extend(report(seed, &steps, &expected, &transcript(&keeper, &steps)));
     }
-    println!("{asked} requests of seed {seed}: {succeeded} succeeded, {differing} steps differ");
-    if differing > 0 {
-        Err("keeper is not like ZooKeeper".into())
-    } else {
-        Ok(())
-    }
+    recording.finish(differences);
 }

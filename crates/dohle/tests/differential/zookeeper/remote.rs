@@ -12,7 +12,7 @@ use dohle_keeper::{SessionId, Zxid};
 
 use super::{SESSIONS, SINCE_LAST_TIME, Seen};
 
-pub(crate) struct Remote {
+pub(super) struct Remote {
     address: String,
     clients: Vec<Client>,
     /// What the last client had seen that connected again.
@@ -109,7 +109,7 @@ impl Client {
 }
 
 impl Remote {
-    pub(crate) fn new(address: &str) -> Result<Remote, Box<dyn Error>> {
+    pub(super) fn new(address: &str) -> Result<Remote, Box<dyn Error>> {
         let clients = (0..SESSIONS).map(|_| Client::connect(address, None));
         Ok(Remote {
             address: address.to_owned(),
@@ -118,16 +118,16 @@ impl Remote {
         })
     }
 
-    pub(crate) fn session(&self, client: usize) -> SessionId {
+    pub(super) fn session(&self, client: usize) -> SessionId {
         self.clients[client].session
     }
 
-    pub(crate) fn call(&mut self, client: usize, requests: &[Request]) -> Result<Vec<Seen>, Box<dyn Error>> {
+    pub(super) fn call(&mut self, client: usize, requests: &[Request]) -> Result<Vec<Seen>, Box<dyn Error>> {
         self.clients[client].call(requests)
     }
 
     /// Connects the session again, and sets these watches.
-    pub(crate) fn reconnect(&mut self, client: usize, watches: &Request) -> Result<Seen, Box<dyn Error>> {
+    pub(super) fn reconnect(&mut self, client: usize, watches: &Request) -> Result<Seen, Box<dyn Error>> {
         let again = Client::connect(&self.address, Some(&self.clients[client]))?;
         self.clients[client] = again;
         let mut watches = watches.clone();
@@ -139,7 +139,7 @@ impl Remote {
         self.clients[client].call_one(&watches)
     }
 
-    pub(crate) fn renew(&mut self, client: usize) -> Result<Seen, Box<dyn Error>> {
+    pub(super) fn renew(&mut self, client: usize) -> Result<Seen, Box<dyn Error>> {
         let answer = self.clients[client].call_one(&Request::CloseSession)?.answer;
         self.clients[client] = Client::connect(&self.address, None)?;
         Ok(Seen {
@@ -149,7 +149,7 @@ impl Remote {
     }
 
     /// What each session has been sent and nobody has seen yet. An event was sent before anything that is answered later.
-    pub(crate) fn events(&mut self) -> Result<Vec<Vec<WatcherEvent>>, Box<dyn Error>> {
+    pub(super) fn events(&mut self) -> Result<Vec<Vec<WatcherEvent>>, Box<dyn Error>> {
         let events = self.clients.iter_mut().map(|client| Ok(client.call_one(&Request::WhoAmI)?.events));
         events.collect()
     }

@@ -1,0 +1,28 @@
+//! Waits for a condition in another process, which has no event to subscribe to.
+
+use std::time::{Duration, Instant};
+
+/// Reached only by a failing test, even on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(90);
+const FIRST_INTERVAL: Duration = Duration::from_millis(1);
+const INTERVAL_MAX: Duration = Duration::from_millis(20);
+
+/// Polls `condition`. Returns false after the timeout, for a caller that has more to report than [`wait_until`] does.
+#[must_use]
+#[allow(clippy::disallowed_methods, reason = "another process has no event that could be waited for")]
+pub(crate) fn becomes_true(mut condition: impl FnMut() -> bool) -> bool {
+    let (began, mut interval) = (Instant::now(), FIRST_INTERVAL);
+    while !condition() {
+        if began.elapsed() > TIMEOUT {
+            return false;
+        }
+        std::thread::sleep(interval);
+        interval = INTERVAL_MAX.min(2 * interval);
+    }
+    true
+}
+
+#[track_caller]
+pub(crate) fn wait_until(what: &str, condition: impl FnMut() -> bool) {
+    assert!(becomes_true(condition), "timed out waiting until {what}");
+}
