@@ -1,10 +1,9 @@
 """Agents between their sources and destinations."""
 
-import time
-
 import pytest
 
 from harness.agent import Agent
+from harness.polling import poll
 
 
 @pytest.fixture
@@ -26,9 +25,6 @@ def soon():
     """Waits until something is so. Whoever looks too often keeps a server from its work."""
 
     def soon(is_so, limit_s, agent):
-        deadline = time.monotonic() + limit_s
-        while not is_so():
-            assert time.monotonic() < deadline, agent.log()
-            time.sleep(0.5)
+        poll("the expected state", is_so, limit_s, explain=agent.log, pause_s=0.5)
 
     return soon

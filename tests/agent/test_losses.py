@@ -16,6 +16,7 @@ from harness import rest
 from harness.agent import Agent, pipeline
 from harness.node import BINARY, Node
 from harness.offsets import committed_offsets
+from harness.polling import poll
 from harness.ports import free_port
 from harness.search import Search, Trouble
 
@@ -24,10 +25,7 @@ MakeAgent = Callable[..., Agent]
 
 
 def wait_until(holds: Callable[[], object], explain: Callable[[], str]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not holds():
-        assert time.monotonic() < deadline, explain()
-        time.sleep(0.1)
+    poll("the expected state", holds, WAIT_S, explain=explain, pause_s=0.1)
 
 
 @pytest.fixture(scope="module")

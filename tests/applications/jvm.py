@@ -3,11 +3,11 @@
 import pathlib
 import re
 import subprocess
-import time
 from collections.abc import Callable
 from typing import TypeVar
 
 from harness import java
+from harness.polling import poll
 from harness.program import Program
 
 T = TypeVar("T")
@@ -90,12 +90,13 @@ class Application(Program):
 
 def wait_until(what: str, condition: Callable[[], T], *running: Program) -> T:
     """Returns the first true result of `condition`. Fails at once if one of `running` ends."""
-    deadline = time.monotonic() + WAIT_S
-    while not (result := condition()):
-        assert all(program.runs for program in running), f"a process has ended before {what}"
-        assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
-        time.sleep(POLL_S)
-    return result
+
+    def check() -> T:
+        result = condition()
+        assert result or all(program.runs for program in running), f"a process has ended before {what}"
+        return result
+
+    return poll(what, check, WAIT_S, pause_s=POLL_S)
 
 
 Launch = Callable[..., Application]

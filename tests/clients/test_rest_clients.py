@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import json
-import time
 
 import httpx
 import pytest
@@ -12,6 +11,7 @@ from harness import kafka as apache
 from harness.group_member import Confluent, Java
 from harness.load import Load, create_topic
 from harness.node import Node
+from harness.polling import poll
 from harness.ports import free_port
 from harness.rest import V2, RestProcess, assigned, embedded, instance, produce, read, read_some, wait_until_ready
 from harness.server import GROUP_SETTINGS
@@ -31,10 +31,7 @@ def rest(tmp_path_factory):
 
 
 def wait_until(what, condition):
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {TIMEOUT_S} s: {what}"
-        time.sleep(0.1)
+    poll(what, condition, TIMEOUT_S)
 
 
 def console_consumer(server, topic, count, *arguments):

@@ -20,7 +20,7 @@ from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 from harness.kafka import PORTS, Kafka
 from harness.load import QUIET
 from harness.node import BINARY, START_TIMEOUT_S, answers, dohle
-from harness.polling import back_off
+from harness.polling import poll
 from harness.ports import free_port, free_ports
 from harness.timings import SHORT_CLUSTER_TIMINGS
 from harness.wire import RETRIABLE, Connection
@@ -237,17 +237,7 @@ class Cluster:
 
     def wait(self, what, reached, timeout_s=None):
         """Waits until `reached()` is true; returns what it gave. A broker that does not answer is no answer."""
-        begin = time.monotonic()
-        while True:
-            try:
-                if found := reached():
-                    return found
-                seen = found
-            except (KafkaException, KeyError, AssertionError, OSError) as error:
-                seen = error
-            if time.monotonic() - begin > (timeout_s or WAIT_S):
-                raise AssertionError(f"not within {timeout_s or WAIT_S} s: {what}; last: {seen!r}\n{self.logs()}")
-            back_off(begin)
+        return poll(what, reached, timeout_s or WAIT_S, ignoring=(KafkaException, KeyError, AssertionError, OSError), explain=self.logs)
 
     def wait_in_sync(self, topic, timeout_s=None, via=None):
         """Until every replica of every partition is in sync, as all brokers (or those in `via`) know it; returns the time that it took."""

@@ -9,6 +9,7 @@ import subprocess
 import time
 
 from harness.node import BINARY, START_TIMEOUT_S, STOP_TIMEOUT_S
+from harness.polling import poll
 from harness.ports import free_ports
 
 # Longer than a busy machine stands still.
@@ -18,11 +19,7 @@ SERVERS = pathlib.Path(__file__).resolve().parents[1] / "servers"
 
 def wait_until(what, condition, pause_s=0.02):
     """Returns what `condition` returns when that is true."""
-    deadline = time.monotonic() + WAIT_S
-    while not (outcome := condition()):
-        assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
-        time.sleep(pause_s)
-    return outcome
+    return poll(what, condition, WAIT_S, pause_s=pause_s)
 
 
 class Member:

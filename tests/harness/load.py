@@ -6,7 +6,7 @@ import time
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness.polling import back_off
+from harness.polling import poll
 
 TIMEOUT_S = 60
 # A broker that is killed is no news.
@@ -31,16 +31,7 @@ def wait_until_known(address, topic):
 
 def eventually(reached):
     """Asks until it is so: the next answer may come from a node that has not heard of the last change yet."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while True:
-        try:
-            if reached():
-                return
-            seen = "it is not so"
-        except (KafkaException, KeyError) as error:
-            seen = repr(error)
-        assert time.monotonic() < deadline, f"not within {TIMEOUT_S} s: {seen}"
-        back_off(deadline - TIMEOUT_S)
+    poll("the change is visible", reached, TIMEOUT_S, ignoring=(KafkaException, KeyError))
 
 
 class Load:

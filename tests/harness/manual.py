@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.node import BINARY, ROOT
-from harness.polling import back_off
+from harness.polling import poll
 from harness.ports import free_ports
 
 TIMEOUT_S = 120
@@ -66,10 +66,7 @@ def blocks_of(page: str) -> list[Block]:
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
-    begin = time.monotonic()
-    while not condition():
-        assert time.monotonic() - begin < TIMEOUT_S, f"not within {TIMEOUT_S} s: {what}"
-        back_off(begin)
+    poll(what, condition, TIMEOUT_S)
 
 
 def check_stays_in_test(command: str) -> None:

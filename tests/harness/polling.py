@@ -1,7 +1,11 @@
-"""The pause between two checks of a condition that a test waits for."""
+"""Waits for a condition in another process."""
 
 import os
 import time
+from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
 
 MIN_PAUSE_S = 0.02
 # Only parallel runs back off: the benchmarks measure how long some of these waits take.
@@ -11,3 +15,31 @@ MAX_PAUSE_S = 0.5 if "PYTEST_XDIST_WORKER" in os.environ else MIN_PAUSE_S
 def back_off(waiting_since: float) -> None:
     """Sleeps for a fifth of the time waited so far, so that a long wait leaves the CPU to what it waits for."""
     time.sleep(min(max((time.monotonic() - waiting_since) / 5, MIN_PAUSE_S), MAX_PAUSE_S))
+
+
+def poll(
+    what: str,
+    condition: Callable[[], T],
+    timeout_s: float,
+    *,
+    ignoring: tuple[type[Exception], ...] = (),
+    explain: Callable[[], str] = str,
+    pause_s: float | None = None,
+) -> T:
+    """Returns the first true result of `condition`. The errors in `ignoring` count as false.
+
+    A timeout fails with the last result and the text of `explain`. `pause_s` replaces the back-off."""
+    begin = time.monotonic()
+    while True:
+        try:
+            if found := condition():
+                return found
+            seen: object = found
+        except ignoring as error:
+            seen = error
+        if time.monotonic() - begin > timeout_s:
+            raise AssertionError(f"not within {timeout_s} s: {what}; last: {seen!r}\n{explain()}")
+        if pause_s is None:
+            back_off(begin)
+        else:
+            time.sleep(pause_s)

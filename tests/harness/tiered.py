@@ -7,7 +7,6 @@ import pathlib
 import re
 import socket
 import struct
-import time
 import urllib.request
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeVar
@@ -18,7 +17,7 @@ from kafka.record.default_records import DefaultRecordBatchBuilder
 
 from harness import cluster_view
 from harness.node import dohle
-from harness.polling import back_off
+from harness.polling import poll
 
 T = TypeVar("T")
 TIMEOUT_S = 25
@@ -43,16 +42,7 @@ class Fetched(NamedTuple):
 
 
 def wait(what: str, reached: Callable[[], T]) -> T:
-    begin = time.monotonic()
-    while True:
-        try:
-            if found := reached():
-                return found
-            seen: object = found
-        except (KafkaException, AssertionError, OSError) as error:
-            seen = error
-        assert time.monotonic() - begin < TIMEOUT_S, f"not within {TIMEOUT_S} s: {what}; last: {seen!r}"
-        back_off(begin)
+    return poll(what, reached, TIMEOUT_S, ignoring=(KafkaException, AssertionError, OSError))
 
 
 def value(number: int, size: int = RECORD_BYTES) -> bytes:

@@ -7,10 +7,10 @@ import pathlib
 import platform
 import signal
 import subprocess
-import time
 import zlib
 
 from harness.node import ROOT
+from harness.polling import poll
 
 WAIT_S = 120
 BOOTSTRAP_TRIES = 3
@@ -23,11 +23,7 @@ ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 
 def until(what, look):
     """Returns the first true value of `look`."""
-    deadline = time.monotonic() + WAIT_S
-    while not (found := look()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.05)
-    return found
+    return poll(what, look, WAIT_S)
 
 
 def children(pid):
