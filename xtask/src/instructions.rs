@@ -9,7 +9,7 @@ use std::fs;
 
 /// Enough that what happens once does not count.
 const TIMES: u64 = 100;
-/// A step takes seconds, but lets all tests go first.
+/// A step takes seconds on an idle machine.
 const STEP_SECONDS_MAX: &str = "1200";
 const THRESHOLDS: &str = "benches/instructions/thresholds.txt";
 

@@ -9,6 +9,7 @@ mod fix;
 mod fuzz;
 mod instructions;
 mod long;
+mod oracles;
 mod package;
 mod process;
 mod pytest;
@@ -33,7 +34,9 @@ usage: cargo xtask NAME
   setup             install what the tests need (Debian, PyPI, npm, Maven Central, conda-forge); `test` does it by itself
   test [--only NAMES | --changed [REVISION] | --failed]
                     everything CI runs; or some of its parts and suites, what a diff can affect, or what failed last
-  long              everything that takes too long for `test`, on the release binary; takes hours
+  long [--only NAMES | --list | --restart]
+                    everything that takes too long for `test`, for hours; skips the steps that have passed on this commit
+  record [WORD...]  record the responses of Kafka and ZooKeeper for the differential tests, or for those with WORD in their names
   package [--profile NAME | --binary FILE] [--out DIR]
                     a static binary, a Debian package, an archive and a container file, in target/packages
   cross-check [TARGET...]
@@ -80,14 +83,11 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "setup" => setup::run()?,
         "test" => test::run(rest)?,
         "test-part" => test::run_part(rest)?,
-        "long" => long::run()?,
+        "long" => long::run(rest)?,
+        "record" => oracles::record(rest)?,
         "package" => package::run(rest)?,
         "cross-check" => cross_check::run(rest)?,
-        "fuzz" => {
-            let seconds = option(rest, "--seconds").unwrap_or("60").parse()?;
-            fuzz::build()?;
-            fuzz::run(fuzz::Limit::Seconds(seconds))?;
-        }
+        "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?)?,
         "bench" => bench::run(rest)?,
         "simulate" => simulate::run(rest)?,
         "instructions" => instructions::run()?,

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub(crate) const VARIABLE: &str = "DOHLE_RELEASED_BINARY";
 
 pub(crate) struct Release {
-    version: &'static str,
+    pub(crate) version: &'static str,
     commit: &'static str,
 }
 

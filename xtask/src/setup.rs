@@ -113,6 +113,10 @@ pub(crate) fn debian_packages() -> Result<()> {
     if missing.is_empty() {
         return Ok(());
     }
+    eprintln!(
+        "The tests need these Debian packages, which apt-get will now install as root: {}",
+        missing.join(" ")
+    );
     let as_root: &[&str] = if output(command("id", &["-u"]))?.trim() == "0" {
         &[]
     } else {

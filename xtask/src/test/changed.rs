@@ -16,7 +16,7 @@ const SERVICES: &[(&str, &[&str], &[&str])] = &[
     ("dohle-agent", &["agent"], &["tests/agent", "tests/clients/test_released.py"]),
     (
         "dohle-keeper-server",
-        &["tools::zookeeper"],
+        &["tools::zookeeper", "differential::zookeeper"],
         &["tests/keeper", "tests/clients/test_released.py"],
     ),
     (
@@ -116,16 +116,16 @@ fn select(paths: &[&str], crates: &[Crate]) -> Result<Selection> {
             }
             Some(owner) => drop(changed.insert(owner.name.as_str())),
             None if path.ends_with(".md") || add_python_test(path, &mut selection) => {}
-            None if path.starts_with("fuzz/") => selection.add("fuzz"),
             None => return Ok(Selection::all()),
         }
         add_readers(path, crates, &mut selection)?;
     }
-    add_crates(changed, crates, &mut selection)?;
+    add_crates(changed, crates, &mut selection);
     Ok(selection)
 }
 
 fn owner<'a>(path: &str, crates: &'a [Crate]) -> Option<&'a Crate> {
+    let path = if path.starts_with("fuzz/") { "crates/fuzz-replay" } else { path };
     crates.iter().find(|member| Path::new(path).starts_with(&member.folder))
 }
 
@@ -163,7 +163,6 @@ fn add_readers(path: &str, crates: &[Crate], selection: &mut Selection) -> Resul
     for reader in String::from_utf8_lossy(&found.stdout).lines() {
         match owner(reader, crates) {
             Some(owner) => selection.add_test("rust", &format!("package(={})", owner.name)),
-            None if reader.starts_with("fuzz/") => selection.add("fuzz"),
             None if reader.starts_with("tests/") && !add_python_test(reader, selection) => selection.add("python"),
             None => {}
         }
@@ -172,7 +171,7 @@ fn add_readers(path: &str, crates: &[Crate], selection: &mut Selection) -> Resul
 }
 
 /// The tests of the `changed` crates and of all that are built with them.
-fn add_crates(changed: BTreeSet<&str>, crates: &[Crate], selection: &mut Selection) -> Result<()> {
+fn add_crates(changed: BTreeSet<&str>, crates: &[Crate], selection: &mut Selection) {
     let is_binary_changed = changed.contains("dohle");
     let mut affected = changed;
     let uses = |affected: &BTreeSet<&str>, dependencies: &[String]| dependencies.iter().any(|name| affected.contains(name.as_str()));
@@ -182,23 +181,19 @@ fn add_crates(changed: BTreeSet<&str>, crates: &[Crate], selection: &mut Selecti
     {
         affected.insert(&user.name);
     }
-    let fuzzed = std::fs::read_to_string(root().join("fuzz/Cargo.toml"))?;
     for member in crates
         .iter()
         .filter(|member| affected.contains(&*member.name) || uses(&affected, &member.dev_dependencies))
     {
         selection.add("lints");
         selection.add("doctests");
-        if fuzzed.contains(&format!("\"../{}\"", member.folder)) {
-            selection.add("fuzz");
-        }
         match member.name.as_str() {
             "dohle" => add_binary(is_binary_changed, &affected, &member.dependencies, selection),
-            "dohle-instructions" => selection.add("instructions"),
+            // It has no tests.
+            "dohle-instructions" => {}
             name => selection.add_test("rust", &format!("package(={name})")),
         }
     }
-    Ok(())
 }
 
 fn add_binary(is_changed: bool, affected: &BTreeSet<&str>, dependencies: &[String], selection: &mut Selection) {
@@ -240,13 +235,13 @@ mod tests {
         assert!(rust.contains(&"package(=dohle-agent)".to_owned()), "{rust:?}");
         assert!(!rust.contains(&"package(=dohle-broker)".to_owned()), "{rust:?}");
         assert!(selected(path, "python").unwrap().contains(&"tests/agent".to_owned()));
-        assert_eq!(selected(path, "fuzz"), Some(Vec::new()));
+        assert!(rust.contains(&"package(=dohle-fuzz-replay)".to_owned()), "{rust:?}");
         assert_eq!(selected(path, "three-nodes"), None);
     }
 
     #[test]
     fn a_crate_of_the_node_selects_all_tests_of_the_binary() {
-        for part in ["python", "three-nodes", "upgrade", "instructions"] {
+        for part in ["python", "three-nodes", "upgrade"] {
             assert_eq!(selected("crates/storage/src/lib.rs", part), Some(Vec::new()), "{part}");
         }
     }

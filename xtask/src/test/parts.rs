@@ -1,13 +1,14 @@
 //! What `cargo xtask test` consists of.
 //!
-//! The run is bound by processor time, and tests with real servers spend much of theirs waiting. So they start as soon as the binary is
-//! linked, and whatever only computes runs at a lower priority, on the time that they leave.
+//! The run is bound by processor time. The Rust tests are built and run first, so that their failures show early. Tests with real servers
+//! spend much of their time waiting, so each of the two large parts has a small one beside it, and the last release is built at a lower
+//! priority, on the time that they leave.
 
 use super::report;
 use crate::build::{self, ci_binary, ci_cargo};
 use crate::process::{root, run, run_within};
 use crate::pytest::Pytest;
-use crate::{fuzz, instructions, package, released, scripts, setup, verify};
+use crate::{fuzz, package, released, scripts, setup, verify};
 use anyhow::Result;
 use std::fs;
 use std::time::Duration;
@@ -62,27 +63,21 @@ pub(super) struct Part {
 /// A part stands below all that it waits for.
 pub(super) const PARTS: &[Part] = &[
     part("system", &[], |_| setup::debian_packages()),
-    part("style", &[], |_| verify::style()),
+    part("style", &[], |_| verify::style().and(fuzz::check_lock_file())),
     part("setup", &["system"], |_| setup::tools()),
     part("scripts", &["setup"], |_| scripts::check()),
     part("binary", &["system"], |_| build::binary()),
     part("package", &["binary"], |_| make_packages()),
-    part("python", &["setup", "package"], python),
     // Cargo runs one command at a time in a profile's folder, hence the order of `package`, `build`, `doctests` and `lints`.
-    part("build", &["binary"], |_| build::tests()).after(&["package"]).nice(5),
-    // Either of `python` and `rust` runs as many tests at once as the processors can bear.
-    part("rust", &["setup", "build"], rust).after(&["python"]),
-    part("three-nodes", &["setup", "binary"], three_nodes).after(&["python"]),
+    part("build", &["binary"], |_| build::tests()).after(&["package"]),
+    part("rust", &["setup", "build"], rust),
+    part("three-nodes", &["setup", "binary"], three_nodes).after(&["build"]),
     part("doctests", &["build"], |_| run(ci_cargo(&["test", "--doc", "--quiet"]))),
     part("lints", &["build"], |_| verify::lints()).after(&["doctests"]),
+    // Either of `python` and `rust` runs as many tests at once as the processors can bear.
+    part("python", &["setup", "package"], python).after(&["rust"]),
     part("release", &["system"], |_| released::build(released::LATEST)).nice(10),
-    part("upgrade", &["setup", "binary", "release"], upgrade).after(&["python"]),
-    part("instructions", &["system"], |_| instructions::run()).nice(19),
-    part("fuzzbuild", &["system"], |_| fuzz::build()).nice(15),
-    // An input that takes seconds by the clock counts as a hang, so the fuzzers must not starve.
-    part("fuzz", &["fuzzbuild"], |_| fuzz::run(fuzz::Limit::Runs))
-        .after(&["python"])
-        .nice(5),
+    part("upgrade", &["setup", "binary", "release"], upgrade).after(&["three-nodes"]),
 ];
 
 const fn part(name: &'static str, needs: &'static [&'static str], run: fn(&[&str]) -> Result<()>) -> Part {
