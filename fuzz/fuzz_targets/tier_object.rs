@@ -19,6 +19,7 @@ mod limits {
     pub(crate) const BATCH_BYTES_DECOMPRESSED_MAX: usize = 1 << 20;
     pub(crate) const CLOCK_SKEW_MS_MAX: i64 = 2000;
     pub(crate) const RESTORED_BATCH_BYTES: usize = 100;
+    pub(crate) const SCHEMA_IDS_SKIPPED: i32 = 100_000;
 }
 
 use libfuzzer_sys::fuzz_target;
