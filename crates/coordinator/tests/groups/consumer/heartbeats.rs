@@ -1,6 +1,6 @@
 //! Epochs, reconciliation, and heartbeats that wait.
 
-use dohle_coordinator::differences::Differences;
+use dohle_coordinator::differences::{Difference, Differences};
 use dohle_coordinator::{GroupConfig, GroupResponse, Machine};
 use dohle_protocol::ErrorCode;
 
@@ -42,7 +42,7 @@ fn after_a_lost_response_the_previous_epoch_is_accepted_with_a_subset() {
 #[test]
 fn an_assignment_is_repeated_until_a_heartbeat_lists_it() {
     let mut world = World::with(GroupConfig {
-        differences: Differences::default(),
+        differences: Differences::default().with(Difference::ParkedHeartbeats),
         ..config()
     });
     rebalancing(&mut world);
