@@ -15,7 +15,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::limits::{FAILURE_LOG_INTERVAL, FAILURES_REPORTED_FROM, LAST_ROUND_TIME_MAX, RETRY_DELAY_MAX, RETRY_DELAY_MIN};
+use crate::limits::{
+    FAILURE_LOG_INTERVAL, FAILURES_REPORTED_FROM, INCOMPLETE_REPORTED_AFTER, LAST_ROUND_TIME_MAX, RETRY_DELAY_MAX, RETRY_DELAY_MIN,
+};
 use crate::rounds::{Rounds, led_by};
 
 /// A broker's backups, as far as others ask about them.
@@ -38,6 +40,7 @@ struct Status {
     /// The rounds that have failed in a row, and the last error.
     failures: u32,
     error: Option<String>,
+    incomplete_since: Option<Instant>,
 }
 
 impl Backups {
@@ -63,7 +66,12 @@ impl Backups {
     /// Why the backups fail at present.
     pub fn error(&self) -> Option<String> {
         let status = self.status.borrow();
-        status.error.clone().filter(|_| status.failures >= FAILURES_REPORTED_FROM)
+        let is_stuck = status
+            .incomplete_since
+            .is_some_and(|since| since.elapsed() >= INCOMPLETE_REPORTED_AFTER);
+        let stuck = "no backup completes. Look for an open transaction, a partition below min.insync.replicas, or dohle.metadata below 3";
+        let error = status.error.clone().filter(|_| status.failures >= FAILURES_REPORTED_FROM);
+        error.or_else(|| is_stuck.then(|| stuck.to_owned()))
     }
 
     /// Requests a round that is late enough for a restore to keep the transactions that have ended by now.
@@ -131,6 +139,7 @@ impl Backups {
                 self.status.send_modify(|status| {
                     status.failures = if outcome.is_ok() { 0 } else { status.failures.saturating_add(1) };
                     (status.attempted, status.error) = (request, outcome.err());
+                    status.incomplete_since = (!is_complete).then_some(status.incomplete_since.unwrap_or_else(Instant::now));
                     if is_complete {
                         (status.completed, status.completed_ms) = (request, began_ms);
                     }

@@ -30,6 +30,9 @@ pub(crate) const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 /// Rounds that fail in a row before `dohle status` says so. A single one may have met a leader change.
 pub(crate) const FAILURES_REPORTED_FROM: u32 = 2;
 
+/// How long rounds may stay incomplete without an error before `dohle status` says so.
+pub(crate) const INCOMPLETE_REPORTED_AFTER: Duration = Duration::from_secs(300);
+
 /// How long a shutdown waits for the last round.
 pub(crate) const LAST_ROUND_TIME_MAX: Duration = Duration::from_secs(5);
 

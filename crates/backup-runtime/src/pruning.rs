@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use bytes::Bytes;
+use dohle_backup::limits::LEADER_EPOCHS_SKIPPED;
 use dohle_backup::names::{self, ChunkId, Generation};
 use dohle_remote_store::{Listed, Store};
 use dohle_service::clock::now_ms;
@@ -23,9 +24,16 @@ pub(crate) async fn rotate(store: &Store, folder: &str, bytes: Bytes) -> Result<
 pub(crate) async fn delete_generations(store: &Store, folder: &str, current: Generation) -> Result<()> {
     let generation = |object: &Listed| ChunkId::from_name(&object.name).map(|id| id.generation);
     let mut listed = store.list(folder, None, LISTED_MAX).await?;
-    let kept_from = oldest_kept(&listed.iter().filter_map(generation).collect(), current);
-    listed.retain(|object| generation(object).is_some_and(|generation| generation < kept_from));
+    let stored = listed.iter().filter_map(generation).collect();
+    let kept_from = oldest_kept(&stored, current);
+    listed.retain(|object| generation(object).is_some_and(|generation| generation < kept_from && !ends_a_cluster(&stored, generation)));
     delete(store, listed).await
+}
+
+/// Whether a restore has followed this copy. Another restore of that cluster needs it.
+fn ends_a_cluster(stored: &BTreeSet<Generation>, generation: Generation) -> bool {
+    let next = stored.range(generation..).nth(1);
+    next.is_some_and(|next| next.leader_epoch.0.saturating_sub(generation.leader_epoch.0) >= LEADER_EPOCHS_SKIPPED)
 }
 
 fn oldest_kept(stored: &BTreeSet<Generation>, current: Generation) -> Generation {

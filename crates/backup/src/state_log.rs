@@ -121,6 +121,16 @@ impl LogEnds {
 }
 
 impl Restored {
+    /// For `_schemas`: also skips the ids in the `copy` of a cluster that was restored from the same one before.
+    pub fn skip_schema_ids_of(&mut self, copy: &[Bytes], now_ms: i64) {
+        let (mut own, mut other) = (Vec::new(), Vec::new());
+        Restored::default().replay(std::slice::from_ref(&self.batches), &Cut::default(), |record| own.push(record));
+        Restored::default().replay(copy, &Cut::default(), |record| other.push(record));
+        other.extend_from_slice(&own);
+        own.extend(skipped_schema_ids(&other, now_ms));
+        self.batches = to_batches(&own);
+    }
+
     /// Passes on what was written outside transactions or by those that the cut keeps. Returns the keys that the other committed ones wrote,
     /// each with its first offset.
     fn replay(&mut self, copy: &[Bytes], cut: &Cut, mut keep: impl FnMut(Record)) -> BTreeMap<Bytes, Offset> {

@@ -196,6 +196,13 @@ fn each_restore_skips_schema_ids_in_every_context() {
     let skips = records(restore(restore(joined(&log.0)))).split_off(3);
     let values = BTreeSet::from_iter(skips.into_iter().filter_map(|record| record.value));
     assert_eq!(Vec::from_iter(values), [r#"{"id":200000}"#, r#"{"id":200007}"#]);
+    let mut again = restore_log(SCHEMAS, &[joined(&log.0)], &Cut::default(), &ends(0), 1);
+    again.skip_schema_ids_of(&[restore(restore(joined(&log.0)))], 1);
+    assert!(
+        records(again.batches)
+            .into_iter()
+            .any(|record| record.value.unwrap() == r#"{"id":300007}"#)
+    );
 }
 
 #[test]

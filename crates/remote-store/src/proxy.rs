@@ -18,14 +18,22 @@ pub(crate) struct Proxy {
     address: String,
     /// A header line, or nothing.
     authorization: String,
-    exceptions: Vec<String>,
+}
+
+/// The entries of `NO_PROXY`.
+#[derive(Debug)]
+pub(crate) struct Exceptions(Vec<String>);
+
+fn variable(environment: Environment<'_>, name: &str) -> Option<String> {
+    environment(&name.to_lowercase()).or_else(|| environment(name))
 }
 
 impl Proxy {
     /// The error is a message for the user. It does not repeat the URL, which may have a password.
     pub(crate) fn from_environment(environment: Environment<'_>) -> Result<Option<Proxy>, String> {
-        let variable = |name: &str| environment(&name.to_lowercase()).or_else(|| environment(name));
-        let Some(url) = variable("HTTPS_PROXY") else { return Ok(None) };
+        let Some(url) = variable(environment, "HTTPS_PROXY") else {
+            return Ok(None);
+        };
         let invalid = || "HTTPS_PROXY must be http://HOST:PORT or http://USER:PASSWORD@HOST:PORT".to_owned();
         let (scheme, rest) = url.trim().split_once("://").unwrap_or(("http", url.trim()));
         let (user, server) = rest.rsplit_once('@').unwrap_or(("", rest));
@@ -35,27 +43,10 @@ impl Proxy {
             "" => String::new(),
             user => format!("Proxy-Authorization: Basic {}\r\n", STANDARD.encode(user)),
         };
-        let exceptions = variable("NO_PROXY").unwrap_or_default().to_lowercase();
         Ok(Some(Proxy {
             address: format!("{}:{}", server.host().unwrap_or_default(), server.port_u16().unwrap_or(80)),
             authorization,
-            exceptions: exceptions
-                .split([',', ' '])
-                .filter(|it| !it.is_empty())
-                .map(str::to_owned)
-                .collect(),
         }))
-    }
-
-    /// An exception is `*`, a domain with or without a port, an IP address or a network.
-    pub(crate) fn applies_to(&self, address: &str) -> bool {
-        let address = address.to_lowercase();
-        let host = address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
-        !self.exceptions.iter().any(|exception| {
-            let domain = exception.trim_start_matches(['*', '.']);
-            let is_within = |name: &str| name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
-            exception == "*" || is_within(host) || is_within(&address) || is_in_network(host, exception) == Some(true)
-        })
     }
 
     pub(crate) async fn connect(&self, address: &str, tls: &Arc<ClientTls>) -> Result<Stream, String> {
@@ -82,6 +73,24 @@ impl Proxy {
     }
 }
 
+impl Exceptions {
+    pub(crate) fn from_environment(environment: Environment<'_>) -> Exceptions {
+        let list = variable(environment, "NO_PROXY").unwrap_or_default().to_lowercase();
+        Exceptions(list.split([',', ' ']).filter(|it| !it.is_empty()).map(str::to_owned).collect())
+    }
+
+    /// An exception is `*`, a domain with or without a port, an IP address or a network.
+    pub(crate) fn cover(&self, address: &str) -> bool {
+        let address = address.to_lowercase();
+        let host = address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
+        self.0.iter().any(|exception| {
+            let domain = exception.trim_start_matches(['*', '.']);
+            let is_within = |name: &str| name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
+            exception == "*" || is_within(host) || is_within(&address) || is_in_network(host, exception) == Some(true)
+        })
+    }
+}
+
 impl std::fmt::Debug for Proxy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Proxy").field(&self.address).finish()
@@ -105,14 +114,13 @@ mod tests {
 
     use super::*;
 
-    fn proxy(url: &str, exceptions: &str) -> Result<Proxy, String> {
-        let environment = |name: &str| Some(if name == "https_proxy" { url } else { exceptions }.to_owned());
-        Proxy::from_environment(&environment).map(Option::unwrap)
+    fn exceptions(list: &str) -> Exceptions {
+        Exceptions::from_environment(&|_| Some(list.to_owned()))
     }
 
     #[test]
     fn exceptions_match_whole_labels_ports_and_networks() {
-        let proxy = proxy("proxy.test", ".Store.test, other.test:9000,127.0.0.0/30,::1").unwrap();
+        let exceptions = exceptions(".Store.test, other.test:9000,127.0.0.0/30,::1");
         for direct in [
             "store.test:443",
             "bucket.store.test:443",
@@ -120,18 +128,19 @@ mod tests {
             "127.0.0.3:1",
             "[::1]:1",
         ] {
-            assert!(!proxy.applies_to(direct), "{direct}");
+            assert!(exceptions.cover(direct), "{direct}");
         }
         for tunnelled in ["restore.test:443", "other.test:443", "127.0.0.4:1"] {
-            assert!(proxy.applies_to(tunnelled), "{tunnelled}");
+            assert!(!exceptions.cover(tunnelled), "{tunnelled}");
         }
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
         #[test]
-        fn a_password_is_never_shown(scheme in "(http://|socks5://)?", server in "[a-c0-9:/@\\[\\]%. ]{0,12}", exceptions in "\\PC{0,20}") {
-            let parsed = proxy(&format!("{scheme}me:hidden@{server}"), &exceptions).map(|proxy| (proxy.applies_to(&server), proxy));
+        fn a_password_is_never_shown(scheme in "(http://|socks5://)?", server in "[a-c0-9:/@\\[\\]%. ]{0,12}", list in "\\PC{0,20}") {
+            exceptions(&list).cover(&server);
+            let parsed = Proxy::from_environment(&|_| Some(format!("{scheme}me:hidden@{server}")));
             let shown = format!("{parsed:?}");
             prop_assert!(!shown.contains("hidden"));
         }

@@ -29,7 +29,8 @@ use crate::{directory, probe};
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
     settings: Arc<StoreSettings>,
-    rejects_conditions: Arc<AtomicBool>,
+    /// For `If-None-Match`, and for `If-Match`.
+    rejects_conditions: Arc<[AtomicBool; 2]>,
 }
 
 /// Identifies one content of an object.
@@ -243,18 +244,19 @@ impl Store {
     }
 
     pub(crate) fn rejects_conditions(&self) -> bool {
-        self.rejects_conditions.load(Ordering::Relaxed)
+        self.rejects_conditions.iter().any(|rejects| rejects.load(Ordering::Relaxed))
     }
 
     /// The condition also fails if an earlier attempt has succeeded without a response, or while another write is in progress.
     async fn write_if(&self, name: &str, payload: PutPayload, mode: PutMode) -> Result<Version, StoreError> {
-        if self.rejects_conditions() {
+        let is_rejected = &self.rejects_conditions[usize::from(mode != PutMode::Create)];
+        if is_rejected.load(Ordering::Relaxed) {
             return self.write(name, payload, PutMode::Overwrite).await;
         }
         let refused = match self.write(name, payload.clone(), mode).await {
             Err(error) if error.is_not_implemented() => {
                 let version = self.write(name, payload, PutMode::Overwrite).await?;
-                self.rejects_conditions.store(true, Ordering::Relaxed);
+                is_rejected.store(true, Ordering::Relaxed);
                 return Ok(version);
             }
             Err(error) if matches!(error.kind(), ErrorKind::Exists | ErrorKind::Changed) => error,

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::backend::Environment;
 use crate::connection::Connection;
 use crate::limits::{CONNECT_TIMEOUT, IDLE_CONNECTIONS_MAX, IDLE_TIME_MAX};
-use crate::proxy::Proxy;
+use crate::proxy::{Exceptions, Proxy};
 
 /// Whether it is encrypted, and `host:port`. Servers are those of the settings, since redirects are not followed.
 type Server = (bool, String);
@@ -28,8 +28,9 @@ pub(crate) struct Transport(Arc<Shared>);
 struct Shared {
     /// A machine without certificate authorities can still use `http`.
     tls: Result<Arc<ClientTls>, String>,
-    /// A mistake in the variable matters only for `https`.
+    /// A mistake in the variable matters only for connections that need it.
     proxy: Result<Option<Proxy>, String>,
+    no_proxy: Exceptions,
     /// The most recently used come last.
     idle: Mutex<HashMap<Server, Vec<(Connection, Instant)>>>,
 }
@@ -46,7 +47,12 @@ impl Transport {
             return Err(reason.clone());
         }
         let (proxy, idle) = (Proxy::from_environment(environment), Mutex::default());
-        Ok(Transport(Arc::new(Shared { tls, proxy, idle })))
+        Ok(Transport(Arc::new(Shared {
+            tls,
+            proxy,
+            no_proxy: Exceptions::from_environment(environment),
+            idle,
+        })))
     }
 
     pub(crate) async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
@@ -87,12 +93,12 @@ impl Transport {
         let tls = is_encrypted.then_some(self.0.tls.as_ref()).transpose();
         let tls = tls.map_err(|reason| failure(HttpErrorKind::InvalidRequest, reason))?;
         if let Some(tls) = tls
+            && !self.0.no_proxy.cover(address)
             && let Some(proxy) = self
                 .0
                 .proxy
                 .as_ref()
                 .map_err(|reason| failure(HttpErrorKind::InvalidRequest, reason))?
-            && proxy.applies_to(address)
         {
             let stream = Box::pin(proxy.connect(address, tls)).await;
             return Connection::over(stream.map_err(|reason| failure(HttpErrorKind::Connect, &reason))?).await;

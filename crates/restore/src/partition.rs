@@ -21,8 +21,6 @@ pub(crate) struct TieredPartition {
     pub(crate) chain: Chain,
     pub(crate) rollback: Rollback,
     pub(crate) damage: Vec<String>,
-    /// Where the new chain begins, if it is empty because no head is readable.
-    pub(crate) spared_below: Offset,
     /// Whether another restore, or the cluster that it made, has written objects.
     pub(crate) has_later_era: bool,
 }
@@ -57,11 +55,9 @@ impl TieredPartition {
             },
             rollback,
         ) = usable.unwrap_or_else(|| (search.nothing(), Rollback::default()));
-        let is_abandoned = chain.head().is_none() && !(damage.is_empty() && ends_early.is_empty());
         damage.extend(ends_early.into_iter().chain(vanished));
         let highest = search.folder.highest_sequence();
         Ok(TieredPartition {
-            spared_below: if is_abandoned { chain.pointer().start } else { Offset::ZERO },
             has_later_era: era_of(highest) > era_of(search.known.sequence),
             chain: chain.in_next_era(highest),
             folder: search.folder,

@@ -380,7 +380,11 @@ impl Plan {
             self.report
                 .notes
                 .extend(copy.longer.iter().map(|text| format!("{}-{index}: {text}", topic.name)));
-            let restored = restore_log(&topic.name, &copy.batches, cut, &ends, now_ms());
+            let mut restored = restore_log(&topic.name, &copy.batches, cut, &ends, now_ms());
+            if *topic.name == *topic_name::SCHEMAS && copy.has_successor {
+                let newest = survey::log_copy(store, (topic.id, index), i32::MAX, &self.origin).await?;
+                restored.skip_schema_ids_of(&newest.batches, now_ms());
+            }
             if !restored.unreadable.is_empty() {
                 let lost = some_of(&restored.unreadable);
                 damage.push(format!("{}-{index} is restored without what is unreadable: {lost}", topic.name));
@@ -399,6 +403,11 @@ impl Plan {
         let notes = &mut self.report.notes;
         notes.extend(counts.iter().map(|(topic, count)| format!("Records of {topic}: {count}.")));
         notes.extend((lowered > 0).then(|| format!("Group offsets that move back to the restored end: {lowered}.")));
+        self.name_groups(&dropped, &overtaken);
+        Ok(())
+    }
+
+    fn name_groups(&mut self, dropped: &[String], overtaken: &[String]) {
         for (offsets, problem) in [
             (
                 dropped,
@@ -412,12 +421,11 @@ impl Plan {
             if !offsets.is_empty() {
                 let text = format!(
                     "these groups {problem}: {}. Reset their offsets before they start.",
-                    some_of(&offsets)
+                    some_of(offsets)
                 );
                 self.report.risks.push((Risk::Transactions, text));
             }
         }
-        Ok(())
     }
 
     fn note_what_is_left_out(&mut self, folders: &BTreeSet<String>) {
@@ -449,7 +457,13 @@ impl Plan {
             rewritten.with_context(|| format!("cannot abort the incomplete transactions of {}-{index}", topic.name))?;
             let mut record = pointer::to_record(topic.id, *index, &partition.chain);
             let old = self.image.tiers().pointer(topic.id, *index);
-            record.spared_below = partition.spared_below.0.max(old.map_or(0, |old| old.spared_below));
+            // What is left out has other records than the new cluster will have at those offsets.
+            let leaves_out = partition.has_later_era || !partition.damage.is_empty();
+            record.spared_below = if leaves_out {
+                i64::MAX
+            } else {
+                old.map_or(0, |old| old.spared_below)
+            };
             records.push(record.into());
         }
         Ok(records)

@@ -153,6 +153,8 @@ pub(crate) struct LogCopy {
     /// The highest in the names of its chunks.
     pub(crate) leader_epoch: i32,
     pub(crate) damage: Vec<String>,
+    /// Whether a cluster that was restored from this one has a copy too.
+    pub(crate) has_successor: bool,
     /// Names an older copy that has records which the log has lost since.
     pub(crate) longer: Option<String>,
 }
@@ -178,6 +180,7 @@ pub(crate) async fn log_copy(
     // Lower epochs are those of the cluster's predecessors, and much higher ones those of clusters that were restored from it.
     let first = origin.log(topic, partition);
     let epochs = first.as_ref().map_or(0, |(epoch, _)| *epoch)..leader_epoch.saturating_add(LEADER_EPOCHS_SKIPPED);
+    copy.has_successor = copy.leader_epoch >= epochs.end;
     let ids = Vec::from_iter(listed.into_iter().filter(|id| epochs.contains(&id.generation.leader_epoch.0)));
     for generation in ids.chunk_by(|a, b| a.generation == b.generation).rev() {
         // A gap is found by the name that is missing.
