@@ -552,7 +552,8 @@ def test_a_clean_stop_reports_what_is_missing_and_a_flush_uploads_it(make_node: 
     assert "auto.offset.reset: app events-0" in refused.stdout and "--accept transactions" in refused.stderr
     dohle("cluster", "flush", "--bootstrap-server", old.start().address)
     old.kill()
-    assert row(restore(new).stdout, "events-0") == ["0", "9", "0", "0"]
+    assert row(restore(new, "--execute", "--accept", "running").stdout, "events-0")[3] == "0"
+    assert Partition(new.start().address, "events").read("read_committed") == list(range(8))
 
 
 def test_a_secure_node_comes_back_with_its_users_and_another_joins(
