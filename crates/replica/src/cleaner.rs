@@ -108,7 +108,9 @@ impl Cleaner {
             .extract_if(|_, (_, at)| *at <= now)
             .map(|(_, (replica, _))| replica)
             .collect();
-        let replicas: Vec<Arc<LocalReplica>> = due.iter().filter_map(Weak::upgrade).collect();
+        let mut replicas: Vec<Arc<LocalReplica>> = due.iter().filter_map(Weak::upgrade).collect();
+        // Addresses must not decide between equally dirty logs, or a simulation would not replay.
+        replicas.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         if replicas.is_empty() {
             return;
         }

@@ -50,7 +50,11 @@ async fn pass(broker: &ReplicaNode) -> Option<()> {
     }
     // In another order each time, so that passes that restarts cut short cover everything together.
     let order = RandomState::new();
-    replicas.sort_by_cached_key(|replica| order.hash_one(replica.as_ptr().addr()));
+    replicas.sort_by_cached_key(|replica| {
+        replica
+            .upgrade()
+            .map(|replica| order.hash_one((&replica.topic, replica.partition.0)))
+    });
     for replica in replicas {
         scrub_log(broker, &replica).await?;
     }
