@@ -62,6 +62,12 @@ impl Draft {
         }
     }
 
+    /// The keys that are set by `KAFKA_CFG_*`.
+    pub(crate) fn bitnami_keys(&self) -> impl Iterator<Item = &str> {
+        let settings = self.settings.iter().filter(|(_, (variable, _))| variable.starts_with("KAFKA_CFG_"));
+        settings.map(|(key, _)| key.as_str())
+    }
+
     /// Drops the variables whose keys the file sets.
     pub(crate) fn prefer_file(&mut self) {
         self.settings.retain(|key, _| !self.file.contains_key(key));

@@ -13,6 +13,7 @@ pub struct Host {
     pub(crate) name: String,
     /// The prefix of all conventional paths. It is `/`, except in tests.
     pub(crate) root: PathBuf,
+    pub(crate) working_dir: PathBuf,
     /// The text of `/proc/self/mountinfo`. `None` outside the image, where only the variables apply.
     pub(crate) mounts: Option<String>,
 }
@@ -31,6 +32,7 @@ impl Host {
         Ok(Host {
             name: host_name(),
             root: PathBuf::from("/"),
+            working_dir: std::env::current_dir().unwrap_or_default(),
             mounts: mounts.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
         })
     }

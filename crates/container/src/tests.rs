@@ -27,6 +27,7 @@ impl Container {
         let host = Host {
             name: "box".to_owned(),
             root: root.path().to_owned(),
+            working_dir: "/var/lib/dohle".into(),
             mounts: Some(mounts.join("\n")),
         };
         Container { host, _root: root }
@@ -219,6 +220,86 @@ fn the_data_goes_to_the_mounted_volume() {
             .unwrap()
             .contains("but KAFKA_CFG_LOG_DIRS names")
     );
+}
+
+#[test]
+fn a_setting_that_abandons_the_data_of_an_earlier_release_is_refused() {
+    for former in ["/var/lib/dohle/dohle-data", "/var/lib/kafka/data"] {
+        let container = Container::new(&["/var/lib/kafka"])
+            .with_file(&format!("{former}/meta.properties"), "")
+            .with_file("/provided", "dir=/new");
+        let provided = format!(
+            "KAFKA_CONFIG_PROVIDERS=file KAFKA_CONFIG_PROVIDERS_FILE_CLASS=org.apache.kafka.common.config.provider.FileConfigProvider \
+             KAFKA_CFG_LOG_DIRS=${{file:{}:dir}}",
+            container.host.path("/provided").display()
+        );
+        for words in ["KAFKA_CFG_LOG_DIRS=/new", "KAFKA_CFG_LOG_DIR=relative", &provided] {
+            assert!(container.read(words, &[]).err().expect(words).contains(former));
+        }
+        assert!(container.read(&format!("KAFKA_LOG_DIRS=/new,{former}"), &[]).is_ok());
+        let container = container.with_file("/kafka/config/server.properties", "log.dirs=new");
+        assert!(container.read("", &[]).err().unwrap().contains(former));
+        assert_eq!(
+            container.with_file("/var/lib/dohle/new/meta.properties", "").value("", "log.dirs"),
+            "new"
+        );
+    }
+}
+
+#[test]
+fn a_persistent_volume_beats_an_empty_temporary_one() {
+    for (source, kind) in [(String::new(), "tmpfs"), ("b".repeat(64), "ext4")] {
+        let mut container = Container::new(&["/var/lib/dohle"]);
+        let line = format!("\n4 1 0:2 /{source} /tmp/kafka-logs rw - {kind} disk rw");
+        container.host.mounts.as_mut().unwrap().push_str(&line);
+        assert_eq!(container.value("", "log.dirs"), "/var/lib/dohle/dohle-data");
+        let used = container.with_file("/tmp/kafka-logs/meta.properties", "");
+        assert_eq!(used.value("", "log.dirs"), "/tmp/kafka-logs");
+        assert!(used.read("", &[]).unwrap().warnings.concat().contains("is lost when"));
+    }
+}
+
+#[test]
+fn data_under_another_host_name_needs_a_choice() {
+    let container = Container::new(&["/kafka"]).with_file("/kafka/kafka-logs-old/meta.properties", "");
+    assert!(container.read("", &[]).err().unwrap().contains("/kafka/kafka-logs-old"));
+    assert_eq!(container.value("KAFKA_LOG_DIRS=/kafka/new", "log.dirs"), "/kafka/new");
+    let shared = container.with_file("/kafka/kafka-logs-box/meta.properties", "");
+    assert_eq!(shared.value("", "log.dirs"), "/kafka/kafka-logs-box");
+}
+
+#[test]
+fn a_leftover_bitnami_variable_adds_no_security_defaults() {
+    let container = Container::new(&[]);
+    let apache =
+        "KAFKA_NODE_ID=1 KAFKA_LISTENERS=SSL://:1,SASL_SSL://:2 KAFKA_INTER_BROKER_LISTENER_NAME=SSL KAFKA_SSL_KEYSTORE_FILENAME=a.jks";
+    for leftover in [
+        ("ALLOW_PLAINTEXT_LISTENER", "yes"),
+        ("KAFKA_ENABLE_KRAFT", "yes"),
+        ("KAFKA_CFG_NODE_ID", "1"),
+    ] {
+        let setup = container.read(apache, &[leftover]).unwrap();
+        assert_eq!(setup.values, container.read(apache, &[]).unwrap().values);
+        assert!(setup.users.is_empty());
+    }
+}
+
+#[test]
+fn conflicting_client_authentication_is_refused() {
+    let tls = "KAFKA_CFG_LISTENERS=SSL://:1 KAFKA_CFG_SSL_KEYSTORE_LOCATION=a KAFKA_CFG_SSL_TRUSTSTORE_LOCATION=b";
+    assert_eq!(Container::new(&[]).value(tls, "ssl.client.auth"), "required");
+    for (name, key) in [
+        ("KAFKA_TLS_CLIENT_AUTH", "ssl.client.auth"),
+        ("KAFKA_TLS_SSL_CLIENT_AUTH", "listener.name.ssl.ssl.client.auth"),
+    ] {
+        let file = Container::new(&[]).with_file("/bitnami/kafka/config/server.properties", &format!("{key}=required"));
+        let variable = format!("{tls} KAFKA_CFG_{}=required", key.to_uppercase().replace('.', "_"));
+        for (container, words) in [(file, tls), (Container::new(&[]), variable.as_str())] {
+            let error = container.read(words, &[(name, "none")]).err().unwrap();
+            assert!(error.contains(&format!("{name}=none conflicts")), "{error}");
+            assert!(container.read(words, &[(name, "REQUIRED")]).is_ok());
+        }
+    }
 }
 
 proptest! {

@@ -23,7 +23,7 @@ type Users = BTreeMap<String, String>;
 /// Returns the SCRAM users. A listener with its own JAAS configuration keeps it, and gets no default user.
 pub(super) fn apply(variables: &mut Variables, draft: &mut Draft, listeners: &Listeners) -> Result<Vec<StoredUser>> {
     let names = super::named(listeners, SecurityProtocol::has_login);
-    if names.is_empty() {
+    if names.is_empty() || is_for_another_image(variables, draft) {
         return Ok(Vec::new());
     }
     draft.set_default(MECHANISMS, USERS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
@@ -89,6 +89,15 @@ pub(super) fn apply(variables: &mut Variables, draft: &mut Draft, listeners: &Li
         .into_iter()
         .map(|((name, mechanism), password)| stored_user(name, mechanism, &password))
         .collect()
+}
+
+/// Whether SASL is set up without Bitnami's variables. An unrelated one must not add a user with the default password.
+fn is_for_another_image(variables: &Variables, draft: &Draft) -> bool {
+    let prefixes = ["CLIENT", "INTER_BROKER", "CONTROLLER"].map(|role| [format!("KAFKA_{role}_USER"), format!("KAFKA_{role}_PASSWORD")]);
+    !draft.bitnami_keys().any(|key| key.contains("sasl.") || key.contains("listener"))
+        && !variables
+            .names()
+            .any(|name| prefixes.iter().flatten().any(|prefix| name.starts_with(prefix.as_str())))
 }
 
 fn client_users(variables: &mut Variables) -> Result<Users> {

@@ -14,15 +14,16 @@ const DIRS: [&str; 4] = [
     "/bitnami/kafka/conf/certs",
     "/opt/bitnami/kafka/conf/certs",
 ];
+const KEY_STORE: [&str; 2] = ["ssl.keystore.location", "ssl.keystore.key"];
 const TYPE: &str = "KAFKA_TLS_TYPE";
 const PASSWORD: &str = "KAFKA_CERTIFICATE_PASSWORD";
 
 /// `listeners` are the names of those with TLS. Stores that are configured by their keys are left alone.
 pub(super) fn apply(variables: &mut Variables, draft: &mut Draft, host: &Host, listeners: &[&str]) -> Result<()> {
-    if listeners.is_empty() {
+    if listeners.is_empty() || is_for_another_image(variables, draft) {
         return Ok(());
     }
-    client_authentication(variables, draft, listeners);
+    client_authentication(variables, draft, listeners)?;
     let kind = variables.take(&[TYPE]).map_or("JKS".to_owned(), |kind| kind.to_uppercase());
     ensure!(
         kind == "JKS" || kind == "PEM",
@@ -31,7 +32,7 @@ pub(super) fn apply(variables: &mut Variables, draft: &mut Draft, host: &Host, l
     let is_pem = kind == "PEM";
     let values = draft.values();
     let is_set = |suffixes: [&str; 2]| values.keys().any(|key| suffixes.iter().any(|suffix| key.ends_with(suffix)));
-    if !is_set(["ssl.keystore.location", "ssl.keystore.key"]) {
+    if !is_set(KEY_STORE) {
         draft.set("ssl.keystore.type", TYPE, &kind);
         if is_pem {
             draft.set("ssl.keystore.key", TYPE, read(&find(host, "kafka.keystore.key")?)?);
@@ -58,19 +59,39 @@ pub(super) fn apply(variables: &mut Variables, draft: &mut Draft, host: &Host, l
     Ok(())
 }
 
+/// Whether TLS is set up without Bitnami's variables. Compose files often keep an unrelated one after a change of image.
+fn is_for_another_image(variables: &Variables, draft: &Draft) -> bool {
+    draft
+        .values()
+        .keys()
+        .any(|key| KEY_STORE.iter().any(|suffix| key.ends_with(suffix)))
+        && !draft.bitnami_keys().any(|key| key.contains("ssl.") || key.contains("listener"))
+        && !variables.names().any(|name| name.starts_with("KAFKA_TLS_") || name == PASSWORD)
+}
+
 /// Unlike Kafka, this image requires client certificates by default.
-fn client_authentication(variables: &mut Variables, draft: &mut Draft, listeners: &[&str]) {
+fn client_authentication(variables: &mut Variables, draft: &mut Draft, listeners: &[&str]) -> Result<()> {
     const GLOBAL: &str = "KAFKA_TLS_CLIENT_AUTH";
-    match variables.take(&[GLOBAL]) {
-        Some(mode) => draft.set("ssl.client.auth", GLOBAL, mode),
-        None => draft.set_default("ssl.client.auth", GLOBAL, "required"),
-    }
-    for listener in listeners {
-        let name = format!("KAFKA_TLS_{listener}_CLIENT_AUTH");
-        if let Some(mode) = variables.take(&[&name]) {
-            draft.set(&format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()), &name, mode);
+    const KEY: &str = "ssl.client.auth";
+    let of_listeners = listeners.iter().map(|name| {
+        (
+            format!("KAFKA_TLS_{name}_CLIENT_AUTH"),
+            format!("listener.name.{}.{KEY}", name.to_lowercase()),
+        )
+    });
+    for (name, key) in of_listeners.chain([(GLOBAL.to_owned(), KEY.to_owned())]) {
+        let Some(mode) = variables.take(&[&name]) else { continue };
+        if let Some(other) = draft.get(&key) {
+            let origin = draft.settings.get(&key).map_or(&key, |(variable, _)| variable);
+            ensure!(
+                other.eq_ignore_ascii_case(mode.trim()),
+                "environment variable {name}={mode} conflicts with {origin}={other}: remove one of them"
+            );
         }
+        draft.set(&key, &name, mode);
     }
+    draft.set_default(KEY, GLOBAL, "required");
+    Ok(())
 }
 
 fn find(host: &Host, name: &str) -> Result<PathBuf> {
