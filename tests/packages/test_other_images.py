@@ -81,3 +81,13 @@ def test_wurstmeisters_commands_and_topics(engine: Engine) -> None:
     described = kafka.start("start-kafka.sh").sh(f"kafka-topics {SERVER} --describe; kafka-broker-api-versions {SERVER}")
     for expected in ("PartitionCount: 2", "cleanup.policy=compact", "kafka:9092 (id: 5"):
         assert expected in described
+
+
+def test_a_setup_that_asks_docker_for_its_published_port_gets_a_warning(engine: Engine, tmp_path: Path) -> None:
+    (tmp_path / "run").mkdir()
+    (tmp_path / "run/docker.sock").touch()
+    kafka = engine.create(env={"KAFKA_ADVERTISED_HOST_NAME": "kafka"}, mounts={"/var/run": tmp_path / "run"}).start()
+    assert "Unless it is 9092, set KAFKA_ADVERTISED_PORT" in kafka.log.read_text()
+    kafka.stop()
+    kafka.env["KAFKA_ADVERTISED_PORT"] = "9092"
+    assert "published port" not in kafka.start().log.read_text()

@@ -88,5 +88,5 @@ def test_nodes_module_creates_its_scram_user(engine: Engine, mode: str) -> None:
     kafka = engine.create(env=env, read_only=False).start("sh", "-c", f"{add if mode == 'kraft' else KEEPER}\n{ADVERTISE}\n{RUN}")
     if mode == "zookeeper":
         user = "--entity-type users --entity-name app --add-config SCRAM-SHA-512=[password=secret]"
-        kafka.sh(f"kafka-configs --alter --zookeeper localhost:2181 {user}")
+        kafka.wait_for("registered in ZooKeeper").sh(f"kafka-configs --alter --zookeeper localhost:2181 {user}")
     assert "'app' are SCRAM-SHA-512" in kafka.sh(f"kafka-configs {SERVER} --describe --entity-type users")
