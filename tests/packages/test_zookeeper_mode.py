@@ -3,11 +3,12 @@
 import shutil
 
 import pytest
-from brokers import SERVER, login, round_trip
+from brokers import CLUSTER_ID, SERVER, login, round_trip
 from containers import Container, Engine
 from roots import until
 
 CONNECT = {"KAFKA_ZOOKEEPER_CONNECT": "zoo:2181/some/chroot"}
+EMPTY_ZOOKEEPER = {"KAFKA_ZOOKEEPER_CONNECT": "zoo:2181/empty"}
 SASL = CONNECT | {"KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092", "KAFKA_CLIENT_PASSWORDS": "secret"}
 DATA = "var/lib/dohle/dohle-data"
 
@@ -97,3 +98,52 @@ def test_a_broker_without_variables_does_not_become_a_second_cluster(engine: Eng
     second.start(*start, "broker.id=2")
     zoo.network.run("ip link set eth0 up")
     until("the refusal", lambda: "would be a separate cluster" in second.log.read_text())
+
+
+def test_an_empty_broker_gives_way_to_brokers_with_data_after_zookeeper_lost_its_own(engine: Engine) -> None:
+    wiped, *others = brokers = [engine.create(f"k{n}", CONNECT | {"KAFKA_BROKER_ID": str(n)}).start() for n in (1, 2, 3)]
+    until("three voters", lambda: wiped.sh(f"kafka-metadata-quorum {SERVER} describe --replication").count("Follower") == 2)
+    old = cluster_id(wiped)
+    for broker in brokers:
+        broker.kill()
+        broker.env |= EMPTY_ZOOKEEPER | {"KAFKA_DEFAULT_REPLICATION_FACTOR": "3"}
+    shutil.rmtree(wiped.root / DATA)
+    wiped.launch().wait_for("waiting for brokers with data")
+    start_together(others)
+    assert cluster_id(wiped.wait_for()) == old
+
+
+@pytest.mark.parametrize("fixed_id", ["", CLUSTER_ID])
+def test_a_broker_with_data_that_comes_too_late_says_how_to_recover(engine: Engine, zoo: Container, fixed_id: str) -> None:
+    late = engine.create("late", CONNECT | {"KAFKA_BROKER_ID": "1", "CLUSTER_ID": fixed_id}).start()
+    round_trip(late, SERVER)
+    late.stop()
+    late.env |= EMPTY_ZOOKEEPER
+    empty = engine.create("empty", late.env | {"KAFKA_BROKER_ID": "2"}).start()
+    refusal, znode = late.failure(), "/empty/dohle-controllers"
+    for expected in ("Keep this broker's data", "broker 2 (empty:9092)", f"delete the znode {znode}"):
+        assert expected in refusal
+    empty.stop()
+    shutil.rmtree(empty.root / DATA)
+    zoo.sh(f"zookeeper-shell zoo:2181 delete {znode}")
+    late.start()
+    assert empty.start().sh(f"kafka-get-offsets {SERVER} --topic t") == "t:0:1\n"
+
+
+def test_a_lone_broker_with_data_warns_of_the_added_port(engine: Engine) -> None:
+    broker = engine.create(env={"KAFKA_BROKER_ID": "1"}).start()
+    broker.stop()
+    broker.env |= CONNECT
+    assert "opens a controller listener on port 10092 (PLAINTEXT)" in broker.start().log.read_text()
+    broker.stop()
+    del broker.env["KAFKA_ZOOKEEPER_CONNECT"]
+    round_trip(broker.start(), SERVER)
+    broker.sh("nc -z kafka 10092", status=1)
+
+
+def test_a_new_broker_does_not_take_the_id_of_a_running_one_that_is_no_longer_listed(engine: Engine, zoo: Container) -> None:
+    running = engine.create("a", CONNECT).start().wait_for("registered in ZooKeeper")
+    zoo.sh("zookeeper-shell zoo:2181 delete /some/chroot/dohle-controllers")
+    new = engine.create("b", CONNECT).launch().wait_for("broker 1001, which is running but not listed")
+    running.stop()
+    assert cluster_id(running.start()) == cluster_id(new.wait_for())

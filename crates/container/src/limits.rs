@@ -17,6 +17,12 @@ pub(crate) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The same for a broker that has data, which then starts with the addresses that it knows.
 pub(crate) const REDISCOVERY_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// How long an empty broker lets brokers with data register in an empty ZooKeeper, before it creates a cluster.
+pub(crate) const CREATION_DELAY: Duration = Duration::from_secs(2);
+
+/// The same if its replication factors imply other brokers, or it has seen one.
+pub(crate) const REPLICATED_CREATION_DELAY: Duration = Duration::from_secs(10);
+
 pub(crate) const DISCOVERY_RETRY: Duration = Duration::from_millis(200);
 
 /// For a probe of another broker's port, and for optional requests to ZooKeeper.

@@ -44,8 +44,8 @@ fn advice(config: &NodeConfig, prefix: Option<&str>) -> String {
     };
     let lines: Vec<String> = quorum_settings(config).into_iter().chain(mechanism).map(line).collect();
     format!(
-        "To run this broker alone, remove zookeeper.connect. For one cluster, start all brokers on empty directories, with the same voters \
-         and these settings:\n{}",
+        "To run this broker alone, remove zookeeper.connect. Existing clusters cannot be merged. The brokers of a new cluster need the \
+         same voters and these settings:\n{}",
         lines.join("\n")
     )
 }

@@ -2,6 +2,8 @@
 //!
 //! A broker with an empty directory creates a cluster only if no other member may hold metadata. It declares its own directory empty
 //! while it waits, so brokers that have all lost their data start over, and one that is merely down is never left behind.
+//!
+//! A ZooKeeper that has lost its data looks like a new one. Brokers with data get a head start then, and refuse to start if they miss it.
 
 use std::time::Duration;
 
@@ -38,6 +40,8 @@ struct Search<'a> {
     has_data: bool,
     /// When this broker first found its id at another address. If it has moved, the others may be about to.
     moved: Option<Instant>,
+    /// Until when brokers with data may register first. `None` until ZooKeeper has responded.
+    create_after: Option<Instant>,
     /// The result if the wait times out. Only a broker with data has one.
     fallback: Option<Discovered>,
 }
@@ -46,6 +50,8 @@ enum Step {
     Done(Discovered),
     /// With what the broker waits for.
     Wait(String),
+    /// This broker has data, and another cluster is registered. With the message for the operator.
+    Conflict(String),
 }
 
 /// Finds the cluster of a node [in ZooKeeper mode](NodeConfig::is_zookeeper_mode).
@@ -62,7 +68,16 @@ pub async fn discover(config: &NodeConfig, environment: &KafkaEnvironment) -> Re
         .values()
         .any(|(variable, _)| variable.starts_with("KAFKA_CFG_"));
     let advice = advice(config, Some(if is_bitnami { "KAFKA_CFG_" } else { "KAFKA_" }));
-    Search::new(config, &ensemble, stored).run(&advice).await
+    let found = Search::new(config, &ensemble, stored).run(&advice).await?;
+    if let Some(address) = listener::address(config).filter(|_| found.has_data && found.peers.is_empty()) {
+        tracing::warn!(
+            "because zookeeper.connect is set, this broker opens a controller listener on port {} ({}) for other brokers to join. If it \
+             runs alone, remove zookeeper.connect to close the port",
+            address.port,
+            config.listeners.inter_broker_protocol
+        );
+    }
+    Ok(found)
 }
 
 impl<'a> Search<'a> {
@@ -76,6 +91,7 @@ impl<'a> Search<'a> {
             address: listener::address(config).map(|address| address.to_string()),
             advertised: advertised.join(","),
             cluster_id: stored.map(|meta| meta.cluster_id).or_else(|| config.cluster_id.clone()),
+            is_founder: false,
         };
         let fallback = node_id
             .filter(|_| has_data)
@@ -87,6 +103,7 @@ impl<'a> Search<'a> {
             me,
             has_data,
             moved: None,
+            create_after: None,
             fallback,
         }
     }
@@ -104,6 +121,19 @@ impl<'a> Search<'a> {
         }
     }
 
+    fn creation_delay(&self) -> Duration {
+        let factor = |key: &str| self.config.values.as_map().get(key)?.trim().parse::<i16>().ok();
+        let keys = [
+            "default.replication.factor",
+            "offsets.topic.replication.factor",
+            "transaction.state.log.replication.factor",
+        ];
+        match keys.into_iter().filter_map(factor).any(|factor| factor > 1) {
+            true => limits::REPLICATED_CREATION_DELAY,
+            false => limits::CREATION_DELAY,
+        }
+    }
+
     async fn run(mut self, advice: &str) -> Result<Discovered> {
         let (began, mut logged) = (Instant::now(), String::new());
         loop {
@@ -113,6 +143,7 @@ impl<'a> Search<'a> {
             let awaited = match step.map_err(anyhow::Error::downcast::<SessionError>) {
                 Ok(Step::Done(found)) => return Ok(found),
                 Ok(Step::Wait(awaited)) => awaited,
+                Ok(Step::Conflict(message)) => bail!("zookeeper.connect={}: {message}", self.ensemble),
                 Err(Ok(error)) if error.is(Code::BadVersion) || error.is(Code::NodeExists) => "another broker to register".to_owned(),
                 Err(Ok(error)) => format!("ZooKeeper, where the brokers find each other ({error})"),
                 Err(Err(refusal)) => bail!("zookeeper.connect={}: {refusal}. {advice}", self.ensemble),
@@ -137,6 +168,9 @@ impl<'a> Search<'a> {
         session.connected().await?;
         let roster = Roster::read(session, &Roster::path(self.ensemble)).await?;
         let id = self.node_id.unwrap_or_else(|| roster.generated_id(&self.me.advertised));
+        if let Some(message) = self.conflict(&roster, id) {
+            return Ok(Step::Conflict(message));
+        }
         let earlier = roster.members.get(&id).filter(|member| member.address != self.me.address);
         if let Some(address) = earlier.and_then(|member| member.address.as_deref()) {
             ensure!(
@@ -167,7 +201,28 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Explains why this broker's data is not of the registered cluster. With `CLUSTER_ID`, both clusters have the same id.
+    fn conflict(&self, roster: &Roster, id: i32) -> Option<String> {
+        let ours = self.me.cluster_id.as_ref().filter(|_| self.has_data)?;
+        let is_foreign =
+            |member: &Member| member.cluster_id.as_ref() != Some(ours) || (member.is_founder && !roster.members.contains_key(&id));
+        let (other, member) = roster.holders(id).into_iter().find(|(_, member)| is_foreign(member))?;
+        Some(format!(
+            "this broker belongs to cluster {ours}, but broker {other} to cluster {}, which was created separately. Keep this broker's \
+             data. If ZooKeeper and broker {other} ({}) lost theirs, stop the brokers of the new cluster, delete the znode {}, and start \
+             the brokers with the original data. The others can then join on new volumes. To keep the clusters separate, give each its \
+             own chroot in zookeeper.connect",
+            member.cluster_id.as_ref()?,
+            member.advertised,
+            Roster::path(self.ensemble)
+        ))
+    }
+
     async fn resume(&mut self, session: &Session, roster: &Roster, id: i32) -> Result<Step> {
+        self.me.is_founder = roster
+            .members
+            .get(&id)
+            .is_some_and(|member| member.is_founder && member.cluster_id == self.me.cluster_id);
         roster.update(session, &Roster::path(self.ensemble), id, self.me.clone()).await?;
         let found = Discovered::among(roster, id, true);
         if self.moved.is_some() && !found.peers.is_empty() {
@@ -185,8 +240,30 @@ impl<'a> Search<'a> {
         Ok(Step::Done(found))
     }
 
-    async fn create_or_join(&self, session: &Session, roster: &Roster, id: i32) -> Result<Step> {
+    async fn awaited_before_creating(&mut self, session: &Session, roster: &Roster) -> Result<Option<String>> {
+        let registered = Registered::read(session, self.ensemble.chroot()).await?;
+        let now = Instant::now();
+        if let Some(other) = registered.brokers.iter().find(|other| !roster.members.contains_key(other)) {
+            // When it leaves, it may only be restarting.
+            self.create_after = Some(now + limits::REPLICATED_CREATION_DELAY);
+            return Ok(Some(format!(
+                "broker {other}, which is running but not listed in the znode {} (if ZooKeeper lost its data, restart that broker first)",
+                Roster::path(self.ensemble)
+            )));
+        }
+        let delay = self.creation_delay();
+        let is_early = roster.members.is_empty() && now < *self.create_after.get_or_insert(now + delay);
+        Ok(is_early.then(|| "brokers with data to register, before creating a cluster".to_owned()))
+    }
+
+    async fn create_or_join(&mut self, session: &Session, roster: &Roster, id: i32) -> Result<Step> {
         let path = Roster::path(self.ensemble);
+        let holders = roster.holders(id);
+        if holders.is_empty()
+            && let Some(awaited) = self.awaited_before_creating(session, roster).await?
+        {
+            return Ok(Step::Wait(awaited));
+        }
         let declare = |cluster_id| {
             roster.update(
                 session,
@@ -194,23 +271,13 @@ impl<'a> Search<'a> {
                 id,
                 Member {
                     cluster_id,
+                    is_founder: holders.is_empty(),
                     ..self.me.clone()
                 },
             )
         };
         let mut found = Discovered::among(roster, id, false);
-        let holders = roster.holders(id);
         let Some((_, holder)) = holders.first() else {
-            let registered = Registered::read(session, self.ensemble.chroot()).await?;
-            if let Some(other) = registered
-                .brokers
-                .iter()
-                .find(|other| **other != id && !roster.members.contains_key(other))
-            {
-                return Ok(Step::Wait(format!(
-                    "broker {other} to leave ZooKeeper: it is not a broker that this one can join"
-                )));
-            }
             found.created = Some(self.me.cluster_id.clone().unwrap_or_else(identity::new_cluster_id));
             declare(found.created.clone()).await?;
             return Ok(Step::Done(found));
@@ -228,7 +295,7 @@ impl<'a> Search<'a> {
         }
         declare(None).await?;
         Ok(Step::Wait(format!(
-            "one of the controllers {} (if they are gone for good, delete the znode {path})",
+            "one of the controllers {} (if their data is gone for good, delete the znode {path})",
             found.peer_addresses()
         )))
     }

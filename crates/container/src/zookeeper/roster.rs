@@ -18,6 +18,8 @@ pub(super) struct Member {
     pub(super) advertised: String,
     /// The cluster whose metadata it may hold. `None` while it waits with an empty directory.
     pub(super) cluster_id: Option<String>,
+    /// Whether it created its cluster under this roster, which then lists every broker that has that cluster's data.
+    pub(super) is_founder: bool,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -85,7 +87,7 @@ impl Roster {
 }
 
 fn encode(members: &BTreeMap<i32, Member>) -> String {
-    let fields = |member: &Member| json!({"address": member.address, "advertised": member.advertised, "cluster_id": member.cluster_id});
+    let fields = |member: &Member| json!({"address": member.address, "advertised": member.advertised, "cluster_id": member.cluster_id, "founder": member.is_founder});
     Value::Object(members.iter().map(|(id, member)| (id.to_string(), fields(member))).collect()).to_string()
 }
 
@@ -97,6 +99,7 @@ fn decode(data: &[u8]) -> Option<BTreeMap<i32, Member>> {
             address: text("address"),
             advertised: text("advertised")?,
             cluster_id: text("cluster_id"),
+            is_founder: fields["founder"].as_bool().unwrap_or(false),
         };
         Some((id.parse().ok()?, member))
     };
