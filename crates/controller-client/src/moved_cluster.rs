@@ -30,12 +30,12 @@ impl RegistrationHold {
         let mut brokers = image.brokers().iter();
         match request {
             ControllerRequest::BrokerHeartbeat(heartbeat) => {
-                heard.extend(brokers.map(|broker| broker.id.0).find(|id| *id == heartbeat.broker_id))
+                heard.extend(brokers.map(|broker| broker.id.0).find(|id| *id == heartbeat.broker_id));
             }
             ControllerRequest::RegisterBroker(registration) => {
-                if !is_current
-                    || brokers.any(|broker| !(broker.fenced || heard.contains(&broker.id.0) || broker.id.0 == registration.broker_id))
-                {
+                let may_be_elsewhere =
+                    brokers.any(|broker| !(broker.fenced || heard.contains(&broker.id.0) || broker.id.0 == registration.broker_id));
+                if !is_current || may_be_elsewhere {
                     let message = "The controllers have moved, and wait for the sessions of the brokers at the old addresses to expire.";
                     return Err(ControllerError::NotActive(Refusal::new(ErrorCode::NotController, message)));
                 }
