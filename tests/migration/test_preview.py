@@ -1,6 +1,7 @@
 """`dohle adopt` without `--execute`, while Kafka runs."""
 
 import fcntl
+import signal
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
@@ -28,6 +29,27 @@ def test_a_locked_node_of_a_cluster_is_previewed_from_its_own_files(make: Make) 
         assert "is in use" in cluster.run(READ, "--write-plan", "adopt.plan", status=1)
         configure(cluster, "authorizer.class.name=com.example.Ranger")
         assert "com.example.Ranger" in cluster.run(READ, status=1).partition("Refused")[2]
+
+
+def test_a_preview_does_not_open_the_lock_file_for_writing(make: Make) -> None:
+    cluster, _ = stopped(make)
+    path = cluster.home() / "data/.lock"
+    path.touch()
+    with path.open() as lock:
+        # Opening for writing breaks a read lease, also for root. SIGURG is ignored by default.
+        fcntl.fcntl(lock, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(lock, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+        cluster.run(READ)
+        assert fcntl.fcntl(lock, fcntl.F_GETLEASE) == fcntl.F_RDLCK
+
+
+def test_only_a_vendors_unknown_settings_must_be_accepted(make: Make) -> None:
+    cluster, _ = stopped(make)
+    configure(cluster, "site.owner=operations")
+    assert "[unknown-settings]" not in cluster.run(READ).partition("Would be lost")[2]
+    configure(cluster, "confluent.security.event.logger.enable=true")
+    assert "[unknown-settings] confluent.security" in cluster.run(EXECUTE, status=1)
+    cluster.run(EXECUTE, "--accept", "unknown-settings")
 
 
 @pytest.mark.long

@@ -164,7 +164,9 @@ def test_a_broker_that_has_served_refuses_an_undo_plan_from_before(make: Make) -
 
 def test_the_way_back_names_the_settings_that_only_dohle_has(make: Make) -> None:
     cluster, _ = stopped(make)
-    cluster.adopt("--set", "log.retention.hours=-1")
+    configure(cluster, "log.flush.interval.ms=1000")
+    # Release 0.3.0 derived this policy from the interval, so it is no loss.
+    cluster.adopt("--set", "log.retention.hours=-1", "--set", "log.flush.policy=interval")
     cluster.start_dohle()
     cluster.stop_dohle()
     assert re.findall(r"\[node-settings\] (\S+)", cluster.run(UNDO, status=1)) == ["log.retention.hours"]

@@ -15,8 +15,12 @@ use crate::kafka_node::{KafkaNode, list, value};
 use crate::{files, limits};
 
 const VOTERS: &str = "controller.quorum.voters";
+const FLUSH_POLICY: &str = "log.flush.policy";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const DEFAULT_PROTOCOL_MAP: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
+
+/// Prefixes of the settings that vendors' brokers enforce without a plug-in class.
+const VENDOR_PREFIXES: [&str; 2] = ["confluent.", "ldap."];
 
 pub(crate) struct Configuration {
     values: Properties,
@@ -64,7 +68,10 @@ impl Configuration {
             let text = format!("{name} does not exist, so settings that only Dohle has cannot be named. Give its file with --write-config");
             return Ok(vec![Finding::lost("node-settings", text)]);
         }
-        let dohles = read(file)?;
+        let mut dohles = read(file)?;
+        if value(&dohles, FLUSH_POLICY) == implied_flush_policy(&node.properties) && !node.written.contains_key(FLUSH_POLICY) {
+            dohles.remove(FLUSH_POLICY);
+        }
         let controllers = value(&dohles, VOTERS).and_then(parse_voters);
         // The first fails if a controller has been added since.
         let kafkas = Configuration::new(node, node_id, plan, controllers.as_ref(), &[])
@@ -212,8 +219,7 @@ impl Configuration {
         if let Err(ConfigError::UnknownKeys { unknown, .. }) = &loaded {
             for unknown in unknown.iter().filter(|unknown| set.iter().all(|(key, _)| *key != unknown.key)) {
                 self.values.remove(&unknown.key);
-                let text = format!("{} is unknown to Dohle, and is left out of its configuration", unknown.key);
-                self.findings.push(Finding::changed("unknown-settings", text));
+                self.findings.push(unknown_setting(&unknown.key));
             }
             loaded = self.load();
         }
@@ -262,9 +268,28 @@ impl Configuration {
     }
 }
 
+fn unknown_setting(key: &str) -> Finding {
+    let text = format!("{key} is unknown to Dohle, and is left out of its configuration");
+    if VENDOR_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
+        Finding::lost("unknown-settings", text)
+    } else {
+        Finding::changed("unknown-settings", text)
+    }
+}
+
+/// The policy that Kafka's flush intervals amount to. Release 0.3.0 wrote it into Dohle's file.
+fn implied_flush_policy(kafka: &Properties) -> Option<&'static str> {
+    let limit = |key| value(kafka, key)?.parse::<i64>().ok().filter(|limit| *limit < i64::MAX);
+    match (limit("log.flush.interval.messages"), limit("log.flush.interval.ms")) {
+        (None, None) => None,
+        (Some(..=1), _) | (_, Some(..=0)) => Some("commit"),
+        _ => Some("interval"),
+    }
+}
+
 fn unenforced_settings(file: &Properties) -> impl Iterator<Item = Finding> {
     let pairs = file.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let (lost, idle): (Vec<_>, Vec<_>) = pairs.partition(|(key, _)| not_enforced::is_only_enforced_by_kafka(key));
+    let (lost, idle): (Vec<_>, Vec<_>) = pairs.partition(|(key, _)| not_enforced::is_never_enforced(key));
     let lost = not_enforced::lines(&lost, file)
         .into_iter()
         .map(|text| Finding::lost("not-enforced", text));

@@ -9,6 +9,9 @@ use dohle_adopt_plan::Properties;
 use dohle_client::config_providers;
 use dohle_storage::{Disk, LOCK, LogDir, METADATA_LOG_DIR, RealDisk};
 use dohle_text::properties;
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
+use rustix::process::{FlockType, fcntl_getlk};
 
 use crate::{files, limits};
 
@@ -27,7 +30,7 @@ pub(crate) struct KafkaNode {
     pub(crate) metadata_dir: PathBuf,
     /// Whether a server holds one of the directories. Then they may change at any time, and are only read.
     pub(crate) is_running: bool,
-    /// The directories that have no lock file yet.
+    /// The directories that this process has not locked yet.
     unlocked: Vec<PathBuf>,
     locks: Vec<Box<dyn Send + Sync>>,
 }
@@ -46,6 +49,14 @@ fn in_use(dir: &Path) -> anyhow::Error {
         "{} is in use by a running Kafka or Dohle, which holds its {LOCK}. Stop it first",
         dir.display()
     )
+}
+
+/// Whether another process holds the lock file. Needs only read access, and takes no lock, which would keep Kafka from starting.
+fn is_locked(path: &Path) -> Result<bool> {
+    match rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()) {
+        Err(Errno::NOENT) => Ok(false),
+        opened => Ok(fcntl_getlk(opened?, &FlockType::WriteLock.into())?.is_some()),
+    }
 }
 
 impl KafkaNode {
@@ -91,11 +102,15 @@ impl KafkaNode {
                 config.display(),
                 dir.display()
             );
+            if may_run {
+                let lock = dir.join(LOCK);
+                node.is_running |= is_locked(&lock).with_context(|| format!("cannot check whether a server holds {}", lock.display()))?;
+                node.unlocked.push(dir);
+                continue;
+            }
             match LogDir::try_lock(&*node.disk, &dir) {
-                // A lock that is held for the whole survey would keep Kafka from restarting meanwhile.
-                Ok(Some(lock)) if !may_run => node.locks.push(lock),
-                Ok(_) => node.unlocked.push(dir),
-                Err(_) if may_run => node.is_running = true,
+                Ok(Some(lock)) => node.locks.push(lock),
+                Ok(None) => node.unlocked.push(dir),
                 Err(_) => return Err(in_use(&dir)),
             }
         }

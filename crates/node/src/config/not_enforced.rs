@@ -201,11 +201,6 @@ pub(super) fn consequence(key: &str, value: &str, file: &Values) -> Option<Strin
     (!is_enforced).then(|| restriction.consequence.to_owned())
 }
 
-/// Whether Kafka enforces this setting where Dohle does not. Other restrictions are idle in both, for lack of a listener or an authorizer.
-pub fn is_only_enforced_by_kafka(key: &str) -> bool {
-    restriction(key).is_some_and(|restriction| restriction.unless == Unless::Never)
-}
-
 /// For a setting of TLS or SASL behind the name of a listener.
 fn at_listener(key: &str, unless: Unless, name: &str, protocol: SecurityProtocol, file: &Values) -> Option<String> {
     let bare = without_listener(key);
