@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::broker::BrokerView;
 use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::group::{GroupKey, group_keys};
-use super::group_config::effective_value;
+use super::group_config::{GroupDefaults, effective_value};
 use super::key::ConfigKey;
 use super::source::ConfigSource;
 use super::topic::{TOPIC_KEYS, TopicKey};
@@ -60,12 +60,14 @@ fn describe_topic_key(topic_key: &TopicKey, overrides: &BTreeMap<String, String>
 
 /// All keys of a group, in the order of their names.
 pub fn describe_group(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> Vec<DescribedConfig> {
+    let resolved = GroupDefaults::of(broker).resolve(overrides);
     let describe = |group_key: &GroupKey| {
         let key = &group_key.key;
         let own = own_synonym(key, overrides, ConfigSource::Group);
         let inherited = broker_synonyms(group_key.broker_default.unwrap_or(*key).name, key.default, broker);
         let value = effective_value(group_key, overrides.get(key.name).map(String::as_str), broker);
-        let number = value.as_long().map(|number| number.to_string());
+        let interval_ms = resolved.timing_of_interval(group_key).map(|it| i64::from(it.heartbeat_interval_ms));
+        let number = interval_ms.or(value.as_long()).map(|number| number.to_string());
         let synonyms: Vec<_> = own.into_iter().chain(inherited).collect();
         described(key, number.or_else(|| synonyms.first()?.value.clone()), synonyms)
     };

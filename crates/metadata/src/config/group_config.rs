@@ -95,8 +95,13 @@ impl GroupDefaults {
     }
 
     /// The configuration of a group with these overrides. Invalid values, which a newer version may have stored, are ignored. A value
-    /// outside the bounds, which may have changed since it was set, is clamped.
+    /// outside the bounds, which may have changed since it was set, is clamped. An inherited heartbeat interval is shortened to fit the
+    /// group's own session timeout.
     pub fn resolve(&self, overrides: &BTreeMap<String, String>) -> ResolvedGroupConfig {
+        self.resolve_with(overrides, |_| true)
+    }
+
+    fn resolve_with(&self, overrides: &BTreeMap<String, String>, may_shorten: impl Fn(&GroupKey) -> bool) -> ResolvedGroupConfig {
         let mut config = self.config.clone();
         if overrides.is_empty() {
             return config;
@@ -104,6 +109,15 @@ impl GroupDefaults {
         for (key, bounds) in group_keys().zip(&self.bounds) {
             if let Some(Ok(value)) = overrides.get(key.key.name).map(|text| key.key.parse(text)) {
                 config.set(key.key.name, &clamped(value, *bounds));
+            }
+        }
+        for (key, bounds) in group_keys().zip(&self.bounds) {
+            if let Some(interval_ms) = config.shortened_interval_ms(key, bounds.0)
+                && !overrides.contains_key(key.key.name)
+                && overrides.contains_key(&key.key.name.replace("heartbeat.interval", "session.timeout"))
+                && may_shorten(key)
+            {
+                config.set(key.key.name, &ConfigValue::Int(interval_ms));
             }
         }
         config
@@ -140,13 +154,32 @@ impl ResolvedGroupConfig {
                 None => check_text(name, text.trim())?,
             }
         }
-        let config = GroupDefaults::of(broker).resolve(overrides);
+        let is_unset = |key: &GroupKey| key.broker_default.is_none_or(|default| broker.get(default.name).is_none());
+        let config = GroupDefaults::of(broker).resolve_with(overrides, is_unset);
         match config.kind_with_short_session() {
             Some(kind) => Err(format!(
                 "{kind}.session.timeout.ms must be greater than {kind}.heartbeat.interval.ms"
             )),
             None => Ok(()),
         }
+    }
+
+    /// If `key` is a heartbeat interval, the timing of its kind of group.
+    pub(super) fn timing_of_interval(&self, key: &GroupKey) -> Option<MembershipConfig> {
+        match key.key.name {
+            "consumer.heartbeat.interval.ms" => Some(self.consumer),
+            "share.heartbeat.interval.ms" => Some(self.share),
+            "streams.heartbeat.interval.ms" => Some(self.streams),
+            _ => None,
+        }
+    }
+
+    /// If `key` is a heartbeat interval that is not below its session timeout: a third of that timeout, but at least `min_ms`.
+    pub fn shortened_interval_ms(&self, key: &GroupKey, min_ms: i64) -> Option<i32> {
+        let timing = self
+            .timing_of_interval(key)
+            .filter(|it| it.session_timeout_ms <= it.heartbeat_interval_ms)?;
+        i32::try_from(min_ms.max(i64::from(timing.session_timeout_ms / 3))).ok()
     }
 
     /// The first kind of group whose sessions would expire between two heartbeats.

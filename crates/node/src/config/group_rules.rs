@@ -34,6 +34,7 @@ pub(super) fn reconcile(values: &mut Values) -> Vec<String> {
     for key in group::group_keys() {
         warnings.extend(fit_bounds(key, &given, values));
     }
+    shorten_heartbeat_intervals(&given, values);
     if let Some(kind) = GroupDefaults::of(view(values)).resolve(&NOTHING).kind_with_short_session() {
         warnings.push(format!(
             "group.{kind}.session.timeout.ms is not greater than group.{kind}.heartbeat.interval.ms: members will expire between heartbeats"
@@ -85,6 +86,18 @@ fn add_implied_defaults(values: &mut Values, differences: Differences) {
     for (name, value) in timing.chain(grace.then_some(("disconnect.grace.ms", DISCONNECT_GRACE_MS))) {
         for kind in KINDS {
             values.entry(format!("group.{kind}.{name}")).or_insert_with(|| value.to_owned());
+        }
+    }
+}
+
+/// Fits each heartbeat interval that the file does not set to its session timeout.
+fn shorten_heartbeat_intervals(given: &Values, values: &mut Values) {
+    let config = GroupDefaults::of(view(values)).resolve(&NOTHING);
+    for key in group::group_keys() {
+        if let Some(default) = key.broker_default.filter(|default| !given.contains_key(default.name))
+            && let Some(interval_ms) = config.shortened_interval_ms(key, key.bounds(view(values)).0)
+        {
+            values.insert(default.name.to_owned(), interval_ms.to_string());
         }
     }
 }

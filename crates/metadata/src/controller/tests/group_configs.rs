@@ -107,6 +107,23 @@ fn a_value_is_clamped_to_bounds_that_changed_and_described_as_clamped() {
 }
 
 #[test]
+fn an_inherited_heartbeat_interval_is_shortened_to_fit_the_session() {
+    for kind in ["consumer", "share", "streams"] {
+        let (session, interval) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));
+        let mut cluster = Cluster::of(1);
+        cluster.controller.file = [(format!("group.{kind}.min.session.timeout.ms"), "1000".to_owned())].into();
+        assert_eq!(set(&mut cluster, ConfigResource::GROUP, &session, "3000").0, ErrorCode::None);
+        assert_eq!(resolved(&cluster, "g").kind_with_short_session(), None);
+        let described = describe_group(cluster.image.configs().group("g"), cluster.controller.view(&cluster.image));
+        let config = described.iter().find(|config| config.name == interval).unwrap();
+        assert_eq!(config.value.as_deref(), Some("1000"));
+        assert_eq!(set(&mut cluster, ConfigResource::GROUP, &interval, "5000").0, InvalidConfig);
+        cluster.controller.file.insert(format!("group.{interval}"), "5000".to_owned());
+        assert_eq!(set(&mut cluster, ConfigResource::GROUP, &session, "4000").0, InvalidConfig);
+    }
+}
+
+#[test]
 fn a_subscription_is_built_up_and_is_gone_with_its_last_key() {
     let (mut cluster, kind) = (Cluster::of(1), ConfigResource::CLIENT_METRICS);
     let before = cluster.image.clone();

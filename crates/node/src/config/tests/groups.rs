@@ -17,8 +17,9 @@ fn a_value_in_the_file_moves_the_defaults_that_it_contradicts() {
     const MIN: &str = "group.consumer.min.heartbeat.interval.ms";
     const VALUE: &str = "group.consumer.heartbeat.interval.ms";
     const MAX: &str = "group.consumer.max.heartbeat.interval.ms";
+    const SESSION: &str = "group.consumer.session.timeout.ms";
     const AS_KAFKA: (&str, &str) = ("kafka.differences.disable", "fast-rebalance");
-    let table: [(&[_], i32, usize); 10] = [
+    let table: [(&[_], i32, usize); 14] = [
         (&[], 5000, 0),
         (&[AS_KAFKA], 5000, 0),
         (&[AS_KAFKA, (VALUE, "200")], 200, 0),
@@ -29,6 +30,10 @@ fn a_value_in_the_file_moves_the_defaults_that_it_contradicts() {
         (&[(MIN, "5000"), (VALUE, "1000")], 5000, 1),
         (&[(MIN, "5000"), (MAX, "1000")], 1000, 1),
         (&[(VALUE, "soon")], 5000, 1),
+        (&[(SESSION, "5000")], 1666, 0),
+        (&[(SESSION, "6000")], 5000, 0),
+        (&[(SESSION, "3000"), (MIN, "2000")], 2000, 0),
+        (&[(SESSION, "3000"), (VALUE, "5000")], 5000, 1),
     ];
     for (pairs, interval_ms, warning_count) in table {
         let (settings, warnings) = load(pairs);
