@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 
 import pytest
+import requests
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, ResourceType
 
@@ -17,6 +18,7 @@ from harness.cluster import WAIT_S, Cluster, DohleCluster, KafkaCluster
 from harness.kafka import Kafka
 from harness.load import create_topic
 from harness.node import Node, dohle
+from harness.ports import free_port
 from harness.program import Program, java
 from harness.slow_link import SlowLink
 from harness.wire import METADATA, Connection
@@ -131,6 +133,19 @@ def test_slow_controllers_and_a_stalled_broker_move_no_leader(name: str, tmp_pat
     stalled.go_on()
     cluster.create("after-the-stall")
     assert leaders(cluster) == before[0]
+
+
+def test_a_follower_is_healthy_on_slow_links(tmp_path: pathlib.Path, own: Callable) -> None:
+    cluster = own(DohleCluster(tmp_path, timings={}))
+    links = behind_links(cluster, own)
+    addresses = {number: f"127.0.0.1:{free_port()}" for number in cluster.members}
+    for member in cluster.all():
+        with (member.folder / "server.properties").open("a") as config:
+            config.write(f"metrics.listener={addresses[member.id]}\n")
+    follower = cluster.start().controller() % 3 + 1
+    for link in links:
+        link.delay_s = 1.6
+    cluster.wait("the follower is healthy", lambda: requests.get(f"http://{addresses[follower]}/health", timeout=WAIT_S).ok)
 
 
 @pytest.mark.long

@@ -78,6 +78,9 @@ pub(crate) const HTTP_HEADERS_BYTES_MAX: usize = 64 * 1024;
 /// How long `/health` caches its result.
 pub(crate) const HEALTH_CACHE_TIME: Duration = Duration::from_millis(500);
 
+/// What `/health` allows for the disks, on top of the timeout for the controller.
+pub(crate) const HEALTH_DISK_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// A list of topics in an error message is cut after so many bytes.
 pub(crate) const TOPIC_LIST_BYTES_MAX: usize = 4_096;
 

@@ -37,7 +37,7 @@ pub use controller_api::{ControllerApi, ControllerError, ForwardedRequest, handl
 pub use describe_quorum::{describe_quorum, voter_address};
 pub use identity::ClusterIdMismatch;
 pub use initial_users::InitialUsersError;
-pub use majority::reaches_majority;
+pub use majority::{majority_timeout, reaches_majority};
 pub use peers::NodeConnections;
 pub use producer_ids::ProducerIds;
 pub use voters::{QuorumMembership, VotersError};

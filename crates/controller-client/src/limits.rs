@@ -39,8 +39,9 @@ pub(crate) const AUTO_CREATIONS_MAX: usize = 64;
 /// Most partitions charged for one topic before the controller has validated the count.
 pub(crate) const MUTATIONS_PER_TOPIC_MAX: usize = 10_000;
 
-/// For `/health`, a controller or voter that has not responded for this long is unreachable.
-pub const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
+/// The round trips that a check of the majority allows for, including those of a new connection, and its shortest timeout.
+pub(crate) const MAJORITY_ROUND_TRIPS: u32 = 4;
+pub(crate) const MAJORITY_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 
 /// How long one attempt to create a Streams group's internal topics may take.
 pub(crate) const STREAMS_TOPICS_TIMEOUT: Duration = Duration::from_secs(15);

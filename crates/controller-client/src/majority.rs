@@ -1,6 +1,7 @@
 //! Checks whether this node reaches a controller that has a majority of the voters, and logs when that changes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dohle_protocol::messages::describe_quorum::{DescribeQuorumRequest, PartitionData, RequestPartitionData, RequestTopicData};
 use dohle_quorum::METADATA_TOPIC;
@@ -8,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::client::ControllerClient;
-use crate::limits::{HEALTH_TIMEOUT, MAJORITY_CHECK_INTERVAL, MAJORITY_WARNING_INTERVAL};
+use crate::limits::{MAJORITY_CHECK_INTERVAL, MAJORITY_ROUND_TRIPS, MAJORITY_TIMEOUT_MIN, MAJORITY_WARNING_INTERVAL};
 use crate::voters;
 
 /// Warns while the majority is lost, until `stop`.
@@ -44,6 +45,11 @@ async fn log_changes(controller: &ControllerClient) {
     }
 }
 
+/// A controller or voter that has not responded for this long is unreachable.
+pub fn majority_timeout(quorum_request_timeout: Duration) -> Duration {
+    (MAJORITY_ROUND_TRIPS * quorum_request_timeout).max(MAJORITY_TIMEOUT_MIN)
+}
+
 /// Only the leader knows: a voter goes on naming its last leader, itself included, when all others are gone.
 pub async fn reaches_majority(controller: &ControllerClient) -> bool {
     let metadata = RequestTopicData {
@@ -55,14 +61,19 @@ pub async fn reaches_majority(controller: &ControllerClient) -> bool {
         topics: vec![metadata],
         ..Default::default()
     };
-    let Ok(Ok((response, _))) = timeout(HEALTH_TIMEOUT, Box::pin(controller.ask(request, HEALTH_TIMEOUT))).await else {
+    let limit = majority_timeout(controller.config.quorum_request_timeout());
+    let Ok(Ok((response, _))) = timeout(limit, Box::pin(controller.ask(request, limit))).await else {
         return false;
     };
-    response.topics.iter().flat_map(|topic| &topic.partitions).any(has_majority)
+    response
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .any(|quorum| has_majority(quorum, limit))
 }
 
 /// All times are of the leader's clock.
-fn has_majority(quorum: &PartitionData) -> bool {
+fn has_majority(quorum: &PartitionData, limit: Duration) -> bool {
     let voters = &quorum.current_voters;
     let Some(leader) = voters
         .iter()
@@ -70,7 +81,7 @@ fn has_majority(quorum: &PartitionData) -> bool {
     else {
         return false;
     };
-    let since_ms = leader.last_fetch_timestamp - HEALTH_TIMEOUT.as_millis() as i64;
+    let since_ms = leader.last_fetch_timestamp - limit.as_millis() as i64;
     2 * voters.iter().filter(|voter| voter.last_fetch_timestamp >= since_ms).count() > voters.len()
 }
 
@@ -81,6 +92,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_timeout_follows_the_request_timeout_of_the_quorum() {
+        let seconds = [400, 2000, 5000].map(|ms| majority_timeout(Duration::from_millis(ms)).as_secs());
+        assert_eq!(seconds, [3, 8, 20]);
+    }
+
+    #[test]
     fn a_leader_must_have_heard_of_most_voters_lately() {
         let holds = |leader_id, heard_ms: &[i64]| {
             let voter = |(replica_id, heard_ms): (i32, &i64)| ReplicaState {
@@ -88,14 +105,16 @@ mod tests {
                 last_fetch_timestamp: *heard_ms,
                 ..Default::default()
             };
-            has_majority(&PartitionData {
+            let quorum = PartitionData {
                 leader_id,
                 current_voters: (0..).zip(heard_ms).map(voter).collect(),
                 ..Default::default()
-            })
+            };
+            has_majority(&quorum, majority_timeout(Duration::from_secs(2)))
         };
         assert!(holds(0, &[60_000]) && holds(0, &[60_000, 59_500, -1]));
         assert!(!holds(0, &[60_000, 50_000, -1]) && !holds(0, &[60_000, 60_000, -1, -1]));
+        assert!(holds(0, &[60_000, 56_000, -1]), "two slow round trips");
         assert!(!holds(-1, &[60_000]) && !holds(1, &[60_000, -1, -1]));
     }
 }

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use dohle_controller_client::limits::HEALTH_TIMEOUT;
-use dohle_controller_client::{ControllerClient, reaches_majority};
+use dohle_controller_client::{ControllerClient, majority_timeout, reaches_majority};
 use dohle_replica::ReplicaNode;
 use dohle_service::system;
 use dohle_storage::MetaProperties;
@@ -12,7 +11,7 @@ use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use crate::limits::HEALTH_CACHE_TIME;
+use crate::limits::{HEALTH_CACHE_TIME, HEALTH_DISK_TIMEOUT};
 
 /// The problems that keep the node from working; empty if it is healthy.
 type Problems = Vec<&'static str>;
@@ -39,7 +38,8 @@ impl Health {
     }
 
     pub(super) async fn problems(&self) -> Problems {
-        let looked = timeout(2 * HEALTH_TIMEOUT, self.look()).await;
+        let limit = majority_timeout(self.node.config.quorum_request_timeout()) + HEALTH_DISK_TIMEOUT;
+        let looked = timeout(limit, self.look()).await;
         looked.map_or_else(|_| vec![DISK_TIMED_OUT], |(problems, _)| problems)
     }
 

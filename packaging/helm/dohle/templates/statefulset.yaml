@@ -81,7 +81,7 @@ spec:
           readinessProbe:
             httpGet: { path: /health, port: metrics }
             periodSeconds: 10
-            timeoutSeconds: 6
+            timeoutSeconds: 11
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
