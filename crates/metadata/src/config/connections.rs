@@ -25,10 +25,8 @@ pub fn address_limits(text: &str) -> impl Iterator<Item = (IpAddr, usize)> {
 pub(crate) fn check_change(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Result<(), String> {
     let changes = |name: &str| before.get(name) != after.get(name);
     let becomes_zero = |name: &str| after.get(name).is_some_and(|value| is_zero(value));
-    if let Some(name) = [MAX_CONNECTIONS, CREATION_RATE]
-        .into_iter()
-        .find(|name| changes(name) && becomes_zero(name))
-    {
+    let is_limit = |name: &str| name == MAX_CONNECTIONS || name.ends_with(CREATION_RATE);
+    if let Some(name) = after.keys().find(|name| is_limit(name) && changes(name) && becomes_zero(name)) {
         return Err(format!(
             "Invalid {name} 0: it must be at least 1. Delete the setting to remove the limit."
         ));
@@ -58,9 +56,14 @@ mod tests {
         let is_refused = |after: &[(&str, &str)]| check_change(&map(&[]), &map(after)).is_err();
         for zero in ["0", "00", "+0", "-0"] {
             assert!(
-                [MAX_CONNECTIONS, CREATION_RATE, PER_IP]
-                    .iter()
-                    .all(|name| is_refused(&[(name, zero)]))
+                [
+                    MAX_CONNECTIONS,
+                    CREATION_RATE,
+                    PER_IP,
+                    "listener.name.a.max.connection.creation.rate"
+                ]
+                .iter()
+                .all(|name| is_refused(&[(name, zero)]))
             );
         }
         for overrides in ["", "10.0.0.1:0", "admin.example:5"] {
