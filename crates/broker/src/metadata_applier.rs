@@ -114,6 +114,7 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
     if settings_changed {
         node.settings.store(Arc::new(Settings::of(image, me, &node.config.values)));
         node.settings_changed.notify_one();
+        altered::warn_about_lowered_min_isr(&node.config, image);
     }
     let assignments = Assignments::new(image, &node.config);
     node.replicas.remove(delta.topics_deleted.iter().map(|topic| topic.id));

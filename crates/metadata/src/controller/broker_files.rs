@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use dohle_protocol::id::BrokerId;
+
 use super::Controller;
 use super::configs::MIN_INSYNC_REPLICAS;
 use super::draft::Draft;
+use super::soft::Soft;
 use crate::config::resource::ConfigResource;
 
 /// The settings that such a broker reports.
@@ -17,13 +20,34 @@ pub const REPORTED_KEYS: [&str; 5] = [
 ];
 
 impl Controller {
-    /// Makes this controller's `min.insync.replicas` the default of all brokers, as Kafka does, if a broker's file has less. That broker
-    /// would commit records while the controller takes replicas without them for eligible leaders.
-    pub(super) fn enforce_min_insync_replicas(&self, draft: &mut Draft, broker_file: &BTreeMap<String, String>) {
+    /// Sets a default `min.insync.replicas` for all brokers if a broker's file has less than this controller's. That broker would commit
+    /// records while the controller takes replicas without them for eligible leaders.
+    ///
+    /// The default overrides every file, so it is the highest known value. Returns false while an unfenced broker has yet to report its
+    /// own, as after a failover. Until then this broker must not be unfenced.
+    pub(super) fn enforce_min_insync_replicas(
+        &self,
+        draft: &mut Draft,
+        soft: &mut Soft,
+        id: BrokerId,
+        broker_file: &BTreeMap<String, String>,
+    ) -> bool {
         let value = |file: &BTreeMap<String, String>| file.get(MIN_INSYNC_REPLICAS).and_then(|text| text.trim().parse().ok()).unwrap_or(1);
-        let required: i32 = value(&self.file);
-        if value(broker_file) < required && !draft.image().configs().broker(None).contains_key(MIN_INSYNC_REPLICAS) {
-            draft.push(ConfigResource::Broker(None).to_record(MIN_INSYNC_REPLICAS, Some(&required.to_string())));
+        let (required, reported): (i32, i32) = (value(&self.file), value(broker_file));
+        soft.min_insync_replicas.insert(id, reported);
+        if reported >= required || draft.image().configs().broker(None).contains_key(MIN_INSYNC_REPLICAS) {
+            return true;
         }
+        if draft
+            .image()
+            .brokers()
+            .iter()
+            .any(|broker| !broker.fenced && !soft.knows(broker.id))
+        {
+            return false;
+        }
+        let highest = soft.min_insync_replicas.values().copied().fold(required, i32::max);
+        draft.push(ConfigResource::Broker(None).to_record(MIN_INSYNC_REPLICAS, Some(&highest.to_string())));
+        true
     }
 }

@@ -188,9 +188,9 @@ impl Controller {
         let reports = reports.map_err(|error| Refusal::new(ErrorCode::InvalidRequest, format!("invalid replica reports: {error}")))?;
         soft.heard_of(id, request.current_metadata_offset);
         let broker_file = StaticConfigs::read(&request.unknown_tagged_fields);
-        if let Some(broker_file) = &broker_file {
-            self.enforce_min_insync_replicas(draft, broker_file);
-        }
+        let has_min_isr = broker_file
+            .as_ref()
+            .is_none_or(|file| self.enforce_min_insync_replicas(draft, soft, id, file));
         self.hear_of_replicas(draft, soft, &broker, &reports);
         let caught_up = soft.is_caught_up(id, request.current_metadata_offset);
         let wants_shut_down = request.want_shut_down || broker.in_controlled_shutdown && !broker.fenced;
@@ -198,7 +198,7 @@ impl Controller {
         match (broker.fenced, request.want_fence, wants_shut_down) {
             (true, _, true) => should_shut_down = true,
             (true, true, false) | (false, false, false) => {}
-            (true, false, false) if !caught_up => {}
+            (true, false, false) if !(caught_up && has_min_isr) => {}
             (true, false, false) => {
                 draft.push(change_of(&broker, |record| record.fenced = -1));
                 self.elect(draft);

@@ -20,6 +20,8 @@ pub struct Soft {
     /// Where the metadata log ends that the decision is based on; 0 if nobody says.
     metadata_end: i64,
     pub(super) doubts: Doubts,
+    /// What brokers have reported from their files.
+    pub(super) min_insync_replicas: BTreeMap<BrokerId, i32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,6 +119,7 @@ impl Soft {
 
     pub(super) fn forget(&mut self, broker: BrokerId) {
         self.heard.remove(&broker);
+        self.min_insync_replicas.remove(&broker);
     }
 
     pub(super) fn knows(&self, broker: BrokerId) -> bool {

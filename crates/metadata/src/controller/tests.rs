@@ -2,6 +2,7 @@
 
 mod acls;
 mod alter_partition;
+mod broker_files;
 mod brokers;
 mod configs;
 mod damage;

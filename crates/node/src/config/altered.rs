@@ -82,13 +82,17 @@ pub fn warn_about_ignored(config: &NodeConfig, image: &ClusterImage) {
             lines.extend(not_enforced::lines(&[(name, value)], config.values.as_map()));
         }
     }
+    lines.iter().for_each(|line| tracing::warn!("{line}"));
+    warn_about_lowered_min_isr(config, image);
+}
+
+/// Warns if the dynamic default of `min.insync.replicas` is below the value in this node's file.
+pub fn warn_about_lowered_min_isr(config: &NodeConfig, image: &ClusterImage) {
+    let view = BrokerView::of(image, BrokerId(config.node_id), config.values.as_map());
     let min_isr = |values: &Values| values.get("min.insync.replicas")?.trim().parse::<i32>().ok();
     if let Some((own, of_all)) = min_isr(view.file).zip(min_isr(view.cluster)).filter(|(own, of_all)| own > of_all) {
-        lines.push(format!(
-            "NOT ENFORCED: min.insync.replicas={own}: the dynamic default of all brokers, {of_all}, takes precedence"
-        ));
+        tracing::warn!("NOT ENFORCED: min.insync.replicas={own}: the dynamic default of all brokers, {of_all}, takes precedence");
     }
-    lines.iter().for_each(|line| tracing::warn!("{line}"));
 }
 
 fn acted_on(bare: &str) -> Option<ConfigKey> {
