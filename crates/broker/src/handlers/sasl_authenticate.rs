@@ -9,6 +9,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::scram::ScramCredential as StoredCredential;
 use dohle_node::config::{OutgoingSecurity, SaslConfig};
 use dohle_protocol::ErrorCode;
+use dohle_protocol::id::Offset;
 use dohle_protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use dohle_server::{AuthenticationError, RequestContext, SaslResponse};
 use dohle_service::clock::now_ms;
@@ -31,10 +32,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         tracing::warn!("failed to refresh the OAUTHBEARER signing keys, keeping the old ones: {reason}");
     }
     let image = broker.quorum.image();
+    let is_starting = broker.controller.applied_offset.offset() == Offset::NONE;
     let known = Known {
         rules: &login.rules,
         image: &image,
-        outgoing: ctx.connection.listener.is_controller.then_some(&broker.config.outgoing),
+        outgoing: (is_starting && ctx.connection.listener.is_controller).then_some(&broker.config.outgoing),
         delegation_key: broker.config.delegation_key.as_deref(),
     };
     let welcome = broker
@@ -75,7 +77,8 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
 struct Known<'a> {
     rules: &'a SaslConfig,
     image: &'a ClusterImage,
-    /// On a controller listener. A voter with a new disk must authenticate the leader before it can receive any stored credential.
+    /// On a controller listener, until the metadata is loaded. A voter with a new disk must authenticate the leader before it can receive
+    /// any stored credential.
     outgoing: Option<&'a OutgoingSecurity>,
     delegation_key: Option<&'a DelegationKey>,
 }
