@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from confluent_kafka.admin import ConfigResource
 
 from harness.cluster import DohleCluster
 from harness.node import dohle
@@ -55,6 +56,18 @@ def test_each_setting_comes_from_the_node_that_kafka_takes_it_from(make: Make) -
     in_force |= {"num.partitions=4", "default.replication.factor=2", "delete.topic.enable=false"}
     assert in_force <= set(tool(cluster, "configs --describe --all --broker 2").split())
     assert cluster.times_logged("unclean.leader.election.enable=true has no effect")
+    tool(cluster, "configs --alter --entity-type brokers --entity-default --add-config min.insync.replicas=1")
+    cluster.wait("the lowered value is logged", lambda: cluster.times_logged("NOT ENFORCED: min.insync.replicas=2"))
+
+
+@pytest.mark.parametrize("disabled", ["", "dynamic-leader-rebalance"])
+def test_leader_rebalancing_is_dynamic_only_with_the_difference(make: Make, disabled: str) -> None:
+    key = "auto.leader.rebalance.enable"
+    cluster = make(brokers=1, default_replication_factor=1, min_insync_replicas=1, kafka_differences_disable=disabled).start()
+    tool(cluster, f"configs --alter --entity-type brokers --entity-default --add-config {key}=false", check=not disabled)
+    (described,) = cluster.admin().describe_configs([ConfigResource("broker", "1")]).values()
+    entry = described.result(60)[key]
+    assert (entry.value, entry.is_read_only) == (("true", True) if disabled else ("false", False))
 
 
 def test_a_controller_with_a_new_disk_rejoins_a_quorum_that_uses_scram(make: Make, tmp_path: Path) -> None:
@@ -67,13 +80,20 @@ def test_a_controller_with_a_new_disk_rejoins_a_quorum_that_uses_scram(make: Mak
     }
     # The nodes are no super users, which was possible with ZooKeeper.
     settings["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-    cluster = make(**settings, allow_everyone_if_no_acl_found="true").start()
-    client = tmp_path / "client.properties"
-    for password, status in (("secret", 0), ("wrong", 1)):
+    cluster = make(**settings, allow_everyone_if_no_acl_found="true")
+    user = ["--add-scram", "SCRAM-SHA-256=[name=node,password=secret]"]
+    for member in cluster.all():
+        dohle("storage", "format", "-t", "AInY07pnSWObwD49BC1fGQ", "-c", str(member.folder / "server.properties"), *user)
+    cluster.start()
+
+    def authenticates(password: str) -> bool:
+        client = tmp_path / "client.properties"
         client.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config={login.format(password)}\n")
         options = ["--bootstrap-controller", cluster.voters.rpartition("@")[2], "--command-config", str(client)]
-        assert dohle("metadata-quorum", *options, "describe", "--status", check=False).returncode == status
-    tool(cluster, "configs --alter --user node --add-config SCRAM-SHA-256=[password=secret]")
+        done = dohle("metadata-quorum", *options, "describe", "--status", check=False)
+        return "Invalid username or password" not in done.stderr
+
+    assert authenticates("secret") and not authenticates("wrong")
     cluster.create("t")
     cluster.write("t", b"x")
     replaced = cluster.members[3]
@@ -82,3 +102,5 @@ def test_a_controller_with_a_new_disk_rejoins_a_quorum_that_uses_scram(make: Mak
     replaced.start()
     cluster.wait_in_sync("t")
     cluster.check_identical("t")
+    tool(cluster, "configs --alter --user node --delete-config SCRAM-SHA-256")
+    cluster.wait("the deleted credential is rejected", lambda: not authenticates("secret"))

@@ -523,7 +523,7 @@ fn controller(config: &NodeConfig, disk: &dyn Disk) -> Result<Controller, Initia
     Ok(Controller {
         initial_users: users.transpose()?.unwrap_or_default(),
         file: config.values.as_map().clone(),
-        broker_keys: config::advertised::allow(config, config::alterable_keys()),
+        broker_keys: config.controller_keys(),
         session_timeout_ms: i64::try_from(config.broker_session_timeout().as_millis()).unwrap_or(i64::MAX),
         ..Controller::new(BrokerId(config.node_id))
     })

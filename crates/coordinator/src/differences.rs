@@ -13,6 +13,7 @@ pub enum Difference {
     ConnectionFencing,
     DescribeAsClassic,
     DisconnectedMembers,
+    DynamicLeaderRebalance,
     EagerShareState,
     EarlyAbort,
     EarlyAbortJava,
@@ -80,6 +81,18 @@ pub const ROWS: &[Row] = &[
         test: (
             "tests/clients/groups/test_consumer_protocol.py",
             "test_a_killed_members_partitions_move_before_its_session_expires",
+        ),
+    },
+    Row {
+        difference: Difference::DynamicLeaderRebalance,
+        name: "dynamic-leader-rebalance",
+        is_default: true,
+        kafka: "`auto.leader.rebalance.enable` is read-only: a dynamic change gets INVALID_REQUEST.",
+        dohle: "It can be changed at run time.",
+        reason: "Leader rebalancing can be paused for maintenance without restarting the controllers.",
+        test: (
+            "tests/cluster/test_controller_settings.py",
+            "test_leader_rebalancing_is_dynamic_only_with_the_difference",
         ),
     },
     Row {

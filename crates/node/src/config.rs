@@ -48,7 +48,9 @@ use crate::limits::LEADER_BALANCE_INTERVAL_MAX;
 use dohle_auth::DelegationKey;
 use dohle_client::config_providers::ConfigProviderError;
 use dohle_keeper_client::Ensemble;
+use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigError as ValueError;
+use dohle_metadata::config::key::ConfigKey;
 use dohle_storage::LogDirError;
 use dohle_text::properties::PropertiesError;
 use known_keys::KeySupport;
@@ -232,6 +234,17 @@ impl NodeConfig {
         self.values
             .milliseconds("controller.quorum.request.timeout.ms")
             .clamp(fetch / 3, fetch)
+    }
+
+    /// The keys by which this node, as the controller, validates dynamic changes.
+    pub fn controller_keys(&self) -> Vec<ConfigKey> {
+        let nothing = &settings::Values::new();
+        let view = BrokerView {
+            broker: nothing,
+            cluster: nothing,
+            file: self.values.as_map(),
+        };
+        advertised::allow(self, registry::apply_differences(view, alterable_keys()))
     }
 
     /// How long a dead node stays registered in ZooKeeper.

@@ -181,7 +181,7 @@ async fn settings_that_kafka_accepts_are_stored_described_and_deleted() {
         .alter_configs(&Resource::Broker(1), &keys.map(|key| set(key, "500")))
         .await
         .unwrap();
-    for refused in [set("auto.leader.rebalance.enable", "false"), set(keys[2], "many")] {
+    for refused in [set("broker.rack", "a"), set(keys[2], "many")] {
         let error = admin.alter_configs(&Resource::Broker(1), &[refused]).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::InvalidRequest));
     }

@@ -1,6 +1,6 @@
 //! The registry of supported broker keys. Topic defaults are in `dohle_metadata::config::topic`.
 
-use dohle_coordinator::differences;
+use dohle_coordinator::differences::{self, Difference};
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::group;
 use dohle_metadata::config::key::ConfigKind::{Boolean, Int, List, String as Text};
@@ -63,7 +63,8 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Boolean,
         Some("true"),
         "Whether leadership returns automatically to the preferred leader, the first replica of a partition.",
-    ),
+    )
+    .dynamic(Dynamic::ClusterWide),
     key(
         "broker.heartbeat.interval.ms",
         ConfigKind::int_from(1),
@@ -757,6 +758,16 @@ pub fn shown_keys(view: BrokerView<'_>) -> Vec<ConfigKey> {
     let kafkas = KAFKA_KEYS.iter().copied().filter(|key| view.get(key.name).is_some());
     let mut keys: Vec<ConfigKey> = broker_keys().chain(kafkas).collect();
     keys.sort_unstable_by_key(|key| key.name);
+    apply_differences(view, keys)
+}
+
+/// Makes a key read-only if the difference from Kafka that makes it dynamic is switched off.
+pub(super) fn apply_differences(view: BrokerView<'_>, mut keys: Vec<ConfigKey>) -> Vec<ConfigKey> {
+    if !super::settings::differences(view).has(Difference::DynamicLeaderRebalance)
+        && let Some(key) = keys.iter_mut().find(|key| key.name == "auto.leader.rebalance.enable")
+    {
+        key.dynamic = Dynamic::ReadOnly;
+    }
     keys
 }
 

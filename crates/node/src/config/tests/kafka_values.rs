@@ -90,7 +90,9 @@ fn what_kafka_alters_at_run_time_can_be_altered() {
 
 #[test]
 fn only_keys_that_kafka_lacks_are_dynamic_here_alone() {
-    let dynamic = alterable_keys()
+    let (config, _) = with(&[("kafka.differences.disable", "all")]).unwrap();
+    let dynamic = config
+        .controller_keys()
         .into_iter()
         .chain(topic::broker_keys())
         .filter(|key| !key.is_read_only());
