@@ -9,7 +9,10 @@ use crate::content::Content;
 use crate::limits::{EXAMINED_VERSIONS_MAX, MESSAGES_MAX};
 use crate::references::Dependencies;
 use crate::registry::Registry;
+use crate::state::State;
 use crate::subject::{self, DEFAULT_CONTEXT};
+
+const CONTEXT_HINT: &str = "set confluent.schema.validation.context.name on the topic";
 
 /// The subject under which a schema must have a version that is not deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,12 +29,14 @@ struct Use {
     /// The context of the schema, which an alias need not share.
     context: String,
     content: Arc<Content>,
+    /// The name is in another context, and the default one has this id or this name too.
+    is_shadowed: bool,
 }
 
 impl Registry {
     /// The parsed schema if `needs_schema`, or why records must not name it.
     ///
-    /// Without a `context`, the default one is tried first and then all others, as for a consumer that asks for the id.
+    /// Without a `context`, others count only if the default one has neither the id nor the subject: each context has its own ids.
     pub fn validate_id(
         &self,
         id: SchemaId,
@@ -45,14 +50,14 @@ impl Registry {
                 .map_err(|error| format!("schema {id} {error}"))
         };
         let foreign = |name: &str| {
-            format!(
-                "schema {id} is no version of the subject {}",
-                subject::qualified(context.unwrap_or(DEFAULT_CONTEXT), name)
-            )
+            let wanted = subject::qualified(context.unwrap_or(DEFAULT_CONTEXT), name);
+            let namesake = uses.iter().find(|used| subject::split(&used.name).1 == name);
+            let hint = namesake.map(|used| format!("; to use {} instead, {CONTEXT_HINT}", used.name));
+            format!("schema {id} is no version of the subject {wanted}{}", hint.unwrap_or_default())
         };
         let mut uses = uses
             .iter()
-            .filter(|used| context.is_none_or(|context| subject::context_of(&used.name) == context));
+            .filter(|used| context.map_or(!used.is_shadowed, |context| subject::context_of(&used.name) == context));
         let prefix = match wanted {
             SubjectName::Exactly(name) => {
                 let used = uses
@@ -82,16 +87,19 @@ impl Registry {
 
     /// What keeps valid records of a topic from being accepted, or bad ones from being rejected. `formats` is `None` if only ids are checked.
     pub fn validation_warnings(&self, wanted: &SubjectName, context: Option<&str>, formats: Option<Formats>) -> Vec<String> {
+        let (state, mut versions) = (self.read(), Vec::new());
         let is_wanted = |name: &&str| {
             let (own, name) = subject::split(name);
-            context.is_none_or(|context| context == own)
+            context.map_or_else(|| own == DEFAULT_CONTEXT || !has_name(&state, name), |context| context == own)
                 && match wanted {
                     SubjectName::Exactly(wanted) => name == wanted,
                     // Without a prefix, any subject could be the topic's.
                     SubjectName::RecordAfter(prefix) => !prefix.is_empty() && name.starts_with(prefix),
                 }
         };
-        let (state, mut versions) = (self.read(), Vec::new());
+        let mut names = state.subjects.keys().map(|name| &**name).filter(is_wanted);
+        let elsewhere = names.find(|name| context.is_none() && subject::context_of(name) != DEFAULT_CONTEXT);
+        let elsewhere = elsewhere.map(|name| format!("ids of {name} are rejected once the default context has them too; {CONTEXT_HINT}"));
         let aliased = state
             .configs
             .keys()
@@ -116,7 +124,7 @@ impl Registry {
                 "the subject {name} has no schema yet, so records are rejected until one is registered"
             )];
         }
-        let Some(formats) = formats else { return Vec::new() };
+        let Some(formats) = formats else { return Vec::from_iter(elsewhere) };
         versions.sort_by_key(|(_, version)| version.id);
         let warnings = versions.iter().rev().take(EXAMINED_VERSIONS_MAX).flat_map(|(name, version)| {
             let context = subject::context_of(name);
@@ -127,7 +135,7 @@ impl Registry {
             let found = found.into_iter().chain(dependencies.conflicts.into_values());
             found.map(|warning| format!("schema {}: {warning}", version.id))
         });
-        warnings.take(MESSAGES_MAX).collect()
+        elsewhere.into_iter().chain(warnings).take(MESSAGES_MAX).collect()
     }
 
     /// Parses a schema, unless it is in use already.
@@ -145,6 +153,14 @@ impl Registry {
     fn uses(&self, id: SchemaId) -> Option<Vec<Use>> {
         let state = self.read();
         let (aliases, mut uses) = (state.aliases(), None::<Vec<Use>>);
+        let is_default_id = state.contexts.get(DEFAULT_CONTEXT).is_some_and(|ids| match id {
+            SchemaId::Id(id) => ids.by_id.contains_key(&id),
+            SchemaId::Guid(guid) => ids.ids_of(guid).next().is_some(),
+        });
+        let is_shadowed = |name: &str| {
+            let (context, name) = subject::split(name);
+            context != DEFAULT_CONTEXT && (is_default_id || has_name(&state, name))
+        };
         for (context, ids) in &state.contexts {
             let numbers: Vec<i32> = match id {
                 SchemaId::Id(id) => vec![id],
@@ -154,6 +170,7 @@ impl Registry {
                 let subjects = ids.uses(*number).filter(|key| state.is_live(key)).map(|(subject, _)| &**subject);
                 let names = subjects.flat_map(|subject| aliases.get(subject).into_iter().flatten().cloned().chain([subject.to_owned()]));
                 uses.get_or_insert_default().extend(names.map(|name| Use {
+                    is_shadowed: is_shadowed(&name),
                     name,
                     context: context.clone(),
                     content: Arc::clone(content),
@@ -164,4 +181,9 @@ impl Registry {
             .sort_by_key(|used| subject::context_of(&used.name) != DEFAULT_CONTEXT);
         uses
     }
+}
+
+/// Whether there is such an alias or subject, even a soft-deleted one.
+fn has_name(state: &State, name: &str) -> bool {
+    state.subjects.contains_key(name) || state.alias_target(name).is_some()
 }

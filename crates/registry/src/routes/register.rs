@@ -73,7 +73,7 @@ fn given(call: &Call<'_>, name: &str, least: i32) -> Result<Option<i32>, ApiErro
         .request
         .body
         .get(name)
-        .map(|value| number(value).ok_or_else(|| ApiError::field(name, "a whole number")));
+        .map(|value| number(value).ok_or_else(|| ApiError::field(name, "a whole number up to 2147483647")));
     Ok(value.transpose()?.filter(|number| *number >= least))
 }
 

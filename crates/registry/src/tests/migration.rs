@@ -31,6 +31,19 @@ fn a_successor_may_keep_flaws_but_not_add_one() {
 }
 
 #[test]
+fn an_old_flaw_does_not_hide_a_new_one() {
+    let json = [json!({"minLength": "1"}), json!({"minLength": "1", "required": "id"})].map(|schema| json_schema(&schema));
+    let proto = ["", "Lost b = 2;"].map(|more| protobuf(&format!("message M {{ Gone a = 1; {more} }}")));
+    for [old, new] in [json, proto] {
+        let key = r#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
+        let mut node = Node::adopting(&[(key, with(old, "id", json!(4)))]);
+        assert_error(&node.register("s", &new), 42201, &["validateNewSchemas=false"]);
+        node.put("/config/s", &json!({"validateNewSchemas": false}));
+        assert_eq!(node.registered("s", &new), (5, 2));
+    }
+}
+
+#[test]
 fn referenced_schemas_may_repeat_a_record_but_not_change_it() {
     let mut node = Node::default();
     let money = |cents: &str| typed("Money", &[json!(["null", "Money", typed("Cents", &[json!(cents)])])]);

@@ -28,16 +28,41 @@ fn aliases_and_contexts_lead_to_the_schema_that_consumers_get() {
         assert_eq!(node.registered(subject, &avro(&json!(kind))).0, 1);
     }
     node.put("/config/retry", &json!({"alias": ":.eu:both"}));
-    for (subject, text) in [("both", r#""int""#), ("only", r#""string""#), ("retry", r#""string""#)] {
+    for (subject, text) in [("both", r#""int""#), ("retry", r#""string""#)] {
         assert_eq!(schema(&node, 1, subject, None).unwrap().text(), text);
         assert_eq!(node.get(&format!("/schemas/ids/1?subject={subject}"))["schema"], text);
         assert_eq!(warnings(&node, subject), "");
     }
     assert!(Arc::ptr_eq(
         &schema(&node, 1, "both", Some(".eu")).unwrap(),
-        &schema(&node, 1, "only", None).unwrap()
+        &schema(&node, 1, "only", Some(".eu")).unwrap()
     ));
     assert!(schema(&node, 1, "only", Some(".")).is_err());
+}
+
+#[test]
+fn another_context_counts_only_if_the_default_one_has_neither_id_nor_subject() {
+    let mut node = Node::default();
+    for number in [1, 2] {
+        node.registered(":.staging:R", &numbered(number));
+    }
+    let accepted = |node: &Node, context| {
+        let [by_topic, by_record] = [SubjectName::Exactly("R".to_owned()), SubjectName::RecordAfter(String::new())]
+            .map(|subject| [1, 2].map(|id| node.registry.validate_id(SchemaId::Id(id), &subject, context, false).is_ok()));
+        assert_eq!(by_topic, by_record);
+        by_topic
+    };
+    assert_eq!(accepted(&node, None), [true, true]);
+    assert!(warnings(&node, "R").contains("ids of :.staging:R are rejected once"));
+    node.registered("payments", &numbered(3));
+    assert_eq!(accepted(&node, None), [false, true]);
+    assert!(schema(&node, 1, "R", None).unwrap_err().contains("to use :.staging:R instead, set"));
+    node.registered("R", &numbered(3));
+    assert_eq!(accepted(&node, None), [true, false]);
+    assert_eq!(warnings(&node, "R"), "");
+    node.delete("/subjects/R");
+    assert_eq!(accepted(&node, None), [false, false]);
+    assert_eq!(accepted(&node, Some(".staging")), [true, true]);
 }
 
 #[test]
