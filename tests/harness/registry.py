@@ -56,10 +56,17 @@ class Registry:
 
 
 def produce_batch(
-    address: str, topic: str, values: Sequence[bytes | None], key: bytes | None = None, headers: Sequence[Any] = (), codec: int = 0
+    address: str,
+    topic: str,
+    values: Sequence[bytes | None],
+    key: bytes | None = None,
+    headers: Sequence[Any] = (),
+    codec: int = 0,
+    sequence: int | None = None,
 ) -> tuple[int, dict[int, str]]:
     """Sends one batch to partition 0. Returns the error code, and the messages of the rejected records by their indexes."""
-    builder = DefaultRecordBatchBuilder(2, codec, False, -1, -1, -1, 1 << 20)
+    producer = (-1, -1, -1) if sequence is None else (1, 0, sequence)
+    builder = DefaultRecordBatchBuilder(2, codec, False, *producer, 1 << 20)
     for offset, value in enumerate(values):
         builder.append(offset, int(time.time() * 1000), key, value, list(headers))
     records, name = bytes(builder.build()), topic.encode()

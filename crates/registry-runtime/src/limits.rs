@@ -57,7 +57,11 @@ pub(crate) const BATCH_MEMORY_MIN: usize = 4 << 20;
 pub(crate) const COMPRESSION_RATIO_ASSUMED: usize = 32;
 
 /// How long the data of one request may be validated. The producer is told to retry then.
-pub(crate) const VALIDATION_TIMEOUT: Duration = Duration::from_secs(120);
+/// Less than the 30 s after which clients give up on a request, and the broker forgets a rejected batch.
+pub(crate) const VALIDATION_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// A producer that disconnects sooner has not given up because of validation.
+pub(crate) const SLOW_VALIDATION: Duration = Duration::from_secs(1);
 
 /// The latest rejections of a topic that are kept for the console.
 pub(crate) const REJECTIONS_KEPT: usize = 10;

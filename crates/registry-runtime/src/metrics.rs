@@ -14,6 +14,7 @@ pub(crate) struct Metrics {
     ids: Gauge,
     offset: Gauge,
     pub(crate) skipped_records: Counter,
+    pub(crate) abandoned_batches: Counter,
     pub(crate) rejected_records: Counter,
     pub(crate) rejected_by_topic: Family<[(&'static str, String); 2], Counter>,
 }
@@ -36,6 +37,8 @@ impl Metrics {
         registry.register("schema_validation_rejected_records", help, self.rejected_records.clone());
         let help = "Produced records that failed schema validation, by topic and reason";
         registry.register("schema_validation_topic_rejected_records", help, self.rejected_by_topic.clone());
+        let help = "Batches whose schema validation outlasted the broker's or the producer's timeout";
+        registry.register("schema_validation_abandoned_batches", help, self.abandoned_batches.clone());
     }
 
     /// The route is a template of the table of routes, so the labels have few values.

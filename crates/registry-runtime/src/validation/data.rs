@@ -18,7 +18,9 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::{BatchCheck, Lookup, TopicValidator};
-use crate::limits::{BATCH_MEMORY_MIN, COMPRESSION_RATIO_ASSUMED, ORDINARY_BATCH_MEMORY_MAX, VALIDATION_BUDGET_BYTES, VALIDATION_TIMEOUT};
+use crate::limits::{
+    BATCH_MEMORY_MIN, COMPRESSION_RATIO_ASSUMED, ORDINARY_BATCH_MEMORY_MAX, SLOW_VALIDATION, VALIDATION_BUDGET_BYTES, VALIDATION_TIMEOUT,
+};
 
 /// The node's memory for validation: for ordinary batches, and for large ones.
 pub(super) struct MemoryBudget([Arc<Semaphore>; 2]);
@@ -48,16 +50,33 @@ struct Job {
     cancelled: CancellationToken,
 }
 
+/// Reports a slow job that ends without a verdict: at the timeout, or when its producer disconnects.
+struct AbandonGuard<'a> {
+    topic: &'a TopicValidator,
+    /// `None` once the job has finished.
+    began: Option<Instant>,
+}
+
+impl Drop for AbandonGuard<'_> {
+    fn drop(&mut self) {
+        if let Some(took) = self.began.map(|began| began.elapsed()).filter(|took| *took >= SLOW_VALIDATION) {
+            self.topic.store.metrics.abandoned_batches.inc();
+            tracing::warn!(topic = %self.topic.name, "schema validation abandoned a batch after {took:.0?}; the producer may need smaller batches");
+        }
+    }
+}
+
 impl TopicValidator {
     /// The verdicts for an append. There are none if the registry is unavailable or time runs out, which makes the producer retry, or if
     /// the batch is malformed or exceeds `batch_bytes_max`, which the append reports.
     pub fn check_data(self: &Arc<TopicValidator>, batch: Bytes, batch_bytes_max: usize, began: Instant) -> BoxFuture<'_, Lookup> {
         Box::pin(async move {
+            let mut guard = AbandonGuard {
+                topic: self,
+                began: Some(began),
+            };
             let checked = timeout_at(began + VALIDATION_TIMEOUT, self.run_job(batch, batch_bytes_max, began)).await;
-            if checked.is_err() {
-                let seconds = VALIDATION_TIMEOUT.as_secs();
-                tracing::warn!(topic = %self.name, "schema validation took over {seconds} s; the producer will retry, and may need smaller batches");
-            }
+            guard.began.take_if(|_| checked.is_ok());
             checked.ok().flatten().unwrap_or_default()
         })
     }

@@ -9,6 +9,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::produce::{PartitionProduceData, PartitionProduceResponse, TopicProduceResponse};
 use dohle_registry_runtime::{Lookup, TopicValidator};
 use dohle_replica::{LocalReplica, ProduceContext, ProduceError};
+use dohle_service::clock;
 use dohle_storage::batch_validator::ValidationError;
 use dohle_storage::{AppendError, AppendInfo, NewBatch};
 use tokio::time::Instant;
@@ -56,6 +57,11 @@ impl Produce<'_> {
             lookup,
         };
         if is_first_attempt && validator.checks_data() {
+            if let (Some(reason @ REGISTRY_UNAVAILABLE), Some(header)) = (context.turned_away, batch.header) {
+                // Validating the batches behind a rejected one could take longer than that one is remembered.
+                let producer_id = header.producer_id;
+                return Err(ProduceError::Log(AppendError::BehindTurnedAway { producer_id, reason }));
+            }
             self.awaiting_lookup.push(awaiting(batch.records, Lookup::default()));
             return Ok(None);
         }
@@ -107,6 +113,10 @@ impl Produce<'_> {
                 false => waiting.validator.look_up(waiting.lookup, began),
             };
             self.looked_up.insert(place, lookup.await);
+            if let Ok(context) = &mut self.context {
+                // Others have appended meanwhile, and LogAppendTime must not run backwards.
+                context.now_ms = clock::now_ms();
+            }
             let partition = PartitionProduceData {
                 index: waiting.index,
                 records: Some(waiting.records),
