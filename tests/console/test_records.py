@@ -3,23 +3,27 @@
 import csv
 import io
 import json
+import pathlib
 import re
+from collections.abc import Callable
 
 import pytest
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from playwright.sync_api import expect
 
 from harness.console import Console, consumer, create, produce, with_console
 from harness.formats import SCHEMAS, USER, RegistryNode
 from harness.load import eventually
-from harness.registry import Registry, framed, numbered, produce_batch
+from harness.node import Node
+from harness.ports import free_port
+from harness.registry import WAIT_S, Registry, framed, numbered, produce_batch
 
 WAYS = ["button", "command"]
 
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> RegistryNode:
-    node = RegistryNode(tmp_path_factory.mktemp("console"))
+    node = RegistryNode(tmp_path_factory.mktemp("console"), transaction_state_log_num_partitions=1)
     request.addfinalizer(node.kill)
     return with_console(node)
 
@@ -115,6 +119,77 @@ def test_a_stuck_group_leads_to_its_record_which_is_copied_and_skipped(console: 
     assert node.committed(topic, topic) == 2
 
 
+@pytest.mark.parametrize("reads_committed", [False, True])
+def test_an_aborted_record_is_offered_before_the_next_committed_one(
+    console: Console, node: RegistryNode, topic: str, reads_committed: bool
+) -> None:
+    create(node.address, topic)
+    producer = Producer({"bootstrap.servers": node.address, "transactional.id": topic})
+    producer.init_transactions(WAIT_S)
+    for value, end in [(b"poison", producer.abort_transaction), (b"good", producer.commit_transaction), (b"", producer.abort_transaction)]:
+        producer.begin_transaction()
+        producer.produce(topic, value)
+        assert producer.flush(WAIT_S) == 0
+        end(WAIT_S)
+    reader = consumer(node.address, topic)
+    reader.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
+    reader.close()
+    console.go("group", name=topic)
+    console.press(f"Next message of {topic} 0")
+    expect(console.dialog).to_contain_text(re.compile("was aborted.*poison"))
+    if reads_committed:
+        press_in_dialog(console, "Show the next committed message")
+    press_in_dialog(console, "Skip this message")
+    console.submit()
+    expect(console.dialog).to_have_count(0)
+    assert node.committed(topic, topic) == (3 if reads_committed else 1)
+
+
+def test_a_copy_needs_a_schema_of_the_targets_subject(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic, f"{topic}-other", f"{topic}-retry")
+    node.produce(topic, node.serialize("avro", topic, USER))
+    Registry(node.registry).register(f"{topic}-other-value", numbered(1))
+    Registry(node.registry).json("PUT", f"/config/{topic}-retry-value", {"alias": f"{topic}-value"})
+    console.go("topic", name=topic)
+    console.press("Open offset 0 of partition 0")
+    press_in_dialog(console, "Copy to another topic")
+    console.fill(target=f"{topic}-other")
+    console.submit()
+    expect(console.dialog.get_by_role("alert")).to_contain_text(f"not a version of {topic}-other-value")
+    console.fill(target=f"{topic}-retry")
+    console.submit()
+    assert node.deserialize("avro", topic, node.consume(f"{topic}-retry", 1)[0].value()) == USER
+
+
+def test_a_copy_is_confirmed_while_the_registry_is_down(
+    open_console: Callable[..., Console], tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    node = Node(tmp_path, console_schema_registry_url=f"http://127.0.0.1:{free_port()}")
+    request.addfinalizer(node.kill)
+    console = open_console(with_console(node).console)
+    create(node.address, "t")
+    produce(node.address, "t", [{"value": "text"}])
+    console.go("topic", name="t")
+    console.press("Open offset 0 of partition 0")
+    press_in_dialog(console, "Produce again")
+    console.submit()
+    expect(console.dialog.last.get_by_role("alert")).to_contain_text(re.compile("could stop the consumers.*registry"))
+    console.dialog.locator("[name=force]").check()
+    console.submit()
+    expect(console.column("Messages", 5)).to_have_text(["text", "text"])
+
+
+def test_a_search_validates_only_its_matches(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic)
+    schema = json.dumps({"items": {"allOf": [{"minimum": -n} for n in range(2000)]}})
+    schema_id = Registry(node.registry).register(f"{topic}-value", {"schemaType": "JSON", "schema": schema})
+    # Validating these would take minutes.
+    node.produce(topic, *[framed(schema_id, b"[" + b"1," * 20_000 + b"1]")] * 30)
+    node.produce(topic, framed(schema_id, b"[-1]"), key=b"k")
+    console.go("topic", name=topic, key="k")
+    expect(console.column("Messages", 6)).to_have_text(["Violates its schema"])
+
+
 def test_rejections_and_warnings_are_shown_with_the_topic(console: Console, node: RegistryNode, topic: str) -> None:
     create(node.address, topic, config={"confluent.value.schema.validation": "true", "schema.validation.formats": "true"})
     produce_batch(node.address, topic, [b"text"])
@@ -170,7 +245,7 @@ def test_filters_take_alternatives_and_both_names_of_a_protobuf_field(console: C
 def test_a_download_has_every_match_whole_and_text_stays_text(console: Console, node: RegistryNode, topic: str) -> None:
     create(node.address, topic)
     number = framed(Registry(node.registry).register(topic, {"schemaType": "JSON", "schema": "{}"}), b'{"n":9007199254740993}')
-    texts = ["=1+1", "007", 'a,"b"\nc', "é" * 40_000, *["more"] * 120]
+    texts = ["=1+1", "007", "a;=1+1;b\n@c", 'a,"b"\nc', "é" * 40_000, *["more"] * 120]
     matches = [{"key": "k", "value": value, "headers": [("h", "v")]} for value in [number, b"\xff", None, *texts]]
     produce(node.address, topic, [{"key": "other"}, *matches])
     console.go("topic", name=topic, key="k", **{"from": "oldest"})
@@ -185,4 +260,4 @@ def test_a_download_has_every_match_whole_and_text_stays_text(console: Console, 
     assert [line["value_encoding"] for line in lines[:4]] == ["json", "base64", "null", "text"]
     assert lines[0]["headers"] == [{"name": "h", "encoding": "text", "value": "v"}]
     rows = list(csv.DictReader(io.StringIO(download("CSV"))))
-    assert [row["value"] for row in rows[3:]] == ["'=1+1", "'007", *texts[2:]]
+    assert [row["value"] for row in rows[3:]] == ["'=1+1", "'007", "a;'=1+1;b\n'@c", *texts[3:]]

@@ -31,8 +31,11 @@ function jsonLine(message) {
   return `{"partition":${message.partition},"offset":${message.offset},"timestamp":${message.time_ms},${members.join(",")},"headers":${headersOf(message)}}\n`;
 }
 
+/** A spreadsheet that splits at semicolons ignores our quotes, so it also starts a cell after a semicolon or line break. */
+const INNER_FORMULA = /[;\r\n](?='|[ \t"]*[=+\-@＝＋－＠])/g;
+
 /** A spreadsheet would run a formula, and round or reformat a number or date. An apostrophe prevents that. @param {string | null} text */
-const cell = (text) => (text === null ? "" : `"${/^(['\t\r\n]|\s*[=+\-@＝＋－＠]|\s*[\d.][\d\s.,:/eE+%-]*$)/.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`);
+const cell = (text) => (text === null ? "" : `"${/^(['\t\r\n]|\s*[=+\-@＝＋－＠]|\s*[\d.][\d\s.,:/eE+%-]*$)/.test(text) ? "'" : ""}${text.replace(INNER_FORMULA, "$&'").replaceAll('"', '""')}"`);
 
 /** @param {Message} message */
 function csvLine(message) {

@@ -136,7 +136,7 @@ export async function step(search, wanted, signal) {
 
 const offline = (search) => search.offline.length > 0 && notice("warn", `Skipped because there is no leader: partition ${search.offline.join(", ")}.`);
 
-const undecoded = (search) => search.undecoded && notice("warn", `Some messages are searched and shown undecoded. ${visible(search.undecoded)}`);
+const undecoded = (search) => search.undecoded && notice("warn", `Some messages are searched and shown undecoded or unchecked. ${visible(search.undecoded)}`);
 
 function queryOf(topic, values) {
   const number = (text) => (text ? Number(text) : undefined);

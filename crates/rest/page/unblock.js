@@ -23,13 +23,35 @@ export const stuckNotice = (stuck, hasMembers, show) => {
 
 /** `moveCommand` gives the command that moves the group to an offset. @type {(group: string, at: Position, moveCommand: (offset: number) => string) => Promise<void>} */
 export const showNext = async (group, at, moveCommand) => {
-  const query = { topic: at.topic, partition: at.partition, offset: at.committed, committed_only: true, key_format: "auto", value_format: "auto" };
-  try {
-    const [message] = await step({ query, found: 0 }, 1, undefined);
-    if (!message) throw new Error("No committed message follows the group's offset. An open transaction may be holding it back.");
+  const query = { topic: at.topic, partition: at.partition, offset: at.committed, key_format: "auto", value_format: "auto" };
+  /** @param {boolean} committed_only */
+  const read = async (committed_only) => {
+    /** @type {import("./download.js").Search} */
+    const search = { query: { ...query, committed_only }, found: 0 };
+    for (;;) {
+      const [message] = await step(search, 1, undefined);
+      if (message || !search.left?.length) return message;
+    }
+  };
+  /** @type {(message: {offset: number}, ...more: unknown[]) => HTMLDialogElement} */
+  const show = (message, ...more) => {
     const next = message.offset + 1;
     const action = button("Skip this message", () => skip(group, at, next, moveCommand(next), () => shown.close()), "danger");
-    const shown = openMessage(at.topic, message, action);
+    const shown = openMessage(at.topic, message, [...more, action]);
+    return shown;
+  };
+  try {
+    // Brokers do not know a group's isolation level, so the message that skips least comes first.
+    const [first, committed] = [await read(false), await read(true)];
+    if (!first) throw new Error("No message follows the group's offset.");
+    if (first.offset === committed?.offset) return void show(first);
+    const why = committed ? "This message's transaction was aborted." : "This message is aborted, or held back by an open transaction.";
+    const showCommitted = () => {
+      shown.close();
+      show(committed);
+    };
+    const warning = notice("", `${why} Only consumers with isolation.level=read_uncommitted, Java's default, get it.`);
+    const shown = show(first, warning, committed && button("Show the next committed message", showCommitted));
   } catch (error) {
     toast(/** @type {Error} */ (error).message);
   }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use dohle_client::ConsumerRecord;
@@ -13,11 +14,14 @@ use dohle_schema::limits::validation_bytes;
 use dohle_schema::{JsonStyle, Schema, SchemaType, message_pack};
 use dohle_service::bulk;
 use serde::Deserialize;
+use tokio::time::Instant;
 
 use super::field_filter::DeclaredNames;
 use super::topic_schemas;
 use crate::caller::Caller;
-use crate::limits::{CONSOLE_DECODED_BYTES_MAX, CONSOLE_PROBE_TIMEOUT, CONSOLE_SCHEMA_LOOKUPS_MAX, CONSOLE_SCHEMA_TIMEOUT};
+use crate::limits::{
+    CONSOLE_DECODED_BYTES_MAX, CONSOLE_PROBE_TIMEOUT, CONSOLE_SCHEMA_LOOKUPS_MAX, CONSOLE_SCHEMA_TIMEOUT, CONSOLE_STEP_TIME,
+};
 use crate::proxy::Proxy;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -47,6 +51,10 @@ impl Part {
         }
     }
 
+    pub(super) fn subject(self, topic: &str) -> String {
+        format!("{topic}-{}", self.in_registry().as_str())
+    }
+
     /// The schema that this part of the record names, and its data.
     pub(super) fn framed(self, record: &ConsumerRecord) -> Option<(SchemaId, Cow<'_, [u8]>)> {
         let header = record.headers.iter().rfind(|header| header.key == self.in_registry().header());
@@ -70,7 +78,7 @@ pub(super) enum Decoded {
     Json {
         format: String,
         text: String,
-        /// The JSON violates its JSON Schema.
+        /// The JSON violates its JSON Schema. Set by [`Decoder::validate`].
         problem: Option<String>,
         declared_names: Arc<DeclaredNames>,
     },
@@ -109,6 +117,9 @@ pub(super) struct Decoder {
     schemas: Option<registry::Decoder>,
     /// The subjects of the topic's keys and values, once they have been looked up.
     subjects: [Option<Option<String>>; 2],
+    /// The JSON Schemas with which keys and values were decoded.
+    json_schemas: [HashMap<SchemaId, Arc<Schema>>; 2],
+    validation_time: Duration,
     declared_names: HashMap<SchemaId, Arc<DeclaredNames>>,
     /// The ids that were looked up, with the reason if the registry has not told the schema.
     lookups: HashMap<SchemaId, Option<String>>,
@@ -123,6 +134,8 @@ impl Decoder {
             proxy: Arc::clone(&caller.proxy),
             registry: client.clone(),
             subjects: [None, None],
+            json_schemas: Default::default(),
+            validation_time: Duration::ZERO,
             declared_names: HashMap::new(),
             schemas: client.map(|client| registry::Decoder::new(client, JsonStyle::Plain)),
             lookups: HashMap::new(),
@@ -142,7 +155,7 @@ impl Decoder {
                 }
                 if let Some((id, payload)) = part.framed(record) {
                     return match self.schema(record, part, id).await {
-                        Ok(schema) => self.by_schema(&schema, id, &payload),
+                        Ok(schema) => self.by_schema(&schema, part, id, &payload),
                         Err(undecoded) => undecoded,
                     };
                 }
@@ -157,10 +170,10 @@ impl Decoder {
     }
 
     /// The subject that is named after the topic, if the registry is known to have one.
-    pub(super) async fn subject(&mut self, topic: &str, part: Part) -> Option<&str> {
+    async fn subject(&mut self, topic: &str, part: Part) -> Option<&str> {
         let known = &mut self.subjects[part as usize];
         if known.is_none() {
-            let name = format!("{topic}-{}", part.in_registry().as_str());
+            let name = part.subject(topic);
             let latest = tokio::time::timeout(
                 CONSOLE_PROBE_TIMEOUT,
                 Box::pin(topic_schemas::latest(self.registry.as_ref()?, &name)),
@@ -184,23 +197,42 @@ impl Decoder {
         Ok(bulk::run(bytes / 16, work))
     }
 
-    fn by_schema(&mut self, schema: &Schema, id: SchemaId, payload: &[u8]) -> Decoded {
+    /// Checks what was decoded with a JSON Schema against it. The error says why it stays unchecked.
+    pub(super) fn validate(&mut self, record: &ConsumerRecord, part: Part, decoded: &mut Decoded) -> Result<(), String> {
+        let (Decoded::Json { problem, .. }, Some((id, payload))) = (decoded, part.framed(record)) else {
+            return Ok(());
+        };
+        let Some(schema) = self.json_schemas[part as usize].get(&id) else {
+            return Ok(());
+        };
+        if self.validation_time > CONSOLE_STEP_TIME {
+            return Err(format!(
+                "There was no time to check all messages against schema {id}. Narrow the search."
+            ));
+        }
+        let began = Instant::now();
+        // Always off the worker: the schema can make a small record expensive.
+        let verdict = self.within_limits(payload.len(), || bulk::run(bulk::ITEMS_MIN, || schema.validate(&payload)))?;
+        self.validation_time += began.elapsed();
+        *problem = match verdict {
+            Err(error) if error.is_limit() => return Err(format!("A message cannot be checked against schema {id}: {error}")),
+            verdict => verdict.err().map(|error| format!("This does not match schema {id}: {error}")),
+        };
+        Ok(())
+    }
+
+    fn by_schema(&mut self, schema: &Arc<Schema>, part: Part, id: SchemaId, payload: &[u8]) -> Decoded {
+        if schema.kind() == SchemaType::Json {
+            self.json_schemas[part as usize].insert(id, Arc::clone(schema));
+        }
         let declared_names = Arc::clone(self.declared_names.entry(id).or_insert_with(|| Arc::new(DeclaredNames::of(schema))));
         let decoded = self.within_limits(payload.len(), || match schema.decode(payload, JsonStyle::Plain) {
-            Ok(text) => {
-                let mismatch = (schema.kind() == SchemaType::Json)
-                    .then(|| schema.validate(payload).err())
-                    .flatten();
-                let problem = mismatch
-                    .filter(|error| !error.is_limit())
-                    .map(|error| format!("This does not match schema {id}: {error}"));
-                Decoded::Json {
-                    format: format!("{}, schema {id}", type_name(schema.kind())),
-                    text,
-                    problem,
-                    declared_names,
-                }
-            }
+            Ok(text) => Decoded::Json {
+                format: format!("{}, schema {id}", type_name(schema.kind())),
+                text,
+                problem: None,
+                declared_names,
+            },
             Err(error) if error.is_limit() => Decoded::Unavailable(format!("This cannot be shown: {error}")),
             Err(error) => Decoded::Invalid(format!("This cannot be decoded: it does not match schema {id}: {error}")),
         });

@@ -91,12 +91,19 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> Answer {
     while let Some(records) = scan.next().await? {
         for record in &records {
             let key = decoder.decode(record, Part::Key, query.key_format).await;
-            let decoded = [key, decoder.decode(record, Part::Value, query.value_format).await];
+            let mut decoded = [key, decoder.decode(record, Part::Value, query.value_format).await];
             if let [Decoded::Unavailable(reason), _] | [_, Decoded::Unavailable(reason)] = &decoded {
                 undecoded.get_or_insert_with(|| reason.clone());
             }
             let is_match = filter.matches(record, &decoded, &decoder);
             if is_match.map_err(|reason| undecoded = Some(reason)) == Ok(true) {
+                for (part, decoded) in [Part::Key, Part::Value]
+                    .into_iter()
+                    .zip(&mut decoded)
+                    .filter(|_| !query.is_download)
+                {
+                    undecoded = undecoded.or(decoder.validate(record, part, decoded).err());
+                }
                 search.add(Found {
                     partition: record.partition,
                     offset: record.offset,

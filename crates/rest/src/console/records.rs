@@ -6,11 +6,13 @@ use serde_json::json;
 
 use super::decoding::{Decoded, Decoder, Format, Part};
 use super::messages::read_one;
+use super::topic_schemas;
 use super::topics::describe;
 use crate::answer::{Answer, json};
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
+use crate::limits::CONSOLE_SCHEMA_TIMEOUT;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,12 +33,9 @@ pub(super) async fn copy(caller: Caller, body: RequestBody) -> Answer {
         topic,
         ..read_one(&caller, &wanted.topic, wanted.partition, wanted.offset).await?
     };
-    let mut decoder = Decoder::new(&caller);
     for part in [Part::Key, Part::Value] {
         if !wanted.force
-            && (wanted.target == wanted.topic || decoder.subject(&record.topic, part).await.is_some())
-            && let Decoded::Invalid(reason) | Decoded::Json { problem: Some(reason), .. } =
-                decoder.decode(&record, part, Format::Auto).await
+            && let Err(reason) = Box::pin(check_readable(&caller, &wanted.topic, &record, part)).await
         {
             return Err(RestError::unprocessable(format!(
                 "The message could stop the consumers of {}. {reason}",
@@ -51,6 +50,38 @@ pub(super) async fn copy(caller: Caller, body: RequestBody) -> Answer {
     };
     let written = caller.clients().producer().await?.send(copy).await?.wait().await?;
     Ok(json(&json!({"partition": written.partition.partition, "offset": written.offset})))
+}
+
+/// Fails if the consumers of the copy's topic may not be able to decode this part, also if the registry cannot tell.
+async fn check_readable(caller: &Caller, source: &str, copy: &ConsumerRecord, part: Part) -> Result<(), String> {
+    let (Some(registry), Some(_)) = (caller.proxy.registry_for(caller), part.of(copy)) else {
+        return Ok(());
+    };
+    let latest = tokio::time::timeout(CONSOLE_SCHEMA_TIMEOUT, topic_schemas::latest(&registry, &part.subject(&copy.topic)))
+        .await
+        .map_err(|_| "The schema registry is not responding.")?
+        .map_err(|error| format!("The topic's schema cannot be looked up: {error}"))?;
+    match latest.as_ref().and_then(|latest| latest["subject"].as_str()) {
+        Some(subject) => {
+            let (id, _) = part
+                .framed(copy)
+                .ok_or_else(|| format!("It has no schema id, and they expect {subject}."))?;
+            match topic_schemas::is_version_of(caller, id, &part.subject(source), subject).await {
+                Ok(true) => {}
+                Ok(false) => return Err(format!("Its schema {id} is not a version of {subject}.")),
+                Err(error) => return Err(format!("Its schema {id} cannot be looked up: {}", error.message())),
+            }
+        }
+        None if *source == *copy.topic => {}
+        None => return Ok(()),
+    }
+    let mut decoder = Decoder::new(caller);
+    let mut decoded = decoder.decode(copy, part, Format::Auto).await;
+    decoder.validate(copy, part, &mut decoded)?;
+    match decoded {
+        Decoded::Invalid(reason) | Decoded::Unavailable(reason) | Decoded::Json { problem: Some(reason), .. } => Err(reason),
+        Decoded::Raw | Decoded::Json { .. } => Ok(()),
+    }
 }
 
 #[derive(Deserialize)]

@@ -49,6 +49,19 @@ pub(super) async fn of_record(caller: Caller, Parameters(wanted): Parameters<Wan
     ))
 }
 
+/// Whether the schema that `id` stands for under the subject `source` is a version of `target`, with that id.
+pub(super) async fn is_version_of(caller: &Caller, id: SchemaId, source: &str, target: &str) -> Result<bool, RestError> {
+    let wanted = |subject: &str| Wanted {
+        subject: subject.to_owned(),
+        id: Some(id.to_string()),
+    };
+    let written = find(caller, &wanted(source)).await?;
+    let read = find(caller, &wanted(target)).await?;
+    Ok(written
+        .zip(read)
+        .is_some_and(|(written, read)| read["subject"] == target && read["schema"] == written["schema"]))
+}
+
 async fn find(caller: &Caller, Wanted { subject, id }: &Wanted) -> Result<Option<Value>, RestError> {
     let Some(registry) = caller.proxy.registry_for(caller) else {
         return Ok(None);
