@@ -171,7 +171,7 @@ def test_a_slow_batch_holds_up_neither_its_partition_nor_other_connections(tmp_p
 def test_a_batch_that_outlasts_its_producer_is_logged_and_counted(node: RegistryNode, topic: str) -> None:
     schema_id = with_json_schema(node, topic, {"items": {"allOf": [{"minimum": -n} for n in range(2000)]}})
     settings = {"socket.timeout.ms": 2000, "retries": 0, "compression.type": "lz4", "linger.ms": 1000}
-    assert None not in send(node, topic, [framed(schema_id, b"[" + b"1," * 500 + b"1]")] * 900, settings)
+    assert None not in send(node, topic, [framed(schema_id, b"[" + b"1," * 50 + b"1]")] * 8000, settings)
     eventually(lambda: any(topic in line and "abandoned a batch" in line for line in node.log_path.read_text().splitlines()))
     page = requests.get(f"http://{node.settings['metrics_listener']}/metrics", timeout=WAIT_S).text
     assert re.search("dohle_schema_validation_abandoned_batches_total [1-9]", page)
@@ -190,7 +190,7 @@ def test_batches_behind_one_that_timed_out_are_retried_without_validation(node: 
 def test_the_append_time_is_taken_after_validation(node: RegistryNode, topic: str) -> None:
     schema = {"items": {"allOf": [{"minimum": -n} for n in range(2000)]}}
     schema_id = with_json_schema(node, topic, schema, RECORDS | {"message.timestamp.type": "LogAppendTime"})
-    send(node, topic, [framed(schema_id, b"[" + b"1," * 500 + b"1]")], {"acks": 0})
+    send(node, topic, [framed(schema_id, b"[" + b"1," * 30 + b"1]")], {"acks": 0})
     assert produce_batch(node.address, topic, [framed(schema_id, b"[]")]) == ACCEPTED
     first, second = node.consume(topic, 2)
     assert first.timestamp() <= second.timestamp()
