@@ -190,10 +190,13 @@ def test_batches_behind_one_that_timed_out_are_retried_without_validation(node: 
 def test_the_append_time_is_taken_after_validation(node: RegistryNode, topic: str) -> None:
     schema = {"items": {"allOf": [{"minimum": -n} for n in range(2000)]}}
     schema_id = with_json_schema(node, topic, schema, RECORDS | {"message.timestamp.type": "LogAppendTime"})
-    send(node, topic, [framed(schema_id, b"[" + b"1," * 30 + b"1]")], {"acks": 0})
-    assert produce_batch(node.address, topic, [framed(schema_id, b"[]")]) == ACCEPTED
-    first, second = node.consume(topic, 2)
-    assert first.timestamp() <= second.timestamp()
+    slow, count = Producer({"bootstrap.servers": node.address}), 1
+    slow.produce(topic, framed(schema_id, b"[" + b"1," * 60 + b"1]"))
+    while slow.flush(0.01):
+        assert produce_batch(node.address, topic, [framed(schema_id, b"[]")]) == ACCEPTED
+        count += 1
+    times = [record.timestamp() for record in node.consume(topic, count)]
+    assert times == sorted(times)
 
 
 def test_records_without_acknowledgement_outlive_their_connection(node: RegistryNode, topic: str) -> None:
