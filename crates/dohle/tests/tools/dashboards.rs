@@ -46,7 +46,8 @@ fn get(port: u16, path: &str) -> String {
     answer.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
-/// Of a node with a lagging group, an open transaction, an error, a client over its quota, a tiered topic, and a request to its schema registry.
+/// Of a node with a lagging group, an open transaction, an error, a client over its quota, a tiered topic, a request to its schema registry,
+/// and a record that failed validation.
 fn of_a_busy_node() -> String {
     let (port, registry, store) = (free_port(), free_port(), tempfile::tempdir().unwrap());
     let node = Node::start(&[
@@ -65,6 +66,8 @@ fn of_a_busy_node() -> String {
     let slow = ["console-producer", "--topic", "t", "--producer-property", "client.id=slow"];
     at_with_input(&node, &slow, &[b'x'; 12_000]).good();
     assert_eq!(get(registry, "/subjects"), "[]");
+    line("topics --create --topic validated --config confluent.value.schema.validation=true").good();
+    at_with_input(&node, &["console-producer", "--topic", "validated"], b"no schema id").failed();
     node.wait_until("the tiered topic has metrics", |_| scrape(port).contains("dohle_remote_bytes{"));
     let text = scrape(port);
     drop(stdin);
