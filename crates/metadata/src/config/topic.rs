@@ -71,7 +71,8 @@ topic_keys! {
     "confluent.key.subject.name.strategy", STRATEGIES, "io.confluent.kafka.serializers.subject.TopicNameStrategy", [], Support::ActedOn,
     "With `confluent.key.schema.validation`: how the subject is named.";
     "confluent.schema.validation.context.name", ConfigKind::String, "default", [], Support::ActedOn,
-    "The registry context in which validation looks for the subject, such as `.eu`. `default` tries the default context, then all others.";
+    "The registry context in which validation looks for the subject, such as `.eu`. `default` tries the default context, then the others if it has \
+             neither the subject nor the id.";
     "confluent.value.schema.validation", ConfigKind::Boolean, "false", [], Support::ActedOn,
     "Whether a value must be null or name a schema of the topic's subject in the schema registry.";
     "confluent.value.subject.name.strategy", STRATEGIES, "io.confluent.kafka.serializers.subject.TopicNameStrategy", [], Support::ActedOn,
