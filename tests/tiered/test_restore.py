@@ -346,8 +346,9 @@ def test_no_loss_of_objects_is_silent_and_a_corrupt_head_leaves_the_older_ones(m
     fill(events, 20, 11)
     assert events.read() == list(range(31))
     events.delete_records(25)
+    wait("the object of the deleted records is removed", lambda: not oldest.exists())
     wait_for_sweep(new, directory)
-    assert head.exists() and not oldest.exists()
+    assert head.exists()
 
 
 def test_of_several_attempts_at_one_upload_the_longest_counts(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str) -> None:
