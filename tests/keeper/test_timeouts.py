@@ -13,6 +13,7 @@ def test_a_leader_is_replaced_only_after_sync_limit(tmp_path: pathlib.Path) -> N
     try:
         leader = ensemble.start().leader()
         followers = [member for member in ensemble.members if member is not leader]
+        wait_until("both others follow", lambda: all(member.mode() == "follower" for member in followers))
         leader.pause()
         time.sleep(4)
         assert [member.mode() for member in followers] == ["follower"] * 2
