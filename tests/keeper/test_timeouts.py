@@ -11,7 +11,9 @@ def test_a_leader_is_replaced_only_after_sync_limit(tmp_path: pathlib.Path) -> N
     for member in ensemble.members:
         member.short_timings = False
     try:
-        leader = ensemble.start().leader()
+        ensemble.start()
+        wait_until("the ensemble has formed", lambda: all("the members are" in member.said() for member in ensemble.members))
+        leader = ensemble.leader()
         followers = [member for member in ensemble.members if member is not leader]
         wait_until("both others follow", lambda: all(member.mode() == "follower" for member in followers))
         leader.pause()
