@@ -75,16 +75,15 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster) ->
     stand.judge()
 
 
-def test_the_level_of_delegation_tokens_waits_for_the_last_node(cluster: DohleCluster, released: str, is_before_0_3: bool) -> None:
+def test_the_newest_metadata_level_waits_for_the_last_node(cluster: DohleCluster, released: str) -> None:
     cluster.create("t", 1)
-    upgrade = ("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=3")
+    upgrade = ("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=4")
     for number in UPGRADE_ORDER:
         for binary in binaries(cluster):
             make_active(cluster, binary)
             raised = dohle(*upgrade, check=False)
-            # A cluster of a later release has that level from the start.
-            assert raised.returncode == (1 if is_before_0_3 else 0)
-            assert not is_before_0_3 or binary == released or "runs an older release that" in raised.stdout + raised.stderr
+            assert raised.returncode == 1
+            assert binary == released or "runs an older release that" in raised.stdout + raised.stderr
         restart(cluster, cluster.members[number], BINARY)
     dohle(*upgrade)
 

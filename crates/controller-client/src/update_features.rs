@@ -1,22 +1,18 @@
 //! UpdateFeatures on the active controller. It first checks that all nodes support the new level: a node of an older release stops at
 //! the first metadata record that it does not know.
 
-use dohle_metadata::controller::{ControllerReply, ControllerRequest, DELEGATION_TOKEN_LEVEL, METADATA_FEATURE, Refusal, SECURITY_LEVEL};
+use dohle_client::{ClientError, Connection};
+use dohle_metadata::controller::{ControllerReply, ControllerRequest, METADATA_FEATURE, METADATA_LEVEL, Refusal};
 use dohle_node::inter_broker_address;
+use dohle_protocol::messages::api_versions::ApiVersionsRequest;
 use dohle_protocol::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use dohle_protocol::{ApiKey, ErrorCode, Request};
+use dohle_protocol::{ErrorCode, Request};
 use dohle_quorum::NodeId;
 use dohle_server::ClientIdentity;
 
 use crate::client::ControllerClient;
 use crate::controller_api::{ControllerApi, ControllerError};
 use crate::peers::NodeConnections;
-
-/// Each level above the first, newest first, with an API that came in the same release.
-const LEVELS: [(i16, ApiKey); 2] = [
-    (DELEGATION_TOKEN_LEVEL, ApiKey::CreateDelegationToken),
-    (SECURITY_LEVEL, ApiKey::AlterUserScramCredentials),
-];
 
 impl ControllerApi for UpdateFeaturesRequest {
     /// Version 1 is the last with a result for each feature; version 0 requests a downgrade differently.
@@ -46,15 +42,16 @@ async fn check(controller: &ControllerClient, request: &UpdateFeaturesRequest) -
     let level = controller.quorum.image().features().level(METADATA_FEATURE);
     let updates = request.feature_updates.iter().filter(|update| update.feature == METADATA_FEATURE);
     let wanted = updates.map(|update| update.max_version_level).max().unwrap_or(level);
-    let Some((_, api)) = LEVELS.into_iter().find(|(new, _)| level < *new && *new <= wanted) else {
+    if wanted <= level || wanted > METADATA_LEVEL {
         return Ok(());
-    };
+    }
     let config = &controller.config;
     let to_brokers = NodeConnections::new(config.node_id, config.outgoing.to_brokers.clone());
     for (id, address, is_voter) in others(controller) {
         let links = if is_voter { &controller.peers } else { &to_brokers };
-        let why = match links.open(&address, controller.expected(id)).await {
-            Ok(connection) if connection.versions().newest_common(api).is_some() => continue,
+        let supported = async { supported_level(&links.open(&address, controller.expected(id)).await?).await };
+        let why = match supported.await {
+            Ok(supported) if supported >= wanted => continue,
             Ok(_) => "runs an older release that does not support this level".to_owned(),
             Err(error) => format!("may run an older release, and is unreachable: {error}"),
         };
@@ -62,6 +59,17 @@ async fn check(controller: &ControllerClient, request: &UpdateFeaturesRequest) -
         return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
     }
     Ok(())
+}
+
+async fn supported_level(connection: &Connection) -> Result<i16, ClientError> {
+    let request = ApiVersionsRequest {
+        client_software_name: "dohle".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..ApiVersionsRequest::default()
+    };
+    let features = connection.call_up_to(&request, 3).await?.supported_features;
+    let metadata = features.iter().find(|feature| feature.name == METADATA_FEATURE);
+    Ok(metadata.map_or(1, |feature| feature.max_version))
 }
 
 /// The other voters and brokers: id, address, and whether it is a voter.
