@@ -8,7 +8,6 @@ use dohle_client::consumer::ConsumeError;
 use dohle_client::producer::ProduceError;
 use dohle_protocol::ErrorCode;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 #[derive(Debug, Clone)]
 pub(crate) struct RestError {
@@ -17,7 +16,8 @@ pub(crate) struct RestError {
     message: String,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct ErrorBody<'a> {
     error_code: u32,
     message: &'a str,

@@ -7,44 +7,46 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::Response;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::answer::{Answer, json};
 use crate::clients::Clients;
 use crate::endpoints::endpoints;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::limits::READY_WAIT_MAX;
 use crate::media::JSON;
 use crate::proxy::{Access, Proxy};
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Status {
     status: &'static str,
 }
 
 endpoints! {
-    self::{healthz, readyz, metrics},
+    get "/healthz" => self::healthz,
+    get "/readyz" => self::readyz,
+    get "/metrics" => self::metrics,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/healthz",
     tag = "operations",
-    responses((status = 200, description = "The process is alive", body = Status, content_type = "application/json"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The process is alive", body = Status, content_type = "application/json"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 async fn healthz() -> Response {
     with_type(json(&Status { status: "ok" }), JSON)
 }
 
 /// Readiness check. Queries the cluster, so that a proxy that cannot reach it gets no traffic.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/readyz",
     tag = "operations",
-    responses((status = 200, description = "The cluster can be reached", body = Status, content_type = "application/json"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The cluster can be reached", body = Status, content_type = "application/json"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 async fn readyz(State(proxy): State<Arc<Proxy>>) -> Answer {
     match &proxy.access {
         Access::Open(own) => describe_cluster(&proxy, &own.clients).await?,
@@ -68,12 +70,12 @@ async fn describe_cluster(proxy: &Proxy, clients: &Clients) -> Result<(), RestEr
     Ok(())
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/metrics",
     tag = "operations",
-    responses((status = 200, description = "Metrics in the OpenMetrics format", body = String, content_type = "application/openmetrics-text"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "Metrics in the OpenMetrics format", body = String, content_type = "application/openmetrics-text"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 async fn metrics(State(proxy): State<Arc<Proxy>>) -> Response {
     let text = proxy.metrics.render(proxy.instances.count());
     with_type(Response::new(Body::from(text)), OPENMETRICS)

@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 use uuid::Uuid;
 
 use crate::answer::{Answer, Segments, check_name, escaped, json, no_content};
 use crate::body::RequestBody;
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::format::Format;
 use crate::instance::InstanceSettings;
 use crate::json::whole_number;
 use crate::limits::FETCH_BYTES_MIN;
 use crate::schema_formats;
 
-#[derive(Default, Deserialize, ToSchema)]
+#[derive(Default, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct CreateRequest {
     id: Option<String>,
@@ -35,20 +35,21 @@ struct CreateRequest {
     request_timeout_ms: Option<String>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Created<'a> {
     instance_id: &'a str,
     base_uri: String,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}",
     tag = "consumers",
     params(("group" = String, Path)),
     request_body(content = CreateRequest, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 200, description = "The new instance", body = Created), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The new instance", body = Created), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn create(caller: Caller, Segments(group): Segments<String>, body: RequestBody) -> Answer {
     check_name(&group)?;
     let request = if body.is_empty() { CreateRequest::default() } else { body.parse()? };
@@ -122,13 +123,13 @@ fn number(key: &str, text: Option<&str>, range: std::ops::RangeInclusive<i64>) -
 }
 
 /// Deletes the instance immediately. Records already sent to the client count as consumed.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/consumers/{group}/instances/{instance}",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn delete(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
     caller.proxy.instances.delete(&caller.user, &group, &id).await?;
     Ok(no_content())

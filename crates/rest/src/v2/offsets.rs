@@ -2,21 +2,22 @@
 
 use dohle_client::consumer::{OffsetAndMetadata, Offsets};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{PartitionName, Partitions};
 use crate::answer::{Answer, Parameters, Segments, json};
 use crate::body::RequestBody;
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct CommitRequest {
     offsets: Vec<CommitWish>,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct CommitWish {
     topic: String,
@@ -31,12 +32,14 @@ pub(super) struct CommitParameters {
     r#async: Option<String>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Committed {
     offsets: Vec<CommittedOffset>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct CommittedOffset {
     topic: String,
     partition: i32,
@@ -44,14 +47,14 @@ struct CommittedOffset {
     metadata: String,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}/instances/{instance}/offsets",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path), ("async" = Option<String>, Query)),
     request_body(content = Option<CommitRequest>, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 200, description = "Committed", body = Vec<Object>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "Committed", body = Vec<Object>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn commit(
     caller: Caller,
     Segments((group, id)): Segments<(String, String)>,
@@ -85,14 +88,14 @@ fn wanted(request: CommitRequest) -> Result<Offsets, RestError> {
 }
 
 /// The request body lists the partitions. Those without a committed offset are omitted from the response.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/consumers/{group}/instances/{instance}/offsets",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 200, description = "The committed offsets", body = Committed), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The committed offsets", body = Committed), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn committed(caller: Caller, Segments((group, id)): Segments<(String, String)>, body: RequestBody) -> Answer {
     let instance = caller.instance(&group, &id)?;
     if body.is_empty() {

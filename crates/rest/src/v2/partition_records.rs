@@ -13,7 +13,7 @@ use super::renderer::{Include, Renderer};
 use super::topics::must_exist;
 use crate::answer::{Answer, Parameters, Segments, records};
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::format::Format;
 use crate::limits::{FETCH_BYTES_MAX, POLL_RECORDS_MAX, READ_RECORDS_MAX, READ_TIMEOUT_MAX};
 use crate::media::Accepted;
@@ -30,14 +30,14 @@ pub(super) struct PartitionReadParameters {
     key_format: Option<String>,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     operation_id = "read_partition",
     path = "/topics/{topic}/partitions/{partition}/records",
     tag = "records",
     params(("topic" = String, Path), ("partition" = i32, Path), ("offset" = Option<i64>, Query), ("count" = Option<u32>, Query), ("timeout" = Option<u64>, Query), ("include" = Option<String>, Query), ("key_format" = Option<String>, Query)),
-    responses((status = 200, description = "Records starting at the offset", body = Vec<Object>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "Records starting at the offset", body = Vec<Object>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn read(
     caller: Caller,
     Segments((topic, index)): Segments<(String, i32)>,

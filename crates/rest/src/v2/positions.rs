@@ -6,17 +6,17 @@ use dohle_client::TopicPartition;
 use dohle_client::admin::offsets::at;
 use dohle_client::consumer::OffsetAndMetadata;
 use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::{PartitionName, Partitions};
 use crate::answer::{Answer, Segments, no_content};
 use crate::body::RequestBody;
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::offsets::offsets_at;
 use crate::time_text;
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct SeekRequest {
     #[serde(default)]
@@ -25,7 +25,8 @@ struct SeekRequest {
     timestamps: Vec<TimeWish>,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct OffsetWish {
     topic: String,
@@ -34,7 +35,8 @@ struct OffsetWish {
     metadata: Option<String>,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct TimeWish {
     topic: String,
@@ -51,14 +53,14 @@ enum Target {
 
 type Wishes = Vec<(TopicPartition, Target, String)>;
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}/instances/{instance}/positions",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
     request_body(content = SeekRequest, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn seek(caller: Caller, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
     let request: SeekRequest = body.parse()?;
     let mut wishes = Wishes::new();
@@ -86,26 +88,26 @@ pub(super) async fn seek(caller: Caller, Segments(name): Segments<(String, Strin
     go_to(&caller, name, wishes).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}/instances/{instance}/positions/beginning",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn seek_to_beginning(caller: Caller, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
     go_to(&caller, name, all_at(&body, at::EARLIEST)?).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}/instances/{instance}/positions/end",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn seek_to_end(caller: Caller, Segments(name): Segments<(String, String)>, body: RequestBody) -> Answer {
     go_to(&caller, name, all_at(&body, at::LATEST)?).await
 }

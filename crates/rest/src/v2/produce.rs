@@ -11,12 +11,11 @@ use dohle_protocol::ErrorCode;
 use dohle_registry_client::{Part, Registered, Selector, SubjectName};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use crate::answer::{Answer, Segments, check_topic, json};
 use crate::body::RequestBody;
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::format::Format;
 use crate::limits::TOPIC_WAIT_MAX;
 use crate::media::Media;
@@ -67,14 +66,16 @@ struct Encoded {
     value_schema_id: Option<i64>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ProduceAnswer {
     offsets: Vec<RecordOutcome>,
     key_schema_id: Option<i64>,
     value_schema_id: Option<i64>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct RecordOutcome {
     partition: Option<i32>,
     offset: Option<i64>,
@@ -82,14 +83,14 @@ struct RecordOutcome {
     error: Option<String>,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/topics/{topic}",
     tag = "records",
     params(("topic" = String, Path)),
     request_body(content = Object, content_type = "application/vnd.kafka.json.v2+json", description = "Records; the content type names their format"),
-    responses((status = 200, description = "The offset or error of each record", body = ProduceAnswer), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The offset or error of each record", body = ProduceAnswer), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn to_topic(caller: Caller, Segments(topic): Segments<String>, body: RequestBody) -> Answer {
     check_topic(&topic)?;
     must_hold_records(&body)?;
@@ -100,14 +101,14 @@ pub(super) async fn to_topic(caller: Caller, Segments(topic): Segments<String>, 
     produce(&caller, records, body).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/topics/{topic}/partitions/{partition}",
     tag = "records",
     params(("topic" = String, Path), ("partition" = i32, Path)),
     request_body(content = Object, content_type = "application/vnd.kafka.json.v2+json", description = "Records; the content type names their format"),
-    responses((status = 200, description = "The offset or error of each record", body = ProduceAnswer), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The offset or error of each record", body = ProduceAnswer), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn to_partition(caller: Caller, Segments((topic, partition)): Segments<(String, i32)>, body: RequestBody) -> Answer {
     check_topic(&topic)?;
     must_hold_records(&body)?;

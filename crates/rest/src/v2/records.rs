@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::renderer::{Include, Renderer};
 use crate::answer::{Answer, Parameters, Segments, no_content, records};
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::limits::READ_TIMEOUT_MAX;
 use crate::media::Accepted;
 use crate::reader::ReadWish;
@@ -23,14 +23,14 @@ pub(super) struct ReadParameters {
     include: Option<String>,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     operation_id = "read_records",
     path = "/consumers/{group}/instances/{instance}/records",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path), ("timeout" = Option<i64>, Query), ("max_bytes" = Option<i64>, Query), ("include" = Option<String>, Query)),
-    responses((status = 200, description = "The next records", body = Vec<Object>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The next records", body = Vec<Object>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn read(
     caller: Caller,
     Segments((group, id)): Segments<(String, String)>,

@@ -2,37 +2,38 @@
 
 use dohle_regex::{Limits, Pattern};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{PartitionName, Partitions};
 use crate::answer::{Answer, Segments, check_topic, json, no_content};
 use crate::body::RequestBody;
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::limits::{PATTERN_BACKTRACKS_MAX, PATTERN_BYTES_MAX, PATTERN_COMPILED_BYTES_MAX, SUBSCRIPTION_TOPICS_MAX};
 use crate::reader::{Wants, is_subscribed};
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct SubscribeRequest {
     topics: Option<Vec<String>>,
     topic_pattern: Option<String>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Topics {
     topics: Vec<String>,
 }
 
 /// Joins the group immediately rather than on the first read, so that records produced from now on are consumed.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}/instances/{instance}/subscription",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
     request_body(content = SubscribeRequest, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn subscribe(caller: Caller, Segments((group, id)): Segments<(String, String)>, body: RequestBody) -> Answer {
     let instance = caller.instance(&group, &id)?;
     let wants = match body.parse::<SubscribeRequest>()? {
@@ -75,13 +76,13 @@ fn compiled(pattern: &str) -> Result<Pattern, RestError> {
     Pattern::whole(pattern, limits).map_err(|error| invalid(&error))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/consumers/{group}/instances/{instance}/subscription",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
-    responses((status = 200, description = "The topics", body = Topics), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The topics", body = Topics), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn subscription(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
     let instance = caller.instance(&group, &id)?;
     let wants = instance.visit().await?.reader().wants().clone();
@@ -99,13 +100,13 @@ pub(super) async fn subscription(caller: Caller, Segments((group, id)): Segments
     Ok(json(&Topics { topics }))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/consumers/{group}/instances/{instance}/subscription",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn unsubscribe(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
     let instance = caller.instance(&group, &id)?;
     let mut visit = instance.visit().await?;
@@ -113,14 +114,14 @@ pub(super) async fn unsubscribe(caller: Caller, Segments((group, id)): Segments<
     Ok(no_content())
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/consumers/{group}/instances/{instance}/assignments",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
     request_body(content = Partitions, content_type = "application/vnd.kafka.v2+json", description = "The request"),
-    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "Done"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn assign(caller: Caller, Segments((group, id)): Segments<(String, String)>, body: RequestBody) -> Answer {
     let instance = caller.instance(&group, &id)?;
     let partitions = body.parse::<Partitions>()?.checked()?;
@@ -129,13 +130,13 @@ pub(super) async fn assign(caller: Caller, Segments((group, id)): Segments<(Stri
     Ok(no_content())
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/consumers/{group}/instances/{instance}/assignments",
     tag = "consumers",
     params(("group" = String, Path), ("instance" = String, Path)),
-    responses((status = 200, description = "The partitions", body = Partitions), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The partitions", body = Partitions), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn assignments(caller: Caller, Segments((group, id)): Segments<(String, String)>) -> Answer {
     let instance = caller.instance(&group, &id)?;
     let assigned = instance.visit().await?.reader().assignment();

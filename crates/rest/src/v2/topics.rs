@@ -7,77 +7,81 @@ use dohle_client::admin::configs::Resource;
 use dohle_client::admin::offsets::at;
 use dohle_client::admin::topics::{PartitionDescription, TopicDescription};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::answer::{Answer, Segments, check_topic, json};
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::limits::PARTITIONS_PER_PAGE;
 use crate::offsets::offset_at;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Brokers {
     brokers: Vec<i32>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Topic {
     name: String,
     configs: BTreeMap<String, String>,
     partitions: Vec<Partition>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Partition {
     partition: i32,
     leader: i32,
     replicas: Vec<Replica>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Replica {
     broker: i32,
     leader: bool,
     in_sync: bool,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Offsets {
     beginning_offset: i64,
     end_offset: i64,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/brokers",
     tag = "topics",
-    responses((status = 200, description = "The ids of all brokers", body = Brokers), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The ids of all brokers", body = Brokers), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn brokers(caller: Caller) -> Answer {
     let cluster = caller.clients().admin().await?.describe_cluster(false).await?;
     let brokers = cluster.brokers.iter().map(|described| described.broker.id).collect();
     Ok(json(&Brokers { brokers }))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/topics",
     tag = "topics",
-    responses((status = 200, description = "The names of all topics", body = Vec<String>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The names of all topics", body = Vec<String>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(caller: Caller) -> Answer {
     let topics = caller.clients().admin().await?.list_topics().await?;
     let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
     Ok(json(&names))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/topics/{topic}",
     tag = "topics",
     params(("topic" = String, Path)),
-    responses((status = 200, description = "The topic", body = Topic), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The topic", body = Topic), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn describe(caller: Caller, Segments(name): Segments<String>) -> Answer {
     let description = describe_topic(&caller, &name).await?;
     let resource = [Resource::Topic(name.clone())];
@@ -90,37 +94,37 @@ pub(super) async fn describe(caller: Caller, Segments(name): Segments<String>) -
     }))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/topics/{topic}/partitions",
     tag = "topics",
     params(("topic" = String, Path)),
-    responses((status = 200, description = "The partitions of the topic", body = Vec<Partition>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The partitions of the topic", body = Vec<Partition>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn partitions(caller: Caller, Segments(topic): Segments<String>) -> Answer {
     let description = describe_topic(&caller, &topic).await?;
     Ok(json(&description.partitions.iter().map(shown).collect::<Vec<_>>()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/topics/{topic}/partitions/{partition}",
     tag = "topics",
     params(("topic" = String, Path), ("partition" = i32, Path)),
-    responses((status = 200, description = "The partition", body = Partition), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The partition", body = Partition), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn partition(caller: Caller, Segments((topic, index)): Segments<(String, i32)>) -> Answer {
     let description = describe_topic(&caller, &topic).await?;
     Ok(json(&shown(find(&description, index)?)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/topics/{topic}/partitions/{partition}/offsets",
     tag = "topics",
     params(("topic" = String, Path), ("partition" = i32, Path)),
-    responses((status = 200, description = "The start and end offsets of the partition", body = Offsets), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The start and end offsets of the partition", body = Offsets), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn offsets(caller: Caller, Segments((topic, index)): Segments<(String, i32)>) -> Answer {
     must_exist(&caller, &topic, index).await?;
     let tp = TopicPartition::new(topic, index);

@@ -4,16 +4,16 @@ use axum::http::StatusCode;
 use dohle_client::ClientError;
 use dohle_protocol::acl::{Acl, AclFilter, Operation, PatternType, Permission, ResourceType};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::parse;
-use super::resource::{Collection, Kind, Place, Resource};
+use super::resource::{Kind, Place, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Parameters, json};
 use crate::body::RequestBody;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct AclData {
     cluster_id: String,
     /// TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID, DELEGATION_TOKEN or USER
@@ -32,7 +32,8 @@ impl Kind for AclData {
     const KIND: &'static str = "KafkaAcl";
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct AclRequest {
     resource_type: String,
@@ -44,7 +45,8 @@ struct AclRequest {
     permission: String,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct AclBatchRequest {
     data: Vec<AclRequest>,
@@ -62,12 +64,13 @@ pub(super) struct AclQuery {
 }
 
 /// The deleted ACLs.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct DeletedAcls {
     data: Vec<Resource<AclData>>,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/acls",
     operation_id = "v3_acls_search",
@@ -82,23 +85,23 @@ struct DeletedAcls {
         ("operation" = Option<String>, Query),
         ("permission" = Option<String>, Query)
     ),
-    responses((status = 200, description = "The matching ACLs", body = Collection<AclData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The matching ACLs", body = super::resource::Collection<AclData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn search(scope: Scope, Parameters(query): Parameters<AclQuery>) -> Answer {
     let acls = scope.admin.acls(&query.filter()?).await?;
     let shown = acls.into_iter().map(|acl| shown(&scope, acl));
     Ok(scope.place.all("acls", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/acls",
     operation_id = "v3_acls_create",
     tag = "v3 acls",
     params(("cluster" = String, Path)),
     request_body(content = AclRequest, content_type = "application/json", description = "The ACL"),
-    responses((status = 201, description = "The ACL was created"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 201, description = "The ACL was created"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn create(scope: Scope, body: RequestBody) -> Answer {
     needs_authorizer(&scope).await?;
     let request: AclRequest = parse(&body)?;
@@ -109,15 +112,15 @@ pub(super) async fn create(scope: Scope, body: RequestBody) -> Answer {
     Ok(response)
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/acls:batch",
     operation_id = "v3_acls_create_many",
     tag = "v3 acls",
     params(("cluster" = String, Path)),
     request_body(content = AclBatchRequest, content_type = "application/json", description = "The ACLs"),
-    responses((status = 201, description = "The ACLs were created"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 201, description = "The ACLs were created"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn create_many(scope: Scope, body: RequestBody) -> Answer {
     needs_authorizer(&scope).await?;
     let request: AclBatchRequest = parse(&body)?;
@@ -125,7 +128,7 @@ pub(super) async fn create_many(scope: Scope, body: RequestBody) -> Answer {
     created(&scope, &acls).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v3/clusters/{cluster}/acls",
     operation_id = "v3_acls_delete",
@@ -140,8 +143,8 @@ pub(super) async fn create_many(scope: Scope, body: RequestBody) -> Answer {
         ("operation" = String, Query),
         ("permission" = String, Query)
     ),
-    responses((status = 200, description = "The deleted ACLs", body = DeletedAcls), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The deleted ACLs", body = DeletedAcls), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn delete(scope: Scope, Parameters(query): Parameters<AclQuery>) -> Answer {
     needs_authorizer(&scope).await?;
     let words = [&query.resource_type, &query.pattern_type, &query.operation, &query.permission];

@@ -7,14 +7,13 @@ use axum::http::StatusCode;
 use dohle_client::ProducerRecord;
 use dohle_client::producer::Delivery;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::parse;
 use super::record::{RecordRequest, Shape, WrittenRecord};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, check_topic, json};
 use crate::body::RequestBody;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::limits::{BATCH_ENTRIES_MAX, BATCH_ID_BYTES_MAX};
 use crate::schema_formats::EncodedBytes;
 use crate::v2::wait_for_topic;
@@ -26,35 +25,38 @@ struct BatchRequest<'a> {
     entries: Vec<RecordRequest<'a>>,
 }
 
-#[derive(Default, Serialize, ToSchema)]
+#[derive(Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct BatchAnswer {
     successes: Vec<BatchSuccess>,
     failures: Vec<BatchFailure>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct BatchSuccess {
     id: String,
     #[serde(flatten)]
     record: WrittenRecord,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct BatchFailure {
     id: String,
     error_code: u32,
     message: String,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/topics/{topic}/records:batch",
     operation_id = "v3_batch_produce",
     tag = "v3 records",
     params(("cluster" = String, Path), ("topic" = String, Path)),
     request_body(content = Object, content_type = "application/json", description = "Records with ids, as entries"),
-    responses((status = 207, description = "The successes and failures, by record id", body = BatchAnswer), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 207, description = "The successes and failures, by record id", body = BatchAnswer), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn produce(scope: Scope, Segments((_, topic)): Segments<(String, String)>, body: RequestBody) -> Answer {
     check_topic(&topic)?;
     let topic = Arc::from(topic);

@@ -2,16 +2,16 @@
 
 use dohle_client::admin::configs::{ConfigEntry, Resource as Configured};
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::configs::{self, AlterConfigsRequest, ConfigData, UpdateConfigRequest};
-use super::resource::{Collection, Kind, Resource};
+use super::configs::{self, ConfigData};
+use super::resource::{Kind, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, json};
 use crate::body::RequestBody;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct BrokerConfigData {
     cluster_id: String,
     broker_id: i32,
@@ -23,14 +23,14 @@ impl Kind for BrokerConfigData {
     const KIND: &'static str = "KafkaBrokerConfig";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/brokers/-/configs",
     operation_id = "v3_broker_configs_list_all",
     tag = "v3 configs",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "The configuration of all brokers", body = Collection<BrokerConfigData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The configuration of all brokers", body = super::resource::Collection<BrokerConfigData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list_all(scope: Scope) -> Answer {
     let mut all = Vec::new();
     for described in scope.brokers().await? {
@@ -41,67 +41,67 @@ pub(super) async fn list_all(scope: Scope) -> Answer {
     Ok(scope.place.all("brokers/-/configs", all))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/brokers/{broker}/configs",
     operation_id = "v3_broker_configs_list",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path)),
-    responses((status = 200, description = "The configuration", body = Collection<BrokerConfigData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The configuration", body = super::resource::Collection<BrokerConfigData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope, Segments((_, broker)): Segments<(String, i32)>) -> Answer {
     let entries = configs::entries(&scope, &configured(&scope, broker).await?).await?;
     let shown = entries.into_iter().map(|entry| shown(&scope, broker, entry));
     Ok(scope.place.broker(broker).all("configs", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/brokers/{broker}/configs/{name}",
     operation_id = "v3_broker_configs_get",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path), ("name" = String, Path)),
-    responses((status = 200, description = "The entry", body = Resource<BrokerConfigData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The entry", body = Resource<BrokerConfigData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, broker, name)): Segments<(String, i32, String)>) -> Answer {
     let entry = configs::entry(&scope, &configured(&scope, broker).await?, &name).await?;
     Ok(json(&shown(&scope, broker, entry)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v3/clusters/{cluster}/brokers/{broker}/configs/{name}",
     operation_id = "v3_broker_configs_put",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path), ("name" = String, Path)),
-    request_body(content = UpdateConfigRequest, content_type = "application/json", description = "The value"),
-    responses((status = 204, description = "The entry is set"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    request_body(content = super::configs::UpdateConfigRequest, content_type = "application/json", description = "The value"),
+    responses((status = 204, description = "The entry is set"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn put(scope: Scope, Segments((_, broker, name)): Segments<(String, i32, String)>, body: RequestBody) -> Answer {
     configs::put(&scope, &configured(&scope, broker).await?, name, &body).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v3/clusters/{cluster}/brokers/{broker}/configs/{name}",
     operation_id = "v3_broker_configs_reset",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path), ("name" = String, Path)),
-    responses((status = 204, description = "The entry was reset to its default"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "The entry was reset to its default"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn reset(scope: Scope, Segments((_, broker, name)): Segments<(String, i32, String)>) -> Answer {
     configs::reset(&scope, &configured(&scope, broker).await?, name).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/brokers/{broker}/configs:alter",
     operation_id = "v3_broker_configs_alter",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path)),
-    request_body(content = AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
-    responses((status = 204, description = "All entries were changed"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    request_body(content = super::configs::AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
+    responses((status = 204, description = "All entries were changed"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn alter(scope: Scope, Segments((_, broker)): Segments<(String, i32)>, body: RequestBody) -> Answer {
     configs::alter(&scope, &configured(&scope, broker).await?, &body).await
 }

@@ -2,15 +2,14 @@
 
 use dohle_client::cluster_metadata::Broker;
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::partitions::{ReplicaData, shown_replica};
-use super::resource::{Collection, Kind, Related, Resource};
+use super::partitions::shown_replica;
+use super::resource::{Kind, Related, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, json};
-use crate::error::ErrorBody;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct BrokerData {
     cluster_id: String,
     broker_id: i32,
@@ -25,40 +24,40 @@ impl Kind for BrokerData {
     const KIND: &'static str = "KafkaBroker";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/brokers",
     operation_id = "v3_brokers_list",
     tag = "v3 brokers",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "All brokers", body = Collection<BrokerData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "All brokers", body = super::resource::Collection<BrokerData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope) -> Answer {
     let brokers = scope.brokers().await?;
     let shown = brokers.into_iter().map(|described| shown(&scope, described.broker));
     Ok(scope.place.all("brokers", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/brokers/{broker}",
     operation_id = "v3_brokers_get",
     tag = "v3 brokers",
     params(("cluster" = String, Path), ("broker" = i32, Path)),
-    responses((status = 200, description = "The broker", body = Resource<BrokerData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The broker", body = Resource<BrokerData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, id)): Segments<(String, i32)>) -> Answer {
     Ok(json(&shown(&scope, scope.broker(id).await?.broker)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/brokers/{broker}/partition-replicas",
     operation_id = "v3_brokers_partition_replicas",
     tag = "v3 brokers",
     params(("cluster" = String, Path), ("broker" = i32, Path)),
-    responses((status = 200, description = "The replicas on the broker", body = Collection<ReplicaData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The replicas on the broker", body = super::resource::Collection<super::partitions::ReplicaData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn partition_replicas(scope: Scope, Segments((_, id)): Segments<(String, i32)>) -> Answer {
     scope.broker(id).await?;
     let topics = scope.admin.list_topics().await?;

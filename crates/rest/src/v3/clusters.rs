@@ -1,15 +1,15 @@
 //! Lists and describes clusters. A proxy serves exactly one.
 
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::resource::{Collection, Kind, Related, Resource, all_clusters};
+use super::resource::{Kind, Related, Resource, all_clusters};
 use super::scope::Scope;
 use crate::answer::{Answer, json};
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ClusterData {
     cluster_id: String,
     controller: Option<Related>,
@@ -25,26 +25,26 @@ impl Kind for ClusterData {
     const KIND: &'static str = "KafkaCluster";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters",
     operation_id = "v3_clusters_list",
     tag = "v3 clusters",
-    responses((status = 200, description = "A list with the one cluster", body = Collection<ClusterData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "A list with the one cluster", body = super::resource::Collection<ClusterData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(caller: Caller) -> Answer {
     let scope = Scope::own(&caller).await?;
     Ok(all_clusters(&caller.proxy.config.advertised, vec![shown(&scope).await?]))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}",
     operation_id = "v3_clusters_get",
     tag = "v3 clusters",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "The cluster", body = Resource<ClusterData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The cluster", body = Resource<ClusterData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope) -> Answer {
     Ok(json(&shown(&scope).await?))
 }

@@ -3,7 +3,6 @@
 use axum::response::Response;
 use dohle_client::admin::configs::{ConfigChange, ConfigEntry, Resource as Configured};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::parse;
 use super::scope::Scope;
@@ -11,7 +10,8 @@ use crate::answer::no_content;
 use crate::body::RequestBody;
 use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct ConfigData {
     name: String,
     /// Null if the value is unset or sensitive.
@@ -24,20 +24,23 @@ pub(super) struct ConfigData {
     synonyms: Vec<ConfigSynonymData>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ConfigSynonymData {
     name: String,
     value: Option<String>,
     source: &'static str,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct UpdateConfigRequest {
     value: String,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct AlterConfigsRequest {
     data: Vec<AlterConfig>,
@@ -45,7 +48,8 @@ pub(super) struct AlterConfigsRequest {
     validate_only: bool,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct AlterConfig {
     name: String,
@@ -54,7 +58,8 @@ struct AlterConfig {
     operation: AlterOperation,
 }
 
-#[derive(Default, Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[derive(Default, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "UPPERCASE")]
 enum AlterOperation {
     #[default]

@@ -5,14 +5,14 @@ use dohle_client::admin::any_groups::AnyGroup;
 use dohle_client::admin::groups::MemberDescription;
 use dohle_protocol::ErrorCode;
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::resource::{Collection, Kind, Related, Resource};
+use super::resource::{Kind, Related, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, check_name, json};
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ConsumerGroupData {
     cluster_id: String,
     consumer_group_id: String,
@@ -33,7 +33,8 @@ impl Kind for ConsumerGroupData {
     const KIND: &'static str = "KafkaConsumerGroup";
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ConsumerData {
     cluster_id: String,
     consumer_group_id: String,
@@ -47,7 +48,8 @@ impl Kind for ConsumerData {
     const KIND: &'static str = "KafkaConsumer";
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ConsumerAssignmentData {
     cluster_id: String,
     consumer_group_id: String,
@@ -62,14 +64,14 @@ impl Kind for ConsumerAssignmentData {
     const KIND: &'static str = "KafkaConsumerAssignment";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups",
     operation_id = "v3_groups_list",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "All groups", body = Collection<ConsumerGroupData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "All groups", body = super::resource::Collection<ConsumerGroupData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope) -> Answer {
     let listed = scope.admin.list_groups(&[], &[]).await?;
     let names: Vec<String> = listed.iter().map(|listing| listing.id.clone()).collect();
@@ -87,53 +89,53 @@ pub(super) async fn list(scope: Scope) -> Answer {
     Ok(scope.place.all("consumer-groups", groups))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}",
     operation_id = "v3_groups_get",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path)),
-    responses((status = 200, description = "The group", body = Resource<ConsumerGroupData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The group", body = Resource<ConsumerGroupData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, id)): Segments<(String, String)>) -> Answer {
     Ok(json(&shown(&scope, &id, &describe(&scope, &id).await?)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/consumers",
     operation_id = "v3_groups_consumers",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path)),
-    responses((status = 200, description = "The members of the group", body = Collection<ConsumerData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The members of the group", body = super::resource::Collection<ConsumerData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn consumers(scope: Scope, Segments((_, id)): Segments<(String, String)>) -> Answer {
     let description = describe(&scope, &id).await?.description;
     let shown = description.members.iter().map(|member| shown_member(&scope, &id, member));
     Ok(scope.place.group(&id).all("consumers", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/consumers/{consumer}",
     operation_id = "v3_groups_consumer",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path), ("consumer" = String, Path)),
-    responses((status = 200, description = "The member", body = Resource<ConsumerData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The member", body = Resource<ConsumerData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn consumer(scope: Scope, Segments((_, id, consumer)): Segments<(String, String, String)>) -> Answer {
     let member = describe_member(&scope, &id, &consumer).await?;
     Ok(json(&shown_member(&scope, &id, &member)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/consumers/{consumer}/assignments",
     operation_id = "v3_groups_assignments",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path), ("consumer" = String, Path)),
-    responses((status = 200, description = "The partitions assigned to the member", body = Collection<ConsumerAssignmentData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The partitions assigned to the member", body = super::resource::Collection<ConsumerAssignmentData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn assignments(scope: Scope, Segments((_, id, consumer)): Segments<(String, String, String)>) -> Answer {
     let member = describe_member(&scope, &id, &consumer).await?;
     let shown = member.assignment.iter().map(|tp| shown_assignment(&scope, &id, &member, tp));
@@ -141,7 +143,7 @@ pub(super) async fn assignments(scope: Scope, Segments((_, id, consumer)): Segme
     Ok(place.all("assignments", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/consumers/{consumer}/assignments/{topic}/partitions/{partition}",
     operation_id = "v3_groups_assignment",
@@ -153,8 +155,8 @@ pub(super) async fn assignments(scope: Scope, Segments((_, id, consumer)): Segme
         ("topic" = String, Path),
         ("partition" = i32, Path)
     ),
-    responses((status = 200, description = "The assignment", body = Resource<ConsumerAssignmentData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The assignment", body = Resource<ConsumerAssignmentData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn assignment(
     scope: Scope,
     Segments((_, id, consumer, topic, index)): Segments<(String, String, String, String, i32)>,

@@ -6,16 +6,16 @@ use dohle_client::TopicPartition;
 use dohle_client::admin::offsets::at;
 use dohle_client::config::IsolationLevel;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::groups::describe;
-use super::resource::{Collection, Kind, Related, Resource};
+use super::resource::{Kind, Related, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, json};
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::groups::{progress, readers};
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ConsumerLagData {
     cluster_id: String,
     consumer_group_id: String,
@@ -34,7 +34,8 @@ impl Kind for ConsumerLagData {
     const KIND: &'static str = "KafkaConsumerLag";
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ConsumerGroupLagSummaryData {
     cluster_id: String,
     consumer_group_id: String,
@@ -53,14 +54,14 @@ impl Kind for ConsumerGroupLagSummaryData {
     const KIND: &'static str = "KafkaConsumerGroupLagSummary";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/lag-summary",
     operation_id = "v3_lags_summary",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path)),
-    responses((status = 200, description = "The maximum and total lag", body = Resource<ConsumerGroupLagSummaryData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The maximum and total lag", body = Resource<ConsumerGroupLagSummaryData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn summary(scope: Scope, Segments((_, group)): Segments<(String, String)>) -> Answer {
     let lags = lags_of(&scope, &group, |_| true).await?;
     let total_lag = lags.iter().map(|lag| lag.lag).sum();
@@ -84,28 +85,28 @@ pub(super) async fn summary(scope: Scope, Segments((_, group)): Segments<(String
     Ok(json(&place.only("lag-summary").holds(data)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/lags",
     operation_id = "v3_lags_list",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path)),
-    responses((status = 200, description = "The lag of each partition", body = Collection<ConsumerLagData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The lag of each partition", body = super::resource::Collection<ConsumerLagData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope, Segments((_, group)): Segments<(String, String)>) -> Answer {
     let lags = lags_of(&scope, &group, |_| true).await?;
     let shown = lags.into_iter().map(|lag| shown(&scope, lag));
     Ok(scope.place.group(&group).all("lags", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/consumer-groups/{group}/lags/{topic}/partitions/{partition}",
     operation_id = "v3_lags_get",
     tag = "v3 consumer groups",
     params(("cluster" = String, Path), ("group" = String, Path), ("topic" = String, Path), ("partition" = i32, Path)),
-    responses((status = 200, description = "The lag", body = Resource<ConsumerLagData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The lag", body = Resource<ConsumerLagData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, group, topic, index)): Segments<(String, String, String, i32)>) -> Answer {
     let wanted = TopicPartition::new(topic, index);
     let found = lags_of(&scope, &group, |tp| *tp == wanted).await?.into_iter().next();

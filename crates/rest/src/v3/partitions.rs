@@ -4,15 +4,15 @@ use dohle_client::TopicPartition;
 use dohle_client::admin::offsets::at;
 use dohle_client::admin::topics::PartitionDescription;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-use super::resource::{Collection, Kind, Related, Resource};
+use super::resource::{Kind, Related, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Parameters, Segments, json};
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::offsets::offset_at;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct PartitionData {
     cluster_id: String,
     topic_name: String,
@@ -26,7 +26,8 @@ impl Kind for PartitionData {
     const KIND: &'static str = "KafkaPartition";
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct ReplicaData {
     cluster_id: String,
     topic_name: String,
@@ -41,7 +42,8 @@ impl Kind for ReplicaData {
     const KIND: &'static str = "KafkaReplica";
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct PartitionOffsetsData {
     cluster_id: String,
     topic_name: String,
@@ -59,34 +61,34 @@ pub(super) struct OffsetQuery {
     offset_type: Option<String>,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions",
     operation_id = "v3_partitions_list",
     tag = "v3 partitions",
     params(("cluster" = String, Path), ("topic" = String, Path)),
-    responses((status = 200, description = "The partitions of the topic", body = Collection<PartitionData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The partitions of the topic", body = super::resource::Collection<PartitionData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope, Segments((_, topic)): Segments<(String, String)>) -> Answer {
     let described = scope.topic(&topic).await?;
     let shown = described.partitions.iter().map(|partition| shown(&scope, &topic, partition));
     Ok(scope.place.topic(&topic).all("partitions", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions/{partition}",
     operation_id = "v3_partitions_get",
     tag = "v3 partitions",
     params(("cluster" = String, Path), ("topic" = String, Path), ("partition" = i32, Path)),
-    responses((status = 200, description = "The partition", body = Resource<PartitionData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The partition", body = Resource<PartitionData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, topic, index)): Segments<(String, String, i32)>) -> Answer {
     let partition = scope.partition(&topic, index).await?;
     Ok(json(&shown(&scope, &topic, &partition)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions/{partition}/offset",
     operation_id = "v3_partitions_offset",
@@ -97,8 +99,8 @@ pub(super) async fn get(scope: Scope, Segments((_, topic, index)): Segments<(Str
         ("partition" = i32, Path),
         ("offset_type" = Option<String>, Query, description = "earliest, latest or earliest_and_latest (the default)")
     ),
-    responses((status = 200, description = "The start and end offsets of the partition", body = Resource<PartitionOffsetsData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The start and end offsets of the partition", body = Resource<PartitionOffsetsData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn offset(
     scope: Scope,
     Segments((_, topic, index)): Segments<(String, String, i32)>,
@@ -132,14 +134,14 @@ pub(super) async fn offset(
     Ok(json(&place.holds(data)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions/{partition}/replicas",
     operation_id = "v3_partitions_replicas",
     tag = "v3 partitions",
     params(("cluster" = String, Path), ("topic" = String, Path), ("partition" = i32, Path)),
-    responses((status = 200, description = "The replicas of the partition", body = Collection<ReplicaData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The replicas of the partition", body = super::resource::Collection<ReplicaData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn replicas(scope: Scope, Segments((_, topic, index)): Segments<(String, String, i32)>) -> Answer {
     let partition = scope.partition(&topic, index).await?;
     let shown = partition
@@ -149,14 +151,14 @@ pub(super) async fn replicas(scope: Scope, Segments((_, topic, index)): Segments
     Ok(scope.place.partition(&topic, index).all("replicas", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions/{partition}/replicas/{broker}",
     operation_id = "v3_partitions_replica",
     tag = "v3 partitions",
     params(("cluster" = String, Path), ("topic" = String, Path), ("partition" = i32, Path), ("broker" = i32, Path)),
-    responses((status = 200, description = "The replica", body = Resource<ReplicaData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The replica", body = Resource<ReplicaData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn replica(scope: Scope, Segments((_, topic, index, broker)): Segments<(String, String, i32, i32)>) -> Answer {
     let partition = scope.partition(&topic, index).await?;
     if !partition.replicas.contains(&broker) {

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use dohle_client::TopicPartition;
 use dohle_client::admin::reassignments::Reassignment;
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::resource::{Collection, Kind, Related, Resource};
+use super::resource::{Kind, Related, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, json};
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ReassignmentData {
     cluster_id: String,
     topic_name: String,
@@ -26,28 +26,28 @@ impl Kind for ReassignmentData {
     const KIND: &'static str = "KafkaReassignment";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/-/partitions/-/reassignment",
     operation_id = "v3_reassignments_list_all",
     tag = "v3 partitions",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "All reassignments in progress", body = Collection<ReassignmentData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "All reassignments in progress", body = super::resource::Collection<ReassignmentData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list_all(scope: Scope) -> Answer {
     let ongoing = scope.admin.list_reassignments(None).await?;
     let shown = ongoing.iter().map(|(tp, moving)| shown(&scope, tp, moving));
     Ok(scope.place.all("topics/-/partitions/-/reassignment", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions/-/reassignment",
     operation_id = "v3_reassignments_list",
     tag = "v3 partitions",
     params(("cluster" = String, Path), ("topic" = String, Path)),
-    responses((status = 200, description = "The reassignments of the topic", body = Collection<ReassignmentData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The reassignments of the topic", body = super::resource::Collection<ReassignmentData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope, Segments((_, topic)): Segments<(String, String)>) -> Answer {
     let partitions = scope.topic(&topic).await?.partitions;
     let partitions: BTreeSet<_> = partitions
@@ -59,14 +59,14 @@ pub(super) async fn list(scope: Scope, Segments((_, topic)): Segments<(String, S
     Ok(scope.place.topic(&topic).all("partitions/-/reassignment", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/partitions/{partition}/reassignment",
     operation_id = "v3_reassignments_get",
     tag = "v3 partitions",
     params(("cluster" = String, Path), ("topic" = String, Path), ("partition" = i32, Path)),
-    responses((status = 200, description = "The reassignment of the partition", body = Resource<ReassignmentData>), (status = "default", description = "An error, also if the partition is not being reassigned", body = ErrorBody))
-)]
+    responses((status = 200, description = "The reassignment of the partition", body = Resource<ReassignmentData>), (status = "default", description = "An error, also if the partition is not being reassigned", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, topic, index)): Segments<(String, String, i32)>) -> Answer {
     scope.partition(&topic, index).await?;
     let tp = TopicPartition::new(topic, index);

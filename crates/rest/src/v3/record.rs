@@ -9,7 +9,6 @@ use dohle_protocol::record::Header;
 use dohle_registry_client::{Part, Selector, SubjectName};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use crate::base64_text;
 use crate::caller::Caller;
@@ -63,7 +62,8 @@ pub(super) struct Shape {
     value: Option<DataShape>,
 }
 
-#[derive(Debug, Default, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct DataShape {
     #[serde(rename = "type")]
     kind: &'static str,
@@ -77,7 +77,8 @@ struct DataShape {
     size: usize,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct WrittenRecord {
     cluster_id: String,
     topic_name: String,

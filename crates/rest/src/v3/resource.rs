@@ -3,7 +3,6 @@
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::answer::{escaped, json};
 
@@ -12,7 +11,8 @@ pub(super) trait Kind: Serialize {
     const KIND: &'static str;
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Resource<T> {
     kind: &'static str,
     metadata: ResourceMetadata,
@@ -20,21 +20,24 @@ pub(super) struct Resource<T> {
     data: T,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ResourceMetadata {
     #[serde(rename = "self")]
     url: String,
     resource_name: String,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Collection<T> {
     kind: String,
     metadata: CollectionMetadata,
     data: Vec<Resource<T>>,
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct CollectionMetadata {
     #[serde(rename = "self")]
     url: String,
@@ -43,7 +46,8 @@ struct CollectionMetadata {
 }
 
 /// A link to a related resource.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Related {
     related: String,
 }

@@ -16,7 +16,6 @@ use http_body_util::BodyExt;
 use serde::Serialize;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Duration, Instant, timeout, timeout_at};
-use utoipa::ToSchema;
 
 use super::objects::Objects;
 use super::record::{RecordRequest, Shape, WrittenRecord};
@@ -24,7 +23,7 @@ use super::scope::Scope;
 use crate::answer::{Answer, Segments, check_topic};
 use crate::body::{drop_rest, must_be_plain, parse};
 use crate::caller::Caller;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::json_encoding::JsonDecoder;
 use crate::limits::{BODY_BYTES_MAX, BODY_BYTES_PER_SECOND_MIN, STREAM_ANSWERS_MAX, STREAM_DURATION_MAX, STREAM_IDLE_MAX};
 use crate::media::{JSON, Media};
@@ -33,7 +32,8 @@ use crate::v2::wait_for_topic;
 /// Between two answers.
 const SEPARATOR: &[u8] = b"\r\n";
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct ProducedRecord {
     /// 200 if the record was written.
     error_code: u16,
@@ -44,15 +44,15 @@ struct ProducedRecord {
 /// A record that is sent, or why it is not.
 type Pending = Result<(Delivery, Shape), RestError>;
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/topics/{topic}/records",
     operation_id = "v3_stream_produce",
     tag = "v3 records",
     params(("cluster" = String, Path), ("topic" = String, Path)),
     request_body(content = Object, content_type = "application/json", description = "A stream of records as concatenated JSON objects, of any length"),
-    responses((status = 200, description = "The offset or error of each record, in order", body = ProducedRecord), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The offset or error of each record, in order", body = ProducedRecord), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn produce(scope: Scope, Segments((_, topic)): Segments<(String, String)>, request: Request) -> Answer {
     check_topic(&topic)?;
     must_be_plain(request.headers())?;

@@ -9,17 +9,17 @@ use dohle_protocol::ErrorCode;
 use futures_util::future::ready;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;
-use utoipa::ToSchema;
 
-use super::configs::{self, AlterConfigsRequest, ConfigData, UpdateConfigRequest};
-use super::resource::{Collection, Kind, Resource};
+use super::configs::{self, ConfigData};
+use super::resource::{Kind, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, check_topic, json};
 use crate::body::RequestBody;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 use crate::limits::TOPICS_PER_PAGE;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct TopicConfigData {
     cluster_id: String,
     topic_name: String,
@@ -31,14 +31,14 @@ impl Kind for TopicConfigData {
     const KIND: &'static str = "KafkaTopicConfig";
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/-/configs",
     operation_id = "v3_topic_configs_list_all",
     tag = "v3 configs",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "The configuration of all topics", body = Collection<TopicConfigData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The configuration of all topics", body = super::resource::Collection<TopicConfigData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list_all(scope: Scope) -> Answer {
     let topics = scope.admin.list_topics().await?;
     let names: Vec<String> = topics.iter().map(|topic| topic.name.to_string()).collect();
@@ -58,67 +58,67 @@ pub(super) async fn list_all(scope: Scope) -> Answer {
     Ok(Response::new(Body::from_stream(ends(head).chain(pages).chain(ends(tail)))))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/configs",
     operation_id = "v3_topic_configs_list",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("topic" = String, Path)),
-    responses((status = 200, description = "The configuration", body = Collection<TopicConfigData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The configuration", body = super::resource::Collection<TopicConfigData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope, Segments((_, topic)): Segments<(String, String)>) -> Answer {
     let entries = configs::entries(&scope, &configured(&topic)?).await?;
     let shown = entries.into_iter().map(|entry| shown(&scope, &topic, entry));
     Ok(scope.place.topic(&topic).all("configs", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}/configs/{name}",
     operation_id = "v3_topic_configs_get",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("topic" = String, Path), ("name" = String, Path)),
-    responses((status = 200, description = "The entry", body = Resource<TopicConfigData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The entry", body = Resource<TopicConfigData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, topic, name)): Segments<(String, String, String)>) -> Answer {
     let entry = configs::entry(&scope, &configured(&topic)?, &name).await?;
     Ok(json(&shown(&scope, &topic, entry)))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     put,
     path = "/v3/clusters/{cluster}/topics/{topic}/configs/{name}",
     operation_id = "v3_topic_configs_put",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("topic" = String, Path), ("name" = String, Path)),
-    request_body(content = UpdateConfigRequest, content_type = "application/json", description = "The value"),
-    responses((status = 204, description = "The entry is set"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    request_body(content = super::configs::UpdateConfigRequest, content_type = "application/json", description = "The value"),
+    responses((status = 204, description = "The entry is set"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn put(scope: Scope, Segments((_, topic, name)): Segments<(String, String, String)>, body: RequestBody) -> Answer {
     configs::put(&scope, &configured(&topic)?, name, &body).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v3/clusters/{cluster}/topics/{topic}/configs/{name}",
     operation_id = "v3_topic_configs_reset",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("topic" = String, Path), ("name" = String, Path)),
-    responses((status = 204, description = "The entry was reset to its default"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "The entry was reset to its default"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn reset(scope: Scope, Segments((_, topic, name)): Segments<(String, String, String)>) -> Answer {
     configs::reset(&scope, &configured(&topic)?, name).await
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/topics/{topic}/configs:alter",
     operation_id = "v3_topic_configs_alter",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("topic" = String, Path)),
-    request_body(content = AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
-    responses((status = 204, description = "All entries were changed"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    request_body(content = super::configs::AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
+    responses((status = 204, description = "All entries were changed"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn alter(scope: Scope, Segments((_, topic)): Segments<(String, String)>, body: RequestBody) -> Answer {
     configs::alter(&scope, &configured(&topic)?, &body).await
 }

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use dohle_client::admin::topics::NewTopic;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::parse;
-use super::resource::{Collection, Kind, Related, Resource};
+use super::resource::{Kind, Related, Resource};
 use super::scope::Scope;
 use crate::answer::{Answer, Segments, check_topic, json, no_content};
 use crate::body::RequestBody;
-use crate::error::{ErrorBody, RestError};
+use crate::error::RestError;
 
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct TopicData {
     cluster_id: String,
     topic_name: String,
@@ -32,7 +32,8 @@ impl Kind for TopicData {
     const KIND: &'static str = "KafkaTopic";
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct CreateTopicRequest {
     topic_name: String,
@@ -46,14 +47,16 @@ struct CreateTopicRequest {
     validate_only: bool,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct ReplicasAssignment {
     partition_id: i32,
     broker_ids: Vec<i32>,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct TopicConfigRequest {
     name: String,
@@ -61,20 +64,21 @@ struct TopicConfigRequest {
     value: Option<String>,
 }
 
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct UpdateTopicRequest {
     partitions_count: i32,
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics",
     operation_id = "v3_topics_list",
     tag = "v3 topics",
     params(("cluster" = String, Path)),
-    responses((status = 200, description = "All topics", body = Collection<TopicData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "All topics", body = super::resource::Collection<TopicData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn list(scope: Scope) -> Answer {
     let topics = scope.admin.list_topics().await?;
     let shown = topics.iter().map(|topic| {
@@ -91,7 +95,7 @@ pub(super) async fn list(scope: Scope) -> Answer {
     Ok(scope.place.all("topics", shown.collect()))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/v3/clusters/{cluster}/topics",
     operation_id = "v3_topics_create",
@@ -101,9 +105,9 @@ pub(super) async fn list(scope: Scope) -> Answer {
     responses(
         (status = 201, description = "The new topic", body = Resource<TopicData>),
         (status = 200, description = "What would be created", body = Resource<TopicData>),
-        (status = "default", description = "An error", body = ErrorBody)
+        (status = "default", description = "An error", body = crate::error::ErrorBody)
     )
-)]
+))]
 pub(super) async fn create(scope: Scope, body: RequestBody) -> Answer {
     let request: CreateTopicRequest = parse(&body)?;
     let validate_only = request.validate_only;
@@ -121,27 +125,27 @@ pub(super) async fn create(scope: Scope, body: RequestBody) -> Answer {
     Ok(response)
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/v3/clusters/{cluster}/topics/{topic}",
     operation_id = "v3_topics_get",
     tag = "v3 topics",
     params(("cluster" = String, Path), ("topic" = String, Path)),
-    responses((status = 200, description = "The topic", body = Resource<TopicData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The topic", body = Resource<TopicData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn get(scope: Scope, Segments((_, name)): Segments<(String, String)>) -> Answer {
     Ok(json(&described(&scope, &name).await?))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     patch,
     path = "/v3/clusters/{cluster}/topics/{topic}",
     operation_id = "v3_topics_update",
     tag = "v3 topics",
     params(("cluster" = String, Path), ("topic" = String, Path)),
     request_body(content = UpdateTopicRequest, content_type = "application/json", description = "The number of partitions, which can only grow"),
-    responses((status = 200, description = "The topic", body = Resource<TopicData>), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 200, description = "The topic", body = Resource<TopicData>), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn update(scope: Scope, Segments((_, name)): Segments<(String, String)>, body: RequestBody) -> Answer {
     check_topic(&name)?;
     let request: UpdateTopicRequest = parse(&body)?;
@@ -153,14 +157,14 @@ pub(super) async fn update(scope: Scope, Segments((_, name)): Segments<(String, 
     Ok(json(&described(&scope, &name).await?))
 }
 
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     delete,
     path = "/v3/clusters/{cluster}/topics/{topic}",
     operation_id = "v3_topics_delete",
     tag = "v3 topics",
     params(("cluster" = String, Path), ("topic" = String, Path)),
-    responses((status = 204, description = "The topic was deleted"), (status = "default", description = "An error", body = ErrorBody))
-)]
+    responses((status = 204, description = "The topic was deleted"), (status = "default", description = "An error", body = crate::error::ErrorBody))
+))]
 pub(super) async fn delete(scope: Scope, Segments((_, name)): Segments<(String, String)>) -> Answer {
     check_topic(&name)?;
     scope.admin.delete_topic(&name).await?;
