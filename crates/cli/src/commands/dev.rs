@@ -2,6 +2,7 @@
 
 mod http_ports;
 mod ports;
+mod sample_traffic;
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -13,6 +14,7 @@ use std::thread;
 
 use anyhow::Context;
 use clap::Parser;
+use futures_util::FutureExt;
 use rustix::process::{Pid, Signal};
 use tokio::sync::mpsc;
 
@@ -45,6 +47,15 @@ struct DevArgs {
     /// Schema registry port of the first node; the others use the following ports [default: the first free ports from 8081]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     schema_registry_port: Option<u16>,
+    /// Also run the REST proxy, in the first node
+    #[arg(long)]
+    rest: bool,
+    /// Port of the REST proxy [default: the first free port from 8082]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), requires = "rest")]
+    rest_port: Option<u16>,
+    /// Produce a few Avro records per second to the topic sample-orders, and consume them in the group sample-billing
+    #[arg(long)]
+    sample_traffic: bool,
     /// A configuration setting for all nodes (repeatable)
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
@@ -103,6 +114,15 @@ fn check(args: &DevArgs) -> anyhow::Result<()> {
     if let Some(setting) = args.settings.iter().find(|setting| !setting.contains('=')) {
         return usage(format!("--set {setting}: expected KEY=VALUE"));
     }
+    if args.rest && args.sets("rest.listeners") {
+        return usage("--rest cannot be combined with --set rest.listeners; use --rest-port");
+    }
+    let mut address_keys = ["listeners", "process.roles", "schema.registry.listeners"].into_iter();
+    if let Some(key) = address_keys.find(|key| args.sample_traffic && args.sets(key)) {
+        return usage(format!(
+            "--sample-traffic needs the default listeners, and cannot be combined with --set {key}"
+        ));
+    }
     anyhow::ensure!(
         !args.data_dir.join("meta.properties").exists(),
         "{} is the data directory of a node; choose another one with --data-dir",
@@ -139,6 +159,7 @@ async fn dev(args: &DevArgs, http: &HttpPorts) -> anyhow::Result<ExitCode> {
     let mut stopping = false;
     let mut announced = false;
     let mut stop = std::pin::pin!(stop_signal(Asked::Once));
+    let mut traffic = sample_traffic::run(bootstrap_servers(args), http.registry_urls()).boxed_local();
     // Ends when the last node has ended.
     loop {
         tokio::select! {
@@ -163,6 +184,7 @@ async fn dev(args: &DevArgs, http: &HttpPorts) -> anyhow::Result<ExitCode> {
                     }
                 }
             },
+            never = &mut traffic, if args.sample_traffic && announced && !stopping => match never {},
             signalled = &mut stop => {
                 signalled?;
                 stop.set(stop_signal(Asked::Again));
@@ -343,6 +365,7 @@ mod tests {
             consoles: vec![1, 2, 3],
             metrics: vec![4, 5, 6],
             registries: vec![7, 8, 9],
+            rest: vec![10],
         };
         let line = command_line(&start_arguments(&args, &http, 2));
         assert_eq!(
@@ -368,6 +391,9 @@ mod tests {
             (&["--port", "65533"], "allocate 6 ports"),
             (&["--set", "a"], "expected KEY=VALUE"),
             (&["--keeper", "--keeper-port", "9095"], "a node uses this port"),
+            (&["--rest-port", "8082"], "--rest"),
+            (&["--rest", "--set", "rest.listeners=http://localhost:1"], "use --rest-port"),
+            (&["--sample-traffic", "--set", "schema.registry.listeners="], "default listeners"),
             (&["--keeper-port", "2181"], "--keeper"),
             (&["--data-dir", node.path().to_str().unwrap()], "data directory of a node"),
         ] {

@@ -1,4 +1,4 @@
-//! Chooses the console, metrics and schema registry ports of the nodes.
+//! Chooses the console, metrics, schema registry and REST proxy ports of the nodes.
 
 use super::{DevArgs, ports, say};
 use crate::arguments::usage;
@@ -8,7 +8,7 @@ const USUAL_CONSOLE: u16 = 9480;
 const USUAL_METRICS: u16 = 9404;
 const USUAL_REGISTRY: u16 = 8081;
 
-/// Left free for a REST proxy that is started beside the cluster.
+/// Without `--rest`, this port is left free for a REST proxy that is started beside the cluster.
 const USUAL_REST: u16 = 8082;
 
 /// With these a node may know users, and then refuses a console at which nobody can log in.
@@ -25,15 +25,21 @@ pub(super) struct HttpPorts {
     pub(super) consoles: Vec<u16>,
     pub(super) metrics: Vec<u16>,
     pub(super) registries: Vec<u16>,
+    /// At most one port: only the first node runs the REST proxy.
+    pub(super) rest: Vec<u16>,
 }
 
 impl HttpPorts {
     /// Only a port that a flag asks for can keep the cluster from starting.
     pub(super) fn choose(args: &DevArgs) -> anyhow::Result<HttpPorts> {
         let mut taken: Vec<u16> = args.kafka_ports().chain(args.keeper.then_some(args.keeper_port)).collect();
-        let mut consoles = asked_for(args, "--console-port", args.console_port, &mut taken)?;
-        let mut metrics = asked_for(args, "--metrics-port", args.metrics_port, &mut taken)?;
-        let mut registries = asked_for(args, "--schema-registry-port", args.schema_registry_port, &mut taken)?;
+        let mut consoles = asked_for(args.nodes, "--console-port", args.console_port, &mut taken)?;
+        let mut metrics = asked_for(args.nodes, "--metrics-port", args.metrics_port, &mut taken)?;
+        let mut registries = asked_for(args.nodes, "--schema-registry-port", args.schema_registry_port, &mut taken)?;
+        let mut rest = asked_for(1, "--rest-port", args.rest_port, &mut taken)?;
+        if args.rest && rest.is_empty() {
+            rest = unasked(USUAL_REST, 1, &mut taken)?;
+        }
         if args.sets("console.listener") {
             consoles.clear();
         } else if consoles.is_empty() {
@@ -57,6 +63,7 @@ impl HttpPorts {
             consoles,
             metrics,
             registries,
+            rest,
         })
     }
 
@@ -66,15 +73,22 @@ impl HttpPorts {
             ("console.listener=", &self.consoles),
             ("metrics.listener=", &self.metrics),
             ("schema.registry.listeners=http://", &self.registries),
+            ("rest.listeners=http://", &self.rest),
         ];
         kinds
             .into_iter()
             .filter_map(move |(start, ports)| Some(format!("{start}localhost:{}", ports.get(usize::from(number - 1))?)))
     }
 
+    /// The value of `schema.registry.url` for a client of this cluster.
+    pub(super) fn registry_urls(&self) -> String {
+        Vec::from_iter(self.registries.iter().map(|port| format!("http://localhost:{port}"))).join(",")
+    }
+
     pub(super) fn announce(&self) {
         for (what, ports, path) in [
             ("Schema registry", &self.registries, ""),
+            ("REST proxy", &self.rest, ""),
             ("Metrics", &self.metrics, "/metrics"),
             ("Console", &self.consoles, ""),
         ] {
@@ -87,10 +101,10 @@ impl HttpPorts {
 }
 
 /// The ports from `first` on, which are `taken` afterwards; none without the flag.
-fn asked_for(args: &DevArgs, flag: &str, first: Option<u16>, taken: &mut Vec<u16>) -> anyhow::Result<Vec<u16>> {
+fn asked_for(count: u16, flag: &str, first: Option<u16>, taken: &mut Vec<u16>) -> anyhow::Result<Vec<u16>> {
     let Some(first) = first else { return Ok(Vec::new()) };
-    let Some(last) = first.checked_add(args.nodes - 1) else {
-        return usage(format!("{flag}: cannot allocate {} ports starting at {first}", args.nodes));
+    let Some(last) = first.checked_add(count - 1) else {
+        return usage(format!("{flag}: cannot allocate {count} ports starting at {first}"));
     };
     if let Some(port) = (first..=last).find(|port| taken.contains(port)) {
         return usage(format!("{flag} {first}: the cluster needs port {port} for something else"));
