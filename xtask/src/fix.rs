@@ -14,6 +14,7 @@ pub(crate) fn run() -> Result<()> {
     ]))?;
     run_command(cargo(&["fmt", "--all"]))?;
     run_command(crate::fuzz::update_lock_file())?;
+    crate::tidy::drawing::write()?;
     let mut docs = cargo(&["test", "--workspace", "--", "docs_are_fresh"]);
     docs.env("DOHLE_REWRITE_DOCS", "1");
     run_command(docs)

@@ -29,6 +29,7 @@ const USAGE: &str = "\
 usage: cargo xtask NAME
 
   tidy              check the house rules (layers, lengths, module docs, words)
+  draw              redraw the crates in ARCHITECTURE.md from tidy's table of layers; `fix` does it too
   verify            tidy, rustfmt --check, commit subjects, clippy; writes nothing
   fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/ and the OpenAPI document
   setup             install what the tests need (Debian, PyPI, npm, Maven Central, conda-forge); `test` does it by itself
@@ -78,6 +79,7 @@ fn main() -> ExitCode {
 fn run(name: &str, rest: &[String]) -> Result<bool> {
     match name {
         "tidy" => tidy::run()?,
+        "draw" => tidy::drawing::write()?,
         "verify" => verify::run()?,
         "fix" => fix::run()?,
         "setup" => setup::run()?,

@@ -1,6 +1,7 @@
 //! `cargo xtask tidy`: the house rules as a program. Each rule lives in a file of its own and returns what it found.
 
 mod arrows;
+pub(crate) mod drawing;
 mod length;
 mod links;
 mod module_arrows;
@@ -42,6 +43,7 @@ pub(crate) fn run() -> Result<()> {
         }
     }
     let mut found = arrows::check()?;
+    found.extend(drawing::check()?);
     found.extend(module_arrows::check(&sources));
     found.extend(length::check(&sources)?);
     found.extend(links::check(&sources, |path| root().join(path).exists()));

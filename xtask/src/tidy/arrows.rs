@@ -4,7 +4,7 @@ use crate::process::{cargo, output};
 use anyhow::{Context, Result};
 use std::collections::BTreeMap;
 
-const ALLOWED: &[(&str, &[&str])] = &[
+pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-text", &[]),
     ("dohle-regex", &[]),
     ("dohle-schema", &["dohle-regex"]),
@@ -425,7 +425,12 @@ pub(super) fn check() -> Result<Vec<String>> {
     let metadata: serde_json::Value = serde_json::from_str(&output(cargo(&["metadata", "--no-deps", "--format-version", "1"]))?)?;
     let allowed: BTreeMap<&str, &[&str]> = ALLOWED.iter().copied().collect();
     let mut found = Vec::new();
-    for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
+    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let removed = allowed
+        .keys()
+        .filter(|name| packages.iter().all(|package| package["name"] != **name));
+    found.extend(removed.map(|name| format!("{name}: in the table of layers, but not in the workspace")));
+    for package in packages {
         let name = package["name"].as_str().unwrap_or_default();
         let Some(may_import) = allowed.get(name) else {
             found.push(format!("{name}: not in the table of layers (xtask/src/tidy/arrows.rs)"));

@@ -6,6 +6,7 @@ use std::path::{Component, Path, PathBuf};
 
 const MANUAL: &str = "docs";
 const INDEX: &str = "docs/README.md";
+const SOURCE_FOLDERS: [&str; 7] = ["benches/", "crates/", "dashboards/", "fuzz/", "packaging/", "tests/", "xtask/"];
 
 /// The anchors of each Markdown file.
 type Anchors<'a> = BTreeMap<&'a Path, BTreeSet<String>>;
@@ -48,10 +49,11 @@ pub(super) fn check(sources: &[Source], exists: impl Fn(&Path) -> bool) -> Vec<S
     found
 }
 
-/// The code spans that name a Rust file by its path from the root or from `crates`.
+/// The code spans that name a source file or folder by its path from the root or from `crates`, without wildcards or placeholders.
 fn named_sources(line: &str) -> impl Iterator<Item = &str> {
     let spans = line.split('`').skip(1).step_by(2);
-    spans.filter(|span| span.contains("/src/") && span.ends_with(".rs") && !span.contains([' ', '*']))
+    let is_source = |span: &str| span.contains("/src/") || SOURCE_FOLDERS.iter().any(|folder| span.starts_with(folder));
+    spans.filter(move |span| is_source(span) && !span.contains([' ', '*']) && !span.contains("VERSION"))
 }
 
 fn is_markdown(path: &Path) -> bool {
@@ -165,9 +167,12 @@ mod tests {
     fn a_source_file_that_a_page_names_must_exist() {
         let page = Source {
             path: "A.md".into(),
-            text: "`a/src/here.rs`, `crates/a/src/here.rs`, `a/src/*.rs` and `a/src/gone.rs`".to_owned(),
+            text: "`a/src/here.rs`, `crates/a/src/here.rs`, `a/src/*.rs` and `a/src/gone.rs`, `tests/gone/`, `tests/VERSION`".to_owned(),
         };
         let found = check(&[page], |path| path == Path::new("crates/a/src/here.rs"));
-        assert_eq!(found, ["A.md:1: `a/src/gone.rs` does not exist"]);
+        assert_eq!(
+            found,
+            ["A.md:1: `a/src/gone.rs` does not exist", "A.md:1: `tests/gone/` does not exist"]
+        );
     }
 }
