@@ -5,8 +5,10 @@ DOHLE_AGENT_EVENTS is the number of events, DOHLE_AGENT_PAUSE_S the length of th
 import hashlib
 import json
 import os
+import re
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 import requests
@@ -14,6 +16,7 @@ from confluent_kafka import Consumer, TopicPartition
 
 from harness.agent import Agent, Flume, append_lines, is_read, pipeline, tailing
 from harness.destinations import HBase, OpenSearch
+from harness.manual import Page, Site, wait_until
 from harness.ports import free_port
 
 pytestmark = pytest.mark.timeout(7200)
@@ -43,32 +46,48 @@ def count_and_checksum(bodies):
     return len(hashes), sum(hashes)
 
 
+def follow_tutorial(site: Site, search: OpenSearch, stop: Callable[[], object], start: Callable[[], object]) -> None:
+    """Runs every block of the page. `stop` and `start` take the place of its Docker commands."""
+    page, one = Page("docs/getting-started/tutorial.md"), site["one"]
+    site.map_port("one", 9200, search.port)
+    try:
+        one.start(page["dohle start"]).wait_for()
+        one.write("agent.conf", page["agent.conf"])
+        agent = one.start(page["agent run"]).wait_for()
+        one.run(page["1 1000"], expect='"count":1000,')
+        one.run(page["consumer-groups"], expect="app-logs +0 +1000 +1000 +0 ")
+        logged = len(agent.output())
+        stop()
+        one.run(page["mv /"])
+        wait_until("the sink fails", lambda: re.search("WARN.*sink", agent.output()[logged:]))
+        one.run(page["consumer-groups"], expect="app-logs +0 +1000 +3000 +2000 ")
+        one.run(page["rm /"])
+        start()
+        one.run(page["consumer-groups"], expect="app-logs +0 +3000 +3000 +0 ")
+        one.run(page["q=request"], expect='"count":3000,')
+        one.run(page["agent losses"], expect="no losses")
+    finally:
+        site.kill()
+    assert sorted(document["@message"] for document in search.documents("logs")) == sorted(f"request {n}" for n in range(1, 3001))
+    assert not page.unused
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("destination", [OpenSearch], indirect=True)
+def test_the_tutorial_loses_nothing_while_opensearch_is_stopped(destination: OpenSearch, tmp_path: Path) -> None:
+    follow_tutorial(Site(tmp_path), destination, lambda: destination.do("down"), destination.start)
+
+
 @pytest.mark.timeout(900)
-def test_nothing_is_lost_while_opensearch_hangs_or_rejects(make_node, make_agent, soon, tmp_path, monkeypatch, request):
-    """One test, because the server takes long to start.
+def test_nothing_is_lost_while_opensearch_hangs_or_rejects(make_agent, soon, tmp_path, monkeypatch, request):
+    """One test, and a pause as the tutorial's outage, because the server takes long to start.
 
     The requests that time out are executed when the server resumes, and so are their retries: each event is there once."""
     monkeypatch.setenv("SHORT_LIVED", "1")
-    destination = OpenSearch(tmp_path / "destination")
+    destination, wait_s = OpenSearch(tmp_path / "destination"), 240
     request.addfinalizer(destination.kill)
     destination.start()
-    node, log, part, wait_s = make_node(num_partitions=3).start(), tmp_path / "app.log", 1000, 240
-    channel = {"type": "log", "kafka.bootstrap.servers": node.address}
-    sink = destination.create("events") | {"idHeader": "id", "requestTimeout": 3000}
-    agent = make_agent(*pipeline(tailing(log) | {"idHeader": "id"}, channel, sink)).start()
-    append_lines(log, events(0, part))
-    soon(lambda: agent.counted("SINK.k1", "EventDrainSuccessCount") >= part, wait_s, agent)
-    destination.do("pause")
-    failures = agent.counted("SINK.k1", "EventWriteFail")
-    append_lines(log, events(part, 2 * part))
-    soon(lambda: agent.counted("SINK.k1", "EventWriteFail") > failures, wait_s, agent)
-    append_lines(log, events(2 * part, 3 * part))
-    soon(lambda: is_read(log), wait_s, agent)
-    destination.do("resume")
-    soon(lambda: is_delivered(node), wait_s, agent)
-    assert sorted(destination.bodies("events")) == list(events(0, 3 * part))
-    assert agent.dead_letters() == []
-    agent.kill()
+    follow_tutorial(Site(tmp_path), destination, lambda: destination.do("pause"), lambda: destination.do("resume"))
     port = free_port()
     sink = {"type": "opensearch", "hostNames": destination.address, "indexName": "%{index}", "indexNameBuilder": "simple"}
     lines = pipeline({"type": "http", "bind": "127.0.0.1", "port": port}, {"type": "memory"}, sink)

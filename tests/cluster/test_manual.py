@@ -25,6 +25,8 @@ FOLDERS = ("docs/getting-started", "docs/operating")
 PAGES = ["README.md", *sorted(str(path.relative_to(ROOT)) for folder in FOLDERS for path in (ROOT / folder).rglob("*.md"))]
 # tests/migration follows this page, with a real Kafka.
 PAGES.remove("docs/operating/migrating-from-kafka.md")
+# tests/agent follows this one, with a real OpenSearch.
+PAGES.remove("docs/getting-started/tutorial.md")
 BLOCKS_NOT_RUN = {"README.md": 1, "docs/getting-started/install.md": 5, "docs/operating/keeper/migration.md": 1}
 BLOCKS_NOT_RUN |= {f"docs/operating/{page}.md": 1 for page in ("containers", "kubernetes", "profiles", "support-bundle", "tiered-storage")}
 

@@ -83,9 +83,12 @@ class Process:
     def __init__(self, popen: subprocess.Popen[bytes], log: Path) -> None:
         self._popen, self._log = popen, log
 
+    def output(self) -> str:
+        return self._log.read_text(errors="replace")
+
     def wait_for(self, text: str = " is ready") -> "Process":
         def is_printed() -> bool:
-            status, output = self._popen.poll(), self._log.read_text(errors="replace")
+            status, output = self._popen.poll(), self.output()
             assert status is None or text in output, f"exit status {status}:\n{output}"
             return text in output
 
@@ -120,6 +123,10 @@ class Site:
         if (host, ports.start) not in self._ports:
             self._ports[host, ports.start] = free_ports(len(ports))
         return self._ports[host, ports.start] + documented - ports.start
+
+    def map_port(self, host: str, documented: int, actual: int) -> None:
+        """Directs a port of the manual to a server that the test has started itself."""
+        self._ports[host, documented] = actual
 
     def kill(self) -> None:
         for process in self.processes:
@@ -207,6 +214,8 @@ class Machine:
         command = command.replace("cargo run --release --", "dohle")
         if command.startswith("dohle dev"):
             flags = {"--port": 9092, "--console-port": 9480, "--metrics-port": 9404, "--schema-registry-port": 8081}
+            if "--rest" in command:
+                command += f" --rest-port {free_ports(1)}"
             return command + "".join(f" {flag} {self.site.port(self.host, port)}" for flag, port in flags.items())
         if command.startswith("dohle start") and "--listen" not in command and ".properties" not in command:
             return f"{command} --listen {self.host}.example:9092"
