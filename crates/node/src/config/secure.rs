@@ -68,6 +68,8 @@ pub struct Secured {
     /// Those that its token names.
     voters: Mutex<Voters>,
     listener: Listener,
+    /// The listener for clients that reach the node at another address.
+    external: Option<Listener>,
     /// The administrator's login, if it was made just now.
     new_login: Option<String>,
 }
@@ -124,8 +126,10 @@ impl Secured {
             ..overrides.clone()
         };
         let given = RawConfig::read(file, overrides)?;
-        check(given.values.keys().filter(|key| !is_provided || *key != VOTERS))?;
-        let (open, _) = NodeConfig::load(file, &with(overrides, node_identity::open(bind)))?;
+        let external = given.values.get("listeners").and_then(|text| node_identity::external_bind(text));
+        let is_allowed = |key: &str| (is_provided && key == VOTERS) || (external.is_some() && key == "listeners");
+        check(given.values.keys().filter(|key| !is_allowed(key)))?;
+        let (open, _) = NodeConfig::load(file, &with(overrides, node_identity::open(bind, external.as_ref())))?;
         let (data, listener) = (&open.log_dirs[0], open.listeners.clients[0].clone());
         let folder = Folder::new(data.join(SECURITY_DIR));
         let meta = MetaProperties::read(&RealDisk::default(), data).map_err(|error| ConfigError::Rule(error.to_string()))?;
@@ -162,6 +166,7 @@ impl Secured {
             secrets,
             voters: Mutex::default(),
             listener,
+            external: open.listeners.clients.get(1).cloned(),
             new_login: is_login_new.then(|| login.clone()),
         };
         // The token is written first: a node with secrets but no token would create a new cluster.
@@ -169,7 +174,7 @@ impl Secured {
         secured.secrets.write(&secured.folder)?;
         secured.folder.write(LOGIN, &login)?;
         secured.renew(SystemTime::now())?;
-        let mut settings = identity.settings(&secured.secrets, &secured.folder.path(NODE))?;
+        let mut settings = identity.settings(&secured.secrets, &secured.folder.path(NODE), secured.external.as_ref())?;
         settings.retain(|(key, _)| !is_provided || !key.starts_with("controller.quorum."));
         if !given.values.contains_key(METRICS_SECURITY) {
             settings.push((METRICS_SECURITY, secured.listener.name.clone()));
@@ -201,7 +206,8 @@ impl Secured {
     /// Renews the node's certificate if it expires soon or lacks a name or an address. Returns whether it did. Listeners reload the file
     /// when it changes.
     fn renew(&self, now: SystemTime) -> Result<bool, ConfigError> {
-        let hosts = hosts::of(&self.listener);
+        let mut hosts = hosts::of(&self.listener);
+        hosts.extend(self.external.iter().flat_map(hosts::of));
         if self
             .folder
             .read(NODE)?

@@ -5,8 +5,10 @@ use std::path::Path;
 use super::secrets::Secrets;
 use crate::config::{ConfigError, Endpoint, Listener, Voters};
 
-/// The one listener for clients and brokers.
+/// The listener for clients and brokers.
 const LISTENER: &str = "SASL_SSL";
+/// An optional second listener for clients. Nodes cannot authenticate on it.
+const EXTERNAL: &str = "EXTERNAL";
 const CONTROLLER: &str = "CONTROLLER";
 
 /// Nodes up to this id are controllers, too, unless `process.roles` says otherwise.
@@ -60,7 +62,7 @@ impl NodeIdentity {
     ///
     /// The administrator and the nodes authenticate with PLAIN over TLS. Their passwords are in the configuration, so they work before the
     /// metadata exists and when it is unreadable. SCRAM is for users who are added later.
-    pub(super) fn settings(&self, secrets: &Secrets, certificate: &Path) -> Result<Pairs, ConfigError> {
+    pub(super) fn settings(&self, secrets: &Secrets, certificate: &Path, external: Option<&Listener>) -> Result<Pairs, ConfigError> {
         let (node, of_node, of_admin) = (&secrets.node_user, &secrets.node_password, &secrets.admin_password);
         let users = format!(
             "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{node}\" password=\"{of_node}\" \
@@ -102,18 +104,44 @@ impl NodeIdentity {
             settings.push(("controller.quorum.bootstrap.servers", self.others.join(",")));
             settings.push(("controller.quorum.auto.join.enable", "true".to_owned()));
         }
+        if let Some(external) = external {
+            add_external(&mut settings, &external.bind, external.advertised.as_ref(), "SASL_SSL");
+            let admin = format!("org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"{of_admin}\";");
+            settings.push(("listener.name.external.plain.sasl.jaas.config", admin));
+        }
         Ok(settings)
     }
 }
 
+/// The address in `EXTERNAL://HOST:PORT`, the only value that `listeners` may have.
+pub(super) fn external_bind(listeners: &str) -> Option<Endpoint> {
+    let address = listeners.trim().strip_prefix(EXTERNAL)?.strip_prefix("://")?;
+    Endpoint::parse(address).filter(|_| !address.contains(','))
+}
+
+fn add_external(settings: &mut Pairs, bind: &Endpoint, advertised: Option<&Endpoint>, protocol: &str) {
+    for (key, list) in settings {
+        *list += &match (*key, advertised) {
+            ("listeners", _) => format!(",{EXTERNAL}://{bind}"),
+            ("advertised.listeners", Some(advertised)) => format!(",{EXTERNAL}://{advertised}"),
+            ("listener.security.protocol.map", _) => format!(",{EXTERNAL}:{protocol}"),
+            _ => continue,
+        };
+    }
+}
+
 /// Settings for the same node, standalone and unsecured, to validate its other settings before any file exists.
-pub(super) fn open(bind: &str) -> Pairs {
-    vec![
+pub(super) fn open(bind: &str, external: Option<&Endpoint>) -> Pairs {
+    let mut settings = vec![
         ("process.roles", "broker,controller".to_owned()),
         ("controller.quorum.voters", String::new()),
         ("listeners", format!("{LISTENER}://{bind}")),
         ("listener.security.protocol.map", format!("{LISTENER}:PLAINTEXT")),
-    ]
+    ];
+    if let Some(external) = external {
+        add_external(&mut settings, external, None, "PLAINTEXT");
+    }
+    settings
 }
 
 fn both(clients: &Endpoint, controller: Option<Endpoint>) -> String {

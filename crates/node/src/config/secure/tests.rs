@@ -136,6 +136,28 @@ fn the_certificate_is_renewed_before_it_ends_and_for_another_name() {
 }
 
 #[test]
+fn an_external_listener_is_secured_and_named_in_the_certificate() {
+    let folder = tempfile::tempdir().unwrap();
+    for wrong in ["PLAINTEXT://:1", "EXTERNAL://:1,PLAINTEXT://:2", "EXTERNAL://"] {
+        assert!(
+            refused(folder.path(), &[("listeners", wrong)]).contains("--secure conflicts"),
+            "{wrong}"
+        );
+    }
+    let set = [
+        ("listeners", "EXTERNAL://127.0.0.1:9094"),
+        ("advertised.listeners", "SASL_SSL://inside.example:1,EXTERNAL://outside.example:3"),
+    ];
+    let (config, _, secured) = load(&overrides(folder.path(), &set)).unwrap();
+    let external = &config.listeners.clients[1];
+    assert_eq!(external.protocol, SecurityProtocol::SaslSsl);
+    assert_eq!(external.advertised, Endpoint::parse("outside.example:3"));
+    let hosts = config.listeners.clients.iter().flat_map(hosts::of).collect();
+    let certificate = secured.folder.read(NODE).unwrap().unwrap();
+    assert!(secured.secrets.authority.is_good(&certificate, &hosts, SystemTime::now()));
+}
+
+#[test]
 fn contradictions_are_refused_before_anything_is_made() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
