@@ -41,7 +41,7 @@ export function topic(parameters, signal) {
   const update = async () => {
     const described = await call("api/topic", { query: { topic: name }, signal });
     partitions = described.partitions;
-    const amiss = partitions.filter((partition) => partition.leader < 0 || partition.in_sync.length < partition.replicas.length).length;
+    const amiss = partitions.filter((partition) => partition.leader < 0 || partition.is_under_replicated).length;
     const hasSizes = partitions.some((partition) => partition.size !== null);
     const shown = figures(
       ["Partitions", count(partitions.length)],

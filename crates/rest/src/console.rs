@@ -30,6 +30,7 @@ mod messages;
 mod outages;
 mod preview;
 mod records;
+mod replication;
 mod scan;
 mod schema_changes;
 mod schemas;

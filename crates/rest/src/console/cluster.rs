@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::outages::probe;
+use super::replication::Reassignments;
 use crate::answer::{Answer, json};
 use crate::caller::Caller;
 use crate::error::RestError;
@@ -63,7 +64,9 @@ struct Health {
 }
 
 pub(super) async fn health(caller: Caller) -> Answer {
-    let metadata = caller.clients().cluster().await?.refresh_patiently(Topics::All).await?;
+    let admin = caller.clients().admin().await?;
+    let metadata = admin.cluster().refresh_patiently(Topics::All).await?;
+    let reassignments = Reassignments::of(&admin, &Vec::from_iter(metadata.topics.values())).await;
     let mut health = Health::default();
     let mut troubles = Vec::new();
     for topic in metadata.topics.values() {
@@ -76,7 +79,7 @@ pub(super) async fn health(caller: Caller) -> Answer {
             }
             if partition.leader < 0 {
                 health.offline += 1;
-            } else if partition.in_sync.len() < partition.replicas.len() {
+            } else if reassignments.is_under_replicated(topic, partition) {
                 health.under_replicated += 1;
             } else {
                 continue;

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::cluster::{LogDirs, log_dirs};
+use super::replication::Reassignments;
 use crate::answer::{Answer, Parameters, check_topic, json};
 use crate::body::RequestBody;
 use crate::caller::Caller;
@@ -21,11 +22,13 @@ use crate::limits::CONSOLE_PROBE_TIMEOUT;
 
 /// A row for each: name, whether it is internal, partitions, replicas, partitions that are offline, and those that lack a replica.
 pub(super) async fn list(caller: Caller) -> Answer {
-    let metadata = caller.clients().cluster().await?.refresh_patiently(Topics::All).await?;
+    let admin = caller.clients().admin().await?;
+    let metadata = admin.cluster().refresh_patiently(Topics::All).await?;
+    let reassignments = Reassignments::of(&admin, &Vec::from_iter(metadata.topics.values())).await;
     let rows = metadata.topics.values().map(|topic| {
         let partitions = &topic.partitions;
         let led = || partitions.iter().filter(|partition| partition.leader >= 0);
-        let lacking = led().filter(|partition| partition.in_sync.len() < partition.replicas.len());
+        let lacking = led().filter(|partition| reassignments.is_under_replicated(topic, partition));
         let replicas = partitions.first().map_or(0, |partition| partition.replicas.len());
         let offline = partitions.len() - led().count();
         (
@@ -66,11 +69,13 @@ pub(super) async fn get(caller: Caller, Parameters(named): Parameters<Named>) ->
     // Sizes need a right on the cluster, which the reader of a topic may lack.
     let mut sizes = largest_replicas(log_dirs(&admin, Some(&led)).await.unwrap_or_default());
     sizes.extend(admin.tiered_sizes(CONSOLE_PROBE_TIMEOUT).await);
+    let reassignments = Reassignments::of(&admin, &[&topic]).await;
     let partitions = topic.partitions.iter().map(|partition| {
         let tp = TopicPartition::new(topic.name.clone(), partition.index);
         json!({
             "partition": partition.index, "leader": partition.leader, "replicas": partition.replicas, "in_sync": partition.in_sync,
             "start": starts.get(&tp), "end": ends.get(&tp), "size": sizes.get(&tp),
+            "is_under_replicated": reassignments.is_under_replicated(&topic, partition),
         })
     });
     Ok(json(
