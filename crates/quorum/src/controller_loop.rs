@@ -14,6 +14,7 @@ use dohle_raft::runtime::Runtime;
 use dohle_service::bulk;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::activity::SharedActivity;
 use crate::facts::{Facts, apply_all};
 use crate::limits;
 use crate::publisher::Publisher;
@@ -29,6 +30,7 @@ pub(crate) struct ControllerLoop<R: Runtime> {
     controller: Controller,
     proposer: Proposer<Facts, R>,
     publisher: Arc<Publisher>,
+    activity: SharedActivity,
     requests: mpsc::Receiver<Submission>,
     /// The term in which this node leads; who is late and what was promised, as far as it knows since then. Lost with the leadership.
     leading: Option<(u64, Soft)>,
@@ -39,12 +41,14 @@ impl<R: Runtime> ControllerLoop<R> {
         controller: Controller,
         proposer: Proposer<Facts, R>,
         publisher: Arc<Publisher>,
+        activity: SharedActivity,
         requests: mpsc::Receiver<Submission>,
     ) -> ControllerLoop<R> {
         ControllerLoop {
             controller,
             proposer,
             publisher,
+            activity,
             requests,
             leading: None,
         }
@@ -136,7 +140,13 @@ impl<R: Runtime> ControllerLoop<R> {
         if records.is_empty() {
             return Ok(());
         }
-        Ok(self.proposer.propose(term, &records).await?)
+        let began_ms = R::now_ms();
+        self.proposer.propose(term, &records).await?;
+        let mut activity = self.activity.lock();
+        activity.commits += 1;
+        activity.commit_time_ms += u64::try_from(R::now_ms() - began_ms).unwrap_or_default();
+        activity.committed_records += records.len() as u64;
+        Ok(())
     }
 }
 

@@ -12,6 +12,7 @@ use dohle_protocol::id::Offset;
 use dohle_raft::{EntryId, Frozen, Machine, Malformed};
 use dohle_service::bulk;
 
+use crate::activity::SharedActivity;
 use crate::publisher::{MetadataVersion, Publisher};
 
 /// The state machine of the metadata.
@@ -19,6 +20,7 @@ use crate::publisher::{MetadataVersion, Publisher};
 pub(crate) struct Facts {
     image: Arc<ClusterImage>,
     pub(crate) publisher: Arc<Publisher>,
+    pub(crate) activity: SharedActivity,
 }
 
 impl Facts {
@@ -50,6 +52,7 @@ impl Machine for Facts {
         if !bulk::run(records.len(), || apply_all(&mut image, &records)) {
             return Err(io::Error::other(format!("entry {at} contradicts the metadata before it")));
         }
+        self.activity.lock().applied_records += records.len() as u64;
         self.publish(at, image, records.len()).await;
         Ok(())
     }

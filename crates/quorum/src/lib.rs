@@ -7,6 +7,7 @@
 //!
 //! [`ControllerRequest`]: dohle_metadata::controller::ControllerRequest
 
+mod activity;
 mod cluster_name;
 mod controller_loop;
 mod facts;
@@ -17,6 +18,7 @@ mod start_error;
 pub mod stopped;
 mod submit_error;
 
+pub use activity::QuorumActivity;
 pub use dohle_raft::{
     Deployment, GroupId, Leader, NoPeers, NodeId, PeerError, Peers, QuorumStatus, ReplicaStatus, Role, Timing, VoterChangeError, runtime,
 };

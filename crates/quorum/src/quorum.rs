@@ -15,6 +15,7 @@ use futures_util::future::{self, Either};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::METADATA;
+use crate::activity::{CountedPeers, QuorumActivity, SharedActivity};
 use crate::cluster_name::{Naming, random_name};
 use crate::controller_loop::{ControllerLoop, Submission};
 use crate::facts::Facts;
@@ -51,6 +52,7 @@ pub struct Quorum<R: Runtime = Tokio> {
     configured: Option<String>,
     initial_voters: BTreeMap<NodeId, String>,
     publisher: Arc<Publisher>,
+    activity: SharedActivity,
     /// To the controller loop. An observer has none.
     requests: Option<mpsc::Sender<Submission>>,
     pub(crate) group: Group<R>,
@@ -65,6 +67,7 @@ impl<R: Runtime> Quorum<R> {
         }
         let facts = Facts::default();
         let publisher = Arc::clone(&facts.publisher);
+        let activity = Arc::clone(&facts.activity);
         let group = GroupConfig {
             group: METADATA,
             node_id: config.node_id,
@@ -74,7 +77,10 @@ impl<R: Runtime> Quorum<R> {
             voters: config.voters.clone(),
             deployment: config.deployment,
             bootstrap: config.bootstrap,
-            peers: config.peers,
+            peers: Arc::new(CountedPeers {
+                inner: config.peers,
+                activity: Arc::clone(&activity),
+            }),
         };
         let (group, proposer) = Group::start(group, facts, disk).await?;
         let mut quorum = Quorum {
@@ -82,12 +88,13 @@ impl<R: Runtime> Quorum<R> {
             configured: config.cluster_id,
             initial_voters: config.voters,
             publisher,
+            activity: Arc::clone(&activity),
             requests: None,
             group,
         };
         if config.role == Role::Voter {
             let (requests, queue) = mpsc::channel(limits::REQUESTS_QUEUED_MAX);
-            let controller_loop = ControllerLoop::new(config.controller, proposer, Arc::clone(&quorum.publisher), queue);
+            let controller_loop = ControllerLoop::new(config.controller, proposer, Arc::clone(&quorum.publisher), activity, queue);
             drop(R::Async::spawn(controller_loop.run()));
             quorum.name_cluster(config.node_id, &requests).await?;
             quorum.requests = Some(requests);
@@ -237,6 +244,10 @@ impl<R: Runtime> Quorum<R> {
     /// The metadata from here on, change by change. Applying waits for a subscriber that lags too far behind.
     pub fn subscribe(&self) -> Subscription {
         self.publisher.subscribe()
+    }
+
+    pub fn activity(&self) -> QuorumActivity {
+        *self.activity.lock()
     }
 
     pub fn status(&self) -> QuorumStatus {

@@ -460,6 +460,7 @@ impl<R: Runtime> Group<R> {
         QuorumStatus {
             leader,
             leader_epoch: LeaderEpoch(metrics.current_term as i32),
+            voted_for: (metrics.vote.leader_id.term > 0).then_some(metrics.vote.leader_id.voted_for),
             high_watermark: Offset(high_watermark),
             voters: voters.collect(),
             observers: voter.contacts.observers(now_ms),
@@ -481,6 +482,7 @@ impl<R: Runtime> Group<R> {
         QuorumStatus {
             leader: self.leader().map(|leader| leader.node_id),
             leader_epoch: LeaderEpoch(state.term as i32),
+            voted_for: None,
             high_watermark: Offset(state.committed_end as i64),
             voters: voters.collect(),
             observers: Vec::new(),

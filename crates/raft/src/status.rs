@@ -10,6 +10,8 @@ pub struct QuorumStatus {
     /// `None` while there is none, or none is known.
     pub leader: Option<NodeId>,
     pub leader_epoch: LeaderEpoch,
+    /// The node that this one has voted for in that epoch, or has accepted as its leader. `None` on an observer.
+    pub voted_for: Option<NodeId>,
     /// Entries before this offset are committed.
     pub high_watermark: Offset,
     /// In order of their ids.
