@@ -16,6 +16,7 @@ use crate::{files, limits};
 
 const VOTERS: &str = "controller.quorum.voters";
 const FLUSH_POLICY: &str = "log.flush.policy";
+const METRIC_NAMES: &str = "metrics.kafka.names";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const DEFAULT_PROTOCOL_MAP: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
@@ -56,7 +57,9 @@ impl Configuration {
         } else {
             config.replace_zookeeper(node_id, plan, controllers)?;
         }
+        config.set(METRIC_NAMES, "jmx");
         config.values.extend(set.iter().cloned());
+        config.findings.push(monitoring(&config.values));
         config.check(node, node_id, set);
         Ok(config)
     }
@@ -80,6 +83,7 @@ impl Configuration {
         let keys: BTreeSet<&String> = dohles.keys().chain(kafkas.keys()).collect();
         let changed = keys
             .into_iter()
+            .filter(|key| !key.starts_with("metrics.kafka.") && *key != "metrics.listener")
             .filter(|key| [&kafkas, &node.written].iter().all(|it| it.get(*key) != dohles.get(*key)));
         let finding = |key| {
             Finding::lost(
@@ -248,8 +252,11 @@ impl Configuration {
         if !files::exists(path)? {
             return Ok(false);
         }
+        let mut written = read(path)?;
+        // Release 0.3.0 did not write this key, and an adoption that it began can be finished.
+        written.entry(METRIC_NAMES.to_owned()).or_insert_with(|| "jmx".to_owned());
         ensure!(
-            read(path)? == self.values,
+            written == self.values,
             "{} exists and has other settings. Remove it, or name another file with --write-config",
             path.display()
         );
@@ -266,6 +273,16 @@ impl Configuration {
         }
         files::replace(path, text.as_bytes())
     }
+}
+
+fn monitoring(values: &Properties) -> Finding {
+    let text = match value(values, "metrics.listener") {
+        Some(address) => format!("There is no JMX. Let Prometheus scrape {address}; {METRIC_NAMES} selects the series with Kafka's names"),
+        None => "There is no JMX, and no metrics port is set, so alerts will not fire. --set metrics.listener=HOST:PORT serves the series \
+                 of the JMX exporter"
+            .to_owned(),
+    };
+    Finding::changed("monitoring", text)
 }
 
 fn unknown_setting(key: &str) -> Finding {

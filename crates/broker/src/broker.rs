@@ -10,12 +10,13 @@ use dohle_controller_client::{
     auto_join, identity, initial_users, majority, voters,
 };
 use dohle_coordinator_runtime::{
-    DisconnectedProducers, GroupCoordinator, MarkerSender, ShareCoordinator, ShareStateClient, Takeovers, TransactionCoordinator,
-    TransactionVerifier, hanging_transactions,
+    DisconnectedProducers, EndOffsets, GroupCoordinator, MarkerSender, ShareCoordinator, ShareStateClient, Takeovers,
+    TransactionCoordinator, TransactionVerifier, hanging_transactions,
 };
 use dohle_metadata::controller::Controller;
 use dohle_node::config;
 use dohle_node::config::{Endpoint, Listener, NodeConfig, Settings, Voters};
+use dohle_node::memory;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::{Quorum, QuorumConfig};
 use dohle_registry_runtime::SchemaRegistry;
@@ -37,6 +38,7 @@ use crate::log_directories::{self, Footprint, LockedDirectories, LogDirectories,
 use crate::membership::{Member, RegistrationError, RegistrationInfo};
 use crate::metadata_applier::MetadataApplier;
 use crate::metrics::clients::ClientMetrics;
+use crate::metrics::kafka::KafkaCounters;
 use crate::metrics::process::Process;
 use crate::metrics::senders::Senders;
 use crate::metrics_exporter::Exporter;
@@ -240,6 +242,7 @@ impl Broker {
             controller: Arc::clone(&state.controller),
             authorizer: Arc::clone(&state.authorizer),
             quotas: Arc::clone(&state.quotas),
+            kafka_counters: Arc::clone(&state.kafka_counters),
             groups: Arc::clone(&state.groups),
             transactions: Arc::clone(&state.transactions),
             shares: Arc::clone(&state.share_state.coordinator),
@@ -575,6 +578,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: O
         )),
         transactions,
         share_state,
+        end_offsets: EndOffsets::new(Arc::clone(&node)),
         share_manager: Arc::new(share_manager),
         backups: Arc::default(),
         tier: TieredStorage::new(Arc::clone(&node), Arc::clone(&controller), store),
@@ -587,8 +591,9 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: O
         turned_away: RejectedBatches::default(),
         fetch_sessions: Arc::clone(&node.fetch_sessions),
         connection_services: Arc::new(connection_services),
-        response_budget: Arc::new(Semaphore::new(limits::RESPONSE_BUDGET_BYTES)),
+        response_budget: Arc::new(Semaphore::new(memory::budget(limits::RESPONSE_BUDGET_BYTES))),
         metrics,
+        kafka_counters: Arc::new(KafkaCounters::new(&node.config)),
         senders: Senders::default(),
         client_metrics: Arc::new(ClientMetrics::new(&node.config)),
         process: Arc::new(Process::new()),

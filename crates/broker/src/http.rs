@@ -1,8 +1,9 @@
-//! The metrics port: serves `/metrics` and `/health` over HTTP if `metrics.listener` is set.
+//! The metrics port: serves `/metrics`, `/health` and `/ready` over HTTP if `metrics.listener` is set.
 
 mod auth;
 mod connections;
 mod health;
+mod readiness;
 
 use std::sync::Arc;
 
@@ -15,11 +16,10 @@ use dohle_controller_client::ControllerClient;
 use dohle_node::config::NodeConfig;
 use dohle_replica::ReplicaNode;
 use dohle_server::{Authorizer, ListenError};
-use dohle_service::system;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::metrics_exporter::{Exporter, rooms};
+use crate::metrics_exporter::Exporter;
 use auth::{HttpAuth, HttpPeer};
 use health::Health;
 
@@ -53,7 +53,6 @@ struct Port {
     parts: NodeParts,
     auth: Arc<HttpAuth>,
     health: Health,
-    scraping: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Serves until `stop`.
@@ -62,11 +61,11 @@ pub(crate) async fn serve(parts: NodeParts, listener: TcpListener, stop: Cancell
     let port = Port {
         auth: Arc::clone(&auth),
         health: Health::new(Arc::clone(&parts.node), Arc::clone(&parts.controller)),
-        scraping: Arc::default(),
         parts,
     };
     let router = Router::new()
         .route("/metrics", get(metrics))
+        .route("/ready", get(ready))
         .route("/health", get(health))
         .with_state(Arc::new(port));
     stop.run_until_cancelled(connections::accept(listener, router, auth)).await;
@@ -76,24 +75,28 @@ async fn metrics(State(port): State<Arc<Port>>, Extension(peer): Extension<HttpP
     if let Err(status) = port.auth.admit(&peer, &headers).await {
         return refusal(status);
     }
-    let rooms = rooms(&port.parts.node).await;
-    // Scrapes run one at a time, so they hold at most one thread.
-    let turn = Arc::clone(&port.scraping).lock_owned().await;
-    let rendered = system::spawn_blocking(move || {
-        let _turn = turn;
-        port.parts.metrics.render(rooms)
-    });
-    match rendered.await {
-        Ok(Ok(text)) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
-        Ok(Err(_)) | Err(_) => (StatusCode::INTERNAL_SERVER_ERROR, "The metrics could not be written.\n").into_response(),
+    match Arc::clone(&port.parts.metrics).scrape().await {
+        Some(text) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
+        None => (StatusCode::INTERNAL_SERVER_ERROR, "The metrics could not be written.\n").into_response(),
     }
 }
 
-/// Load balancers do not authenticate. They get the status without details.
 async fn health(State(port): State<Arc<Port>>, Extension(peer): Extension<HttpPeer>, headers: HeaderMap) -> Response {
+    report(&port, &peer, &headers, &port.health.check().await.problems).await
+}
+
+async fn ready(State(port): State<Arc<Port>>, Extension(peer): Extension<HttpPeer>, headers: HeaderMap) -> Response {
+    let outcome = port.health.check().await;
+    let mut problems: Vec<&str> = outcome.problems;
+    problems.extend(outcome.backlog.as_deref());
+    report(&port, &peer, &headers, &problems).await
+}
+
+/// Load balancers do not authenticate. They get the status without details.
+async fn report(port: &Port, peer: &HttpPeer, headers: &HeaderMap, problems: &[&str]) -> Response {
     let has_details = port.auth.is_open() || peer.certified.is_some() || headers.contains_key(header::AUTHORIZATION);
-    let has_details = has_details && port.auth.admit(&peer, &headers).await.is_ok();
-    let (node, problems) = (&port.parts.node, port.health.problems().await);
+    let has_details = has_details && port.auth.admit(peer, headers).await.is_ok();
+    let node = &port.parts.node;
     let (status, word) = match problems.is_empty() {
         true => (StatusCode::OK, "ok"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "failed"),

@@ -75,6 +75,15 @@ pub(crate) const HTTP_CONNECTIONS_MAX: usize = 1024;
 /// The headers of one request to the metrics port.
 pub(crate) const HTTP_HEADERS_BYTES_MAX: usize = 64 * 1024;
 
+/// How long a scrape waits for the quorum's leader to confirm that it has a majority.
+pub(crate) const SCRAPE_MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The shortest period over which rates and averages with Kafka's names are taken: its `metrics.sample.window.ms`.
+pub(crate) const KAFKA_METRICS_WINDOW: Duration = Duration::from_secs(30);
+
+/// A ready node is at most this many metadata entries behind the active controller. A few are always in flight on a busy cluster.
+pub(crate) const READY_METADATA_LAG_MAX: i64 = 16;
+
 /// How long `/health` caches its result.
 pub(crate) const HEALTH_CACHE_TIME: Duration = Duration::from_millis(500);
 

@@ -20,6 +20,7 @@ use dohle_service::system;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use crate::metrics::kafka::KafkaCounters;
 use assignments::Assignments;
 
 /// The parts of the node that metadata changes affect.
@@ -28,6 +29,7 @@ pub(crate) struct MetadataApplier {
     pub(crate) controller: Arc<ControllerClient>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) quotas: Arc<Quotas>,
+    pub(crate) kafka_counters: Arc<KafkaCounters>,
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) shares: Arc<ShareCoordinator>,
@@ -80,6 +82,7 @@ impl MetadataApplier {
                 liveness_log.log_changes(&before, &image, &delta.brokers, self.controller.is_active_controller());
                 before = Arc::clone(&image);
                 blocking(&self.node, move |node| carry_out(node, &change)).await;
+                self.kafka_counters.count_changes(&delta, self.controller.is_active_controller());
                 self.node.fetch_sessions.lock().on_metadata_update();
                 self.groups.on_metadata_update(&image, offset, &delta);
                 self.transactions.shards.on_metadata_update(&image, &delta);

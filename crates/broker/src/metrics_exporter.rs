@@ -7,23 +7,33 @@ use std::path::Path;
 use std::sync::Arc;
 
 use dohle_backup_runtime::Backups;
-use dohle_coordinator_runtime::{GroupCoordinator, ShareCoordinator, TransactionCoordinator};
+use dohle_controller_client::{ControllerClient, reaches_majority};
+use dohle_coordinator_runtime::{EndOffsets, GroupCoordinator, GroupLag, ShareCoordinator, TransactionCoordinator};
 use dohle_registry_runtime::SchemaRegistry;
 use dohle_replica::ReplicaNode;
+use dohle_service::system;
 use dohle_share_runtime::ShareManager;
 use dohle_tier_runtime::TieredStorage;
 use futures_util::future::join_all;
 use prometheus_client::registry::Registry;
+use tokio::time::timeout;
 
+use crate::limits::SCRAPE_MAJORITY_TIMEOUT;
 use crate::metadata_applier::assignments::Assignments;
 use crate::metrics::clients::ClientMetrics;
+use crate::metrics::kafka::{KafkaMetrics, Scrape};
 use crate::metrics::node::{NodeGauges, NodeMetrics, Room};
 use crate::metrics::process::Process;
 use crate::state::BrokerState;
 
 pub(crate) struct Exporter {
     registry: Registry,
+    /// Held during a scrape, which clears and refills the gauges by topic.
+    scraping: Arc<tokio::sync::Mutex<()>>,
     node_metrics: NodeMetrics,
+    kafka: KafkaMetrics,
+    controller: Arc<ControllerClient>,
+    end_offsets: EndOffsets,
     process: Arc<Process>,
     clients: Arc<ClientMetrics>,
     node: Arc<ReplicaNode>,
@@ -58,7 +68,11 @@ impl Exporter {
         replicas.register_partitions(&mut registry);
         Exporter {
             registry,
+            scraping: Arc::default(),
             node_metrics,
+            kafka: KafkaMetrics::new(&state.replica_node, Arc::clone(&state.kafka_counters), Arc::clone(&state.metrics)),
+            controller: Arc::clone(&state.controller),
+            end_offsets: EndOffsets::new(Arc::clone(&state.replica_node)),
             process: Arc::clone(&state.process),
             clients: Arc::clone(&state.client_metrics),
             node: Arc::clone(&state.replica_node),
@@ -72,33 +86,61 @@ impl Exporter {
         }
     }
 
-    /// Updates the gauges and renders the page. Blocks. Scrapes must not overlap: each clears and refills the gauges by topic.
-    pub(crate) fn render(&self, rooms: Vec<Room>) -> Result<String, fmt::Error> {
+    /// Updates the gauges and renders the page. Scrapes run one at a time, and finish even if the client disconnects.
+    pub(crate) async fn scrape(self: Arc<Exporter>) -> Option<String> {
+        let rooms = rooms(&self.node).await;
+        let guard = Arc::clone(&self.scraping).lock_owned().await;
+        let task = tokio::spawn(async move {
+            let _guard = guard;
+            let (is_active_controller, lags, ()) = tokio::join!(
+                self.is_active_controller(),
+                self.groups.update_metrics(&self.end_offsets),
+                self.shares.update_metrics(&self.end_offsets),
+            );
+            system::spawn_blocking(move || self.render(rooms, is_active_controller, &lags))
+                .await
+                .ok()?
+                .ok()
+        });
+        task.await.ok()?
+    }
+
+    /// A leader that has lost its majority may still name itself, but can decide nothing.
+    async fn is_active_controller(&self) -> bool {
+        let leads = self.node.quorum.status().leader == Some(self.node.config.quorum_id());
+        leads && timeout(SCRAPE_MAJORITY_TIMEOUT, reaches_majority(&self.controller)).await == Ok(true)
+    }
+
+    /// Blocks.
+    fn render(&self, rooms: Vec<Room>, is_active_controller: bool, lags: &[GroupLag]) -> Result<String, fmt::Error> {
         let image = self.node.quorum.image();
         let assignments = Assignments::new(&image, &self.node.config);
-        self.node_metrics.set(&node_gauges(&self.node, rooms));
-        self.groups.update_metrics();
+        self.node_metrics.set(&node_gauges(&self.node, rooms, is_active_controller));
         self.transactions.update_metrics();
-        self.shares.update_metrics();
         self.share_manager.update_metrics();
         self.schema_registry.update_metrics();
         self.tier.update_metrics();
         self.backups.update_metrics();
-        self.node.update_metrics(
-            &image,
-            |topic| assignments.flush_policy(topic),
-            |topic| assignments.min_insync_replicas(topic),
-        );
+        let min_isr = |topic: &str| assignments.min_insync_replicas(topic);
+        let scrape = Scrape {
+            node: &self.node,
+            image: &image,
+            min_isr: &min_isr,
+            replication: self.node.update_metrics(&image, |topic| assignments.flush_policy(topic), min_isr),
+            is_active_controller,
+            lags,
+        };
         let mut text = String::new();
         self.process.write(&mut text)?;
         self.clients.write(&mut text)?;
+        self.kafka.write(&scrape, &mut text);
         prometheus_client::encoding::text::encode(&mut text, &self.registry)?;
         Ok(text)
     }
 }
 
 /// Of the directories that are online and answer in time.
-pub(crate) async fn rooms(node: &ReplicaNode) -> Vec<Room> {
+async fn rooms(node: &ReplicaNode) -> Vec<Room> {
     let online = node.replicas.directories().iter().filter(|directory| !directory.is_offline());
     let asked: Vec<_> = online.map(|directory| room(node, directory.path())).collect();
     join_all(asked).await.into_iter().flatten().collect()
@@ -113,7 +155,7 @@ async fn room(node: &ReplicaNode, path: &Path) -> Option<Room> {
     })
 }
 
-fn node_gauges(node: &ReplicaNode, rooms: Vec<Room>) -> NodeGauges {
+fn node_gauges(node: &ReplicaNode, rooms: Vec<Room>, is_active_controller: bool) -> NodeGauges {
     let (metadata, quorum) = (node.quorum.version(), node.quorum.status());
     let brokers = |is_fenced| metadata.image.brokers().iter().filter(|broker| broker.fenced == is_fenced).count();
     NodeGauges {
@@ -124,7 +166,7 @@ fn node_gauges(node: &ReplicaNode, rooms: Vec<Room>) -> NodeGauges {
             (true, false) => "broker",
             (false, _) => "controller",
         },
-        is_active_controller: quorum.leader == Some(node.config.node_id as u64),
+        is_active_controller,
         controller_epoch: quorum.leader_epoch.0,
         metadata_offset: metadata.offset.0,
         brokers_in_service: brokers(false),

@@ -13,6 +13,7 @@ use dohle_container::InitialTopics;
 use dohle_container::zookeeper::Guard;
 use dohle_controller_client::identity;
 use dohle_node::config::{ConfigError, Listener, Listeners, NodeConfig, Overrides, Secured, must_stay_protected};
+use dohle_node::memory;
 use dohle_service::logging::Format;
 use dohle_service::process;
 use dohle_service::signals::{Hangup, Signals};
@@ -160,6 +161,7 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
     if let (Some(setup), Some(file)) = (&setup, &arguments.write_config) {
         return Ok(setup.write_properties(file)?);
     }
+    memory::follow_cgroup();
     let (mut config, warnings, secured) = load(&arguments)?;
     check_cluster_id(&config)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
@@ -181,6 +183,10 @@ fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion,
         extras.guard = Some(guard);
     }
     tracing::info!("{}", first_line(&config));
+    if let Some(limit) = memory::limit() {
+        let (mebibytes, percent) = (limit >> 20, memory::budget(100));
+        tracing::info!("the cgroup limits memory to {mebibytes} MiB, so the default memory budgets are reduced to {percent}%");
+    }
     let ignored = match setup {
         Some(setup) => {
             setup.write_users(&config)?;

@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use dohle_backup_runtime::Backups;
 use dohle_controller_client::{ControllerClient, NodeConnections, ProducerIds};
 use dohle_coordinator_runtime::{
-    DisconnectedProducers, GroupCoordinator, ShareStateClient, Takeovers, TransactionCoordinator, TransactionVerifier,
+    DisconnectedProducers, EndOffsets, GroupCoordinator, ShareStateClient, Takeovers, TransactionCoordinator, TransactionVerifier,
 };
 use dohle_node::config::{NodeConfig, Settings};
 use dohle_node::{BrokerEpoch, SuspectedBrokers};
@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::metrics::clients::ClientMetrics;
+use crate::metrics::kafka::KafkaCounters;
 use crate::metrics::process::Process;
 use crate::metrics::senders::Senders;
 
@@ -49,6 +50,7 @@ pub(crate) struct BrokerState {
     pub(crate) groups: Arc<GroupCoordinator>,
     pub(crate) transactions: Arc<TransactionCoordinator>,
     pub(crate) share_state: Arc<ShareStateClient>,
+    pub(crate) end_offsets: EndOffsets,
     pub(crate) share_manager: Arc<ShareManager>,
     pub(crate) schema_registry: Arc<SchemaRegistry>,
     pub(crate) tier: Arc<TieredStorage>,
@@ -61,6 +63,7 @@ pub(crate) struct BrokerState {
     /// The memory budget for records in responses.
     pub(crate) response_budget: Arc<Semaphore>,
     pub(crate) metrics: Arc<ServerMetrics>,
+    pub(crate) kafka_counters: Arc<KafkaCounters>,
     pub(crate) senders: Senders,
     pub(crate) client_metrics: Arc<ClientMetrics>,
     pub(crate) process: Arc<Process>,

@@ -52,6 +52,11 @@ pub fn majority_timeout(quorum_request_timeout: Duration) -> Duration {
 
 /// Only the leader knows: a voter goes on naming its last leader, itself included, when all others are gone.
 pub async fn reaches_majority(controller: &ControllerClient) -> bool {
+    leader_high_watermark(controller).await.is_some()
+}
+
+/// The high watermark of the metadata log on the active controller. `None` unless that is reachable and has a majority.
+pub async fn leader_high_watermark(controller: &ControllerClient) -> Option<i64> {
     let metadata = RequestTopicData {
         topic_name: METADATA_TOPIC.to_owned(),
         partitions: vec![RequestPartitionData::default()],
@@ -63,13 +68,14 @@ pub async fn reaches_majority(controller: &ControllerClient) -> bool {
     };
     let limit = majority_timeout(controller.config.quorum_request_timeout());
     let Ok(Ok((response, _))) = timeout(limit, Box::pin(controller.ask(request, limit))).await else {
-        return false;
+        return None;
     };
     response
         .topics
         .iter()
         .flat_map(|topic| &topic.partitions)
-        .any(|quorum| has_majority(quorum, limit))
+        .find(|quorum| has_majority(quorum, limit))
+        .map(|quorum| quorum.high_watermark)
 }
 
 /// All times are of the leader's clock.

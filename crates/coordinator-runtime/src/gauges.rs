@@ -1,17 +1,18 @@
 //! Computes the group and transaction gauges for a metrics scrape.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_coordinator::GroupShard;
 use dohle_protocol::transaction_records::TransactionStatus;
-use dohle_replica::ReplicaTable;
-use dohle_service::clock;
+use dohle_service::{clock, system};
 use prometheus_client::registry::Registry;
 
+use crate::end_offsets::EndOffsets;
 use crate::group_coordinator::GroupCoordinator;
 use crate::limits;
-use crate::metrics::groups::{GroupGauges, GroupLag};
+use crate::metrics::groups::{GroupGauges, GroupLag, GroupPosition};
 use crate::metrics::transactions::TransactionGauges;
 use crate::transaction_coordinator::TransactionCoordinator;
 
@@ -20,9 +21,14 @@ impl GroupCoordinator {
         self.metrics.register(registry);
     }
 
-    /// Sets the gauges for a scrape.
-    pub fn update_metrics(&self) {
-        self.metrics.set(&group_gauges(self));
+    /// Sets the gauges for a scrape, and returns the lags.
+    pub async fn update_metrics(self: &Arc<Self>, end_offsets: &EndOffsets) -> Vec<GroupLag> {
+        let groups = Arc::clone(self);
+        let (mut gauges, positions) = system::spawn_blocking(move || group_gauges(&groups)).await.unwrap_or_default();
+        gauges.lags = end_offsets.lags(&positions).await;
+        gauges.lags_left_out += positions.len() - gauges.lags.len();
+        self.metrics.set(&gauges);
+        gauges.lags
     }
 }
 
@@ -38,8 +44,8 @@ impl TransactionCoordinator {
 }
 
 /// Also publishes the shards' counters.
-fn group_gauges(groups: &GroupCoordinator) -> GroupGauges {
-    let mut gauges = GroupGauges::default();
+fn group_gauges(groups: &GroupCoordinator) -> (GroupGauges, Vec<GroupPosition>) {
+    let (mut gauges, mut positions) = (GroupGauges::default(), Vec::new());
     for shard in groups.shards.all() {
         shard.publish_counters();
         let committed = shard.inspect(|machine| {
@@ -47,19 +53,14 @@ fn group_gauges(groups: &GroupCoordinator) -> GroupGauges {
                 *gauges.groups.entry((group.group_type, group.state)).or_default() += 1;
                 *gauges.members.entry(group.group_type).or_default() += group.members;
             }
-            let capacity = limits::GROUP_LAGS_PER_SCRAPE_MAX - gauges.lags.len();
+            let capacity = limits::GROUP_LAGS_PER_SCRAPE_MAX - positions.len();
             copy_committed(machine, capacity)
         });
-        // The high watermarks are read without the shard's lock.
         let (committed, left_out) = committed.unwrap_or_default();
         gauges.lags_left_out += left_out;
-        gauges.lags.extend(
-            committed
-                .into_iter()
-                .filter_map(|committed| lag(&groups.shards.node.replicas, committed)),
-        );
+        positions.extend(committed);
     }
-    gauges
+    (gauges, positions)
 }
 
 fn transaction_gauges(transactions: &TransactionCoordinator) -> TransactionGauges {
@@ -80,29 +81,19 @@ fn transaction_gauges(transactions: &TransactionCoordinator) -> TransactionGauge
     }
 }
 
-/// Returns up to `capacity` entries that hold the committed offset instead of the lag, and the number of omitted ones.
-fn copy_committed(machine: &GroupShard, capacity: usize) -> (Vec<GroupLag>, usize) {
+/// Returns up to `capacity` committed offsets, and the number of omitted ones.
+fn copy_committed(machine: &GroupShard, capacity: usize) -> (Vec<GroupPosition>, usize) {
     let is_short = |name: &str| name.len() <= limits::GROUP_LABEL_BYTES_MAX;
     let total = machine.offsets().count();
     let shown = machine.offsets().filter(|offset| is_short(offset.group)).take(capacity);
-    let copied: Vec<GroupLag> = shown
-        .map(|offset| GroupLag {
+    let copied: Vec<GroupPosition> = shown
+        .map(|offset| GroupPosition {
             group: offset.group.to_string(),
             topic: offset.topic.to_string(),
             partition: offset.partition,
-            records: offset.committed.offset,
+            offset: offset.committed.offset,
         })
         .collect();
     let left_out = total - copied.len();
     (copied, left_out)
-}
-
-/// `None` if this broker has no replica of the partition.
-fn lag(replicas: &ReplicaTable, committed: GroupLag) -> Option<GroupLag> {
-    let replica = replicas.replica(&committed.topic, committed.partition).ok()?;
-    let end = replica.positions().high_watermark;
-    Some(GroupLag {
-        records: (end.0 - committed.records).max(0),
-        ..committed
-    })
 }

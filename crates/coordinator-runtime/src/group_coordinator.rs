@@ -10,6 +10,7 @@ use dohle_metadata::delta::Delta;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name;
 use dohle_node::config::Settings;
+use dohle_node::memory;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_protocol::messages::offset_commit::OffsetCommitRequest;
@@ -109,7 +110,7 @@ impl GroupCoordinator {
         GroupCoordinator {
             cluster,
             protocols: ProtocolGate::new(Arc::clone(&node)),
-            shards: ShardTable::new(node, topic, environment, limits::GROUP_MEMBER_BYTES_MAX),
+            shards: ShardTable::new(node, topic, environment, memory::budget(limits::GROUP_MEMBER_BYTES_MAX)),
             metrics,
         }
     }

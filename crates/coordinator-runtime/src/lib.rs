@@ -11,6 +11,7 @@ pub mod caller;
 mod cluster_view;
 mod coordinator_topic;
 mod disconnected_producers;
+mod end_offsets;
 mod fencing;
 mod gauges;
 mod group_coordinator;
@@ -40,8 +41,10 @@ mod transaction_outcomes;
 mod transaction_verifier;
 
 pub use disconnected_producers::DisconnectedProducers;
+pub use end_offsets::EndOffsets;
 pub use group_coordinator::{GroupCoordinator, GroupResult};
 pub use marker_sender::MarkerSender;
+pub use metrics::groups::GroupLag;
 pub use protocol_gate::{GroupProtocol, ProtocolGate};
 pub use share::{
     ShareCoordinator, ShareKey, ShareState, ShareStateClient, StateBatch, StateError, StateMessage, StateOperation, StateResult,

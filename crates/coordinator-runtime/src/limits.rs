@@ -36,6 +36,9 @@ pub(crate) const MARKER_REQUESTS_MAX: usize = 8;
 /// After this timeout a WriteTxnMarkers request is retried on a new connection.
 pub(crate) const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a scrape waits for the end offsets of other brokers. Prometheus gives up after 10 s by default.
+pub(crate) const LAG_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Memory for the members of all groups on this broker. Further joins are rejected.
 pub(crate) const GROUP_MEMBER_BYTES_MAX: usize = 512 << 20;
 

@@ -3,7 +3,6 @@
 
 mod client;
 mod coordinator;
-mod end_offsets;
 mod lane;
 mod state_messages;
 mod state_worker;

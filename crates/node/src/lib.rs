@@ -8,6 +8,7 @@ pub mod config;
 mod connection_numbers;
 mod inter_broker;
 mod limits;
+pub mod memory;
 mod stored_records;
 mod suspected_brokers;
 

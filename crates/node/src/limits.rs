@@ -1,6 +1,11 @@
 //! The limits and timeouts of this crate.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
+
+/// The cgroup limits between which memory budgets are proportional to the limit. At the upper end they have their full size, which adds
+/// up to about half of it.
+pub(crate) const MEMORY_SCALING_RANGE: RangeInclusive<u64> = (128 << 20)..=(4 << 30);
 
 /// Minimum time between JWKS fetches for an unknown key id.
 pub(crate) const JWKS_REFETCH_INTERVAL_MIN: Duration = Duration::from_secs(10);

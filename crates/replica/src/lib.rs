@@ -52,6 +52,8 @@ pub use local_replica::{
     LocalReplica, LocalTier, MarkerError, PendingVerification, ProduceContext, ProduceError, TransactionEnd, TransactionalCommitter,
 };
 pub use log_directory::LogDirectory;
+pub use metrics::replication::{IsrHealth, ReplicationGauges};
+pub use metrics::traffic::TrafficTotals;
 pub use partition_view::{Isolation, PartitionView};
 pub use produce_wait::ProduceWait;
 pub use rejected_batches::RejectedBatches;

@@ -4,7 +4,7 @@ mod cleaner;
 mod gauges;
 mod integrity;
 mod open_transactions;
-mod replication;
+pub(crate) mod replication;
 pub(crate) mod traffic;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -19,7 +19,7 @@ use gauges::Gauges;
 use integrity::IntegrityMetrics;
 use open_transactions::OpenTransactionMetrics;
 use replication::ReplicationMetrics;
-use traffic::TrafficMetrics;
+use traffic::{TrafficMetrics, TrafficTotals};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct TopicLabels {
@@ -105,6 +105,11 @@ impl ReplicaMetrics {
 
     pub fn register_traffic(&self, registry: &mut Registry) {
         self.traffic.register(registry);
+    }
+
+    /// The client traffic of a topic, or of all topics including deleted ones, as of the last scrape.
+    pub fn traffic_totals(&self, topic: Option<&str>) -> TrafficTotals {
+        self.traffic.totals(topic)
     }
 
     pub fn register_maintenance(&self, registry: &mut Registry) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::{Bytes, BytesMut};
+use dohle_node::memory;
 use dohle_protocol::id::Offset;
 
 use crate::limits;
@@ -69,7 +70,7 @@ impl TailCache {
         self.bytes += bytes.len();
         let mut used = self.budget.used.fetch_add(bytes.len(), Ordering::Relaxed) + bytes.len();
         self.batches.push_back(CachedBatch { base, next, bytes });
-        while (self.bytes > limits::TAIL_CACHE_BYTES_PER_PARTITION || used > limits::TAIL_CACHE_BYTES)
+        while (self.bytes > limits::TAIL_CACHE_BYTES_PER_PARTITION || used > memory::budget(limits::TAIL_CACHE_BYTES))
             && let Some(oldest) = self.batches.pop_front()
         {
             self.bytes -= oldest.bytes.len();

@@ -2,10 +2,12 @@
 
 mod quotas;
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use dohle_protocol::{ApiKey, ErrorCode};
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -38,6 +40,7 @@ pub struct ServerMetrics {
     received_bytes: Counter,
     sent_bytes: Counter,
     connections: Gauge,
+    connections_by_listener: Mutex<BTreeMap<String, Gauge>>,
 }
 
 impl Default for ServerMetrics {
@@ -52,6 +55,7 @@ impl Default for ServerMetrics {
             received_bytes: Counter::default(),
             sent_bytes: Counter::default(),
             connections: Gauge::default(),
+            connections_by_listener: Mutex::default(),
         }
     }
 }
@@ -108,6 +112,11 @@ impl ServerMetrics {
     #[inline]
     pub(crate) fn sent(&self, bytes: usize) {
         self.sent_bytes.inc_by(bytes as u64);
+    }
+
+    /// The number of open connections of one listener.
+    pub fn connections_of(&self, listener: &str) -> Gauge {
+        self.connections_by_listener.lock().entry(listener.to_owned()).or_default().clone()
     }
 
     pub(crate) fn connection_opened(&self) {

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use dohle_node::memory;
 use dohle_remote_store::{Range, Store};
 use dohle_tier::{Chain, Footer, Missing, ObjectId, ObjectRef, Pointer, Slice, partition_prefix};
 use parking_lot::Mutex;
@@ -171,13 +172,13 @@ impl Footers {
 
     /// Frees a quarter at once, so that the sort is rare.
     fn evict(&mut self) {
-        if self.bytes <= limits::FOOTER_CACHE_BYTES {
+        if self.bytes <= memory::budget(limits::FOOTER_CACHE_BYTES) {
             return;
         }
         let mut by_age: Vec<_> = self.cached.iter().map(|(key, cached)| (cached.used_at, *key)).collect();
         by_age.sort_unstable();
         for (_, key) in by_age {
-            if self.bytes > limits::FOOTER_CACHE_BYTES / 4 * 3 {
+            if self.bytes > memory::budget(limits::FOOTER_CACHE_BYTES) / 4 * 3 {
                 self.remove(key);
             }
         }

@@ -8,8 +8,10 @@ use std::time::Duration;
 use dohle_controller_client::ControllerClient;
 use dohle_metadata::controller::{METADATA_FEATURE, TIERED_STORAGE_LEVEL};
 use dohle_node::config::NodeConfig;
+use dohle_node::memory;
 use dohle_remote_store::{OPTIONS, Store, StoreSettings};
 use dohle_replica::{LocalReplica, ReplicaNode};
+use dohle_tier::limits::OBJECT_BYTES;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -67,7 +69,7 @@ impl TieredStorage {
             slices: SliceCache::new(node.config.values.number("remote.log.reader.memory.bytes").cast_unsigned()),
             searches: Semaphore::new(limits::SEARCHES_MAX),
             sweeps: Arc::new(Semaphore::new(limits::SWEEPS_MAX)),
-            upload_memory: Semaphore::new(limits::UPLOAD_MEMORY_BYTES as usize),
+            upload_memory: Semaphore::new(memory::budget(limits::UPLOAD_MEMORY_BYTES as usize).max(OBJECT_BYTES as usize)),
             cleaner: Arc::new(Semaphore::new(1)),
             cleaner_pace: Pace::default(),
             upload_pace: Pace::default(),

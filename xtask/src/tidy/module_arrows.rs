@@ -9,7 +9,8 @@ type Layers = &'static [(&'static str, &'static [&'static str])];
 const CRATES: &[(&str, Layers)] = &[("node", NODE), ("server", SERVER), ("broker", BROKER)];
 
 const NODE: Layers = &[
-    ("config", &[]),
+    ("memory", &[]),
+    ("config", &["memory"]),
     ("broker_epoch", &[]),
     ("connection_numbers", &[]),
     ("stored_records", &[]),
@@ -34,7 +35,7 @@ const BROKER: Layers = &[
     ("endpoints", &[]),
     ("metrics", &[]),
     ("membership", &[]),
-    ("metadata_applier", &[]),
+    ("metadata_applier", &["metrics"]),
     ("zookeeper", &[]),
     ("state", &["metrics"]),
     ("handlers", &["logging", "endpoints", "metrics", "state"]),

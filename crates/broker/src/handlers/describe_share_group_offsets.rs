@@ -92,7 +92,8 @@ async fn describe(
     let has_lag = |state: &ShareState| state.start_offset >= 0 && state.delivery_complete_count >= 0;
     let lagging = states.iter().filter(|(_, state)| has_lag(state));
     let lagging = lagging.filter_map(|((id, index), _)| Some((&*image.topic_by_id(TopicId(*id))?.name, *index)));
-    let end_offsets = broker.share_state.end_offsets(&lagging.collect::<Vec<_>>()).await;
+    let timeout = broker.settings.load().group_protocols.share.write_timeout;
+    let end_offsets = broker.end_offsets.look_up(&lagging.collect::<Vec<_>>(), timeout).await;
     for topic in &mut topics {
         for partition in &mut topic.partitions {
             let Some(state) = states.get(&(topic.topic_id, partition.partition_index)) else {

@@ -248,6 +248,8 @@ fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> 
         0
     };
     let finished = broker.fetch_sessions.lock().finish(&plan, &answers, new_id, now_ms);
+    let errors = answers.iter().map(|answer| answer.error_code);
+    broker.kafka_counters.count_fetch(&broker.replicas, &plan.partitions, errors);
     let mut hints = LeaderHints::default();
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     let mut topic: Option<TopicRef> = None;

@@ -77,6 +77,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         }
         take_outcomes(wait, &mut responses);
     }
+    broker.kafka_counters.count_produce(&broker.replicas, &responses);
     let partitions = || responses.iter().flat_map(|topic| &topic.partition_responses);
     for failed in partitions().filter(|partition| partition.error_code != 0) {
         broker.metrics.error(ApiKey::Produce, ErrorCode::from_code(failed.error_code));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dohle_controller_client::{ControllerClient, majority_timeout, reaches_majority};
+use dohle_controller_client::{ControllerClient, majority, majority_timeout};
 use dohle_replica::ReplicaNode;
 use dohle_service::system;
 use dohle_storage::MetaProperties;
@@ -11,13 +11,28 @@ use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::readiness;
 use crate::limits::{HEALTH_CACHE_TIME, HEALTH_DISK_TIMEOUT};
 
-/// The problems that keep the node from working; empty if it is healthy.
-type Problems = Vec<&'static str>;
+#[derive(Clone)]
+pub(super) struct Outcome {
+    /// The problems that keep the node from working; empty if it is healthy.
+    pub(super) problems: Vec<&'static str>,
+    /// What the node has yet to catch up with before it is ready.
+    pub(super) backlog: Option<String>,
+}
+
+impl Outcome {
+    fn failed(problem: &'static str) -> Outcome {
+        Outcome {
+            problems: vec![problem],
+            backlog: None,
+        }
+    }
+}
 
 /// One check, and when it finished.
-type Look = Shared<BoxFuture<'static, (Problems, Instant)>>;
+type Look = Shared<BoxFuture<'static, (Outcome, Instant)>>;
 
 const DISK_TIMED_OUT: &str = "a log directory does not answer";
 
@@ -37,10 +52,10 @@ impl Health {
         }
     }
 
-    pub(super) async fn problems(&self) -> Problems {
+    pub(super) async fn check(&self) -> Outcome {
         let limit = majority_timeout(self.node.config.quorum_request_timeout()) + HEALTH_DISK_TIMEOUT;
         let looked = timeout(limit, self.look()).await;
-        looked.map_or_else(|_| vec![DISK_TIMED_OUT], |(problems, _)| problems)
+        looked.map_or_else(|_| Outcome::failed(DISK_TIMED_OUT), |(outcome, _)| outcome)
     }
 
     fn look(&self) -> Look {
@@ -53,7 +68,7 @@ impl Health {
         let begin = || {
             // A separate task finishes even if the clients disconnect.
             let task = tokio::spawn(examine(Arc::clone(&self.node), Arc::clone(&self.controller)));
-            task.map(|ended| ended.unwrap_or_else(|_| (vec!["the node stops"], Instant::now())))
+            task.map(|ended| ended.unwrap_or_else(|_| (Outcome::failed("the node stops"), Instant::now())))
                 .boxed()
                 .shared()
         };
@@ -61,19 +76,22 @@ impl Health {
     }
 }
 
-async fn examine(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>) -> (Problems, Instant) {
-    let mut problems = Problems::new();
+async fn examine(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>) -> (Outcome, Instant) {
+    let (mut problems, mut committed) = (Vec::new(), 0);
     if node.quorum.status().failure.is_some() {
         problems.push("this node has left the metadata quorum");
-    } else if !reaches_majority(&controller).await {
+    } else if let Some(high_watermark) = majority::leader_high_watermark(&controller).await {
+        committed = high_watermark;
+    } else {
         problems.push("this node reaches no controller that has a majority");
     }
     if node.config.roles.broker && node.quorum.image().broker(node.services.me).is_none_or(|broker| broker.fenced) {
         problems.push("this broker is fenced");
     }
-    let of_disks = system::spawn_blocking(move || problem_of_disks(&node)).await;
-    problems.extend(of_disks.unwrap_or(Some(DISK_TIMED_OUT)));
-    (problems, Instant::now())
+    let examined = system::spawn_blocking(move || (problem_of_disks(&node), readiness::backlog(&node, committed))).await;
+    let (of_disks, backlog) = examined.unwrap_or((Some(DISK_TIMED_OUT), None));
+    problems.extend(of_disks);
+    (Outcome { problems, backlog }, Instant::now())
 }
 
 /// Files that are open can still be written when their directory was removed, so no error would show that.

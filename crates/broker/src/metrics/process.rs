@@ -66,6 +66,13 @@ pub(crate) fn resident_bytes() -> Option<i64> {
     kibibytes.trim().parse::<i64>().ok()?.checked_mul(1024)
 }
 
+/// The bytes that the process has read from storage devices, and written to them.
+pub(crate) fn disk_bytes() -> Option<(u64, u64)> {
+    let io = std::fs::read_to_string("/proc/self/io").ok()?;
+    let field = |name: &str| io.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
+    field("read_bytes:").zip(field("write_bytes:"))
+}
+
 /// The fields 14 and 15. The second one is the name of the program, in brackets, and may hold anything.
 fn busy_ticks(stat: &str) -> Option<u64> {
     let (_, from_third) = stat.rsplit_once(')')?;

@@ -40,12 +40,22 @@ pub(super) struct ShardLabels {
     pub(super) shard: i32,
 }
 
+/// How far a group has consumed one partition.
+pub(crate) struct GroupPosition {
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+}
+
 /// The lag of one group in one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct GroupLag {
-    pub(crate) group: String,
+pub struct GroupLag {
+    pub group: String,
     pub topic: String,
     pub partition: i32,
+    /// The committed offset.
+    pub offset: i64,
     pub records: i64,
 }
 
@@ -55,7 +65,7 @@ pub(crate) struct GroupGauges {
     pub(crate) groups: BTreeMap<(GroupType, GroupState), usize>,
     pub(crate) members: BTreeMap<GroupType, usize>,
     pub(crate) lags: Vec<GroupLag>,
-    /// Lags omitted because there are too many.
+    /// Lags omitted because there are too many, or the end offset is unknown.
     pub(crate) lags_left_out: usize,
 }
 
@@ -103,7 +113,7 @@ impl GroupMetrics {
         );
         registry.register(
             "group_lags_left_out",
-            "Lags that are not shown because there are too many, or the group's name is too long",
+            "Lags that are not shown because there are too many, the group's name is too long, or the end offset is unknown",
             self.lags_left_out.clone(),
         );
         registry.register("group_rebalances", "Completed group rebalances", self.rebalances.clone());

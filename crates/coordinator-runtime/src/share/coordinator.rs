@@ -21,8 +21,9 @@ use uuid::Uuid;
 
 use super::state_messages::StateMessage;
 use crate::coordinator_topic::CoordinatorTopic;
+use crate::end_offsets::EndOffsets;
 use crate::limits;
-use crate::metrics::groups::GroupLag;
+use crate::metrics::groups::GroupPosition;
 use crate::metrics::share::ShareStateMetrics;
 use crate::shard_runtime::{INTERNAL_CALLER, Shard};
 use crate::shard_services::{Environment, ShardId};
@@ -167,7 +168,15 @@ impl ShareCoordinator {
     }
 
     /// Sets the gauges for a scrape.
-    pub fn update_metrics(&self) {
+    pub async fn update_metrics(self: &Arc<Self>, end_offsets: &EndOffsets) {
+        let coordinator = Arc::clone(self);
+        let (partitions, positions) = system::spawn_blocking(move || coordinator.positions()).await.unwrap_or_default();
+        let lags = end_offsets.lags(&positions).await;
+        self.metrics.set(partitions, lags.into_iter());
+    }
+
+    /// The number of share partitions, and for each its start offset plus the records that are settled beyond it.
+    fn positions(&self) -> (usize, Vec<GroupPosition>) {
         let mut partitions = 0;
         let mut settled: Vec<(ShareKey, i64)> = Vec::new();
         for shard in self.shards.all() {
@@ -181,18 +190,16 @@ impl ShareCoordinator {
                 }
             });
         }
-        // The high watermarks are read without the shards' locks. Without a replica of the partition there is no lag.
-        let lags = settled.into_iter().filter_map(|(key, settled)| {
-            let topic = self.shards.node.replicas.topic_by_id(TopicId(key.topic_id))?;
-            let end = topic.replica(key.partition).ok()?.positions().high_watermark;
-            Some(GroupLag {
+        let image = self.shards.node.quorum.image();
+        let positions = settled.into_iter().filter_map(|(key, offset)| {
+            Some(GroupPosition {
                 group: key.group.to_string(),
-                topic: topic.name.to_string(),
+                topic: image.topic_by_id(TopicId(key.topic_id))?.name.to_string(),
                 partition: key.partition,
-                records: (end.0 - settled).max(0),
+                offset,
             })
         });
-        self.metrics.set(partitions, lags);
+        (partitions, positions.collect())
     }
 
     /// Blocks.

@@ -52,6 +52,7 @@ fn of_a_busy_node() -> String {
     let (port, registry, store) = (free_port(), free_port(), tempfile::tempdir().unwrap());
     let node = Node::start(&[
         &format!("metrics.listener=127.0.0.1:{port}"),
+        "metrics.kafka.names=none",
         &format!("schema.registry.listeners=http://127.0.0.1:{registry}"),
         &format!("remote.log.storage.url=file://{}", store.path().display()),
     ]);

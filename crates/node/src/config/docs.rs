@@ -3,6 +3,7 @@
 use super::altered::is_security_key;
 use super::group_keys::GROUP_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
+use super::metrics_keys::METRICS_KEYS;
 use super::not_enforced;
 use super::quorum_keys::QUORUM_KEYS;
 use super::registry::BROKER_KEYS;
@@ -42,6 +43,7 @@ pub fn render_docs() -> String {
         .iter()
         .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
+        .chain(METRICS_KEYS)
         .chain(SCHEMA_REGISTRY_KEYS)
         .collect();
     keys.extend(TIERED_STORAGE_KEYS);

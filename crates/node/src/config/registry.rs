@@ -9,6 +9,7 @@ use dohle_metadata::config::topic::{self, Support, TOPIC_KEYS};
 
 use super::group_keys::GROUP_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
+use super::metrics_keys::METRICS_KEYS;
 use super::quorum_keys::QUORUM_KEYS;
 use super::schema_registry::SCHEMA_REGISTRY_KEYS;
 use super::security_keys::SECURITY_KEYS;
@@ -395,19 +396,6 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         Some("2000"),
         "Maximum number of partitions in one DescribeTopicPartitions response.",
     ),
-    key(
-        "metrics.listener",
-        Text,
-        None,
-        "HOST:PORT of the HTTP port with /metrics and /health (not a Kafka setting); closed if it is not set.",
-    ),
-    key(
-        "metrics.security.listener.name",
-        Text,
-        None,
-        "The listener whose TLS and authentication settings the metrics port uses (not a Kafka setting); the port is open to everybody if \
-         it is empty. With --secure the default is SASL_SSL.",
-    ),
     key("node.id", ConfigKind::int_from(0), Some("1"), "Id of this node in its cluster."),
     key(
         "num.partitions",
@@ -492,7 +480,7 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         ConfigKind::long_from(-1),
         Some("-1"),
         "Maximum bytes of requests in memory, of all connections together: half for complete requests, half for large ones that are \
-         partly received. 0 and -1 mean 256 MiB.",
+         partly received. 0 and -1 mean 256 MiB, or less under a memory limit (docs/operating/sizing.md).",
     ),
     key(
         "quota.window.size.seconds",
@@ -743,6 +731,7 @@ fn own_keys() -> impl Iterator<Item = ConfigKey> {
         .chain(SECURITY_KEYS)
         .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
+        .chain(METRICS_KEYS)
         .chain(SCHEMA_REGISTRY_KEYS)
         .chain(TIERED_STORAGE_KEYS);
     listed.copied().chain(group::broker_keys())

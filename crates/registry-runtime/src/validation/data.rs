@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dohle_node::memory;
 use dohle_protocol::batch::{BatchHeader, HEADER_BYTES};
 use dohle_protocol::compression::{Compression, DecompressError, decompress_with_cap};
 use dohle_protocol::record::RecordView;
@@ -27,14 +28,14 @@ pub(super) struct MemoryBudget([Arc<Semaphore>; 2]);
 
 impl Default for MemoryBudget {
     fn default() -> MemoryBudget {
-        MemoryBudget(VALIDATION_BUDGET_BYTES.map(|bytes| Arc::new(Semaphore::new(bytes))))
+        MemoryBudget(VALIDATION_BUDGET_BYTES.map(|bytes| Arc::new(Semaphore::new(memory::budget(bytes)))))
     }
 }
 
 impl MemoryBudget {
     async fn reserve(&self, bytes: usize) -> OwnedSemaphorePermit {
         let kind = usize::from(bytes > ORDINARY_BATCH_MEMORY_MAX);
-        let permits = Arc::clone(&self.0[kind]).acquire_many_owned(bytes.min(VALIDATION_BUDGET_BYTES[kind]) as u32);
+        let permits = Arc::clone(&self.0[kind]).acquire_many_owned(bytes.min(memory::budget(VALIDATION_BUDGET_BYTES[kind])) as u32);
         permits.await.expect("the budget is never closed")
     }
 }

@@ -7,7 +7,7 @@ use dohle_storage::PartitionLog;
 
 use super::cleaner::CleanerGauges;
 use super::open_transactions::{OldestTransaction, OpenTransactionGauges};
-use super::replication::ReplicationGauges;
+use super::replication::{IsrHealth, ReplicationGauges};
 use super::traffic::Amounts;
 use crate::limits;
 use crate::local_replica::LocalReplica;
@@ -36,7 +36,12 @@ pub(super) struct Gauges {
 
 impl ReplicaNode {
     /// Sets the gauges for a scrape. `flush_policy` and `min_isr` look up a topic's configuration by its name.
-    pub fn update_metrics(&self, image: &ClusterImage, flush_policy: impl Fn(&str) -> FlushPolicy, min_isr: impl Fn(&str) -> usize) {
+    pub fn update_metrics(
+        &self,
+        image: &ClusterImage,
+        flush_policy: impl Fn(&str) -> FlushPolicy,
+        min_isr: impl Fn(&str) -> usize,
+    ) -> ReplicationGauges {
         let mut gauges = Gauges {
             offline_log_dirs: self.replicas.offline_directory_count(),
             replication: replication_gauges(self, image, min_isr),
@@ -62,6 +67,7 @@ impl ReplicaNode {
         let (metrics, write_buffers) = (&self.services.metrics, &self.services.write_buffers);
         metrics.direct_write_bytes.inc_by(write_buffers.take_direct_bytes());
         metrics.set(&gauges);
+        gauges.replication
     }
 }
 
@@ -85,12 +91,14 @@ fn replication_gauges(node: &ReplicaNode, image: &ClusterImage, min_isr: impl Fn
     for topic in image.topics().iter() {
         let isr_min = min_isr(&topic.name);
         for partition in topic.partitions.values() {
-            let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
             gauges.leaderless += usize::from(partition.leader.is_none());
             if partition.leader == node.services.me {
+                let health = IsrHealth::of(partition, isr_min);
                 gauges.led += 1;
-                gauges.under_replicated += usize::from(in_sync < replicas);
-                gauges.under_min_isr += usize::from(in_sync < isr_min.min(replicas));
+                gauges.under_replicated += usize::from(health.is_under_replicated);
+                gauges.under_min_isr += usize::from(health.is_under_min_isr);
+                gauges.at_min_isr += usize::from(health.is_at_min_isr);
+                gauges.reassigning += usize::from(partition.is_reassigning());
             }
         }
     }

@@ -1,16 +1,44 @@
 //! Replication metrics. All but `led_partitions` are 0 in a healthy cluster.
 
+use dohle_metadata::image::topics::PartitionImage;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 /// The gauges of one scrape, for the partitions that this broker leads.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(crate) struct ReplicationGauges {
+pub struct ReplicationGauges {
     pub led: usize,
-    pub(crate) under_replicated: usize,
-    pub(crate) under_min_isr: usize,
+    pub under_replicated: usize,
+    pub under_min_isr: usize,
+    pub at_min_isr: usize,
+    pub reassigning: usize,
     /// Of the whole cluster, as far as this broker knows.
-    pub(crate) leaderless: usize,
+    pub leaderless: usize,
+}
+
+/// The state of a partition's ISR, by Kafka's definitions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct IsrHealth {
+    /// Without the replicas that a reassignment is adding.
+    pub replication_factor: usize,
+    pub in_sync: usize,
+    pub is_under_replicated: bool,
+    pub is_under_min_isr: bool,
+    pub is_at_min_isr: bool,
+}
+
+impl IsrHealth {
+    pub fn of(partition: &PartitionImage, min_isr: usize) -> IsrHealth {
+        let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
+        let replication_factor = replicas.saturating_sub(partition.adding_replicas.len());
+        IsrHealth {
+            replication_factor,
+            in_sync,
+            is_under_replicated: in_sync < replication_factor,
+            is_under_min_isr: in_sync < min_isr.min(replicas),
+            is_at_min_isr: in_sync == min_isr.min(replicas),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -26,7 +54,7 @@ impl ReplicationMetrics {
         registry.register("led_partitions", "Partitions that this broker leads", self.led.clone());
         registry.register(
             "under_replicated_partitions",
-            "Partitions led here with a replica that is not in sync",
+            "Partitions led here with fewer in-sync replicas than their replication factor",
             self.under_replicated.clone(),
         );
         registry.register(

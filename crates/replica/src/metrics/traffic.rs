@@ -145,8 +145,17 @@ const COUNTERS: [(&str, &str); 4] = [
     ("topic_read_bytes", "Bytes of batches that consumers got from a topic here"),
 ];
 
+/// What clients have produced and consumed since the node started.
+#[derive(Debug, Clone, Copy)]
+pub struct TrafficTotals {
+    pub written_bytes: u64,
+    pub written_records: u64,
+    pub read_bytes: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct TrafficMetrics {
+    all_topics: [Counter; 4],
     counters: [Family<TopicLabels, Counter>; 4],
     /// Those that have counters.
     topics: Mutex<HashSet<TopicLabels>>,
@@ -159,6 +168,21 @@ impl TrafficMetrics {
         }
     }
 
+    pub(super) fn totals(&self, topic: Option<&str>) -> TrafficTotals {
+        let [written_bytes, _, written_records, read_bytes] = match topic.map(|topic| TopicLabels { topic: topic.to_owned() }) {
+            Some(labels) => self
+                .counters
+                .each_ref()
+                .map(|family| family.get(&labels).map_or(0, |counter| counter.get())),
+            None => self.all_topics.each_ref().map(Counter::get),
+        };
+        TrafficTotals {
+            written_bytes,
+            written_records,
+            read_bytes,
+        }
+    }
+
     pub(super) fn add(&self, topics: &[TopicGauges]) {
         let mut known = self.topics.lock();
         let mut gone = std::mem::take(&mut *known);
@@ -166,7 +190,8 @@ impl TrafficMetrics {
             let labels = TopicLabels {
                 topic: topic.topic.clone(),
             };
-            for (counter, more) in self.counters.iter().zip(topic.traffic) {
+            for ((counter, all_topics), more) in self.counters.iter().zip(&self.all_topics).zip(topic.traffic) {
+                all_topics.inc_by(more);
                 counter.get_or_create(&labels).inc_by(more);
             }
             gone.remove(&labels);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use dohle_node::config::Listener;
 use dohle_service::system::{ListeningPort, Socket};
+use prometheus_client::metrics::gauge::Gauge;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -165,9 +166,11 @@ impl<S: Service> Acceptor<S> {
         };
         let open = OpenConnection {
             _counted: counted,
+            of_listener: self.services.metrics.connections_of(&self.listener.name),
             metrics: Arc::clone(&self.services.metrics),
         };
         open.metrics.connection_opened();
+        open.of_listener.inc();
         let listener = Arc::clone(&self.listener);
         let info = ConnectionInfo::new(self.services.numbers.next(), Arc::clone(&listener), local_addr, peer_addr);
         let (service, services, stop) = (Arc::clone(&self.service), Arc::clone(&self.services), self.stop.clone());
@@ -198,11 +201,13 @@ fn log_handshake_failure(services: &ConnectionServices, listener: &Listener, pee
 /// Updates the connection counts on drop, also after a panic.
 struct OpenConnection {
     _counted: CountedConnection,
+    of_listener: Gauge,
     metrics: Arc<ServerMetrics>,
 }
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.metrics.connection_closed();
+        self.of_listener.dec();
     }
 }

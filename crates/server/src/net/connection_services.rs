@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use dohle_node::ConnectionNumbers;
 use dohle_node::config::Settings;
+use dohle_node::memory;
 use tokio::sync::Semaphore;
 
 use crate::limits;
@@ -40,7 +41,7 @@ impl ConnectionServices {
         quotas: &Arc<Quotas>,
     ) -> ConnectionServices {
         let now = settings.load();
-        let request_bytes = now.queued_request_bytes_max.unwrap_or(limits::REQUEST_BYTES);
+        let request_bytes = now.queued_request_bytes_max.unwrap_or(memory::budget(limits::REQUEST_BYTES));
         let request_memory = RequestMemory::new(request_bytes, now.request_bytes_max);
         drop(now);
         ConnectionServices {

@@ -46,6 +46,7 @@ pub(super) struct RequestReader {
     request_bytes_max: i32,
     /// Bytes that whole requests may take.
     budget: PollSemaphore,
+    charge_max: usize,
     arrivals: Arc<PartialRequests>,
     /// Received and not yet taken. While a large request arrives: that request, from its length on, and nothing behind it.
     buffer: BytesMut,
@@ -62,6 +63,7 @@ impl RequestReader {
         RequestReader {
             request_bytes_max,
             budget: PollSemaphore::new(memory.whole),
+            charge_max: memory.charge_max,
             arrivals: memory.arriving,
             buffer,
             expected: None,
@@ -88,7 +90,7 @@ impl RequestReader {
             // A request that was just evicted is complete anyway.
             let _ = arrival.complete(Instant::now());
         }
-        let count = u32::try_from(total).expect("a request is shorter than 2 GiB");
+        let count = u32::try_from(total.min(self.charge_max)).expect("a request is shorter than 2 GiB");
         let memory = ready!(self.budget.poll_acquire_many(cx, count)).expect("the budget is never closed");
         self.arrival = None;
         self.expected = None;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use dohle_node::memory;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_replica::PartitionView;
@@ -146,7 +147,7 @@ impl Attachment {
         let view = local.view(state)?;
         let request = local.acquire_from_memory(state, &view, visit);
         state.was_used = true;
-        if local.services.buffered_bytes.load(Ordering::Relaxed) > limits::BUFFERED_BYTES_MAX {
+        if local.services.buffered_bytes.load(Ordering::Relaxed) > memory::budget(limits::BUFFERED_BYTES_MAX) {
             state.buffer = None;
         }
         local.schedule(state);

@@ -1,22 +1,59 @@
-//! Looks up the high watermarks of partitions on their leaders, for the lag of share groups.
+//! Looks up the high watermarks of partitions on their leaders, for the lag of groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use dohle_client::ClientError;
+use dohle_controller_client::NodeConnections;
+use dohle_node::{expected_node, inter_broker_address};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex};
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
-use dohle_replica::Isolation;
+use dohle_replica::{Isolation, ReplicaNode};
 use futures_util::future::join_all;
 
-use super::client::ShareStateClient;
+use crate::limits;
+use crate::metrics::groups::{GroupLag, GroupPosition};
 
 const LATEST: i64 = -1;
 const CONSUMER: i32 = -1;
+const LIST_OFFSETS_VERSION: i16 = 6;
 
-impl ShareStateClient {
+pub struct EndOffsets {
+    node: Arc<ReplicaNode>,
+    /// Not shared with other tasks, because a timeout closes the connection.
+    peers: NodeConnections,
+}
+
+impl EndOffsets {
+    pub fn new(node: Arc<ReplicaNode>) -> EndOffsets {
+        let peers = NodeConnections::new(node.config.node_id, node.config.outgoing.to_brokers.clone());
+        EndOffsets { node, peers }
+    }
+
+    /// Where a leader does not respond, the local replica stands in for it. Without one, the position is omitted.
+    pub(crate) async fn lags(&self, positions: &[GroupPosition]) -> Vec<GroupLag> {
+        let partitions: BTreeSet<(&str, i32)> = positions.iter().map(|position| (&*position.topic, position.partition)).collect();
+        let ends = self.look_up(&Vec::from_iter(partitions), limits::LAG_LOOKUP_TIMEOUT).await;
+        let lag = |position: &GroupPosition| {
+            let (topic, partition) = (&*position.topic, position.partition);
+            let end = match ends.get(&(topic, partition)) {
+                Some(Ok(end)) => *end,
+                _ => self.node.replicas.replica(topic, partition).ok()?.positions().high_watermark.0,
+            };
+            Some(GroupLag {
+                group: position.group.clone(),
+                topic: topic.to_owned(),
+                partition,
+                offset: position.offset,
+                records: end.saturating_sub(position.offset).max(0),
+            })
+        };
+        positions.iter().filter_map(lag).collect()
+    }
+
     /// Returns a result for each partition, which is named by topic and index. None may occur twice.
-    pub async fn end_offsets<'a>(&self, partitions: &[(&'a str, i32)]) -> BTreeMap<(&'a str, i32), Result<i64, ErrorCode>> {
+    pub async fn look_up<'a>(&self, partitions: &[(&'a str, i32)], timeout: Duration) -> BTreeMap<(&'a str, i32), Result<i64, ErrorCode>> {
         let image = self.node.quorum.image();
         let mut results = BTreeMap::new();
         let mut remote: BTreeMap<BrokerId, Vec<(&str, i32)>> = BTreeMap::new();
@@ -32,13 +69,12 @@ impl ShareStateClient {
             };
             results.insert((topic, index), result);
         }
-        let timeout = self.node.settings.load().group_protocols.share.write_timeout;
         let requests = remote.iter().map(|(leader, partitions)| async move {
-            let response = tokio::time::timeout(timeout, Box::pin(self.list_offsets(*leader, partitions))).await;
+            let response = Box::pin(self.list_offsets(*leader, partitions, timeout)).await;
             (partitions, response)
         });
         for (partitions, response) in join_all(requests).await {
-            let Ok(Ok(response)) = response else { continue };
+            let Some(response) = response else { continue };
             let topics = response.topics.iter();
             let found: BTreeMap<_, _> = topics
                 .flat_map(|topic| topic.partitions.iter().map(|it| ((topic.name.as_str(), it.partition_index), it)))
@@ -58,7 +94,7 @@ impl ShareStateClient {
         Ok(view.upper_bound(Isolation::from_wire(0)).0)
     }
 
-    async fn list_offsets(&self, leader: BrokerId, partitions: &[(&str, i32)]) -> Result<ListOffsetsResponse, ClientError> {
+    async fn list_offsets(&self, leader: BrokerId, partitions: &[(&str, i32)], timeout: Duration) -> Option<ListOffsetsResponse> {
         let latest = |&(_, partition_index): &(&str, i32)| ListOffsetsPartition {
             partition_index,
             timestamp: LATEST,
@@ -74,6 +110,14 @@ impl ShareStateClient {
             topics: topics.collect(),
             ..ListOffsetsRequest::default()
         };
-        self.connect(leader).await?.call(&request).await
+        let image = self.node.quorum.image();
+        let (address, expected) = (
+            inter_broker_address(&image, &self.node.config, leader)?,
+            expected_node(&image, leader),
+        );
+        self.peers
+            .call(&address, expected, &request, LIST_OFFSETS_VERSION, timeout)
+            .await
+            .ok()
     }
 }
