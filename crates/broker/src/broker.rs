@@ -233,7 +233,10 @@ impl Broker {
         } else {
             None
         };
-        log_directories::activate(state.replicas.directories().iter().map(|directory| directory.files()))?;
+        log_directories::activate(
+            &state.config,
+            state.replicas.directories().iter().map(|directory| directory.files()),
+        )?;
         let subscription = state.quorum.subscribe();
         let settings = Settings::of(&subscription.start.image, state.services.me, &state.config.values);
         state.settings.store(Arc::new(settings));

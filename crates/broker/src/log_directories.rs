@@ -72,11 +72,14 @@ impl Footprint {
 }
 
 /// Startup can no longer fail: see [`LogDir::activate`]. An unwritable directory other than the first goes offline.
-pub(crate) fn activate<'a>(dirs: impl Iterator<Item = &'a LogDir>) -> Result<(), LogDirError> {
+pub(crate) fn activate<'a>(config: &NodeConfig, dirs: impl Iterator<Item = &'a LogDir>) -> Result<(), LogDirError> {
     for (at, dir) in dirs.enumerate() {
         match dir.activate() {
             Err(error) if at == 0 => return Err(error),
             Err(error) => dir.disk().fail(&error),
+            Ok(()) if config.values.text("log.journal.enable").eq_ignore_ascii_case("true") => {
+                dir.journal().enable(config.values.number("log.journal.bytes") as u64)
+            }
             Ok(()) => {}
         }
     }

@@ -12,6 +12,7 @@ mod group_keys;
 mod group_rules;
 mod group_settings;
 mod http_ports;
+mod journal_keys;
 mod kafka_keys;
 mod known_keys;
 mod listeners;

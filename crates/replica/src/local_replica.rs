@@ -619,6 +619,18 @@ impl Syncable for LogLocation {
         state.is_at(self).then(|| state.storage.log.take_sync_target())?
     }
 
+    fn fits_journal(&self) -> bool {
+        let Some(local) = self.replica.upgrade() else { return false };
+        // If in doubt, the journal's lane finds out.
+        local.state.try_lock().is_none_or(|state| state.storage.log.fits_journal())
+    }
+
+    fn take_journal_target(&self) -> Option<SyncTarget> {
+        let local = self.replica.upgrade()?;
+        let mut state = local.lock();
+        state.is_at(self).then(|| state.storage.log.take_journal_target())?
+    }
+
     fn on_synced(&self, target: &SyncTarget) {
         let Some(local) = self.replica.upgrade() else { return };
         let (effects, records, is_first_fetch, left) = {

@@ -42,6 +42,7 @@ pub struct ReplicaMetrics {
     appended_batches: Counter,
     appended_bytes: Counter,
     direct_write_bytes: Counter,
+    journal_writes: Counter,
     syncs: Counter,
     sync_records: Histogram,
     partitions: Gauge,
@@ -61,6 +62,7 @@ impl Default for ReplicaMetrics {
             appended_batches: Counter::default(),
             appended_bytes: Counter::default(),
             direct_write_bytes: Counter::default(),
+            journal_writes: Counter::default(),
             syncs: Counter::default(),
             sync_records: Histogram::new(exponential_buckets(1.0, 4.0, 10)),
             partitions: Gauge::default(),
@@ -87,6 +89,11 @@ impl ReplicaMetrics {
             "direct_write_bytes",
             "Bytes written to logs with direct I/O",
             self.direct_write_bytes.clone(),
+        );
+        registry.register(
+            "journal_writes",
+            "Writes to the journals of the log directories",
+            self.journal_writes.clone(),
         );
         registry.register("syncs", "Syncs of a log to disk", self.syncs.clone());
         registry.register(

@@ -348,6 +348,9 @@ impl ReplicaTable {
         {
             directory.checkpoint_is_wrong();
         }
+        for directory in self.directories() {
+            directory.files().journal().prepare_deletion(&removed.name);
+        }
         for replica in removed.replicas() {
             self.delete(replica, ErrorCode::UnknownTopicOrPartition);
         }

@@ -30,6 +30,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("group.share.delivery.count.limit", "10"),
     ("group.initial.rebalance.delay.ms", "500"),
     ("replica.lag.time.max.ms", "10000"),
+    ("log.journal.bytes", "524288"),
     ("log.roll.ms", "10000"),
     ("log.cleaner.backoff.ms", "2000"),
     ("log.cleaner.min.cleanable.ratio", "0.1"),

@@ -16,6 +16,8 @@ pub(crate) const LOGGED: &[(&str, &str)] = &[
     ("recovery: cut a torn write", "after its last valid batch"),
     ("recovery: deleted a stray log", "deleting a stray log"),
     ("recovery: finished a cleaner's swap", "finishing the swap"),
+    ("recovery: replayed a journal", "replayed the journal"),
+    ("recovery: restored records from a journal", "restored records from it"),
     ("replica: found that it lost records", "this replica has lost records"),
     ("replica: restarted at the leader's start", "is beyond this log's end"),
     ("replica: restarted behind the tiered records", "behind the tiered record"),

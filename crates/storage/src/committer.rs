@@ -2,6 +2,9 @@
 //!
 //! There is no artificial delay. While a log is being synced, whatever is appended to it waits for the next sync of that log, which begins
 //! as soon as the running one ends: the running sync is the batching window.
+//!
+//! A log waits in one of two lanes. One thread commits the small appends of all logs with one write to the [`crate::Journal`]. Other threads
+//! sync files, so a large append or a roll does not hold up the small ones.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,6 +27,16 @@ pub trait Syncable: Send + Sync {
 
     /// What to sync; `None` if everything is durable. Takes the lock of the log for a moment.
     fn take_sync_target(&self) -> Option<SyncTarget>;
+
+    /// Whether [`Syncable::take_journal_target`] is likely to succeed. Must not block.
+    fn fits_journal(&self) -> bool {
+        false
+    }
+
+    /// See [`crate::PartitionLog::take_journal_target`]. Takes the lock of the log for a moment.
+    fn take_journal_target(&self) -> Option<SyncTarget> {
+        None
+    }
 
     /// The target is durable: hand it back to the log, raise what depends on it, wake who waits. Runs on a thread of the committer.
     fn on_synced(&self, target: &SyncTarget);
@@ -78,16 +91,28 @@ struct Shared {
     /// Called once, with the error that takes the directory offline.
     on_failure: Box<dyn Fn(&io::Error) + Send + Sync>,
     queue: Mutex<Queue>,
-    work: Condvar,
+    /// By lane.
+    work: [Condvar; 2],
     /// A thread has found nothing to do.
     rest: Condvar,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    Files,
+    Journal,
+}
+
 #[derive(Default)]
-struct Queue {
+struct LaneQueue {
     logs: VecDeque<Arc<dyn Syncable>>,
     threads: usize,
     idle_threads: usize,
+}
+
+#[derive(Default)]
+struct Queue {
+    lanes: [LaneQueue; 2],
     /// How many want nothing to be begun before all that they ask for is in the queue.
     holds: usize,
     closed: bool,
@@ -98,14 +123,16 @@ struct Queue {
 }
 
 impl Queue {
-    /// One log, or all that wait if they are many.
-    fn take(&mut self) -> Vec<Arc<dyn Syncable>> {
-        let taken = if self.logs.len() >= limits::SYNCFS_FROM_LOGS {
-            self.logs.len()
-        } else {
-            1
-        };
-        self.logs.drain(..taken).collect()
+    fn lane(&mut self, lane: Lane) -> &mut LaneQueue {
+        &mut self.lanes[lane as usize]
+    }
+
+    /// One log, or all that wait if they are many or share the journal.
+    fn take(&mut self, lane: Lane) -> Vec<Arc<dyn Syncable>> {
+        let logs = &mut self.lane(lane).logs;
+        let takes_all = lane == Lane::Journal || logs.len() >= limits::SYNCFS_FROM_LOGS;
+        let taken = if takes_all { logs.len() } else { 1 };
+        logs.drain(..taken).collect()
     }
 }
 
@@ -124,7 +151,7 @@ impl Committer {
             dir,
             on_failure: Box::new(on_failure),
             queue: Mutex::default(),
-            work: Condvar::new(),
+            work: Default::default(),
             rest: Condvar::new(),
         };
         Committer { shared: Arc::new(shared) }
@@ -150,7 +177,8 @@ impl Committer {
             return scheduler.run_deferred();
         }
         let mut queue = self.shared.queue.lock();
-        while queue.threads > 0 && (!queue.logs.is_empty() || queue.idle_threads < queue.threads) {
+        let is_busy = |lane: &LaneQueue| lane.threads > 0 && (!lane.logs.is_empty() || lane.idle_threads < lane.threads);
+        while queue.lanes.iter().any(is_busy) {
             self.shared.rest.wait(&mut queue);
         }
     }
@@ -161,7 +189,9 @@ impl Committer {
         for log in postponed {
             self.enqueue(log);
         }
-        self.shared.start_thread(self.shared.queue.lock());
+        for lane in [Lane::Files, Lane::Journal] {
+            self.shared.start_thread(self.shared.queue.lock(), lane);
+        }
     }
 
     /// Whether a sync has failed.
@@ -177,29 +207,40 @@ pub struct Hold<'a>(&'a Shared);
 impl Drop for Hold<'_> {
     fn drop(&mut self) {
         self.0.queue.lock().holds -= 1;
-        self.0.work.notify_all();
+        self.0.wake_all();
     }
 }
 
 impl Drop for Committer {
     fn drop(&mut self) {
         self.shared.queue.lock().closed = true;
-        self.shared.work.notify_all();
+        self.shared.wake_all();
     }
 }
 
 impl Shared {
     fn push(self: &Arc<Self>, log: Arc<dyn Syncable>) {
+        let lane = if log.fits_journal() { Lane::Journal } else { Lane::Files };
+        self.push_to(lane, log);
+    }
+
+    fn push_to(self: &Arc<Self>, lane: Lane, log: Arc<dyn Syncable>) {
         let mut queue = self.queue.lock();
-        queue.logs.push_back(log);
-        self.work.notify_one();
-        self.start_thread(queue);
+        queue.lane(lane).logs.push_back(log);
+        self.work[lane as usize].notify_one();
+        self.start_thread(queue, lane);
+    }
+
+    fn wake_all(&self) {
+        for work in &self.work {
+            work.notify_all();
+        }
     }
 
     /// Starts a thread if one is needed, and reports it if there is none at all.
-    fn start_thread(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>) {
-        let failure = self.ensure_thread(&mut queue);
-        let has_none = queue.threads == 0;
+    fn start_thread(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>, lane: Lane) {
+        let failure = self.ensure_thread(queue.lane(lane), lane);
+        let has_none = queue.lane(lane).threads == 0;
         drop(queue);
         if let (Some(error), true) = (failure, has_none) {
             // The log stays in the queue until there is a thread.
@@ -208,45 +249,46 @@ impl Shared {
     }
 
     /// Starts a thread if there is more to do than there are idle ones. Returns why there is none.
-    fn ensure_thread(self: &Arc<Self>, queue: &mut Queue) -> Option<io::Error> {
-        if queue.logs.len() <= queue.idle_threads || queue.threads >= limits::SYNC_THREADS_MAX {
+    fn ensure_thread(self: &Arc<Self>, queue: &mut LaneQueue, lane: Lane) -> Option<io::Error> {
+        let threads_max = if lane == Lane::Journal { 1 } else { limits::SYNC_THREADS_MAX };
+        if queue.logs.len() <= queue.idle_threads || queue.threads >= threads_max {
             return None;
         }
         if self.scheduler.is_some() {
             queue.threads += 1;
-            self.defer(Shared::run_simulated);
+            self.defer(move |shared| shared.run_simulated(lane));
             return None;
         }
         let shared = Arc::clone(self);
-        let spawned = thread::Builder::new().name("committer".into()).spawn(move || shared.run());
+        let spawned = thread::Builder::new().name("committer".into()).spawn(move || shared.run(lane));
         queue.threads += usize::from(spawned.is_ok());
         spawned.err()
     }
 
-    fn run(self: Arc<Self>) {
-        while let Some(logs) = self.next() {
-            let round = self.begin(logs);
+    fn run(self: Arc<Self>, lane: Lane) {
+        while let Some(logs) = self.next(lane) {
+            let round = self.begin(lane, logs);
             let result = self.sync(&round);
             self.finish(round, result);
         }
     }
 
     /// The steps of [`Shared::run`], between which the rest of the node may run.
-    fn run_simulated(self: &Arc<Self>) {
+    fn run_simulated(self: &Arc<Self>, lane: Lane) {
         let mut queue = self.queue.lock();
         assert_eq!(queue.holds, 0, "a hold ends before its owner waits");
-        if queue.logs.is_empty() {
-            queue.threads -= 1;
+        if queue.lane(lane).logs.is_empty() {
+            queue.lane(lane).threads -= 1;
             return;
         }
-        let logs = queue.take();
+        let logs = queue.take(lane);
         drop(queue);
-        let round = self.begin(logs);
+        let round = self.begin(lane, logs);
         self.defer(move |shared| {
             let result = shared.sync(&round);
             shared.defer(move |shared| {
                 shared.finish(round, result);
-                shared.run_simulated();
+                shared.run_simulated(lane);
             });
         });
     }
@@ -257,22 +299,22 @@ impl Shared {
     }
 
     /// Waits for work. `None` when the committer has been dropped.
-    fn next(&self) -> Option<Vec<Arc<dyn Syncable>>> {
+    fn next(&self, lane: Lane) -> Option<Vec<Arc<dyn Syncable>>> {
         let mut queue = self.queue.lock();
-        while queue.logs.is_empty() || queue.holds > 0 {
-            if queue.closed && queue.logs.is_empty() {
-                queue.threads -= 1;
+        while queue.lane(lane).logs.is_empty() || queue.holds > 0 {
+            if queue.closed && queue.lane(lane).logs.is_empty() {
+                queue.lane(lane).threads -= 1;
                 return None;
             }
-            queue.idle_threads += 1;
+            queue.lane(lane).idle_threads += 1;
             self.rest.notify_all();
-            self.work.wait(&mut queue);
-            queue.idle_threads -= 1;
+            self.work[lane as usize].wait(&mut queue);
+            queue.lane(lane).idle_threads -= 1;
         }
-        Some(queue.take())
+        Some(queue.take(lane))
     }
 
-    fn begin(&self, logs: Vec<Arc<dyn Syncable>>) -> Round {
+    fn begin(self: &Arc<Self>, lane: Lane, logs: Vec<Arc<dyn Syncable>>) -> Round {
         // From here on, what is appended asks for another sync; what was appended before is in the target.
         for log in &logs {
             log.sync_state().start();
@@ -282,8 +324,25 @@ impl Shared {
             logs.iter().for_each(|log| log.on_sync_failed(&error));
             return Round { logs, targets: Vec::new() };
         }
+        if lane == Lane::Journal {
+            return self.stage(logs);
+        }
         let indexed = logs.iter().enumerate();
         let targets = indexed.filter_map(|(index, log)| Some((index, log.take_sync_target()?))).collect();
+        Round { logs, targets }
+    }
+
+    /// Stages the appends of `logs` in the journal. Those that no longer fit it change lanes.
+    fn stage(self: &Arc<Self>, mut logs: Vec<Arc<dyn Syncable>>) -> Round {
+        let mut targets = Vec::with_capacity(logs.len());
+        logs.retain(|log| {
+            let Some(target) = log.take_journal_target() else {
+                self.push_to(Lane::Files, Arc::clone(log));
+                return false;
+            };
+            targets.push((targets.len(), target));
+            true
+        });
         Round { logs, targets }
     }
 
@@ -291,6 +350,8 @@ impl Shared {
         match &round.targets[..] {
             [] => Ok(()),
             [(_, target)] => target.sync(&*self.disk),
+            // One write commits everything that is staged.
+            [(_, first), ..] if first.journal.is_some() => first.sync(&*self.disk),
             many => self.sync_file_system(many.iter().map(|(_, target)| target)),
         }
     }

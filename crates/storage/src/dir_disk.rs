@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::disk::{DirEntry, Disk, DiskFile};
+use crate::disk::{DirEntry, Disk, DiskFile, WriteThroughFile};
 use crate::limits;
 use crate::trouble::Trouble;
 
@@ -289,6 +289,14 @@ impl Disk for DirDisk {
 
     fn reserve(&self, path: &Path, bytes: u64) -> io::Result<()> {
         self.disk.reserve(path, bytes)
+    }
+
+    fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
+        self.disk.free_bytes(dir)
+    }
+
+    fn create_write_through(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn WriteThroughFile>> {
+        self.disk.create_write_through(path, bytes)
     }
 
     fn report(&self, error: &io::Error) -> bool {

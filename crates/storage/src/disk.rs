@@ -88,6 +88,17 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Makes a file without content take up `bytes` of the disk, no more and no less. After an error it may take up some of them.
     fn reserve(&self, path: &Path, bytes: u64) -> io::Result<()>;
 
+    /// The space that this process can still use on the file system of `dir`.
+    fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Creates a file with `bytes` allocated. Fails with `Unsupported` or `InvalidInput` unless the file system has direct I/O, and
+    /// overwrites in place, which needs no free space.
+    fn create_write_through(&self, _path: &Path, _bytes: u64) -> io::Result<Box<dyn WriteThroughFile>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Tells whoever looks after the directory that something could not be written by a [`DiskFile`]. True if the reason is one that passes, see
     /// [`crate::Trouble`]: then another try may succeed, perhaps at once.
     fn report(&self, error: &io::Error) -> bool {
@@ -110,6 +121,12 @@ pub trait Scheduler: Send + Sync + fmt::Debug {
 
     /// Runs all deferred steps now, and those that they defer.
     fn run_deferred(&self);
+}
+
+/// A file that stays open, and whose writes bypass the page cache and are durable when they return.
+pub trait WriteThroughFile: Send + fmt::Debug {
+    /// The position, and the address and length of `data`, are multiples of 4096. After an error any of its sectors may have been written.
+    fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()>;
 }
 
 /// One regular file; opened when it is used, closed when too many are open.

@@ -75,6 +75,11 @@ impl Durability {
         self.synced >= log_end && self.truncations.are_synced()
     }
 
+    /// Whether everything is durable except the records from `offset` on.
+    pub(crate) fn lacks_only_records_from(&self, offset: Offset) -> bool {
+        self.synced == offset && self.truncations.are_synced() && self.names.are_synced() && self.epochs.are_synced()
+    }
+
     pub(crate) fn are_names_synced(&self) -> bool {
         self.names.are_synced()
     }

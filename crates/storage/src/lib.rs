@@ -11,7 +11,7 @@
 //!
 //! [`LogDir`] finds the logs of a directory and keeps its checkpoints, [`Committer`] makes what was written durable, [`disk`] is the file
 //! system as a trait, with an implementation that loses unsynced data for tests. `log_file` leaves large appends to the sync, which
-//! writes them from [`WriteBuffers`] with direct I/O.
+//! writes them from [`WriteBuffers`] with direct I/O. Small appends become durable through the directory's [`journal`].
 
 pub mod batch_validator;
 mod blocks;
@@ -27,6 +27,7 @@ pub mod file_name;
 mod index_file;
 pub mod initial_controllers;
 pub mod initial_users;
+pub mod journal;
 mod late_batches;
 pub mod limits;
 mod log_config;
@@ -63,6 +64,7 @@ pub use cleaner::{CleanError, CleanerControl, CleanerLimits, CleanerStats, Clean
 pub use committer::{Committer, SyncState, Syncable};
 pub use dir_disk::{DirDisk, RESERVE};
 pub use disk::{Disk, FaultyDisk, RealDisk};
+pub use journal::Journal;
 pub use log_config::{CompressionSetting, LogConfig};
 pub use log_dir::{FoundLog, LOCK, LockedDir, LogDir, LogDirError, LogPositions, METADATA_LOG_DIR, SECURITY_DIR};
 pub use meta_properties::MetaProperties;

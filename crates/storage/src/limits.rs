@@ -40,6 +40,24 @@ pub const SYNC_THREADS_MAX: usize = 16;
 /// From this many dirty logs on, one `syncfs` replaces one `fdatasync` per file.
 pub const SYNCFS_FROM_LOGS: usize = 50;
 
+/// A log's sync goes through the journal if it covers at most this much. More is not worth writing twice.
+pub const JOURNAL_APPEND_BYTES_MAX: usize = 64 << 10;
+
+/// Appends in one write to the journal. The logs that do not fit sync their own files.
+pub const JOURNAL_STAGED_BYTES_MAX: u64 = 4 << 20;
+
+/// A segment is synced in the background after this many journaled bytes, so that no sync occupies the disk for long.
+pub const JOURNAL_UNSYNCED_BYTES_MAX: usize = 1 << 20;
+
+/// The smallest journal.
+pub const JOURNAL_BYTES_MIN: u64 = 64 << 10;
+
+/// A new journal is filled with zeros in writes of this size.
+pub const JOURNAL_FILL_BYTES: u64 = 256 << 10;
+
+/// A journal is created only if this multiple of its size is free.
+pub const JOURNAL_FREE_SPACE_FACTOR: u64 = 4;
+
 /// An append waits for a direct write if it has this many bytes, or the previous sync had. Less is cheaper through the page cache.
 pub const DIRECT_WRITE_BYTES_MIN: usize = 256 << 10;
 

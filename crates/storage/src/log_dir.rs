@@ -13,6 +13,7 @@ use crate::checkpoint::{self, OffsetCheckpoint};
 use crate::dir_disk::DirDisk;
 use crate::disk::{self, DirEntry, Disk, EntryKind};
 use crate::file_name;
+use crate::journal::{self, Journal, ReplayMode};
 use crate::meta_properties::{MetaProperties, MetaPropertiesError};
 use crate::partition_log::{LogIdentity, OpenState};
 use crate::remembered_metadata::{self, RememberedMetadata};
@@ -46,6 +47,7 @@ pub struct LogDir {
     disk: Arc<DirDisk>,
     path: PathBuf,
     meta: MetaProperties,
+    journal: Arc<Journal>,
     /// The identity is not in the directory yet.
     is_meta_new: AtomicBool,
     ended_epoch: Option<i64>,
@@ -239,6 +241,10 @@ impl LogDir {
         &self.disk
     }
 
+    pub fn journal(&self) -> &Arc<Journal> {
+        &self.journal
+    }
+
     pub fn meta(&self) -> &MetaProperties {
         &self.meta
     }
@@ -319,7 +325,8 @@ impl LogDir {
 
     /// Makes everything durable and says so with the marker. All logs have been closed before ([`crate::PartitionLog::close_clean`]).
     pub fn mark_clean_shutdown(&self, broker_epoch: i64) -> io::Result<()> {
-        self.disk.sync_file_system(&self.path)?;
+        // Syncs the file system, also if no journal is in use.
+        self.journal.close()?;
         for linked in &self.linked {
             match self.disk.sync_file_system(linked) {
                 // The partition has been deleted.
@@ -356,7 +363,7 @@ impl LockedDir {
         &self.disk
     }
 
-    /// Compares the directory's identity or gives it one, and finds its logs. Changes nothing else: see [`LogDir::activate`].
+    /// Compares the directory's identity or gives it one, replays its journal, and finds its logs. Changes nothing else: see [`LogDir::activate`].
     pub fn open(self, cluster_id: &str, node_id: BrokerId) -> Result<LogDir, LogDirError> {
         let dir = self.open_beside(cluster_id, node_id, "")?;
         dir.store_identity()?;
@@ -389,9 +396,11 @@ impl LockedDir {
         for dir in &linked {
             disk.watch_file_system(dir).map_err(failed)?;
         }
+        replay_journal(&*disk, &path).map_err(failed)?;
         let (logs, futures) = find_logs(&*disk, &path, entries, ended_epoch.is_some());
         let remembered = RememberedMetadata::read(&*disk, &path);
         Ok(LogDir {
+            journal: Journal::new(Arc::clone(&disk), &path),
             disk,
             path,
             meta,
@@ -405,6 +414,18 @@ impl LockedDir {
             _lock: lock,
         })
     }
+}
+
+fn replay_journal(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    if let Some(replayed) = journal::replay(disk, path, ReplayMode::Strict)? {
+        replayed.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        let (dir, segments) = (path.display(), replayed.segments);
+        match replayed.restored_bytes {
+            0 => tracing::info!(%dir, segments, "replayed the journal"),
+            bytes => tracing::info!(%dir, segments, bytes, "replayed the journal, and restored records from it"),
+        }
+    }
+    Ok(())
 }
 
 /// `topic-0` becomes `topic-0.<unique>-delete`, with the topic cut short if the name would be too long.

@@ -286,7 +286,7 @@ fn allocated_ahead(size: u64) -> u64 {
 }
 
 /// The file system has no such operation, or needs another alignment.
-fn is_unsupported(error: &io::Error) -> bool {
+pub(crate) fn is_unsupported(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::InvalidInput)
 }
 

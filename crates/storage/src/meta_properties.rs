@@ -7,6 +7,11 @@ use dohle_protocol::id::{BrokerId, uuid_from_base64, uuid_to_base64};
 use uuid::Uuid;
 
 use crate::disk::Disk;
+use crate::sync_target::unless_deleted;
+
+/// The last line of the file while the directory has a journal. Apache Kafka and releases without a journal take it for the file's
+/// version, and refuse the directory.
+const JOURNAL_FENCE: &str = "version=unreplayed-dohle-journal";
 
 /// Content of `meta.properties`, version 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,9 +107,37 @@ impl MetaProperties {
     }
 }
 
+pub(crate) fn has_journal_fence(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
+    let content = unless_deleted(disk.read(&dir.join(MetaProperties::FILE_NAME)))?.unwrap_or_default();
+    Ok(content.split(|byte| *byte == b'\n').any(is_journal_fence))
+}
+
+/// Adds or removes the fence durably, and keeps all other lines.
+pub(crate) fn set_journal_fence(disk: &dyn Disk, dir: &Path, is_fenced: bool) -> io::Result<()> {
+    if !is_fenced && !has_journal_fence(disk, dir)? {
+        return Ok(());
+    }
+    let path = dir.join(MetaProperties::FILE_NAME);
+    let old = disk.read(&path)?;
+    let lines = old.split_inclusive(|byte| *byte == b'\n').filter(|line| !is_journal_fence(line));
+    let mut new: Vec<u8> = lines.flatten().copied().collect();
+    if is_fenced {
+        let separator = if new.ends_with(b"\n") { "" } else { "\n" };
+        new.extend(format!("{separator}{JOURNAL_FENCE}\n").bytes());
+    }
+    disk.replace(&path, &new)
+}
+
+fn is_journal_fence(line: &[u8]) -> bool {
+    line.trim_ascii() == JOURNAL_FENCE.as_bytes()
+}
+
 /// Value of a key in the properties format of Java, as far as this file uses it; of several, the last.
 pub fn property(text: &str, key: &str) -> Option<String> {
-    let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
+    let lines = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with(['#', '!']) && *line != JOURNAL_FENCE);
     let mut values = lines.filter_map(|line| {
         let (name, value) = line.split_once(['=', ':'])?;
         (name.trim() == key).then(|| value.trim().replace('\\', ""))

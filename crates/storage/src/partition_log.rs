@@ -5,6 +5,7 @@
 
 mod append;
 mod cleaning;
+mod journaling;
 mod moving;
 mod recovery;
 mod repair;
@@ -38,6 +39,7 @@ use crate::trouble::Trouble;
 use crate::write_buffers::WriteBuffers;
 
 use cleaning::CleaningState;
+use journaling::Journaling;
 
 pub use append::{AppendContext, AppendError, AppendInfo, AppendOrigin};
 pub use recovery::{OpenError, OpenState};
@@ -103,6 +105,7 @@ pub struct PartitionLog {
     recent: Option<(Offset, i64)>,
     /// See [`PartitionLog::defer_writes`].
     write_buffers: Option<Arc<WriteBuffers>>,
+    journaling: Option<Journaling>,
 }
 
 impl PartitionLog {
@@ -247,10 +250,11 @@ impl PartitionLog {
 
     /// What to sync so that everything done so far, appends and truncations, is durable; `None` if it is.
     pub fn take_sync_target(&mut self) -> Option<SyncTarget> {
-        let durability = &self.durability;
-        if durability.is_complete(self.log_end) {
+        if self.durability.is_complete(self.log_end) {
             return None;
         }
+        self.on_file_sync();
+        let durability = &self.durability;
         let mut files = self.segments.files_to_sync(durability.synced());
         let mut dirs = Vec::new();
         if !durability.are_names_synced() {
@@ -266,6 +270,7 @@ impl PartitionLog {
         let active = self.segments.active().log();
         Some(SyncTarget {
             up_to: self.log_end,
+            journal: None,
             pending: active.begin_sync().then(|| Arc::clone(active)),
             files,
             replacements: if durability.are_epochs_synced() {
@@ -332,6 +337,9 @@ impl PartitionLog {
 
     /// After an error the log is where it was.
     fn rename(&mut self, dir: PathBuf) -> Result<(), LogError> {
+        self.revoke_journaled(self.segments.len() - 1)?;
+        // Entries name the directory, and another log may take that name.
+        self.journaling = None;
         self.dir.rename(dir).map_err(|source| self.error("renaming", source))?;
         self.segments.moved_to(self.dir.path());
         Ok(())
@@ -371,6 +379,9 @@ impl PartitionLog {
 
     fn mark_segments_deleted(&mut self, range: Range<usize>, now_ms: i64) -> Result<(), LogError> {
         self.abort_cleaning()?;
+        if !range.is_empty() {
+            self.revoke_journaled(range.end - 1)?;
+        }
         let remove_at_ms = self.removal_time_ms(now_ms);
         self.segments
             .mark_deleted(&self.dir, range, remove_at_ms)

@@ -8,6 +8,7 @@ use dohle_protocol::id::Offset;
 
 use crate::disk::{self, Disk, DiskFile};
 use crate::durability::SyncMark;
+use crate::journal::Journal;
 use crate::log_file::{LogFile, WriteMode};
 use crate::trouble::Trouble;
 
@@ -53,6 +54,8 @@ impl From<SyncError> for io::Error {
 pub struct SyncTarget {
     /// Everything below is durable once this has been synced.
     pub up_to: Offset,
+    /// The journal in which the appends are staged. Such a target has no files.
+    pub(crate) journal: Option<Arc<Journal>>,
     /// The file whose appends have to be written first.
     pub(crate) pending: Option<Arc<LogFile>>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
@@ -67,6 +70,19 @@ pub struct SyncTarget {
 }
 
 impl SyncTarget {
+    pub(crate) fn in_journal(journal: Arc<Journal>, up_to: Offset, mark: SyncMark) -> SyncTarget {
+        SyncTarget {
+            up_to,
+            journal: Some(journal),
+            pending: None,
+            files: Vec::new(),
+            replacements: Vec::new(),
+            dirs: Vec::new(),
+            is_elsewhere: false,
+            mark,
+        }
+    }
+
     /// Files that [`SyncTarget::sync`] would sync one by one.
     pub fn file_count(&self) -> usize {
         self.files.len()
@@ -74,6 +90,9 @@ impl SyncTarget {
 
     /// Makes the target durable. Blocks.
     pub fn sync(&self, disk: &dyn Disk) -> Result<(), SyncError> {
+        if let Some(journal) = &self.journal {
+            return journal.commit().map_err(SyncError::Failed);
+        }
         self.write_pending(WriteMode::Direct)?;
         for file in &self.files {
             unless_deleted(file.sync_data()).map_err(SyncError::of_sync)?;

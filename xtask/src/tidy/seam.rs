@@ -42,6 +42,7 @@ const BYPASSES: &[&str] = &[
 const EXCEPTIONS: &[(&str, &str)] = &[
     // These start no thread in a simulation.
     ("storage/src/committer.rs", "thread::"),
+    ("storage/src/journal/background.rs", "thread::"),
     ("replica/src/table.rs", "thread::"),
     // These own the runtime of a process.
     ("broker/src/start.rs", "block_on"),

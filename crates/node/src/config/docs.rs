@@ -2,6 +2,7 @@
 
 use super::altered::is_security_key;
 use super::group_keys::GROUP_KEYS;
+use super::journal_keys::JOURNAL_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
 use super::metrics_keys::METRICS_KEYS;
 use super::not_enforced;
@@ -44,6 +45,7 @@ pub fn render_docs() -> String {
         .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
         .chain(METRICS_KEYS)
+        .chain(JOURNAL_KEYS)
         .chain(SCHEMA_REGISTRY_KEYS)
         .collect();
     keys.extend(TIERED_STORAGE_KEYS);

@@ -8,6 +8,7 @@ use dohle_metadata::config::key::{ConfigKey, ConfigKind, Dynamic};
 use dohle_metadata::config::topic::{self, Support, TOPIC_KEYS};
 
 use super::group_keys::GROUP_KEYS;
+use super::journal_keys::JOURNAL_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
 use super::metrics_keys::METRICS_KEYS;
 use super::quorum_keys::QUORUM_KEYS;
@@ -732,6 +733,7 @@ fn own_keys() -> impl Iterator<Item = ConfigKey> {
         .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
         .chain(METRICS_KEYS)
+        .chain(JOURNAL_KEYS)
         .chain(SCHEMA_REGISTRY_KEYS)
         .chain(TIERED_STORAGE_KEYS);
     listed.copied().chain(group::broker_keys())

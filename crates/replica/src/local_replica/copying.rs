@@ -113,6 +113,7 @@ impl LocalReplica {
             };
             state.left = Some(Box::new(left));
             state.storage.location = Arc::clone(&location);
+            state.storage.attach_journal();
             state.future = None;
             // The checkpoints of that directory may say less.
             state.replica.set_checkpointed_log_start(Offset::ZERO);

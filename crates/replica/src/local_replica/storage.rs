@@ -58,7 +58,7 @@ impl ReplicaStorage {
         services: &Arc<ReplicaServices>,
         settings: ReplicationSettings,
     ) -> ReplicaStorage {
-        ReplicaStorage {
+        let mut storage = ReplicaStorage {
             log,
             location,
             settings,
@@ -69,7 +69,15 @@ impl ReplicaStorage {
             services: Arc::clone(services),
             flush: settings.flush(1),
             has_logged_error: false,
-        }
+        };
+        storage.attach_journal();
+        storage
+    }
+
+    /// Connects the log to the journal of the directory that it is in now.
+    pub(super) fn attach_journal(&mut self) {
+        self.log.attach_journal(self.location.directory.files().journal());
+        self.log.set_journaled(self.flush == FlushPolicy::Commit);
     }
 
     /// Lets large appends wait in memory for their sync, if nothing is acknowledged without one. Call it after a change of rules or replicas.
@@ -325,6 +333,7 @@ impl ReplicaLog for ReplicaStorage {
         let has_changed = self.flush != flush;
         if has_changed {
             self.flush = flush;
+            self.log.set_journaled(flush == FlushPolicy::Commit);
             self.flush_scheduled = false;
         }
         has_changed

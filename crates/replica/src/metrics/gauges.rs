@@ -66,6 +66,9 @@ impl ReplicaNode {
         }
         let (metrics, write_buffers) = (&self.services.metrics, &self.services.write_buffers);
         metrics.direct_write_bytes.inc_by(write_buffers.take_direct_bytes());
+        for directory in self.replicas.directories() {
+            metrics.journal_writes.inc_by(directory.files().journal().take_write_count());
+        }
         metrics.set(&gauges);
         gauges.replication
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{DirEntry, Disk, DiskFile, EntryKind, Scheduler};
+use super::{DirEntry, Disk, DiskFile, EntryKind, Scheduler, WriteThroughFile};
 use crate::blocks::BLOCK_BYTES;
 
 const SECTOR_BYTES: usize = 512;
@@ -328,7 +328,11 @@ impl World {
         let grows_by = (position + data.len()).saturating_sub(content.seen.len()) as u64;
         let granted = self.take_space(grows_by);
         let missing = (grows_by - granted) as usize;
-        let written = if fault.is_err() { data.len() / 2 } else { data.len() - missing };
+        let written = if fault.is_err() {
+            data.len() / 2
+        } else {
+            data.len().saturating_sub(missing)
+        };
         let end = position + written;
         if content.seen.len() < end {
             content.seen.resize(end, 0);
@@ -540,6 +544,20 @@ impl Disk for FaultyDisk {
         world.content_or_create(path).map(drop)
     }
 
+    fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
+        Ok(self.world.lock().free_bytes.unwrap_or(u64::MAX))
+    }
+
+    fn create_write_through(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn WriteThroughFile>> {
+        self.file(path.to_owned()).allocate(0, bytes)?;
+        let content = self.world.lock().content(path)?;
+        Ok(Box::new(FaultyWriteThroughFile {
+            disk: self.clone(),
+            path: path.to_owned(),
+            content,
+        }))
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {
         let mut world = self.world.lock();
         if world.locked.iter().any(|locked| locked == path) {
@@ -551,6 +569,37 @@ impl Disk for FaultyDisk {
             disk: self.clone(),
             path: path.to_owned(),
         })))
+    }
+}
+
+/// Each write counts as a `Sync`. One that fails or is interrupted is torn.
+#[derive(Debug)]
+struct FaultyWriteThroughFile {
+    disk: FaultyDisk,
+    path: PathBuf,
+    content: Arc<Mutex<Content>>,
+}
+
+impl WriteThroughFile for FaultyWriteThroughFile {
+    fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()> {
+        let position = position as usize;
+        let is_aligned = [position, data.as_ptr().addr(), data.len()]
+            .iter()
+            .all(|number| number.is_multiple_of(BLOCK_BYTES));
+        assert!(is_aligned, "a direct write is not aligned");
+        let mut world = self.disk.world.lock();
+        let result = world.begin(Operation::Sync, &self.path);
+        let Content { seen, durable } = &mut *self.content.lock();
+        for stored in [seen, durable] {
+            let mut random = Random(world.counts.values().sum());
+            stored.extend_from_slice(&vec![0; (position + data.len()).saturating_sub(stored.len())]);
+            for (old, new) in stored[position..].chunks_mut(SECTOR_BYTES).zip(data.chunks(SECTOR_BYTES)) {
+                if result.is_ok() || random.below(2) == 1 {
+                    old.copy_from_slice(new);
+                }
+            }
+        }
+        result
     }
 }
 

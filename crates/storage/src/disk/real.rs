@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 use super::file_systems::{FileSystems, syncfs_reports_failures};
 use super::read_buffers::ReadBuffers;
-use super::{DirEntry, Disk, DiskFile, EntryKind, system_calls, temporary_path};
+use super::{DirEntry, Disk, DiskFile, EntryKind, WriteThroughFile, system_calls, temporary_path};
 use crate::{file_name, limits};
 
 /// The real file system. Clones share one budget of open files.
@@ -68,6 +68,7 @@ impl Disk for RealDisk {
             state: Mutex::new(FileState { path, open: None }),
             used: AtomicBool::new(false),
             dirty: AtomicBool::new(false),
+            sync_failure: Mutex::default(),
             slot: AtomicUsize::new(NO_SLOT),
         })
     }
@@ -219,6 +220,17 @@ impl Disk for RealDisk {
         Ok(rustix::fs::ftruncate(&fd, bytes)?)
     }
 
+    fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
+        let found = rustix::fs::statvfs(dir)?;
+        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+    }
+
+    fn create_write_through(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn WriteThroughFile>> {
+        self.file(path.to_owned()).allocate(0, bytes)?;
+        let fd = system_calls::open_uncached(|flags| open_regular(path, OFlags::WRONLY | DATA_SYNC | flags))?;
+        Ok(Box::new(RealWriteThroughFile(fd)))
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {
         let fd = open_regular(path, OFlags::RDWR | OFlags::CREATE)?;
         // The first kind of lock is seen by a second node in this process, the second by Apache Kafka.
@@ -231,6 +243,18 @@ impl Disk for RealDisk {
             }
         }
         Ok(Some(Box::new(fd)))
+    }
+}
+
+/// On Linux, rustix's `OFlags::DSYNC` is `O_SYNC`, which also writes the inode whenever its modification time has changed.
+const DATA_SYNC: OFlags = OFlags::from_bits_retain(libc::O_DSYNC as _);
+
+#[derive(Debug)]
+struct RealWriteThroughFile(OwnedFd);
+
+impl WriteThroughFile for RealWriteThroughFile {
+    fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()> {
+        write_fully(&self.0, position, data)
     }
 }
 
@@ -335,6 +359,8 @@ struct RealFile {
     state: Mutex<FileState>,
     used: AtomicBool,
     dirty: AtomicBool,
+    /// Locked during a sync. The kernel reports a failed write only once, but every later sync has to fail too.
+    sync_failure: Mutex<Option<Errno>>,
     slot: AtomicUsize,
 }
 
@@ -461,7 +487,9 @@ impl DiskFile for RealFile {
         let fd = self.for_reading()?;
         // Cleared first: a write during the sync makes the file dirty again.
         self.dirty.store(false, Ordering::Relaxed);
-        Ok(system_calls::sync_data(&*fd)?)
+        let mut failure = self.sync_failure.lock();
+        *failure = failure.or_else(|| system_calls::sync_data(&*fd).err());
+        failure.map_or(Ok(()), |errno| Err(errno.into()))
     }
 
     fn rename(&self, to: &Path) -> io::Result<()> {

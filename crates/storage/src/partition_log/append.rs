@@ -248,6 +248,7 @@ impl PartitionLog {
             AppendFailure::Refused(source) => self.error("appending to", source),
             AppendFailure::Torn(source) => self.torn_by("appending to", source),
         })?;
+        self.extend_journal_tail(bytes);
         if self.recent_from(now_ms).is_none() {
             self.recent = Some((self.log_end, now_ms));
         }
@@ -256,6 +257,8 @@ impl PartitionLog {
             let has_epoch_begun = self.epochs.assign(batch.header.partition_leader_epoch, batch.header.base_offset);
             self.durability.on_epochs(has_epoch_begun);
             if let Some(aborted) = self.producers.apply(&batch.header, marker.as_ref(), now_ms) {
+                // The journal does not cover the transaction index.
+                self.bypass_journal();
                 let noted = self.segments.active().aborted().append(aborted);
                 // The batches are in the log, but readers would not be told what was aborted: recovery has to put that right.
                 noted.map_err(|source| self.torn_by("appending to the transaction index of", source))?;

@@ -86,7 +86,8 @@ impl PartitionLog {
 
     /// A start after this finishes the swap, if the directory has been synced.
     pub(crate) fn begin_swap(&mut self, round: &Cleaning, old: &[Arc<Segment>], new: &Segment) -> Result<(), CleanError> {
-        self.find_unchanged(round, old).ok_or(CleanError::Stopped)?;
+        let range = self.find_unchanged(round, old).ok_or(CleanError::Stopped)?;
+        self.revoke_journaled(range.end - 1)?;
         let base_offset = new.base_offset();
         new.rename(file_name::LOG, &self.dir.file_as(base_offset, file_name::LOG, file_name::SWAP))
             .map_err(|source| match Trouble::of(&source) {

@@ -287,6 +287,7 @@ fn unread(dir: PartitionDir, segments: SegmentList, identity: LogIdentity, confi
         cut_at: None,
         recent: None,
         write_buffers: None,
+        journaling: None,
     }
 }
 

@@ -82,6 +82,7 @@ impl PartitionLog {
     /// The next sync makes the truncation durable.
     fn begin_truncation(&mut self, offset: Offset) -> Result<(), LogError> {
         self.abort_cleaning()?;
+        self.revoke_journaled(self.segments.len() - 1)?;
         self.cleaning.forget_above(offset);
         self.cut_at = Some(self.cut_at.map_or(offset, |cut| cut.min(offset)));
         self.durability.on_truncation(offset);

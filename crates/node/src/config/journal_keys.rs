@@ -1,0 +1,20 @@
+//! The keys of the journal that each log directory has for small appends.
+
+use dohle_metadata::config::key::{ConfigKey, ConfigKind};
+use dohle_storage::limits::JOURNAL_BYTES_MIN;
+
+pub(super) const JOURNAL_KEYS: &[ConfigKey] = &[
+    ConfigKey::new(
+        "log.journal.bytes",
+        ConfigKind::long_from(JOURNAL_BYTES_MIN as i64),
+        Some("134217728"),
+        "Size of the journal in each log directory. With a larger one, segments are synced less often, and a start after a crash takes \
+         longer.",
+    ),
+    ConfigKey::new(
+        "log.journal.enable",
+        ConfigKind::Boolean,
+        Some("true"),
+        "Whether small appends under flush.policy=commit share one write to a journal. Otherwise each partition is synced separately.",
+    ),
+];

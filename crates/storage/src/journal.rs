@@ -1,0 +1,256 @@
+//! The journal of a log directory: makes small appends to any number of logs durable with one write.
+//!
+//! An append goes to its segment through the page cache, as always. Instead of syncing the segment, the committer writes a copy of the
+//! bytes to the journal, a ring in one file. A checkpoint syncs the segments in the background and frees the ring. After a crash,
+//! [`replay`] writes the copies to their segments before any log is opened.
+//!
+//! Invariants:
+//!
+//! 1. A log stages an append only if everything before it is durable: records, file names, truncations and leader epochs. So a replay
+//!    creates no file and leaves no hole, and only the last journaled segment of a log can be unsynced.
+//! 2. Before a journaled segment is truncated, replaced, renamed or deleted, it is synced and its entries are durably revoked. From then
+//!    on it is as if there had been no journal.
+//! 3. A log stages and revokes under its own lock, so the journal has its entries in the order of its changes.
+//! 4. A frame is written only after the previous one is durable. So only the last can be torn.
+//! 5. While the journal has entries, `meta.properties` is fenced against programs that would not replay them.
+//!
+//! Locks are taken in this order: the log's, `ring`, `state`.
+
+mod background;
+mod format;
+mod reader;
+mod recovery;
+mod ring;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use dohle_protocol::id::Offset;
+use parking_lot::Mutex;
+
+use crate::dir_disk::DirDisk;
+use crate::disk::{Disk, DiskFile};
+use crate::limits;
+use crate::segment::Segment;
+use crate::sync_target::unless_deleted;
+use crate::trouble::Trouble;
+
+use background::Job;
+use format::Entry;
+use ring::Ring;
+
+pub use recovery::{ReplayMode, Replayed, incomplete_segments, replay};
+
+/// The journal's name in its log directory. A clean shutdown removes the file.
+pub const FILE_NAME: &str = "dohle.journal";
+/// The journal's name while it is being created.
+const NEW_FILE_NAME: &str = "dohle.journal.tmp";
+
+/// The journal of one log directory. Any failure to write it, or to sync a journaled segment, takes the directory offline.
+#[derive(Debug)]
+pub struct Journal {
+    disk: Arc<DirDisk>,
+    dir: PathBuf,
+    /// Locked during each write to the file.
+    ring: Mutex<Option<Ring>>,
+    /// Never locked during I/O.
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    phase: Phase,
+    file_bytes: u64,
+    /// The encoded entries of the next frame.
+    staged: Vec<u8>,
+    /// The number of the next frame.
+    next_frame: u64,
+    /// The logs with entries that a replay would apply, by the name of their directory.
+    logs: BTreeMap<Arc<str>, JournaledLog>,
+    jobs: VecDeque<Job>,
+    has_worker: bool,
+    is_checkpointing: bool,
+    has_logged_fallback: bool,
+    /// Frames since [`Journal::take_write_count`].
+    write_count: u64,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Disabled, unsupported by the file system, or closed.
+    #[default]
+    Off,
+    /// There is no file yet. Counts the syncs that a journal would have saved.
+    Unused(u64),
+    Creating,
+    Open,
+}
+
+#[derive(Debug)]
+struct JournaledLog {
+    /// No segment with a lower base offset has entries.
+    first_segment: Offset,
+    last_segment: Offset,
+    last_file: Arc<dyn DiskFile>,
+    last_frame: u64,
+    /// Bytes journaled since a sync of `last_file` was last queued.
+    unsynced_bytes: usize,
+}
+
+impl Journal {
+    pub(crate) fn new(disk: Arc<DirDisk>, dir: &Path) -> Arc<Journal> {
+        Arc::new(Journal {
+            disk,
+            dir: dir.to_owned(),
+            ring: Mutex::default(),
+            state: Mutex::default(),
+        })
+    }
+
+    /// Allows a journal of `file_bytes`. It is created in the background once the directory has had enough small syncs to justify that.
+    pub fn enable(&self, file_bytes: u64) {
+        assert!(file_bytes >= limits::JOURNAL_BYTES_MIN, "the size of the journal was validated");
+        let mut state = self.state.lock();
+        assert_eq!(state.phase, Phase::Off, "a journal is enabled once");
+        (state.phase, state.file_bytes) = (Phase::Unused(0), file_bytes);
+    }
+
+    /// Whether the journal accepts appends.
+    pub fn is_open(&self) -> bool {
+        self.state.lock().phase == Phase::Open
+    }
+
+    /// The number of writes since the last call.
+    pub fn take_write_count(&self) -> u64 {
+        std::mem::take(&mut self.state.lock().write_count)
+    }
+
+    /// Adds `bytes`, the end of `segment`, to the next frame. False if the segment has to be synced instead.
+    pub(crate) fn stage(&self, log: &Arc<str>, segment: &Segment, bytes: &[u8]) -> bool {
+        let state = &mut *self.state.lock();
+        let staged_max = limits::JOURNAL_STAGED_BYTES_MAX.min(state.file_bytes / 4);
+        if state.phase != Phase::Open || (state.staged.len() + bytes.len()) as u64 > staged_max {
+            return false;
+        }
+        let (base_offset, file) = (segment.base_offset(), segment.log().stored());
+        let entry = Entry::Append {
+            log,
+            segment: base_offset,
+            position: segment.size() - bytes.len() as u64,
+            bytes,
+        };
+        entry.encode(&mut state.staged);
+        let journaled = state.logs.entry(Arc::clone(log)).or_insert_with(|| JournaledLog {
+            first_segment: base_offset,
+            last_segment: base_offset,
+            last_file: Arc::clone(file),
+            last_frame: 0,
+            unsynced_bytes: 0,
+        });
+        (journaled.last_segment, journaled.last_file) = (base_offset, Arc::clone(file));
+        journaled.last_frame = state.next_frame;
+        journaled.unsynced_bytes += bytes.len();
+        if journaled.unsynced_bytes >= limits::JOURNAL_UNSYNCED_BYTES_MAX {
+            state.jobs.push_back(journaled.sync_job());
+        }
+        true
+    }
+
+    /// Makes everything durable that has been staged. Blocks.
+    pub(crate) fn commit(self: &Arc<Self>) -> io::Result<()> {
+        self.write_frame(None)
+    }
+
+    /// Syncs the segments of `log` with base offsets up to `through`, and ensures that no replay touches them. The caller holds the log's
+    /// lock. Blocks if they have entries.
+    pub(crate) fn revoke(self: &Arc<Self>, log: &str, through: Offset) -> io::Result<()> {
+        let unsynced = match self.state.lock().logs.get(log) {
+            Some(found) if found.first_segment <= through => (found.last_segment <= through).then(|| Arc::clone(&found.last_file)),
+            _ => return Ok(()),
+        };
+        if let Some(file) = &unsynced {
+            self.sync_segment(&**file)?;
+        }
+        self.write_frame(Some(Entry::Revoke { log, through }))?;
+        let mut state = self.state.lock();
+        if unsynced.is_some() {
+            state.logs.remove(log);
+        } else if let Some(journaled) = state.logs.get_mut(log) {
+            journaled.first_segment = through + 1;
+        }
+        Ok(())
+    }
+
+    /// Syncs the file system, and removes the journal and its fence.
+    pub(crate) fn close(&self) -> io::Result<()> {
+        let mut ring = self.ring.lock();
+        self.state.lock().phase = Phase::Off;
+        self.sync_file_system()?;
+        // Closed first, so that removing the file frees its space.
+        *ring = None;
+        self.or_offline("removing the journal", || recovery::remove(&*self.disk, &self.dir))?;
+        let mut state = self.state.lock();
+        state.logs.clear();
+        state.jobs.clear();
+        Ok(())
+    }
+
+    fn write_frame(self: &Arc<Self>, revocation: Option<Entry<'_>>) -> io::Result<()> {
+        let mut ring = self.ring.lock();
+        // Another thread may have taken the caller's entries, and failed to write them.
+        self.check_online()?;
+        // Closing has synced the segments.
+        let Some(ring) = ring.as_mut() else { return Ok(()) };
+        let mut entries = {
+            let mut state = self.state.lock();
+            state.next_frame += 1;
+            std::mem::take(&mut state.staged)
+        };
+        if let Some(revocation) = revocation {
+            revocation.encode(&mut entries);
+        }
+        if entries.is_empty() {
+            return Ok(());
+        }
+        if !ring.has_room(entries.len()) {
+            // The background checkpoint has fallen behind.
+            self.sync_file_system()?;
+            self.or_offline("writing the journal", || ring.free_before(ring.end()))?;
+        }
+        self.or_offline("writing the journal", || ring.append(&entries, revocation.is_some()))?;
+        let mut state = self.state.lock();
+        state.write_count += 1;
+        state.plan_checkpoint(ring);
+        self.start_worker(state);
+        Ok(())
+    }
+
+    fn sync_segment(&self, file: &dyn DiskFile) -> io::Result<()> {
+        self.or_offline("syncing a journaled segment", || match unless_deleted(file.sync_data()) {
+            // This needs no new file descriptor.
+            Err(error) if Trouble::of(&error) == Some(Trouble::OpenFiles) => self.disk.sync_file_system(&self.dir),
+            result => result.map(drop),
+        })
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        self.or_offline("syncing the file system", || self.disk.sync_file_system(&self.dir))
+    }
+
+    /// Runs `action` unless the directory is offline, and takes it offline if that fails. The journal then stays as it is for the next start.
+    fn or_offline(&self, what: &str, action: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        self.check_online()?;
+        // Only the text is kept, so that no caller takes the error for a transient one.
+        let result = action().map_err(|error| io::Error::other(format!("{what} failed: {error}")));
+        result.inspect_err(|error| self.disk.fail(error))
+    }
+
+    fn check_online(&self) -> io::Result<()> {
+        if self.disk.is_offline() {
+            return Err(io::Error::other("the log directory is offline"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,194 @@
+//! The journal's background work: creates the file, syncs journaled segments, and completes checkpoints.
+//!
+//! One worker runs the jobs in order. It issues one small I/O at a time, so that a commit never queues behind much of it.
+
+use std::io;
+use std::sync::Arc;
+use std::thread;
+
+use parking_lot::MutexGuard;
+
+use super::ring::Ring;
+use super::{FILE_NAME, Journal, JournaledLog, NEW_FILE_NAME, Phase, State, recovery};
+use crate::disk::{Disk, DiskFile};
+use crate::limits;
+use crate::log_file::is_unsupported;
+use crate::meta_properties;
+
+#[derive(Debug)]
+pub(super) enum Job {
+    /// The next step of creating the file.
+    Create,
+    SyncSegment(Arc<dyn DiskFile>),
+    SyncFileSystem,
+    /// The jobs before this one have synced everything that the checkpoint covers.
+    Complete(Checkpoint),
+}
+
+/// The end of the ring when a checkpoint began.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Checkpoint {
+    lsn: u64,
+    next_frame: u64,
+}
+
+impl JournaledLog {
+    pub(super) fn sync_job(&mut self) -> Job {
+        self.unsynced_bytes = 0;
+        Job::SyncSegment(Arc::clone(&self.last_file))
+    }
+}
+
+impl State {
+    /// Begins a checkpoint when the ring is half full. If many files are left at three quarters, one `syncfs` replaces their syncs.
+    pub(super) fn plan_checkpoint(&mut self, ring: &Ring) {
+        if ring.used_percent() >= 50 && !self.is_checkpointing {
+            let unsynced = self.logs.values_mut().filter(|log| log.unsynced_bytes > 0);
+            self.jobs.extend(unsynced.map(JournaledLog::sync_job));
+        } else if ring.used_percent() >= 75 && self.jobs.len() >= limits::SYNCFS_FROM_LOGS {
+            self.jobs.clear();
+            self.jobs.push_back(Job::SyncFileSystem);
+        } else {
+            return;
+        }
+        self.is_checkpointing = true;
+        self.jobs.push_back(Job::Complete(self.checkpoint_at_end(ring)));
+    }
+
+    fn checkpoint_at_end(&self, ring: &Ring) -> Checkpoint {
+        Checkpoint {
+            lsn: ring.end(),
+            next_frame: self.next_frame,
+        }
+    }
+}
+
+impl Journal {
+    /// Call it before deleting the logs of `topic`. If many of them have entries, one checkpoint saves revoking each. Blocks.
+    pub fn prepare_deletion(&self, topic: &str) {
+        let is_of_topic = |log: &&Arc<str>| log.rsplit_once('-').is_some_and(|(name, _)| name == topic);
+        if self.state.lock().logs.keys().filter(is_of_topic).count() < limits::SYNCFS_FROM_LOGS {
+            return;
+        }
+        let checkpoint = self.ring.lock().as_ref().map(|ring| self.state.lock().checkpoint_at_end(ring));
+        if let Some(checkpoint) = checkpoint {
+            // A failure has taken the directory offline.
+            let _ = self.sync_file_system().and_then(|()| self.complete(checkpoint));
+        }
+    }
+
+    /// Counts a sync that the journal would have saved. The file is created when those have cost about as much as creating it.
+    pub(crate) fn count_small_sync(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        if let Phase::Unused(syncs) = state.phase {
+            state.phase = Phase::Unused(syncs + 1);
+            if syncs >= state.file_bytes / limits::JOURNAL_FILL_BYTES {
+                state.phase = Phase::Creating;
+                state.jobs.push_back(Job::Create);
+            }
+        }
+        self.start_worker(state);
+    }
+
+    /// Starts the worker if there are jobs. It ends when none is left.
+    pub(super) fn start_worker(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+        if state.jobs.is_empty() || std::mem::replace(&mut state.has_worker, true) {
+            return;
+        }
+        drop(state);
+        if self.disk.scheduler().is_some() {
+            return self.defer_job();
+        }
+        let journal = Arc::downgrade(self);
+        let work = move || while journal.upgrade().is_some_and(|journal| journal.run_job()) {};
+        if thread::Builder::new().name("checkpointer".into()).spawn(work).is_err() {
+            // The next sync tries again.
+            self.state.lock().has_worker = false;
+        }
+    }
+
+    fn defer_job(self: &Arc<Self>) {
+        let (scheduler, journal) = (self.disk.scheduler().expect("only a simulation defers"), Arc::clone(self));
+        scheduler.defer(Box::new(move || {
+            if journal.run_job() {
+                journal.defer_job();
+            }
+        }));
+    }
+
+    /// False if there was no job.
+    fn run_job(&self) -> bool {
+        let mut state = self.state.lock();
+        let Some(job) = state.jobs.pop_front() else {
+            state.has_worker = false;
+            return false;
+        };
+        drop(state);
+        // A failure takes the directory offline, after which no checkpoint completes.
+        match job {
+            Job::Create => self.continue_creation(),
+            Job::SyncSegment(file) => drop(self.sync_segment(&*file)),
+            Job::SyncFileSystem => drop(self.sync_file_system()),
+            Job::Complete(checkpoint) => {
+                let _ = self.complete(checkpoint);
+                self.state.lock().is_checkpointing = false;
+            }
+        }
+        true
+    }
+
+    fn complete(&self, checkpoint: Checkpoint) -> io::Result<()> {
+        if let Some(ring) = self.ring.lock().as_mut() {
+            self.or_offline("writing the journal", || ring.free_before(checkpoint.lsn))?;
+            self.state.lock().logs.retain(|_, log| log.last_frame >= checkpoint.next_frame);
+        }
+        Ok(())
+    }
+
+    /// Nothing depends on the journal yet, so after a failure the logs go on syncing their own files.
+    fn continue_creation(&self) {
+        let mut ring = self.ring.lock();
+        if self.state.lock().phase != Phase::Creating || self.disk.is_offline() {
+            return;
+        }
+        let dir = self.dir.display();
+        match self.creation_step(&mut ring) {
+            Ok(false) => self.state.lock().jobs.push_back(Job::Create),
+            Ok(true) => {
+                self.state.lock().phase = Phase::Open;
+                tracing::info!(%dir, "created the journal for small appends");
+            }
+            Err(error) => {
+                *ring = None;
+                // Whatever remains has no entries, and is removed at the shutdown or the next start.
+                let _ = recovery::remove(&*self.disk, &self.dir);
+                let mut state = self.state.lock();
+                state.phase = if is_unsupported(&error) { Phase::Off } else { Phase::Unused(0) };
+                if !std::mem::replace(&mut state.has_logged_fallback, true) {
+                    tracing::info!(%dir, "cannot create a journal, so each partition is synced separately: {error}");
+                }
+            }
+        }
+    }
+
+    /// True when the journal is ready.
+    fn creation_step(&self, ring: &mut Option<Ring>) -> io::Result<bool> {
+        let path = self.dir.join(NEW_FILE_NAME);
+        let Some(ring) = ring else {
+            let file_bytes = self.state.lock().file_bytes;
+            let needed = file_bytes.saturating_mul(limits::JOURNAL_FREE_SPACE_FACTOR);
+            if self.disk.free_bytes(&self.dir)? < needed {
+                return Err(io::Error::other(format!("less than {needed} bytes are free")));
+            }
+            *ring = Some(Ring::create(&*self.disk, &path, file_bytes)?);
+            return Ok(false);
+        };
+        if !ring.fill()? {
+            return Ok(false);
+        }
+        self.disk.rename(&path, &self.dir.join(FILE_NAME))?;
+        self.disk.sync_dir(&self.dir)?;
+        meta_properties::set_journal_fence(&*self.disk, &self.dir, true)?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,160 @@
+//! Reads a journal: tells a torn last frame from corruption, and yields the appends that were not revoked.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dohle_protocol::id::Offset;
+
+use super::format::{BLOCK, Entry, Frame, HEADER_POSITIONS, Header, RING_POSITION};
+use crate::blocks::BLOCK_BYTES;
+use crate::disk::DiskFile;
+use crate::limits;
+
+/// An entry's place in the journal: the LSN of its frame, and its index there.
+type EntryId = (u64, usize);
+
+/// A journal that has been scanned once. It holds one chunk of the file in memory.
+pub(super) struct Reader {
+    file: Arc<dyn DiskFile>,
+    header: Header,
+    chunk_lsn: u64,
+    chunk: Bytes,
+    /// The LSNs of the frames that are safe to replay.
+    replayable: Range<u64>,
+    revocations: BTreeMap<String, Vec<(EntryId, Offset)>>,
+    /// The file position of the first invalid frame that valid ones follow.
+    pub(super) corrupt_at: Option<u64>,
+}
+
+impl Reader {
+    /// Fails with `InvalidData` if nothing of the file can be replayed.
+    pub(super) fn open(file: Arc<dyn DiskFile>) -> io::Result<Reader> {
+        let mut headers = Vec::new();
+        for position in HEADER_POSITIONS {
+            headers.extend(Header::decode(&file.read_at(position, BLOCK_BYTES)?));
+        }
+        let header = headers.into_iter().max_by_key(|header| header.start);
+        let header = header.ok_or_else(|| invalid("its header is corrupt, or was written by a newer release".to_owned()))?;
+        let (found, expected) = (file.len()?, RING_POSITION + header.ring_bytes);
+        if found < expected {
+            return Err(invalid(format!("it has {found} bytes instead of {expected}")));
+        }
+        let mut reader = Reader {
+            file,
+            header,
+            chunk_lsn: 0,
+            chunk: Bytes::new(),
+            replayable: header.start..header.start,
+            revocations: BTreeMap::new(),
+            corrupt_at: None,
+        };
+        reader.scan()?;
+        Ok(reader)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.replayable.is_empty()
+    }
+
+    pub(super) fn ring_bytes(&self) -> u64 {
+        self.header.ring_bytes
+    }
+
+    /// Calls `visit` with the log, segment, position and bytes of each append to replay, oldest first.
+    pub(super) fn for_each_append(&mut self, mut visit: impl FnMut(&str, Offset, u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
+        let mut rest = self.replayable.clone();
+        while let Some((frame, entries)) = self.next_frame(&mut rest)? {
+            for (id, entry) in self.decode(frame, &entries)? {
+                if let Entry::Append {
+                    log,
+                    segment,
+                    position,
+                    bytes,
+                } = entry
+                {
+                    let mut revocations = self.revocations.get(log).into_iter().flatten();
+                    if !revocations.any(|(at, through)| id < *at && segment <= *through) {
+                        visit(log, segment, position, bytes)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Searches the whole ring, since a valid frame proves that all frames before it were once complete.
+    fn scan(&mut self) -> io::Result<()> {
+        let mut rest = self.header.start..self.header.start + self.header.ring_bytes;
+        while let Some((frame, entries)) = self.next_frame(&mut rest)? {
+            let expected = std::mem::replace(&mut self.replayable.end, rest.start);
+            if frame.lsn > expected {
+                self.corrupt_at.get_or_insert(self.header.locate(expected, 0).0);
+                if frame.revocations_end > expected {
+                    // A revocation is lost, and may have been meant for any earlier append.
+                    self.replayable.start = frame.lsn;
+                }
+            }
+            for (id, entry) in self.decode(frame, &entries)? {
+                if let Entry::Revoke { log, through } = entry {
+                    self.revocations.entry(log.to_owned()).or_default().push((id, through));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The first valid frame in `rest` and its entries. Advances `rest` beyond it.
+    fn next_frame(&mut self, rest: &mut Range<u64>) -> io::Result<Option<(Frame, Bytes)>> {
+        while rest.start < rest.end {
+            if let Some(frame) = Frame::peek(&self.read(rest.start, BLOCK_BYTES)?)
+                && (frame.id, frame.lsn) == (self.header.id, rest.start)
+                && Frame::size(frame.entry_bytes) as u64 <= rest.end - rest.start
+            {
+                let bytes = self.read(frame.lsn, Frame::size(frame.entry_bytes))?;
+                if let Some(entries) = frame.entries(&bytes) {
+                    rest.start += bytes.len() as u64;
+                    return Ok(Some((frame, bytes.slice_ref(entries))));
+                }
+            }
+            rest.start += BLOCK;
+        }
+        Ok(None)
+    }
+
+    fn read(&mut self, lsn: u64, length: usize) -> io::Result<Bytes> {
+        if lsn < self.chunk_lsn || lsn + length as u64 > self.chunk_lsn + self.chunk.len() as u64 {
+            let (position, available) = self.header.locate(lsn, length.max(limits::SCAN_CHUNK_BYTES_MAX));
+            let mut chunk = self.file.read_at(position, available)?;
+            if available < length {
+                chunk = [chunk, self.file.read_at(RING_POSITION, length - available)?].concat().into();
+            }
+            if chunk.len() < length {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            (self.chunk_lsn, self.chunk) = (lsn, chunk);
+        }
+        let start = (lsn - self.chunk_lsn) as usize;
+        Ok(self.chunk.slice(start..start + length))
+    }
+
+    fn decode<'a>(&self, frame: Frame, mut encoded: &'a [u8]) -> io::Result<Vec<(EntryId, Entry<'a>)>> {
+        let malformed = || {
+            invalid(format!(
+                "the frame at byte {} has a malformed entry",
+                self.header.locate(frame.lsn, 0).0
+            ))
+        };
+        let mut entries = Vec::new();
+        while !encoded.is_empty() {
+            entries.push(((frame.lsn, entries.len()), Entry::decode(&mut encoded).ok_or_else(malformed)?));
+        }
+        Ok(entries)
+    }
+}
+
+fn invalid(problem: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, problem)
+}

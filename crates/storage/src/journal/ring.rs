@@ -1,0 +1,106 @@
+//! Writes the journal's file.
+
+use std::io;
+use std::path::Path;
+
+use uuid::Uuid;
+
+use super::format::{self, BLOCK, Frame, HEADER_POSITIONS, Header, RING_POSITION};
+use crate::disk::{Disk, WriteThroughFile};
+use crate::limits;
+
+/// The frames from `header.start` to `end` are live, and `end - header.start <= header.ring_bytes`.
+#[derive(Debug)]
+pub(super) struct Ring {
+    file: Box<dyn WriteThroughFile>,
+    header: Header,
+    end: u64,
+    revocations_end: u64,
+    /// The progress of [`Ring::fill`].
+    filled_bytes: u64,
+}
+
+impl Ring {
+    /// Allocates the file. It has to be filled before the first append.
+    pub(super) fn create(disk: &dyn Disk, path: &Path, file_bytes: u64) -> io::Result<Ring> {
+        let file_bytes = file_bytes / BLOCK * BLOCK;
+        Ok(Ring {
+            file: disk.create_write_through(path, file_bytes)?,
+            header: Header {
+                id: Uuid::new_v4().as_u64_pair().1,
+                ring_bytes: file_bytes - RING_POSITION,
+                start: 0,
+            },
+            end: 0,
+            revocations_end: 0,
+            filled_bytes: 0,
+        })
+    }
+
+    /// Writes zeros to the next part of the file, and returns true once it is complete. The first write to a block changes the file
+    /// system's metadata, which would cost each commit further device writes.
+    pub(super) fn fill(&mut self) -> io::Result<bool> {
+        let length = limits::JOURNAL_FILL_BYTES.min(RING_POSITION + self.header.ring_bytes - self.filled_bytes);
+        if length == 0 {
+            return self.write_header(self.header).map(|()| true);
+        }
+        let mut zeros = format::aligned(length as usize);
+        zeros.resize(length as usize, 0);
+        self.file.write_at(self.filled_bytes, &zeros)?;
+        self.filled_bytes += length;
+        Ok(false)
+    }
+
+    /// The LSN of the next frame.
+    pub(super) fn end(&self) -> u64 {
+        self.end
+    }
+
+    pub(super) fn used_percent(&self) -> u64 {
+        (self.end - self.header.start) * 100 / self.header.ring_bytes
+    }
+
+    pub(super) fn has_room(&self, entry_bytes: usize) -> bool {
+        self.end + Frame::size(entry_bytes) as u64 <= self.header.start + self.header.ring_bytes
+    }
+
+    /// Writes one frame durably. After an error nothing more may be written.
+    pub(super) fn append(&mut self, entries: &[u8], has_revocation: bool) -> io::Result<()> {
+        assert!(self.has_room(entries.len()), "a live frame is never overwritten");
+        let frame = Frame {
+            id: self.header.id,
+            lsn: self.end,
+            revocations_end: self.revocations_end,
+            entry_bytes: entries.len(),
+        };
+        let bytes = frame.encode(entries);
+        let (position, length) = self.header.locate(self.end, bytes.len());
+        self.file.write_at(position, &bytes[..length])?;
+        if length < bytes.len() {
+            self.file.write_at(RING_POSITION, &bytes[length..])?;
+        }
+        self.end += bytes.len() as u64;
+        if has_revocation {
+            self.revocations_end = self.end;
+        }
+        Ok(())
+    }
+
+    /// Drops the frames before `lsn`, whose segments have been synced.
+    pub(super) fn free_before(&mut self, lsn: u64) -> io::Result<()> {
+        if lsn <= self.header.start {
+            return Ok(());
+        }
+        self.write_header(Header { start: lsn, ..self.header })
+    }
+
+    /// One copy after the other, so that one is always intact, and either is enough for a replay.
+    fn write_header(&mut self, header: Header) -> io::Result<()> {
+        let block = header.encode();
+        for position in HEADER_POSITIONS {
+            self.file.write_at(position, &block)?;
+        }
+        self.header = header;
+        Ok(())
+    }
+}

@@ -1,0 +1,108 @@
+//! A log's use of its directory's [`Journal`]: which syncs the journal can replace, and revoking entries before segments change.
+
+use std::sync::Arc;
+
+use dohle_protocol::id::Offset;
+
+use super::{LogError, PartitionLog};
+use crate::journal::Journal;
+use crate::limits;
+use crate::sync_target::SyncTarget;
+
+#[derive(Debug)]
+pub(super) struct Journaling {
+    journal: Arc<Journal>,
+    /// The name of the log's directory.
+    name: Arc<str>,
+    is_enabled: bool,
+    /// A copy of the batches from `tail_start` to the log end. `None` if the next sync cannot use the journal.
+    tail: Option<Vec<u8>>,
+    tail_start: Offset,
+}
+
+impl PartitionLog {
+    /// Connects the log to the journal of its log directory. A log behind a symbolic link stays without: a checkpoint might miss its
+    /// file system.
+    pub fn attach_journal(&mut self, journal: &Arc<Journal>) {
+        let name = self.dir.path().file_name().and_then(|name| name.to_str());
+        self.journaling = name.filter(|_| !self.dir.is_linked()).map(|name| Journaling {
+            journal: Arc::clone(journal),
+            name: name.into(),
+            is_enabled: false,
+            tail: None,
+            tail_start: self.log_end,
+        });
+    }
+
+    /// Sets whether small appends are kept for the journal until the next sync. It pays only if a sync follows each append.
+    pub fn set_journaled(&mut self, is_enabled: bool) {
+        if let Some(journaling) = &mut self.journaling {
+            journaling.is_enabled = is_enabled;
+        }
+        self.restart_journal_tail();
+    }
+
+    /// Whether the journal can replace the next sync.
+    pub fn fits_journal(&self) -> bool {
+        self.journal_tail().is_some_and(|(journaling, _)| journaling.journal.is_open())
+    }
+
+    /// Stages the unsynced appends in the journal. `None` if [`PartitionLog::take_sync_target`] is needed instead.
+    pub fn take_journal_target(&mut self) -> Option<SyncTarget> {
+        let (Journaling { journal, name, .. }, tail) = self.journal_tail()?;
+        if !journal.stage(name, self.segments.active(), tail) {
+            return None;
+        }
+        let target = SyncTarget::in_journal(Arc::clone(journal), self.log_end, self.durability.mark());
+        self.segments.active().log().begin_sync();
+        self.restart_journal_tail();
+        Some(target)
+    }
+
+    /// Notes `bytes`, which have just been appended to the active segment.
+    pub(super) fn extend_journal_tail(&mut self, bytes: &[u8]) {
+        match self.journaling.as_mut().and_then(|journaling| journaling.tail.as_mut()) {
+            Some(tail) if tail.len() + bytes.len() <= limits::JOURNAL_APPEND_BYTES_MAX => tail.extend_from_slice(bytes),
+            _ => self.bypass_journal(),
+        }
+    }
+
+    /// Makes the next sync one of the log's own files.
+    pub(super) fn bypass_journal(&mut self) {
+        if let Some(journaling) = &mut self.journaling {
+            journaling.tail = None;
+        }
+    }
+
+    /// A sync of the log's own files begins.
+    pub(super) fn on_file_sync(&mut self) {
+        if let Some((journaling, _)) = self.journal_tail() {
+            journaling.journal.count_small_sync();
+        }
+        self.restart_journal_tail();
+    }
+
+    /// Call it before any segment up to the one at `index` is truncated, replaced, renamed or deleted. May block for two writes.
+    pub(super) fn revoke_journaled(&self, index: usize) -> Result<(), LogError> {
+        let Some(Journaling { journal, name, .. }) = &self.journaling else {
+            return Ok(());
+        };
+        let revoked = journal.revoke(name, self.segments[index].base_offset());
+        revoked.map_err(|source| self.error("revoking the journal entries of", source))
+    }
+
+    /// The tail, if it is in the page cache, and is all that is not durable.
+    fn journal_tail(&self) -> Option<(&Journaling, &[u8])> {
+        let journaling = self.journaling.as_ref()?;
+        let tail = journaling.tail.as_deref().filter(|tail| !tail.is_empty())?;
+        let is_written = !self.torn && !self.segments.active().log().has_pending_below(u64::MAX);
+        (is_written && self.durability.lacks_only_records_from(journaling.tail_start)).then_some((journaling, tail))
+    }
+
+    fn restart_journal_tail(&mut self) {
+        if let Some(journaling) = &mut self.journaling {
+            journaling.tail = journaling.is_enabled.then(Vec::new);
+            journaling.tail_start = self.log_end;
+        }
+    }
+}
