@@ -1,9 +1,10 @@
 //! The way back from Dohle to Kafka.
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use dohle_adopt_logs::{Depth, RecordSupport, Survey};
 use dohle_adopt_plan::{Finding, Plan, Report, undo};
 use dohle_protocol::id::BrokerId;
+use dohle_storage::journal::{self, ReplayMode};
 use dohle_storage::{METADATA_LOG_DIR, RESERVE};
 
 use crate::arguments::Arguments;
@@ -76,6 +77,7 @@ async fn begin(node: &mut KafkaNode, arguments: &Arguments) -> Result<()> {
         return Ok(());
     }
     node.lock_for_writing()?;
+    replay_journals(node)?;
     // First, so that Dohle still starts if ZooKeeper refuses.
     if let Some((zookeeper, writes)) = pending {
         zookeeper.write_return(writes, &back.name()).await?;
@@ -85,6 +87,18 @@ async fn begin(node: &mut KafkaNode, arguments: &Arguments) -> Result<()> {
     node.log_dirs.iter().try_for_each(|dir| files::remove(&dir.join(RESERVE)))?;
     state::begin_undo(node, &back.bytes)?;
     finish(node, arguments)
+}
+
+/// After a crash, acknowledged records may be only in a journal, which Kafka cannot read.
+fn replay_journals(node: &KafkaNode) -> Result<()> {
+    for dir in node.dirs() {
+        let replayed = journal::replay(&*node.disk, &dir, ReplayMode::Strict);
+        if let Some(replayed) = replayed.with_context(|| dir.display().to_string())? {
+            say(format!("Replayed the journal of {}", dir.display()));
+            replayed.warnings.iter().for_each(|warning| say(format!("Warning: {warning}")));
+        }
+    }
+    Ok(())
 }
 
 /// The report of a node that returns to the metadata which Kafka left.

@@ -16,6 +16,7 @@ mod findings;
 mod indexes;
 mod object;
 mod segment;
+mod unreplayed;
 
 use decoder::Decoder;
 use findings::Findings;
@@ -80,6 +81,7 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 }
 
 fn dump(args: &DumpArgs) -> anyhow::Result<ExitCode> {
+    unreplayed::check(&args.files)?;
     let mut out = stdout();
     let mut findings = Findings::default();
     for file in &args.files {

@@ -19,6 +19,7 @@ use crate::listing::{Format, FormatFlag, Listing, row};
 
 mod add_scram;
 mod initial_controllers;
+mod replay_journal;
 
 /// Format and inspect log directories, and generate ids.
 #[derive(Debug, Parser)]
@@ -41,6 +42,14 @@ enum Action {
     },
     /// Format the log directories with a cluster id
     Format(FormatArgs),
+    /// Complete the segments of a crashed node from its journals, as its next start would
+    ReplayJournal {
+        #[command(flatten)]
+        directories: Directories,
+        /// Replay what is intact of a corrupt journal; acknowledged records may be lost
+        #[arg(long)]
+        force: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -105,6 +114,11 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
             Ok(if healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Action::Format(args) => format(args),
+        Action::ReplayJournal { directories, force } => {
+            let node = node_directories(directories, &properties(directories)?)?;
+            node.paths.iter().try_for_each(|dir| replay_journal::replay(dir, *force))?;
+            Ok(ExitCode::SUCCESS)
+        }
     })
 }
 
