@@ -11,6 +11,9 @@ COLUMNS |= {"rsyslog": "rsyslog", "floor": "Floor", "base": "Baseline"}
 # Numbers the tests and their goals. It means nothing to a reader of the page.
 GOAL_NUMBER = re.compile(r"^P\d+b? | \(P\d+\)")
 
+# A JVM is warm when its JIT compiler takes less of its CPU time.
+COMPILER_SHARE_MAX = 0.05
+
 median = statistics.median
 
 
