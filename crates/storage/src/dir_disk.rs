@@ -11,11 +11,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::disk::{DirEntry, Disk, DiskFile, WriteThroughFile};
+use crate::io_budget::IoBudget;
 use crate::limits;
 use crate::trouble::Trouble;
 
@@ -32,6 +34,7 @@ pub struct DirDisk {
     dir: PathBuf,
     /// Read with each append.
     state: AtomicU8,
+    io_budget: Arc<IoBudget>,
     refusal: Mutex<Refusal>,
     on_change: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
@@ -64,6 +67,7 @@ impl DirDisk {
             disk,
             dir: dir.to_owned(),
             state: AtomicU8::new(WORKS),
+            io_budget: Arc::default(),
             refusal: Mutex::new(Refusal {
                 reserve: limits::RESERVE_BYTES,
                 ..Refusal::default()
@@ -81,6 +85,10 @@ impl DirDisk {
     /// Called whenever the directory begins to refuse records, and when it takes them again. Set once.
     pub fn on_change(&self, changed: impl Fn() + Send + Sync + 'static) {
         assert!(self.on_change.set(Box::new(changed)).is_ok(), "only one is told");
+    }
+
+    pub fn io_budget(&self) -> &Arc<IoBudget> {
+        &self.io_budget
     }
 
     /// Nothing is written to this directory any more. What can be read, is.
@@ -281,6 +289,13 @@ impl Disk for DirDisk {
 
     fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
         self.disk.sync_file_system(dir)
+    }
+
+    fn record_sync(&self, latency: Duration) {
+        // A simulation has no threads that could pause, and must not depend on the real disk's counters.
+        if self.disk.scheduler().is_none() {
+            self.io_budget.record_sync(latency, Instant::now());
+        }
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {

@@ -10,6 +10,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -17,6 +18,7 @@ use crate::trouble::Trouble;
 
 pub use fault::{FaultyDisk, Operation};
 pub use real::RealDisk;
+pub use system_calls::thread_read_bytes;
 
 /// A file system as the logs use it. Paths are absolute or relative to the process, as in `std::fs`.
 pub trait Disk: Send + Sync + fmt::Debug {
@@ -104,6 +106,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn report(&self, error: &io::Error) -> bool {
         Trouble::of(error).is_some()
     }
+
+    /// Reports the latency of a sync that producers have waited for, to the directory's [`crate::IoBudget`].
+    fn record_sync(&self, _latency: Duration) {}
 
     /// Takes the exclusive lock of a file, created if need be; `None` if another process has it. Dropping the guard unlocks.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>>;

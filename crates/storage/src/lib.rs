@@ -27,6 +27,7 @@ pub mod file_name;
 mod index_file;
 pub mod initial_controllers;
 pub mod initial_users;
+mod io_budget;
 pub mod journal;
 mod late_batches;
 pub mod limits;
@@ -64,6 +65,7 @@ pub use cleaner::{CleanError, CleanerControl, CleanerLimits, CleanerStats, Clean
 pub use committer::{Committer, SyncState, Syncable};
 pub use dir_disk::{DirDisk, RESERVE};
 pub use disk::{Disk, FaultyDisk, RealDisk};
+pub use io_budget::{IoBudget, LogPosition, Pacer};
 pub use journal::Journal;
 pub use log_config::{CompressionSetting, LogConfig};
 pub use log_dir::{FoundLog, LOCK, LockedDir, LogDir, LogDirError, LogPositions, METADATA_LOG_DIR, SECURITY_DIR};

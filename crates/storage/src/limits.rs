@@ -85,6 +85,9 @@ pub const RECORD_ERRORS_MAX: usize = 100;
 /// Bytes that the cleaner gathers before it writes them.
 pub const CLEANER_WRITE_BYTES: usize = 1 << 20;
 
+/// The cleaner syncs its output after this many bytes, so that it reaches the disk at the cleaner's pace.
+pub const CLEANER_SYNC_BYTES: u64 = 8 << 20;
+
 /// Producers that one log remembers.
 pub const PRODUCERS_MAX: usize = 50_000;
 
@@ -111,6 +114,31 @@ pub const CHECK_CHUNK_BYTES: usize = 256 << 10;
 
 /// Places that look like a header and are tried in the search for the next intact batch behind damage.
 pub const RESYNC_CANDIDATES_MAX: usize = 1000;
+
+/// The rate of an I/O budget is adjusted once per window.
+pub const IO_BUDGET_WINDOW: Duration = Duration::from_millis(100);
+
+/// Background work uses this much of the rate at once. Unused rate adds up for as long.
+pub const IO_BUDGET_STEP: Duration = Duration::from_millis(5);
+
+/// The longest pause after one step, however many share the budget.
+pub const IO_BUDGET_PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// A limit is lifted after this long without a sync, or when it has grown to this rate.
+pub const IO_BUDGET_IDLE_MAX: Duration = Duration::from_secs(1);
+pub const IO_BUDGET_BYTES_PER_SECOND_MAX: f64 = 8e9;
+
+/// The baseline of sync latency is at least this. Smaller differences are scheduling noise.
+pub const SYNC_BASELINE_MIN: Duration = Duration::from_micros(500);
+
+/// A paced reader keeps this multiple of its partition's append rate.
+pub const READER_CATCH_UP_FACTOR: i64 = 2;
+
+/// A paced task keeps this multiple of its directory's append rate. The cleaner reads a byte twice and writes it once.
+pub const TASK_CATCH_UP_FACTOR: f64 = 4.0;
+
+/// Logs whose progress one pacer tracks.
+pub const PACED_LOGS_MAX: usize = 100_000;
 
 /// Bytes after which a step of the scrub ends.
 pub const SCRUB_STEP_BYTES: u64 = 2 << 20;

@@ -14,6 +14,7 @@ use super::cleaned_txns::CleanedTxns;
 use super::keys::Keys;
 use super::{CleanError, CleanerControl, CleanerLimits, Dirtiness, SharedLog, swap};
 use crate::checker::{Checked, Checker};
+use crate::disk::DiskFile;
 use crate::file_name;
 use crate::limits;
 use crate::log_config::LogConfig;
@@ -335,6 +336,10 @@ impl Cleaning {
             .map_err(|failure| match failure {
                 AppendFailure::Refused(source) | AppendFailure::Torn(source) => self.io("writing a cleaned segment in", source),
             })?;
+        if output.segment.size() % limits::CLEANER_SYNC_BYTES < bytes {
+            let synced = output.segment.log().sync_data();
+            synced.map_err(|source| self.io("syncing a cleaned segment in", source))?;
+        }
         output.buffer.clear();
         output.headers.clear();
         meter.spend(0, bytes)

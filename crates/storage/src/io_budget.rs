@@ -1,0 +1,134 @@
+//! The disk bandwidth that a log directory gives to work that no producer waits for: cold reads, the scrub, the cleaner, uploads and copies.
+//!
+//! Work is charged after it is done, and its [`Pacer`] says when it may continue. `rate` derives the bandwidth from the latency of syncs.
+//! Nothing here sleeps or owns a timer.
+
+mod pacer;
+mod rate;
+#[cfg(test)]
+mod tests;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::limits;
+pub use pacer::{LogPosition, Pacer};
+use rate::{AdaptiveRate, Window};
+
+/// The budget of one log directory. It is unlimited until background work makes syncs slow.
+#[derive(Debug)]
+pub struct IoBudget {
+    /// Spares readers the lock while there is no limit.
+    may_be_limited: AtomicBool,
+    /// Bytes appended in the current window.
+    appended_bytes: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    rate: AdaptiveRate,
+    window_start: Instant,
+    slowest_sync: Option<Duration>,
+    window_bytes: u64,
+    /// When everything charged so far is within the rate.
+    paid_until: Instant,
+    appended_bytes_per_second: f64,
+    unreported_bytes: u64,
+}
+
+impl Default for IoBudget {
+    fn default() -> IoBudget {
+        let now = Instant::now();
+        IoBudget {
+            may_be_limited: AtomicBool::new(false),
+            appended_bytes: AtomicU64::new(0),
+            state: Mutex::new(State {
+                rate: AdaptiveRate::default(),
+                window_start: now,
+                slowest_sync: None,
+                window_bytes: 0,
+                paid_until: now,
+                appended_bytes_per_second: 0.0,
+                unreported_bytes: 0,
+            }),
+        }
+    }
+}
+
+impl IoBudget {
+    /// Sets the rate below which the budget never shrinks. Until then it is unlimited.
+    pub fn set_floor(&self, bytes_per_second: u64) {
+        self.state.lock().rate.set_floor(bytes_per_second.max(1) as f64);
+    }
+
+    /// Records a sync that producers have waited for, and that ended at `now`.
+    pub fn record_sync(&self, latency: Duration, now: Instant) {
+        let mut state = self.state_at(now);
+        state.slowest_sync = state.slowest_sync.max(Some(latency));
+    }
+
+    /// Records an append, so that background tasks can keep up with the logs.
+    #[inline]
+    pub fn record_append(&self, bytes: usize) {
+        self.appended_bytes.fetch_add(bytes as u64, Relaxed);
+    }
+
+    /// Charges background I/O. Returns when its owner may continue, or `None` if there is no limit.
+    pub fn spend(&self, bytes: u64) -> Option<Instant> {
+        self.spend_at(bytes, Instant::now())
+    }
+
+    fn spend_at(&self, bytes: u64, now: Instant) -> Option<Instant> {
+        let mut state = self.state_at(now);
+        state.window_bytes += bytes;
+        state.unreported_bytes += bytes;
+        let cost = Duration::from_secs_f64(bytes as f64 / state.rate.limit()?);
+        let earliest = now.checked_sub(limits::IO_BUDGET_STEP).unwrap_or(now);
+        // Each charge queues behind the earlier ones, so all users take turns.
+        state.paid_until = (state.paid_until.max(earliest) + cost).min(now + limits::IO_BUDGET_PAUSE_MAX);
+        Some(state.paid_until)
+    }
+
+    /// The current limit in bytes per second.
+    pub fn limit(&self) -> Option<f64> {
+        if !self.may_be_limited.load(Relaxed) {
+            return None;
+        }
+        self.state_at(Instant::now()).rate.limit()
+    }
+
+    /// How much to read or write between two pauses, if there is a limit.
+    pub fn step_bytes(&self) -> Option<usize> {
+        let bytes = self.limit()? * limits::IO_BUDGET_STEP.as_secs_f64();
+        Some((bytes as usize).max(limits::READ_BYTES_MAX))
+    }
+
+    /// The bytes charged since the last call, for metrics.
+    pub fn take_spent_bytes(&self) -> u64 {
+        std::mem::take(&mut self.state.lock().unreported_bytes)
+    }
+
+    /// Closes the current window if it is over.
+    fn state_at(&self, now: Instant) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        let length = now.saturating_duration_since(state.window_start);
+        if length >= limits::IO_BUDGET_WINDOW {
+            let seconds = length.as_secs_f64();
+            let window = Window {
+                length,
+                slowest_sync: state.slowest_sync.take(),
+                bytes_per_second: std::mem::take(&mut state.window_bytes) as f64 / seconds,
+            };
+            state.rate.update(&window);
+            // A moving average over about one second.
+            let appended = self.appended_bytes.swap(0, Relaxed) as f64 / seconds;
+            state.appended_bytes_per_second += (appended - state.appended_bytes_per_second) * seconds.min(1.0);
+            state.window_start = now;
+            self.may_be_limited.store(state.rate.limit().is_some(), Relaxed);
+        }
+        state
+    }
+}

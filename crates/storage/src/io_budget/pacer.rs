@@ -1,0 +1,84 @@
+//! One user of the I/O budgets, such as a connection or a cleaning round: when it may use the disk again.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
+use parking_lot::Mutex;
+
+use super::IoBudget;
+use crate::{disk, limits};
+
+/// Charges I/O to budgets, and remembers the pause that results. No pause makes its user fall behind the producers.
+#[derive(Debug, Default)]
+pub struct Pacer(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    resume_at: Option<Instant>,
+    /// Bytes charged under a limit since the last [`Pacer::take_pause`].
+    bytes: u64,
+    /// The offset and the log end at which each log was first paced.
+    starts: BTreeMap<(TopicId, PartitionIndex), (Offset, Offset)>,
+}
+
+/// Where a reader or a copy is in a log.
+#[derive(Debug, Clone, Copy)]
+pub struct LogPosition {
+    pub partition: (TopicId, PartitionIndex),
+    pub offset: Offset,
+    pub log_end: Offset,
+}
+
+impl Pacer {
+    /// Runs `read`, and charges what it has made the disk read, including read-ahead. Hits in the page cache are free.
+    pub fn metered<T>(&self, budget: &IoBudget, read: impl FnOnce() -> T) -> T {
+        let before = disk::thread_read_bytes();
+        let result = read();
+        self.charge(budget, disk::thread_read_bytes().saturating_sub(before));
+        result
+    }
+
+    /// Charges bytes that were read from the disk or written.
+    pub fn charge(&self, budget: &IoBudget, bytes: u64) {
+        if bytes > 0 {
+            self.charge_at(budget, bytes, Instant::now());
+        }
+    }
+
+    pub(super) fn charge_at(&self, budget: &IoBudget, bytes: u64, now: Instant) {
+        if let Some(resume_at) = budget.spend_at(bytes, now) {
+            let mut state = self.0.lock();
+            state.resume_at = state.resume_at.max(Some(resume_at));
+            state.bytes += bytes;
+        }
+    }
+
+    /// When a reader may continue at `position`, which may be in the past. `None` if it is not paced: it has not used a limited disk
+    /// lately, or is not gaining enough on the log end.
+    pub fn resume_at(&self, position: LogPosition, now: Instant) -> Option<Instant> {
+        let mut state = self.0.lock();
+        let resume_at = state.resume_at?;
+        if now > resume_at + limits::IO_BUDGET_IDLE_MAX || state.starts.len() > limits::PACED_LOGS_MAX {
+            *state = State::default();
+            return None;
+        }
+        let here = (position.offset, position.log_end);
+        let start = state.starts.entry(position.partition).or_insert(here);
+        if position.offset < start.0 {
+            *start = here;
+        }
+        let (read, appended) = (position.offset - start.0, position.log_end - start.1);
+        (read >= appended.saturating_mul(limits::READER_CATCH_UP_FACTOR)).then_some(resume_at)
+    }
+
+    /// How long a task must pause for its I/O since the last call. It may have to process every log of `source`, so it keeps a multiple of
+    /// their append rate.
+    pub fn take_pause(&self, source: &IoBudget, now: Instant) -> Duration {
+        let State { resume_at, bytes, .. } = std::mem::take(&mut *self.0.lock());
+        let Some(resume_at) = resume_at else { return Duration::ZERO };
+        let rate_min = source.state_at(now).appended_bytes_per_second * limits::TASK_CATCH_UP_FACTOR;
+        let pause_max = Duration::from_secs_f64(bytes as f64 / rate_min.max(1.0));
+        resume_at.saturating_duration_since(now).min(pause_max)
+    }
+}
