@@ -50,6 +50,7 @@ impl MetadataApplier {
             let assignments = Assignments::new(&version.image, &node.config);
             let delay_ms = assignments.settings("").log.file_delete_delay_ms;
             let delay = Duration::from_millis(u64::try_from(delay_ms).unwrap_or_default());
+            node.configure_io_budgets();
             node.replicas.start(&assignments.all(), &version, delay);
             for topic in version.image.topics().iter() {
                 let partitions = topic.partitions.iter();
@@ -117,6 +118,7 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
     if settings_changed {
         node.settings.store(Arc::new(Settings::of(image, me, &node.config.values)));
         node.settings_changed.notify_one();
+        node.configure_io_budgets();
         altered::warn_about_lowered_min_isr(&node.config, image);
     }
     let assignments = Assignments::new(image, &node.config);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dohle_protocol::id::PartitionIndex;
-use dohle_storage::{StoredBatches, StoredBatchesError};
+use dohle_storage::{IoBudget, Pacer, StoredBatches, StoredBatchesError};
 
 /// The batches of one partition in a response, as far as they have not been read.
 #[derive(Debug)]
@@ -14,6 +14,9 @@ pub struct StoredRecords {
     pub batches: StoredBatches,
     /// How much of them may be in memory at one time.
     pub piece_bytes: usize,
+    /// Reads from the disk are charged to these, which may delay the connection's next fetch.
+    pub pacer: Arc<Pacer>,
+    pub budget: Arc<IoBudget>,
 }
 
 /// A partly written response cannot be completed.
@@ -28,12 +31,14 @@ pub struct TruncatedResponse {
 impl StoredRecords {
     /// The next piece, after which there may be more. Blocks.
     pub fn read(&mut self) -> Result<Bytes, TruncatedResponse> {
-        self.batches.read(self.piece_bytes).map_err(|reason| self.cut(reason))
+        let piece = self.pacer.metered(&self.budget, || self.batches.read(self.piece_bytes));
+        piece.map_err(|reason| self.cut(reason))
     }
 
     /// Up to `bytes_max` bytes, if they are in the page cache.
     pub fn read_at_once(&mut self, bytes_max: usize) -> Result<Option<Bytes>, TruncatedResponse> {
-        self.batches.read_at_once(bytes_max).map_err(|reason| self.cut(reason))
+        let piece = self.pacer.metered(&self.budget, || self.batches.read_at_once(bytes_max));
+        piece.map_err(|reason| self.cut(reason))
     }
 
     fn cut(&self, reason: StoredBatchesError) -> TruncatedResponse {

@@ -3,13 +3,15 @@
 //!
 //! A log is checked only when it has rolled a segment or one of its deadlines is due. Otherwise nothing runs.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dohle_service::clock;
 use dohle_service::system;
-use dohle_storage::{CleanError, CleanerControl, CleanerLimits, Cleaning, Dirtiness, LogConfig};
+use dohle_storage::disk::thread_read_bytes;
+use dohle_storage::{CleanError, CleanerControl, CleanerLimits, Cleaning, Dirtiness, LogConfig, Pacer};
 use parking_lot::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
@@ -218,7 +220,12 @@ fn clean_with(broker: &ReplicaNode, throttle: &CleanerThrottle, replica: &LocalR
     };
     let began = Instant::now();
     let (topic, partition) = (&replica.topic, replica.partition.0);
-    match cleaning.run(replica, limits, throttle) {
+    let control = RoundControl {
+        throttle,
+        replica,
+        disk_read_bytes: Cell::new(thread_read_bytes()),
+    };
+    match cleaning.run(replica, limits, &control) {
         Ok(stats) => {
             let elapsed = began.elapsed();
             broker.services.metrics.cleaner.cleaned(&stats, elapsed);
@@ -250,17 +257,35 @@ struct CleanerThrottle {
     free_from: Mutex<Instant>,
 }
 
-impl CleanerControl for CleanerThrottle {
+/// Keeps one round within the cleaner's throttle and its directory's I/O budget.
+struct RoundControl<'a> {
+    throttle: &'a CleanerThrottle,
+    replica: &'a LocalReplica,
+    /// The thread's counter at the last charge.
+    disk_read_bytes: Cell<u64>,
+}
+
+impl CleanerControl for RoundControl<'_> {
+    fn spent(&self, read: u64, written: u64) -> bool {
+        let (pacer, counter) = (Pacer::default(), thread_read_bytes());
+        let from_disk = counter.saturating_sub(self.disk_read_bytes.replace(counter));
+        pacer.charge(&self.replica.io_budget(), from_disk + written);
+        self.throttle.wait(read + written, self.replica.take_pause(&pacer))
+    }
+}
+
+impl CleanerThrottle {
+    /// Waits until `bytes` are within the rate, and at least for `pause`. Returns false at shutdown.
     #[expect(
         clippy::disallowed_methods,
         reason = "on a thread for blocking work; the throttle waits for the clock and for nothing else"
     )]
-    fn spent(&self, read: u64, written: u64) -> bool {
+    fn wait(&self, bytes: u64, pause: Duration) -> bool {
         let bytes_per_second = self.broker.settings.load().cleaner.bytes_per_second_max;
         let free_from = {
             let mut free_from = self.free_from.lock();
-            *free_from = (*free_from).max(Instant::now()) + Duration::from_secs_f64((read + written) as f64 / bytes_per_second);
-            *free_from
+            *free_from = (*free_from).max(Instant::now()) + Duration::from_secs_f64(bytes as f64 / bytes_per_second);
+            (*free_from).max(Instant::now() + pause)
         };
         loop {
             let wait = free_from.saturating_duration_since(Instant::now());

@@ -7,21 +7,25 @@ use bytes::Bytes;
 use dohle_node::StoredRecords;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset};
-use dohle_protocol::messages::fetch::{AbortedTransaction, EpochEndOffset, PartitionData};
-use dohle_replication::{EpochEnd, FetchPartition, FetchPlan, FollowerFetch, FollowerFetchResult, Reader, TopicRef};
-use dohle_storage::txn_index::AbortedTxn;
+use dohle_protocol::messages::fetch::PartitionData;
+use dohle_replication::{FetchPartition, FetchPlan, FollowerFetch, FollowerFetchResult, Reader, TopicRef};
+use dohle_service::bulk;
 use dohle_storage::{PartitionLog, ReadError, ReadRequest, StoredBatches};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::fetch_pacing::{Admission, FetchPacing};
+use crate::fetch_response::{empty_response, error_response, on_the_wire, with_diverging_epoch};
 use crate::fetch_wait::ParkedPartitions;
 use crate::fetch_watch::FetchWatch;
+use crate::idle_partitions::IdlePartitions;
 use crate::limits;
 use crate::local_replica::{LocalReplica, PartitionRead, ReadOutcome};
 use crate::metrics::traffic::ReadPosition;
 use crate::not_leader;
 use crate::partition_view::{Isolation, PartitionView};
 use crate::replica_node::ReplicaNode;
+use crate::table::TopicReplicas;
 use crate::tail_cache::ReadLimits;
 use crate::throttle::LeaderThrottle;
 
@@ -53,7 +57,10 @@ pub struct FollowingBroker {
 pub struct FetchPass {
     broker: Arc<ReplicaNode>,
     plan: FetchPlan<Arc<FetchWatch>>,
+    /// Set for a consumer without a session. `plan` then holds only the partitions that are not idle.
+    idle: Option<IdlePartitions>,
     limits: FetchLimits,
+    pacing: FetchPacing,
     bytes: usize,
     /// The limit on record bytes held in memory, now and while the response is sent; and how much of `bytes` is in memory.
     memory_max: usize,
@@ -110,7 +117,7 @@ struct PartitionResponse {
     is_rest_left: bool,
     /// There are no records, and the session's watch has a ticket at the partition.
     is_parked: bool,
-    /// There are records, and the leader's throttle withholds them until then. Records that are being downloaded are withheld too.
+    /// There are records, and a throttle or an I/O budget withholds them until then. Records that are being downloaded are withheld too.
     withheld_until: Option<Instant>,
 }
 
@@ -155,7 +162,13 @@ struct Records {
 }
 
 impl FetchPass {
-    pub fn new(broker: &Arc<ReplicaNode>, plan: FetchPlan<Arc<FetchWatch>>, limits: FetchLimits, near: Vec<BrokerId>) -> FetchPass {
+    pub fn new(
+        broker: &Arc<ReplicaNode>,
+        plan: FetchPlan<Arc<FetchWatch>>,
+        limits: FetchLimits,
+        pacing: FetchPacing,
+        near: Vec<BrokerId>,
+    ) -> FetchPass {
         if let Some(watch) = plan.watch().filter(|_| !plan.forgotten.is_empty()) {
             watch.forget(&plan.forgotten);
         }
@@ -166,8 +179,10 @@ impl FetchPass {
         FetchPass {
             throttle: leader_throttle(broker, limits.origin),
             broker: Arc::clone(broker),
-            results: Vec::with_capacity(plan.partitions.len()),
+            results: Vec::new(),
             plan,
+            idle: None,
+            pacing,
             limits,
             bytes: 0,
             memory_max: 0,
@@ -193,7 +208,9 @@ impl FetchPass {
 
     /// How many partitions a pass reads.
     pub fn partition_count(&self) -> usize {
-        self.plan.partitions.len()
+        self.idle
+            .as_ref()
+            .map_or(self.plan.partitions.len(), IdlePartitions::requested_count)
     }
 
     pub fn is_from_follower(&self) -> bool {
@@ -207,6 +224,26 @@ impl FetchPass {
         self.kept = self.results.drain(..).map(unchanged).collect();
         (self.bytes, self.memory, self.memory_max) = (0, 0, memory_max);
         self.is_full = false;
+        self.pacing.begin_pass();
+        if self.plan.watch().is_none() && !self.is_from_follower() {
+            bulk::run(self.partition_count(), || self.set_idle_aside());
+        }
+        self.results.reserve(self.plan.partitions.len());
+    }
+
+    fn set_idle_aside(&mut self) {
+        let planned = std::mem::take(&mut self.plan.partitions);
+        let earlier = self.idle.take();
+        let mut idle = earlier.unwrap_or_else(|| IdlePartitions::new(planned, |topic| self.find_topic(topic).ok()));
+        self.plan.partitions = idle.find_active(|wanted| dohle_replication::ReadRequest {
+            reader: wanted.reader_end(),
+            current_leader_epoch: wanted.current_leader_epoch,
+            from_leader: !matches!(self.limits.origin, FetchOrigin::Consumer),
+            isolation: self.limits.isolation,
+            near: &self.near,
+            follower: None,
+        });
+        self.idle = Some(idle);
     }
 
     /// Bytes of records found.
@@ -224,10 +261,17 @@ impl FetchPass {
         self.is_urgent || self.is_full || self.plan.is_about_nothing()
     }
 
-    /// When the throttle may release records that it withholds. No append announces that.
+    /// When the throttle or an I/O budget may release records that it withholds. No append announces that.
     pub fn withheld_until(&self) -> Option<Instant> {
-        self.throttle.as_ref()?;
+        if self.throttle.is_none() {
+            return self.pacing.paused_until;
+        }
         self.results.iter().filter_map(|result| result.withheld_until).min()
+    }
+
+    /// Whether an I/O budget has withheld records in this pass. It withholds none after the request's deadline.
+    pub fn is_paused(&self) -> bool {
+        self.pacing.paused_until.is_some()
     }
 
     /// Notified when a download from tiered storage that a partition waits for has ended.
@@ -247,7 +291,7 @@ impl FetchPass {
         while let Some(step) = self.read_next() {
             let completed = match step {
                 ReadStep::Response(completed) => completed,
-                ReadStep::InFiles(found) => match found.view.log.read_on(found.request, self.memory_left()) {
+                ReadStep::InFiles(found) => match self.metered(&found, || found.view.log.read_on(found.request, self.memory_left())) {
                     Some(read) => {
                         let records = Records {
                             first: read.records,
@@ -287,7 +331,10 @@ impl FetchPass {
     }
 
     /// Parks at every partition; false if one has more to read by now.
-    pub fn park(&self, parked: &mut ParkedPartitions) -> bool {
+    pub fn park(&mut self, parked: &mut ParkedPartitions) -> bool {
+        if self.idle.as_mut().is_some_and(|idle| !idle.park(parked)) {
+            return false;
+        }
         self.plan.partitions.iter().zip(&self.results).all(|(wanted, result)| {
             if result.withheld_until.is_some() {
                 return true;
@@ -350,7 +397,12 @@ impl FetchPass {
             self.register_with(&watch, false);
             self.plan.watched = self.results.iter().map(|result| result.is_parked && !result.has_more).collect();
         }
-        let responses = self.results.into_iter().map(|result| result.response).collect();
+        let responses = self.results.into_iter().map(|result| result.response);
+        let Some(idle) = self.idle else {
+            return (self.plan, responses.collect(), self.stored);
+        };
+        let (partitions, responses) = idle.finish(responses, self.limits.isolation, steady_ms);
+        self.plan.partitions = partitions;
         (self.plan, responses, self.stored)
     }
 
@@ -374,6 +426,7 @@ impl FetchPass {
             // A pass that finds records for a follower is its last, so nothing is counted twice.
             throttle.record(replica, in_memory + response.records_absent);
         }
+        self.pacing.on_partition_read(in_memory + response.records_absent);
         self.memory += in_memory;
         self.bytes += in_memory + response.records_absent;
         self.stored.extend(stored.map(|stored| *stored));
@@ -391,19 +444,19 @@ impl FetchPass {
 
     fn replica(&self, wanted: &FetchPartition) -> Result<Arc<LocalReplica>, ErrorCode> {
         let key = &wanted.key;
-        self.find_replica(wanted)
+        self.find_topic(&key.topic)
+            .and_then(|topic| topic.replica(key.partition).cloned())
             .map_err(|error| not_leader::correct_error(&self.broker.quorum, &key.topic, key.partition, error))
     }
 
-    fn find_replica(&self, wanted: &FetchPartition) -> Result<Arc<LocalReplica>, ErrorCode> {
-        if self.may_read.as_ref().is_some_and(|may_read| !may_read(&wanted.key.topic)) {
+    fn find_topic(&self, topic: &TopicRef) -> Result<Arc<TopicReplicas>, ErrorCode> {
+        if self.may_read.as_ref().is_some_and(|may_read| !may_read(topic)) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
-        let topic = match &wanted.key.topic {
-            TopicRef::Name(name) => self.broker.replicas.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?,
-            TopicRef::Id(id) => self.broker.replicas.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId)?,
-        };
-        topic.replica(wanted.key.partition).cloned()
+        match topic {
+            TopicRef::Name(name) => self.broker.replicas.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition),
+            TopicRef::Id(id) => self.broker.replicas.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId),
+        }
     }
 
     /// The follower's fetch position for one partition; `None` if it has been taken already, or the request is a consumer's.
@@ -457,8 +510,29 @@ impl FetchPass {
         }
         let keeps = self.take_follower_fetch(position);
         let wanted = &self.plan.partitions[position];
-        let step = self.read_partition(wanted, keeps.as_ref());
-        Some(step.unwrap_or_else(|error| ReadStep::Response(error_response(wanted, error).into())))
+        Some(match self.read_partition(wanted, keeps.as_ref()) {
+            Ok(ReadStep::InFiles(found)) => self.pace(found),
+            Ok(step) => step,
+            Err(error) => ReadStep::Response(error_response(wanted, error).into()),
+        })
+    }
+
+    fn pace(&mut self, mut found: InFiles) -> ReadStep {
+        let withheld_until = match self.pacing.admit(&found.replica, &found.view, &mut found.request) {
+            Admission::Read => return ReadStep::InFiles(found),
+            Admission::PausedUntil(until) => Some(until),
+            Admission::NextRequest => None,
+        };
+        let response = empty_response(self.wanted(), found.view.offsets(), self.limits.isolation);
+        ReadStep::Response(PartitionResponse {
+            is_rest_left: true,
+            withheld_until,
+            ..PartitionResponse::new(&found.replica, response)
+        })
+    }
+
+    fn metered<T>(&self, found: &InFiles, read: impl FnOnce() -> T) -> T {
+        self.pacing.pacer.metered(&found.replica.io_budget(), read)
     }
 
     fn read_partition(&self, wanted: &FetchPartition, keeps: Option<&FollowerFetch>) -> Result<ReadStep, ErrorCode> {
@@ -484,7 +558,7 @@ impl FetchPass {
             Some(watch) => watch.look(&wanted.key, &replica, &question)?,
             None => replica.look(&question, None)?,
         };
-        let bounds = || bounds(wanted, &view, isolation);
+        let bounds = || empty_response(wanted, view.offsets(), isolation);
         let throttle = self
             .throttle
             .as_ref()
@@ -558,7 +632,7 @@ impl FetchPass {
             };
             return Ok(ReadStep::InFiles(InFiles { replica, view, request }));
         }
-        let mut response = bounds(self.wanted(), &view, self.limits.isolation);
+        let mut response = empty_response(self.wanted(), view.offsets(), self.limits.isolation);
         let withheld_until = read.is_none().then(Instant::now);
         if let Some(read) = read {
             if let Some(list) = &mut response.aborted_transactions {
@@ -594,7 +668,7 @@ impl FetchPass {
 
     fn read(&self, found: &InFiles) -> PartitionResponse {
         let InFiles { replica, view, request } = found;
-        match view.log.find(*request, self.memory_left()) {
+        match self.metered(found, || view.log.find(*request, self.memory_left())) {
             Ok(read) => {
                 if let Some(to) = view.log.unexplained_gap(request.offset, read.next_offset) {
                     replica.note_gap(request.offset, to);
@@ -618,7 +692,7 @@ impl FetchPass {
         records: Records,
     ) -> PartitionResponse {
         let isolation = self.limits.isolation;
-        let mut response = bounds(wanted, view, isolation);
+        let mut response = empty_response(wanted, view.offsets(), isolation);
         if let Some(list) = &mut response.aborted_transactions {
             let aborted = view.log.aborted_transactions(wanted.fetch_offset, records.next_offset);
             list.extend(aborted.into_iter().map(on_the_wire));
@@ -631,6 +705,8 @@ impl FetchPass {
                 partition: replica.partition,
                 batches,
                 piece_bytes: self.memory_max,
+                pacer: Arc::clone(&self.pacing.pacer),
+                budget: replica.io_budget(),
             })
         });
         PartitionResponse {
@@ -638,14 +714,6 @@ impl FetchPass {
             is_rest_left: records.next_offset < view.upper_bound(isolation),
             ..PartitionResponse::new(replica, response)
         }
-    }
-}
-
-fn on_the_wire(aborted: AbortedTxn) -> AbortedTransaction {
-    AbortedTransaction {
-        producer_id: aborted.producer_id.0,
-        first_offset: aborted.first_offset.0,
-        ..AbortedTransaction::default()
     }
 }
 
@@ -702,41 +770,4 @@ fn seen(origin: FetchOrigin, wanted: &FetchPartition, response: &PartitionData) 
 fn partition_bytes_max(wanted: &FetchPartition) -> usize {
     let wanted = usize::try_from(wanted.partition_max_bytes).unwrap_or_default();
     wanted.min(limits::FETCH_BYTES_MAX)
-}
-
-/// Adds the diverging epoch to `response`.
-fn with_diverging_epoch(response: PartitionData, end: EpochEnd) -> PartitionData {
-    PartitionData {
-        diverging_epoch: EpochEndOffset {
-            epoch: end.epoch.0,
-            end_offset: end.end_offset.0,
-            ..EpochEndOffset::default()
-        },
-        ..response
-    }
-}
-
-/// A partition response with the log's offsets and no records.
-fn bounds(wanted: &FetchPartition, view: &PartitionView, isolation: Isolation) -> PartitionData {
-    PartitionData {
-        partition_index: wanted.key.partition,
-        high_watermark: view.high_watermark.0,
-        last_stable_offset: view.last_stable_offset.0,
-        log_start_offset: view.log_start_offset.0,
-        aborted_transactions: (isolation == Isolation::ReadCommitted).then(Vec::new),
-        records: Some(Bytes::new()),
-        ..PartitionData::default()
-    }
-}
-
-fn error_response(wanted: &FetchPartition, error: ErrorCode) -> PartitionData {
-    PartitionData {
-        partition_index: wanted.key.partition,
-        error_code: error.code(),
-        high_watermark: -1,
-        // As in Kafka: empty where nothing was looked up, null where a log refused.
-        aborted_transactions: matches!(error, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId).then(Vec::new),
-        records: Some(Bytes::new()),
-        ..PartitionData::default()
-    }
 }

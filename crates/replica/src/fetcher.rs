@@ -12,12 +12,13 @@ use bytes::Bytes;
 use dohle_client::{ClientError, Connection, ConnectionConfig};
 use dohle_node::connect_to_broker;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::BrokerId;
+use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::fetch::FetchResponse;
 use dohle_replication::limits::{RECHECK_PARTITIONS_PER_STEP, RECHECK_STEPS_MAX};
 use dohle_replication::{FetchResult, FetcherStep, FollowerSession, PartitionId, SessionResult};
 use dohle_service::bulk;
 use dohle_service::system;
+use dohle_storage::Pacer;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -83,6 +84,10 @@ struct Fetcher {
     /// while.
     syncing: BTreeSet<PartitionId>,
     syncing_until: Instant,
+    /// Paces the writes of replicas that are catching up.
+    pacer: Pacer,
+    /// Partitions that have to pause once their sync is complete, and until when.
+    paused_after_sync: BTreeMap<PartitionId, Instant>,
     /// When the next unchanged partitions are checked again, and the last one that was.
     rescan_at: Instant,
     rescanned_to: Option<PartitionId>,
@@ -106,6 +111,8 @@ impl Fetcher {
             paused: Vec::new(),
             syncing: BTreeSet::new(),
             syncing_until: Instant::now(),
+            pacer: Pacer::default(),
+            paused_after_sync: BTreeMap::new(),
             rescan_at: Instant::now(),
             rescanned_to: None,
             is_unreachable: false,
@@ -174,7 +181,11 @@ impl Fetcher {
             }
             for replica in self.queue.take() {
                 self.syncing.remove(&key(&replica));
-                self.ready.insert(key(&replica), replica);
+                if let Some(due) = self.paused_after_sync.remove(&key(&replica)) {
+                    self.paused.push((due, replica));
+                } else {
+                    self.ready.insert(key(&replica), replica);
+                }
             }
             let now = Instant::now();
             let due: Vec<_> = self.paused.extract_if(.., |(due, _)| *due <= now).collect();
@@ -353,12 +364,30 @@ impl Fetcher {
         let throttled = (!records.is_empty())
             .then(|| self.throttled_until(&replica, records.len(), now))
             .flatten();
-        match (replica.on_fetch_response(question.position.token, result, records, now), throttled) {
+        let paced = self.paced_until(&replica, question.position.offset, result, records.len());
+        let step = replica.on_fetch_response(question.position.token, result, records, now);
+        if let (FetcherStep::AwaitSync, Some(due)) = (step, paced) {
+            self.paused_after_sync.insert(key(&replica), due);
+        }
+        match (step, throttled.max(paced)) {
             (FetcherStep::Truncated, _) => return Some(replica),
             (FetcherStep::Continue, Some(due)) => self.paused.push((due, replica)),
             (step, _) => self.schedule_next(replica, step, now),
         }
         None
+    }
+
+    /// Charges records below the leader's high watermark, which no in-sync replica fetches, to the I/O budget. Returns the end of the pause.
+    fn paced_until(&self, replica: &LocalReplica, offset: Offset, result: FetchResult, bytes: usize) -> Option<Instant> {
+        match result {
+            FetchResult::Records { high_watermark, .. } if bytes > 0 && offset < high_watermark => {
+                self.pacer.charge(&replica.io_budget(), bytes as u64);
+                replica
+                    .resume_at(&self.pacer, offset, high_watermark)
+                    .filter(|due| *due > Instant::now())
+            }
+            _ => None,
+        }
     }
 
     /// Counts `bytes` against the follower's throttle if it applies to the partition. Returns when to check again if it is exceeded.

@@ -3,6 +3,7 @@
 mod cleaner;
 mod gauges;
 mod integrity;
+mod io_budget;
 mod open_transactions;
 pub(crate) mod replication;
 pub(crate) mod traffic;
@@ -17,6 +18,7 @@ use prometheus_client::registry::Registry;
 use cleaner::CleanerMetrics;
 use gauges::Gauges;
 use integrity::IntegrityMetrics;
+use io_budget::IoBudgetMetrics;
 use open_transactions::OpenTransactionMetrics;
 use replication::ReplicationMetrics;
 use traffic::{TrafficMetrics, TrafficTotals};
@@ -36,6 +38,7 @@ struct PolicyLabels {
 pub struct ReplicaMetrics {
     pub(crate) cleaner: CleanerMetrics,
     pub(crate) integrity: IntegrityMetrics,
+    io_budget: IoBudgetMetrics,
     traffic: TrafficMetrics,
     replication: ReplicationMetrics,
     open_transactions: OpenTransactionMetrics,
@@ -56,6 +59,7 @@ impl Default for ReplicaMetrics {
         ReplicaMetrics {
             cleaner: CleanerMetrics::default(),
             integrity: IntegrityMetrics::default(),
+            io_budget: IoBudgetMetrics::default(),
             traffic: TrafficMetrics::default(),
             replication: ReplicationMetrics::default(),
             open_transactions: OpenTransactionMetrics::default(),
@@ -122,6 +126,7 @@ impl ReplicaMetrics {
     pub fn register_maintenance(&self, registry: &mut Registry) {
         self.cleaner.register(registry);
         self.integrity.register(registry);
+        self.io_budget.register(registry);
     }
 
     pub fn register_partitions(&self, registry: &mut Registry) {

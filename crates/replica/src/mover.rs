@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_service::system;
-use dohle_storage::{AppendError, ReadError, Trouble};
+use dohle_storage::{AppendError, Pacer, ReadError, Trouble};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -91,18 +91,23 @@ enum Step {
 
 impl Mover {
     async fn run_move(self: Arc<Mover>, job: Move) {
-        let mut is_logged = false;
+        let (mut is_logged, pacer) = (false, Arc::new(Pacer::default()));
         while !self.stop.is_cancelled() && !job.future.has_ended() {
             let step = {
                 let _permit = self.permits.acquire().await.expect("it is never closed");
-                let (this, job) = (Arc::clone(&self), job.clone());
-                system::spawn_blocking(move || this.step(&job, &mut is_logged).map(|step| (step, is_logged))).await
+                let (this, job, pacer) = (Arc::clone(&self), job.clone(), Arc::clone(&pacer));
+                system::spawn_blocking(move || this.step(&job, &pacer, &mut is_logged).map(|step| (step, is_logged))).await
             };
             match step {
                 Ok(Some((Step::Copied(bytes), logged))) => {
                     is_logged = logged;
                     self.debt.lock().bytes += bytes as f64;
+                    pacer.charge(job.future.directory.disk().io_budget(), bytes);
                     self.throttle(&job).await;
+                    let pause = job.replica.upgrade().map_or(Duration::ZERO, |replica| replica.take_pause(&pacer));
+                    if !pause.is_zero() {
+                        self.sleep(&job, pause).await;
+                    }
                 }
                 Ok(Some((Step::Wait, logged))) => {
                     is_logged = logged;
@@ -138,7 +143,7 @@ impl Mover {
     }
 
     /// `None` if the partition is gone.
-    fn step(&self, job: &Move, is_logged: &mut bool) -> Option<Step> {
+    fn step(&self, job: &Move, pacer: &Pacer, is_logged: &mut bool) -> Option<Step> {
         let replica = job.replica.upgrade()?;
         let future = &job.future;
         let (topic, partition, to) = (&replica.topic, replica.partition.0, future.directory.path().display());
@@ -157,7 +162,7 @@ impl Mover {
             return Some(Step::Wait);
         }
         *is_logged = false;
-        let copied = self.copy(&replica, future);
+        let copied = pacer.metered(&replica.io_budget(), || self.copy(&replica, future));
         Some(copied.unwrap_or_else(|error| match is_transient(&future.directory, &error) {
             true => Step::Wait,
             false => self.abort_move(&replica, future, &error),
@@ -170,6 +175,8 @@ impl Mover {
         };
         let rate = self.broker.settings.load().moved_bytes_per_second_max;
         let bytes_max = rate.map_or(limits::MOVE_STEP_BYTES, |rate| (rate / 4).min(limits::MOVE_STEP_BYTES));
+        let steps = [replica.io_budget().step_bytes(), future.directory.disk().io_budget().step_bytes()];
+        let bytes_max = steps.into_iter().flatten().fold(bytes_max, |bytes, step| bytes.min(step as u64));
         let copied = match future.copy(&source, bytes_max.max(1))? {
             Copied::Ended => return Ok(Step::End),
             Copied::Cut => {

@@ -35,6 +35,14 @@ pub struct ReplicaNode {
 }
 
 impl ReplicaNode {
+    /// Applies the current settings to the I/O budgets of the log directories.
+    pub fn configure_io_budgets(&self) {
+        let floor = self.settings.load().background_bytes_per_second_min as u64;
+        for directory in self.replicas.directories() {
+            directory.disk().io_budget().set_floor(floor);
+        }
+    }
+
     /// The table is empty until it is given the log directories ([`ReplicaTable::attach`]).
     pub fn new(config: Arc<NodeConfig>, quorum: Arc<Quorum>) -> ReplicaNode {
         let me = BrokerId(config.node_id);

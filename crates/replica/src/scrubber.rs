@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dohle_service::system;
-use dohle_storage::{Scrub, ScrubStep};
+use dohle_storage::{Pacer, Scrub, ScrubStep};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -87,7 +87,13 @@ async fn scrub_log(broker: &ReplicaNode, replica: &Weak<LocalReplica>) -> Option
             }
         };
         report(broker, &replica, &step);
+        let pacer = Pacer::default();
+        pacer.charge(&replica.io_budget(), step.bytes);
+        let pause = replica.take_pause(&pacer);
         drop(replica);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
         throttle(broker, began, step.bytes).await?;
     }
 }

@@ -1,5 +1,7 @@
 //! The crate as the broker uses it, without a listener: an in-memory disk, a quorum of one voter, and a closure as the controller.
 
+mod fetching;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +20,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    FetchLimits, FetchOrigin, FetchPass, FlushPolicy, FollowingBroker, Isolation, LogDirectory, ProduceContext, ProduceWait, ReplicaNode,
-    TopicAssignment, TopicSettings, isr_sender,
+    FetchLimits, FetchOrigin, FetchPacing, FetchPass, FlushPolicy, FollowingBroker, Isolation, LogDirectory, ProduceContext, ProduceWait,
+    ReplicaNode, TopicAssignment, TopicSettings, isr_sender,
 };
 
 pub(crate) const ME: BrokerId = BrokerId(1);
@@ -87,8 +89,15 @@ fn produce(node: &ReplicaNode) -> Arc<ProduceWait> {
 }
 
 fn fetch(node: &Arc<ReplicaNode>, origin: FetchOrigin, offset: i64) -> PartitionData {
-    let is_follower = matches!(origin, FetchOrigin::Follower(_));
-    let partition = FetchPartition {
+    responses(new_pass(node, origin, -1, vec![wanted(offset)], unpaced())).remove(0)
+}
+
+fn unpaced() -> FetchPacing {
+    FetchPacing::new(Arc::default(), tokio::time::Instant::now())
+}
+
+fn wanted(offset: i64) -> FetchPartition {
+    FetchPartition {
         key: PartitionKey {
             topic: TopicRef::Name("t".to_owned()),
             partition: 0,
@@ -98,13 +107,23 @@ fn fetch(node: &Arc<ReplicaNode>, origin: FetchOrigin, offset: i64) -> Partition
         current_leader_epoch: LeaderEpoch(0),
         last_fetched_epoch: if offset == 0 { LeaderEpoch::NONE } else { LeaderEpoch(0) },
         log_start_offset: Offset::ZERO,
-    };
+    }
+}
+
+fn new_pass(
+    node: &Arc<ReplicaNode>,
+    origin: FetchOrigin,
+    session_epoch: i32,
+    partitions: Vec<FetchPartition>,
+    pacing: FetchPacing,
+) -> FetchPass {
+    let is_follower = matches!(origin, FetchOrigin::Follower(_));
     let request = SessionRequest {
         session_id: 0,
-        session_epoch: -1,
+        session_epoch,
         uses_topic_ids: false,
         is_follower,
-        partitions: vec![partition],
+        partitions,
         forgotten: Vec::new(),
     };
     let plan = node.fetch_sessions.lock().begin(request, Arc::default, clock::steady_ms()).unwrap();
@@ -117,10 +136,13 @@ fn fetch(node: &Arc<ReplicaNode>, origin: FetchOrigin, offset: i64) -> Partition
         bytes_max: MEMORY_BYTES,
         origin,
     };
-    let mut pass = FetchPass::new(node, plan, limits, Vec::new());
+    FetchPass::new(node, plan, limits, pacing, Vec::new())
+}
+
+fn responses(mut pass: FetchPass) -> Vec<PartitionData> {
     pass.begin(MEMORY_BYTES);
     pass.read_files();
-    pass.finish(clock::steady_ms()).1.remove(0)
+    pass.finish(clock::steady_ms()).1
 }
 
 fn has_records(partition: &PartitionData) -> bool {

@@ -42,7 +42,7 @@ pub use follower_session::{FollowerSession, PartitionId, PendingFetch, SessionRe
 pub use isr::{InSyncReplica, IsrProposal, IsrState};
 pub use leader::Leader;
 pub use partition::Partition;
-pub use partition_view::{Isolation, PartitionView};
+pub use partition_view::{Isolation, PartitionOffsets, PartitionView};
 pub use recheck::recheck_interval_ms;
 pub use rejected_batches::{Refusal, RejectedBatches, Sender, SentBatch};
 pub use replica::{Assigned, FetcherStep, ReadRequest, ReadResult, Replica};

@@ -17,6 +17,14 @@ pub struct PartitionView<V> {
     pub is_settled: bool,
 }
 
+/// The offsets that a Fetch response has for each partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PartitionOffsets {
+    pub log_start_offset: Offset,
+    pub last_stable_offset: Offset,
+    pub high_watermark: Offset,
+}
+
 /// Which records a reader may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
@@ -38,6 +46,14 @@ impl Isolation {
 }
 
 impl<V> PartitionView<V> {
+    pub fn offsets(&self) -> PartitionOffsets {
+        PartitionOffsets {
+            log_start_offset: self.log_start_offset,
+            last_stable_offset: self.last_stable_offset,
+            high_watermark: self.high_watermark,
+        }
+    }
+
     /// The first offset that the reader may not see.
     pub fn upper_bound(&self, isolation: Isolation) -> Offset {
         match isolation {

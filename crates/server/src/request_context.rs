@@ -12,6 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use dohle_node::Pacer;
 use dohle_node::config::Listener;
 use dohle_protocol::ApiKey;
 use dohle_protocol::id::BrokerId;
@@ -50,6 +51,8 @@ pub struct ConnectionInfo {
     pub has_carried_raft: AtomicBool,
     pub client: Arc<ConnectedClient>,
     pub mute: Arc<Mute>,
+    /// Paces the connection's cold reads.
+    pub pacer: Arc<Pacer>,
     pub direct_commits: DirectCommits,
     pub group_members: GroupMembers,
     /// Members of consumer groups whose latest heartbeat on this connection was a join.
@@ -74,6 +77,7 @@ impl ConnectionInfo {
             has_carried_raft: AtomicBool::new(false),
             client: Arc::default(),
             mute: Arc::default(),
+            pacer: Arc::default(),
             direct_commits: DirectCommits::default(),
             group_members: GroupMembers::default(),
             joining_members: GroupMembers::default(),

@@ -15,6 +15,7 @@ use dohle_replica::{LocalReplica, PartitionView};
 use dohle_replication::WaitKey;
 use dohle_service::clock;
 use dohle_share::{AcknowledgeError, AcknowledgementBatch, Counts, ShareConfig, SharePartition, WriteId};
+use dohle_storage::Pacer;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
@@ -30,6 +31,7 @@ pub(crate) struct LocalSharePartition {
     services: Arc<Services>,
     key: ShareKey,
     replica: Arc<LocalReplica>,
+    pacer: Pacer,
     /// Why it is no longer in use. The next fetch creates a new one. Set under the lock.
     closed: OnceLock<ErrorCode>,
     waiters: Arc<WaitQueue>,
@@ -100,6 +102,7 @@ impl LocalSharePartition {
             services,
             key,
             replica,
+            pacer: Pacer::default(),
             closed: OnceLock::new(),
             waiters: Arc::default(),
             work: Notify::new(),

@@ -6,7 +6,7 @@ use dohle_protocol::id::LeaderEpoch;
 use dohle_remote_store::Yielder;
 use dohle_replica::LocalReplica;
 use dohle_service::clock;
-use dohle_storage::ReadRequest;
+use dohle_storage::{Pacer, ReadRequest};
 use dohle_tier::{Chain, Change, ObjectBuilder, Upload, Writer};
 use uuid::Uuid;
 
@@ -23,11 +23,16 @@ pub(crate) fn writer(replica: &LocalReplica, epoch: LeaderEpoch) -> Writer {
 }
 
 /// Blocks. Damage in the log is reported for repair, as in a fetch.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a blocking thread waits for the I/O budget, which only time refills"
+)]
 pub(crate) fn build(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, chain: &Chain, upload: &Upload) -> Result<Change, TierError> {
     let view = replica.view(epoch).map_err(TierError::Replica)?;
     let first = upload.missing.as_ref().map_or(upload.from, |missing| missing.end);
     let mut builder = ObjectBuilder::new(chain, upload, writer(replica, epoch));
     let mut yielder = Yielder::default();
+    let pacer = Pacer::default();
     while !builder.is_full() {
         yielder.offer_core();
         let request = ReadRequest {
@@ -39,7 +44,9 @@ pub(crate) fn build(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, chain: &Cha
         if (view.log_start_offset..view.log.log_start_offset()).contains(&request.offset) {
             return Err(TierError::Missing(request.offset));
         }
-        let read = replica.read_files(&view, request).map_err(TierError::Replica)?;
+        let read = pacer.metered(&replica.io_budget(), || replica.read_files(&view, request));
+        let read = read.map_err(TierError::Replica)?;
+        std::thread::sleep(replica.take_pause(&pacer));
         if read.records.is_empty() {
             break;
         }

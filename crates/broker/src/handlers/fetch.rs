@@ -8,7 +8,7 @@ use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset, TopicId};
 use dohle_protocol::messages::fetch::{FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData};
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_replica::limits::{FETCH_BYTES_MAX, RESPONSE_MEMORY_BYTES_MIN};
-use dohle_replica::{FetchLimits, FetchOrigin, FetchPass, FollowingBroker, Isolation, ParkedPartitions};
+use dohle_replica::{FetchLimits, FetchOrigin, FetchPacing, FetchPass, FollowingBroker, Isolation, ParkedPartitions};
 use dohle_replication::{FetchPartition, PartitionKey, SessionRequest, TopicRef};
 use dohle_server::{HandlerResponse, Meter, RequestContext};
 use dohle_service::system;
@@ -55,7 +55,6 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             .min(meter.map_or(usize::MAX, Meter::bytes_max)),
         origin,
     };
-    let near = brokers_near(broker, &request.rack_id);
     let session = session_request(&request, ctx.api_version);
     let planned = broker.fetch_sessions.lock().begin(session, Arc::default, clock::steady_ms());
     let plan = match planned {
@@ -70,7 +69,8 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         }
     };
     let deadline = Instant::now() + wait_max;
-    let mut pass = FetchPass::new(&broker.replica_node, plan, limits, near);
+    let pacing = FetchPacing::new(Arc::clone(&ctx.connection.pacer), deadline);
+    let mut pass = FetchPass::new(&broker.replica_node, plan, limits, pacing, brokers_near(broker, &request.rack_id));
     if !is_follower && broker.authorizer.is_enabled() {
         let (authorizer, connection, version) = (Arc::clone(&broker.authorizer), Arc::clone(&ctx.connection), ctx.api_version);
         let client_id = ctx.client_id.clone();
@@ -84,7 +84,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let held = loop {
         let held = reserve(broker, &mut pass);
         pass = read(pass).await;
-        if pass.is_final() || pass.bytes() >= bytes_min || Instant::now() >= deadline {
+        if pass.is_final() || pass.bytes() >= bytes_min || (Instant::now() >= deadline && !pass.is_paused()) {
             break held.and_then(|held| shrink(held, pass.bytes_in_memory()));
         }
         pass.drop_records();
@@ -241,7 +241,7 @@ async fn wait_for_more(pass: &mut FetchPass, bytes_min: usize) {
 
 fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> (FetchResponse, Vec<StoredRecords>) {
     let now_ms = clock::steady_ms();
-    let (plan, answers, stored) = pass.finish(now_ms);
+    let (mut plan, mut answers, stored) = pass.finish(now_ms);
     let new_id = if plan.opens_session() {
         (Uuid::new_v4().as_u128() as i32) & i32::MAX
     } else {
@@ -250,16 +250,18 @@ fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> 
     let finished = broker.fetch_sessions.lock().finish(&plan, &answers, new_id, now_ms);
     let errors = answers.iter().map(|answer| answer.error_code);
     broker.kafka_counters.count_fetch(&broker.replicas, &plan.partitions, errors);
+    if let Some(is_sent) = &finished.is_sent {
+        retain_sent(&mut plan.partitions, is_sent);
+        retain_sent(&mut answers, is_sent);
+    }
     let mut hints = LeaderHints::default();
-    let mut responses: Vec<FetchableTopicResponse> = Vec::new();
-    let mut topic: Option<TopicRef> = None;
-    for (place, (FetchPartition { key, .. }, mut answer)) in plan.partitions.into_iter().zip(answers).enumerate() {
-        if finished.is_sent.as_ref().is_some_and(|is_sent| !is_sent[place]) {
-            continue;
-        }
-        if answer.error_code != 0 {
-            broker.metrics.error(ApiKey::Fetch, ErrorCode::from_code(answer.error_code));
-        }
+    let failed = plan
+        .partitions
+        .iter()
+        .zip(&mut answers)
+        .filter(|(_, answer)| answer.error_code != 0);
+    for (FetchPartition { key, .. }, answer) in failed {
+        broker.metrics.error(ApiKey::Fetch, ErrorCode::from_code(answer.error_code));
         if ctx.api_version >= LEADER_HINTS_FROM
             && let Some((leader_id, leader_epoch)) = hints.hint(broker, &key.topic, key.partition, answer.error_code)
         {
@@ -268,13 +270,6 @@ fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> 
                 leader_epoch,
                 ..LeaderIdAndEpoch::default()
             };
-        }
-        match responses.last_mut() {
-            Some(last) if topic.as_ref() == Some(&key.topic) => last.partitions.push(answer),
-            _ => {
-                responses.push(topic_response(&key.topic, answer));
-                topic = Some(key.topic);
-            }
         }
     }
     let endpoint = |leader: Leader| NodeEndpoint {
@@ -287,14 +282,33 @@ fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> 
     let node_endpoints = hints.leaders(ctx).into_iter().map(endpoint).collect();
     let response = FetchResponse {
         session_id: finished.session_id,
-        responses,
+        responses: group_by_topic(&plan.partitions, answers),
         node_endpoints,
         ..FetchResponse::default()
     };
     (response, stored)
 }
 
-fn topic_response(topic: &TopicRef, first: PartitionData) -> FetchableTopicResponse {
+fn retain_sent<T>(items: &mut Vec<T>, is_sent: &[bool]) {
+    let mut is_sent = is_sent.iter();
+    items.retain(|_| is_sent.next() == Some(&true));
+}
+
+/// Splits from the back, so that the responses of the first topic, often the only one, are not moved.
+fn group_by_topic(partitions: &[FetchPartition], mut responses: Vec<PartitionData>) -> Vec<FetchableTopicResponse> {
+    let mut topics = Vec::new();
+    for run in partitions.chunk_by(|one, next| one.key.topic == next.key.topic).rev() {
+        let of_topic = match responses.len() - run.len() {
+            0 => std::mem::take(&mut responses),
+            start => responses.split_off(start),
+        };
+        topics.push(topic_response(&run[0].key.topic, of_topic));
+    }
+    topics.reverse();
+    topics
+}
+
+fn topic_response(topic: &TopicRef, partitions: Vec<PartitionData>) -> FetchableTopicResponse {
     let (name, id) = match topic {
         TopicRef::Name(name) => (name.clone(), Uuid::nil()),
         TopicRef::Id(id) => (String::new(), id.0),
@@ -302,7 +316,7 @@ fn topic_response(topic: &TopicRef, first: PartitionData) -> FetchableTopicRespo
     FetchableTopicResponse {
         topic: name,
         topic_id: id,
-        partitions: vec![first],
+        partitions,
         ..FetchableTopicResponse::default()
     }
 }

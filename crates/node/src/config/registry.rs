@@ -348,6 +348,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
     )
     .dynamic(Dynamic::ClusterWide),
     key(
+        "log.background.io.min.bytes.per.second",
+        ConfigKind::long_from(1 << 20),
+        Some("16777216"),
+        "Bytes per second that each log directory leaves to cold reads, the scrub, the cleaner, uploads and replica copies while its syncs are slow.",
+    )
+    .dynamic(Dynamic::ClusterWide),
+    key(
         "log.scrub.io.max.bytes.per.second",
         ConfigKind::long_from(1024),
         Some("8388608"),

@@ -95,6 +95,7 @@ pub struct Settings {
     pub producer_id_expiration_check_interval: Duration,
     pub retention_check_interval: Duration,
     pub checkpoint_interval: Duration,
+    pub background_bytes_per_second_min: usize,
     /// `None`: no scrub.
     pub scrub_interval: Option<Duration>,
     pub scrub_bytes_per_second_max: usize,
@@ -188,6 +189,7 @@ impl Settings {
             producer_id_expiration_check_interval: milliseconds("producer.id.expiration.check.interval.ms"),
             retention_check_interval: milliseconds("log.retention.check.interval.ms"),
             checkpoint_interval: milliseconds("log.flush.offset.checkpoint.interval.ms"),
+            background_bytes_per_second_min: size("log.background.io.min.bytes.per.second"),
             scrub_interval: Some(milliseconds("log.scrub.interval.ms")).filter(|interval| !interval.is_zero()),
             scrub_bytes_per_second_max: size("log.scrub.io.max.bytes.per.second"),
             follower_bytes_per_second_max: rate(FOLLOWER_RATE),

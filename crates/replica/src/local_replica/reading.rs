@@ -1,12 +1,17 @@
 //! Serves reads: fetches of followers and of consumers, and offset lookups.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::node_report::ReplicaUse;
-use dohle_replication::{EpochEnd, FollowerFetch, FollowerFetchResult, ReadRequest, ReadResult, Reader, ReaderEnd, WaitKey};
+use dohle_replication::{
+    EpochEnd, FollowerFetch, FollowerFetchResult, PartitionOffsets, ReadRequest, ReadResult, Reader, ReaderEnd, WaitKey,
+};
 use dohle_service::clock;
+use dohle_storage::{IoBudget, LogPosition, Pacer};
+use tokio::time::Instant;
 
 use super::{Effect, LocalReplica, State};
 use crate::fetch_wait::FetchTicket;
@@ -64,6 +69,35 @@ impl LocalReplica {
         let looked = self.lock().look(read, watcher, &mut effects);
         self.after_follower_fetch(effects);
         looked
+    }
+
+    /// See [`dohle_replication::Replica::offsets_if_idle`]. Cancels `ticket` under the same lock.
+    pub(crate) fn offsets_if_idle(&self, request: &ReadRequest<'_>, ticket: Option<WaitKey>) -> Option<PartitionOffsets> {
+        let State { replica, storage, .. } = &mut *self.lock();
+        if let Some(ticket) = ticket {
+            replica.cancel_fetch(ticket);
+        }
+        replica.offsets_if_idle(storage, request)
+    }
+
+    /// The I/O budget of the directory that holds the log now.
+    pub fn io_budget(&self) -> Arc<IoBudget> {
+        Arc::clone(self.location.load().directory.disk().io_budget())
+    }
+
+    /// See [`Pacer::resume_at`]. Nobody is paced at or above the leader's high watermark, where in-sync followers are.
+    pub fn resume_at(&self, pacer: &Pacer, offset: Offset, high_watermark: Offset) -> Option<Instant> {
+        let position = (offset < high_watermark).then_some(LogPosition {
+            partition: (self.topic_id, self.partition),
+            offset,
+            log_end: high_watermark,
+        })?;
+        pacer.resume_at(position, std::time::Instant::now()).map(Instant::from_std)
+    }
+
+    /// See [`Pacer::take_pause`].
+    pub fn take_pause(&self, pacer: &Pacer) -> Duration {
+        pacer.take_pause(&self.io_budget(), std::time::Instant::now())
     }
 
     /// Records a follower's position. Call it once for each request, unless [`LocalReplica::look`] gets the position.

@@ -276,6 +276,7 @@ impl ReplicaLog for ReplicaStorage {
             Ok(info) => info,
             Err(error) => return Err(self.on_leader_error(error, new.is_replicated)),
         };
+        self.location.directory.disk().io_budget().record_append(info.bytes.len());
         let readable_bytes = if context.ends_transaction {
             limits::READABLE_BEHIND_MARKER
         } else {
@@ -289,6 +290,7 @@ impl ReplicaLog for ReplicaStorage {
     }
 
     fn append_as_follower(&mut self, fetched: FetchedRecords, leader_epoch: LeaderEpoch) -> Result<bool, WriteError> {
+        self.location.directory.disk().io_budget().record_append(fetched.records.len());
         let appended = self.append_fetched(fetched.records, leader_epoch);
         let info = appended.map_err(|error| self.on_follower_error(&error))?;
         self.has_logged_error = false;

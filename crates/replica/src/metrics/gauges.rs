@@ -70,6 +70,7 @@ impl ReplicaNode {
             metrics.journal_writes.inc_by(directory.files().journal().take_write_count());
         }
         metrics.set(&gauges);
+        metrics.io_budget.update(self.replicas.directories());
         gauges.replication
     }
 }

@@ -9,7 +9,7 @@ use crate::divergence::ReaderEnd;
 use crate::effect::Effect;
 use crate::follower_fetch::{FollowerFetch, FollowerFetchResult};
 use crate::mutant::{Mutant, mutant_is};
-use crate::partition_view::{Isolation, PartitionView};
+use crate::partition_view::{Isolation, PartitionOffsets, PartitionView};
 use crate::replica_log::ReplicaLog;
 use crate::waiters::{ParkedFetch, Reader, WaitKey};
 
@@ -72,10 +72,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         if offset < view.log_start_offset || offset > view.log_end_offset {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        if !request.near.is_empty()
-            && let Ok(leader) = self.role.leader(LeaderEpoch::NONE)
-            && let Some(preferred) = leader.preferred_read_replica(offset, |id| request.near.contains(&id))
-        {
+        if let Some(preferred) = self.preferred_read_replica(request) {
             return Ok((view, ReadResult::PreferredReplica(preferred)));
         }
         let upper_bound = view.upper_bound(isolation);
@@ -88,6 +85,29 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         };
         let parked = ticket.and_then(|ticket| self.role.park_fetch(reader, seen, ticket()));
         Ok((view, ReadResult::Empty(parked)))
+    }
+
+    /// The offsets for a consumer at the high watermark, if [`Replica::read`] would return [`ReadResult::Empty`]. This is much cheaper.
+    pub fn offsets_if_idle(&self, log: &mut impl ReplicaLog, request: &ReadRequest<'_>) -> Option<PartitionOffsets> {
+        let high_watermark = self.role.readable_end(request.current_leader_epoch).ok()?;
+        let is_idle = request.reader.offset == high_watermark
+            && (log.log_start()..=log.log_end().written).contains(&high_watermark)
+            && (!request.from_leader || self.role.leader(LeaderEpoch::NONE).is_ok())
+            && self.consumer_divergence(log, request.reader) == Ok(None)
+            && self.preferred_read_replica(request).is_none();
+        is_idle.then(|| PartitionOffsets {
+            log_start_offset: log.log_start(),
+            last_stable_offset: log.last_stable_offset(high_watermark),
+            high_watermark,
+        })
+    }
+
+    fn preferred_read_replica(&self, request: &ReadRequest<'_>) -> Option<BrokerId> {
+        if request.near.is_empty() {
+            return None;
+        }
+        let leader = self.role.leader(LeaderEpoch::NONE).ok()?;
+        leader.preferred_read_replica(request.reader.offset, |id| request.near.contains(&id))
     }
 
     /// Records a follower's position, which may raise the high watermark or expand the ISR. Call it once for each request, and not again when a

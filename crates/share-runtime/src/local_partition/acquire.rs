@@ -12,6 +12,7 @@ use dohle_service::clock;
 use dohle_service::system;
 use dohle_share::{AcquireLimits, AcquiredRange, Acquisition};
 use dohle_storage::ReadRequest;
+use tokio::time::Instant;
 
 use super::{Attachment, LocalSharePartition, State};
 use crate::limits;
@@ -228,7 +229,19 @@ impl LocalSharePartition {
             return None;
         }
         let cached = self.replica.read_tail(request).map(|read| read.records);
-        cached.or_else(|| view.log.read_on(request, usize::MAX).map(|read| read.records))
+        if cached.is_some() || self.paused_until(view, request).is_some() {
+            return cached;
+        }
+        let read = self
+            .pacer
+            .metered(&self.replica.io_budget(), || view.log.read_on(request, usize::MAX));
+        read.map(|read| read.records)
+    }
+
+    /// When the I/O budget allows the next read from files, unless it does now.
+    fn paused_until(&self, view: &PartitionView, request: ReadRequest) -> Option<Instant> {
+        let resume_at = self.replica.resume_at(&self.pacer, request.offset, view.high_watermark);
+        resume_at.filter(|resume_at| *resume_at > Instant::now())
     }
 
     async fn read_blocking(
@@ -249,6 +262,8 @@ impl LocalSharePartition {
                     return Ok(None);
                 }
             }
+        } else if let Some(until) = self.paused_until(&view, request) {
+            tokio::time::sleep_until(until).await;
         }
         let read = system::spawn_blocking(move || {
             if let Some(read) = tiered {
@@ -259,7 +274,10 @@ impl LocalSharePartition {
             }
             let records = match local.replica.read_tail(request) {
                 Some(read) => read.records,
-                None => local.replica.read_files(&view, request)?.records,
+                None => {
+                    let read = || local.replica.read_files(&view, request);
+                    local.pacer.metered(&local.replica.io_budget(), read)?.records
+                }
             };
             Ok(ReadBuffer::new(
                 |from, to| view.log.aborted_transactions(from, to),

@@ -101,6 +101,7 @@ fn only_keys_that_kafka_lacks_are_dynamic_here_alone() {
     names.sort_unstable();
     let expected = [
         "leader.imbalance.per.broker.percentage",
+        "log.background.io.min.bytes.per.second",
         "log.flush.policy",
         "log.message.downconversion.enable",
         "log.scrub.interval.ms",

@@ -1,0 +1,53 @@
+//! Builds the parts of a Fetch response that hold no records.
+
+use bytes::Bytes;
+use dohle_protocol::ErrorCode;
+use dohle_protocol::messages::fetch::{AbortedTransaction, EpochEndOffset, PartitionData};
+use dohle_replication::{EpochEnd, FetchPartition, Isolation, PartitionOffsets};
+use dohle_storage::txn_index::AbortedTxn;
+
+/// Adds the diverging epoch to `response`.
+pub(crate) fn with_diverging_epoch(response: PartitionData, end: EpochEnd) -> PartitionData {
+    PartitionData {
+        diverging_epoch: EpochEndOffset {
+            epoch: end.epoch.0,
+            end_offset: end.end_offset.0,
+            ..EpochEndOffset::default()
+        },
+        ..response
+    }
+}
+
+/// A partition response with the log's offsets and no records.
+#[inline]
+pub(crate) fn empty_response(wanted: &FetchPartition, offsets: PartitionOffsets, isolation: Isolation) -> PartitionData {
+    PartitionData {
+        partition_index: wanted.key.partition,
+        high_watermark: offsets.high_watermark.0,
+        last_stable_offset: offsets.last_stable_offset.0,
+        log_start_offset: offsets.log_start_offset.0,
+        aborted_transactions: (isolation == Isolation::ReadCommitted).then(Vec::new),
+        records: Some(Bytes::new()),
+        ..PartitionData::default()
+    }
+}
+
+pub(crate) fn error_response(wanted: &FetchPartition, error: ErrorCode) -> PartitionData {
+    PartitionData {
+        partition_index: wanted.key.partition,
+        error_code: error.code(),
+        high_watermark: -1,
+        // As in Kafka: empty where nothing was looked up, null where a log refused.
+        aborted_transactions: matches!(error, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId).then(Vec::new),
+        records: Some(Bytes::new()),
+        ..PartitionData::default()
+    }
+}
+
+pub(crate) fn on_the_wire(aborted: AbortedTxn) -> AbortedTransaction {
+    AbortedTransaction {
+        producer_id: aborted.producer_id.0,
+        first_offset: aborted.first_offset.0,
+        ..AbortedTransaction::default()
+    }
+}

@@ -1,0 +1,113 @@
+//! Fetches without a session, and fetches under a limited I/O budget.
+
+use std::time::Instant;
+
+use dohle_storage::limits::IO_BUDGET_PAUSE_MAX;
+
+use super::*;
+use crate::ParkedPartitions;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// A request that opens a session takes the general path for every partition.
+#[tokio::test]
+async fn the_fast_path_responds_like_the_general_one() {
+    let node = node().await;
+    lead(&node, &[ME]);
+    let mut partitions = Vec::new();
+    for (topic, partition) in [("t", 0), ("unknown", 0), ("t", 1), ("t", -1), ("t", 0)] {
+        for (offset, epochs) in (-1..4).flat_map(|offset| (0..9).map(move |epochs| (offset, epochs))) {
+            let topic = TopicRef::Name(topic.to_owned());
+            partitions.push(FetchPartition {
+                key: PartitionKey { topic, partition },
+                current_leader_epoch: LeaderEpoch(epochs / 3 - 1),
+                last_fetched_epoch: LeaderEpoch(epochs % 3 - 1),
+                ..wanted(offset)
+            });
+        }
+    }
+    let compare = || {
+        for (origin, may_read) in [
+            (FetchOrigin::Consumer, true),
+            (FetchOrigin::LeaderOnlyConsumer, true),
+            (FetchOrigin::Consumer, false),
+        ] {
+            let [fast, general] = [-1, 0].map(|epoch| {
+                let mut pass = new_pass(&node, origin, epoch, partitions.clone(), unpaced());
+                pass.guard(Box::new(move |_| may_read));
+                responses(pass)
+            });
+            assert_eq!(fast, general);
+        }
+    };
+    let replica = node.replicas.replica("t", 0).unwrap();
+    for _ in 0..2 {
+        compare();
+        produce(&node).all_completed().await;
+    }
+    replica.delete_records(Some(Offset(1))).unwrap();
+    compare();
+    assert!(replica.assign(&Assignment {
+        replicas: vec![ME, FOLLOWER.id],
+        ..Assignment::alone(FOLLOWER.id, LeaderEpoch(1))
+    }));
+    compare();
+    replica.close().unwrap();
+    compare();
+}
+
+#[tokio::test]
+async fn an_idle_partition_wakes_its_fetch_and_keeps_no_ticket() {
+    let node = node().await;
+    lead(&node, &[ME]);
+    let begun = |offset| {
+        let mut pass = new_pass(&node, FetchOrigin::Consumer, -1, vec![wanted(offset)], unpaced());
+        pass.begin(MEMORY_BYTES);
+        assert!(pass.read_memory());
+        pass
+    };
+    let (mut abandoned, replica) = (begun(0), node.replicas.replica("t", 0).unwrap());
+    assert!(abandoned.park(&mut ParkedPartitions::new(1)));
+    assert_eq!(replica.usage().unread_ms, 0);
+    drop(abandoned);
+    assert_eq!(replica.usage().unread_ms, -1, "nobody waits");
+
+    let (mut waiting, mut late, mut parked) = (begun(0), begun(0), ParkedPartitions::new(1));
+    assert!(waiting.park(&mut parked));
+    produce(&node).all_completed().await;
+    assert!(!late.park(&mut ParkedPartitions::new(1)));
+    parked.woken().await;
+    assert!(has_records(&responses(waiting)[0]));
+}
+
+#[tokio::test]
+async fn the_budget_pauses_only_cold_reads_below_the_high_watermark_and_only_until_the_deadline() {
+    let node = node().await;
+    lead(&node, &[ME, FOLLOWER.id]);
+    let (replica, follower) = (node.replicas.replica("t", 0).unwrap(), FetchOrigin::Follower(FOLLOWER));
+    // Slow syncs in the future, so that the limit stays.
+    let (budget, future) = (replica.io_budget(), Instant::now() + HOUR);
+    budget.set_floor(1);
+    budget.record_sync(HOUR, future);
+    budget.spend(100);
+    budget.record_sync(HOUR, future + Duration::from_millis(200));
+    let is_served = |origin, offset, wait, cold_bytes| loop {
+        let (pacer, began) = (Arc::<dohle_storage::Pacer>::default(), tokio::time::Instant::now());
+        pacer.charge(&budget, cold_bytes);
+        let pass = new_pass(&node, origin, -1, vec![wanted(offset)], FetchPacing::new(pacer, began + wait));
+        let is_served = has_records(&responses(pass)[0]);
+        if began.elapsed() < IO_BUDGET_PAUSE_MAX {
+            break is_served;
+        }
+    };
+    produce(&node);
+    produce(&node);
+    fetch(&node, follower, 1);
+    assert!(is_served(FetchOrigin::Consumer, 0, HOUR, 1 << 20), "from the tail cache");
+    replica.drop_idle_tail(future.into());
+    assert!(!is_served(FetchOrigin::Consumer, 0, HOUR, 1 << 20));
+    assert!(is_served(FetchOrigin::Consumer, 0, Duration::ZERO, 1 << 20));
+    assert!(is_served(FetchOrigin::Consumer, 0, HOUR, 0), "from the page cache");
+    assert!(is_served(follower, 1, HOUR, 1 << 20), "in sync");
+    assert!(!is_served(follower, 0, HOUR, 1 << 20));
+}
