@@ -185,6 +185,7 @@ pub(crate) static CONTROLLER_APIS: Served = apis! {
     broker_registration(BrokerRegistrationRequest),
     unregister_broker(UnregisterBrokerRequest) as in APIS,
     allocate_producer_ids(AllocateProducerIdsRequest),
+    alter_mirror(AlterMirrorRequest),
     add_raft_voter(AddRaftVoterRequest) as in APIS,
     remove_raft_voter(RemoveRaftVoterRequest) as in APIS,
     sasl_handshake(SaslHandshakeRequest) as in APIS,

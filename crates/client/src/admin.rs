@@ -24,6 +24,7 @@ pub mod features;
 pub mod group_offsets;
 pub mod groups;
 pub mod log_dirs;
+pub mod mirrors;
 pub mod node_report;
 pub mod offsets;
 pub mod producers;

@@ -6,6 +6,7 @@ use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal, br
 use dohle_protocol::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use dohle_protocol::messages::alter_client_quotas::AlterClientQuotasRequest;
 use dohle_protocol::messages::alter_configs::AlterConfigsRequest;
+use dohle_protocol::messages::alter_mirror::AlterMirrorRequest;
 use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
@@ -76,7 +77,7 @@ macro_rules! decided {
     ($($variant:ident($request:ty): $response:expr, { $($differs:tt)* })*) => {
         $(impl ControllerApi for $request {
             async fn decide(self, controller: &ControllerClient, client: Option<&ClientIdentity>) -> Result<Self::Response, ControllerError> {
-                let response: Result<Self::Response, Refusal> = match controller.submit(ControllerRequest::$variant(self), client).await? {
+                let response: Result<Self::Response, Refusal> = match controller.submit(ControllerRequest::$variant(self.into()), client).await? {
                     ControllerReply::$variant(reply) => ($response)(reply),
                     other => unreachable!("the reply to {} is not {other:?}", Self::KEY),
                 };
@@ -114,6 +115,7 @@ decided! {
     AlterConfigs(AlterConfigsRequest): Ok, {}
     IncrementalAlterConfigs(IncrementalAlterConfigsRequest): Ok, {}
     AlterClientQuotas(AlterClientQuotasRequest): Ok, {}
+    AlterMirror(AlterMirrorRequest): std::convert::identity, {}
     CreateAcls(CreateAclsRequest): Ok, {}
     DeleteAcls(DeleteAclsRequest): Ok, {
         const IS_IDEMPOTENT: bool = false;

@@ -1,6 +1,7 @@
 //! Offsets: committed, fetched, deleted, expired.
 
 mod commit;
+mod copy;
 mod delete;
 mod expiry;
 mod fetch;

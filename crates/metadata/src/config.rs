@@ -10,6 +10,7 @@ pub mod group;
 pub mod group_config;
 pub mod key;
 pub mod listener;
+pub mod mirroring;
 pub mod resource;
 pub mod schema_validation;
 pub mod source;

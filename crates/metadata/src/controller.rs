@@ -16,6 +16,7 @@ mod elections;
 mod features;
 pub mod internal_topics;
 mod leadership;
+mod mirrors;
 mod partition_change;
 mod partitions;
 mod placement;
@@ -37,6 +38,7 @@ use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use dohle_protocol::messages::alter_configs::{AlterConfigsRequest, AlterConfigsResponse};
+use dohle_protocol::messages::alter_mirror::{AlterMirrorRequest, AlterMirrorResponse};
 use dohle_protocol::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use dohle_protocol::messages::alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use dohle_protocol::messages::alter_user_scram_credentials::AlterUserScramCredentialsResponse;
@@ -160,6 +162,7 @@ pub enum ControllerRequest {
     CreateAcls(CreateAclsRequest),
     DeleteAcls(DeleteAclsRequest),
     AlterClientQuotas(AlterClientQuotasRequest),
+    AlterMirror(Box<AlterMirrorRequest>),
     DelegationToken(TokenRequest),
     /// Submitted every `delegation.token.expiry.check.interval.ms`, with the wall-clock time.
     RemoveExpiredTokens {
@@ -199,6 +202,7 @@ pub enum ControllerReply {
     CreateAcls(CreateAclsResponse),
     DeleteAcls(DeleteAclsResponse),
     AlterClientQuotas(AlterClientQuotasResponse),
+    AlterMirror(Result<AlterMirrorResponse, Refusal>),
     DelegationToken(Result<DelegationTokenRecord, Refusal>),
     RemoveExpiredTokens(Vec<DelegationTokenRecord>),
 }
@@ -276,6 +280,7 @@ impl Controller {
             Request::CreateAcls(request) => Reply::CreateAcls(acls::create(draft, request)),
             Request::DeleteAcls(request) => Reply::DeleteAcls(acls::delete(draft, &request)),
             Request::AlterClientQuotas(request) => Reply::AlterClientQuotas(quotas::alter(draft, request)),
+            Request::AlterMirror(request) => Reply::AlterMirror(self.alter_mirror(draft, &mut random, &request)),
             Request::DelegationToken(request) => Reply::DelegationToken(delegation_tokens::decide(draft, &mut random, &request)),
             Request::RemoveExpiredTokens { now_ms } => Reply::RemoveExpiredTokens(delegation_tokens::remove_expired(draft, now_ms)),
         }

@@ -18,7 +18,7 @@ pub struct Delta {
     pub topics_created: Vec<Arc<TopicImage>>,
     /// Created or changed.
     pub partitions: Vec<PartitionDelta>,
-    /// Topics with another configuration than before, by name; not those that were deleted.
+    /// Topics with another configuration or mirror state than before, by name; not those that were deleted.
     pub topic_configs: Vec<Arc<str>>,
     /// Brokers with another configuration than before; `None` stands for what is configured for all brokers.
     pub broker_configs: Vec<Option<BrokerId>>,
@@ -87,6 +87,11 @@ impl Delta {
         delta.features_changed = before.features() != now.features();
         delta.quotas_changed = before.quotas().differs_from(now.quotas());
         delta.topic_configs = changed_keys(before.configs().topics(), now.configs().topics());
+        delta
+            .topic_configs
+            .extend(changed_keys(&before.mirrors().topics, &now.mirrors().topics));
+        delta.topic_configs.sort();
+        delta.topic_configs.dedup();
         delta.topic_configs.retain(|name| now.topic(name).is_some());
         delta
     }

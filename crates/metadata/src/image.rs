@@ -7,6 +7,7 @@ pub mod brokers;
 pub mod configs;
 pub mod delegation_tokens;
 pub mod features;
+pub mod mirrors;
 pub mod producer_ids;
 pub mod quotas;
 pub mod scram;
@@ -27,6 +28,7 @@ use brokers::{BrokerImage, BrokersImage};
 use configs::ConfigsImage;
 use delegation_tokens::DelegationTokensImage;
 use features::FeaturesImage;
+use mirrors::MirrorsImage;
 use producer_ids::ProducerIdsImage;
 use quotas::QuotasImage;
 use scram::{ScramCredential, ScramImage};
@@ -44,6 +46,7 @@ pub struct ClusterImage {
     scram: ScramImage,
     acls: AclsImage,
     quotas: QuotasImage,
+    mirrors: MirrorsImage,
     delegation_tokens: DelegationTokensImage,
     tiers: TiersImage,
 }
@@ -71,6 +74,7 @@ impl ClusterImage {
                 let topic = self.topics.remove(record);
                 self.tiers.remove_topic(&topic, is_tiered(self.configs.topic(&topic.name)));
                 self.configs.remove_topic(&topic.name);
+                self.mirrors.remove_topic(&topic);
             }
             MetadataRecord::Config(record) => self.configs.set(record),
             MetadataRecord::RegisterBroker(record) => self.brokers.register(record),
@@ -81,6 +85,11 @@ impl ClusterImage {
             MetadataRecord::RemoveScramCredential(record) => self.scram.remove(record),
             MetadataRecord::Acl(record) => self.acls.set(record),
             MetadataRecord::ClientQuota(record) => self.quotas.set(record),
+            MetadataRecord::Mirror(record) => self.mirrors.set(record),
+            MetadataRecord::RemoveMirror(record) => self.mirrors.remove(&record.name),
+            MetadataRecord::MirrorTopic(record) => self.mirrors.set_topic(record),
+            MetadataRecord::MirrorPartition(record) => self.mirrors.set_partition(record),
+            MetadataRecord::LeaderEpoch(record) => self.topics.raise_leader_epoch(record),
             MetadataRecord::DelegationToken(record) => self.delegation_tokens.set(record),
             MetadataRecord::RemoveDelegationToken(record) => self.delegation_tokens.remove(record),
             MetadataRecord::TierPointer(record) => self.tiers.set_pointer(record),
@@ -108,6 +117,7 @@ impl ClusterImage {
         self.scram.write(&mut records);
         self.acls.write(&mut records);
         self.quotas.write(&mut records);
+        self.mirrors.write(&mut records);
         self.delegation_tokens.write(&mut records);
         self.tiers.write(&mut records);
         records
@@ -135,6 +145,10 @@ impl ClusterImage {
 
     pub fn acls(&self) -> &AclsImage {
         &self.acls
+    }
+
+    pub fn mirrors(&self) -> &MirrorsImage {
+        &self.mirrors
     }
 
     pub fn quotas(&self) -> &QuotasImage {

@@ -52,6 +52,13 @@ pub const SESSIONS_TO_COME_BACK: i64 = 3;
 /// Leader epochs that are passed over for a log that ends in a later one. An epoch that is later still is no epoch, but damage.
 pub const LEADER_EPOCHS_PASSED_OVER_MAX: i32 = 10_000;
 
+/// Most mirrors in a cluster.
+pub const MIRRORS_MAX: usize = 100;
+/// Most partitions of one mirror: a failover of all of them is one entry of the metadata log.
+pub const MIRROR_PARTITIONS_MAX: usize = 50_000;
+/// Most ACLs that one mirror copies.
+pub const MIRROR_ACLS_MAX: usize = 20_000;
+
 /// Most delegation tokens in a cluster, and most that one principal may have requested.
 pub const DELEGATION_TOKENS_MAX: usize = 100_000;
 pub const DELEGATION_TOKENS_PER_REQUESTER_MAX: usize = 25_000;

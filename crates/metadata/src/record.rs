@@ -8,6 +8,7 @@ mod broker;
 mod cluster;
 mod config;
 mod delegation_token;
+mod mirror;
 mod quota;
 mod scram;
 mod tier;
@@ -22,6 +23,7 @@ pub use broker::{BrokerChangeRecord, BrokerEndpoint, RegisterBrokerRecord, Unreg
 pub use cluster::{ClusterRecord, FeatureLevelRecord, NoOpRecord, ProducerIdsRecord};
 pub use config::ConfigRecord;
 pub use delegation_token::{DelegationTokenRecord, RemoveDelegationTokenRecord};
+pub use mirror::{LeaderEpochRecord, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord};
 pub use quota::{ClientQuotaRecord, QuotaEntityPart};
 pub use scram::{RemoveScramCredentialRecord, ScramCredentialRecord};
 pub use tier::{TierOwnerRecord, TierPointerRecord, TierRemovalRecord};
@@ -106,6 +108,12 @@ metadata_records! {
     TierPointer(TierPointerRecord) = 19;
     TierRemoval(TierRemovalRecord) = 20;
     TierOwner(TierOwnerRecord) = 21;
+    /// Since level 4 of the metadata, as all that follow.
+    Mirror(MirrorRecord) = 27;
+    RemoveMirror(RemoveMirrorRecord) = 28;
+    MirrorTopic(MirrorTopicRecord) = 29;
+    MirrorPartition(MirrorPartitionRecord) = 30;
+    LeaderEpoch(LeaderEpochRecord) = 31;
 }
 
 fn encode_body<B: Message>(type_id: u32, body: &B) -> Result<Bytes, EncodeError> {

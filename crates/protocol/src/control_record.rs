@@ -10,6 +10,10 @@ use crate::record::{DecodeLimits, Record, RecordError};
 /// No control batch that means anything is larger.
 const CONTROL_BATCH_BYTES_MAX: usize = 1 << 20;
 
+/// A marker with this producer id, which is never allocated, ends the state of all producers that have no open transaction. It follows the
+/// records of a mirror, whose producer ids are another cluster's. To clients and to Kafka it is the abort of an empty transaction.
+pub const RESET_PRODUCER_ID: ProducerId = ProducerId(i64::MAX);
+
 /// The kind of a control record, from its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ControlKind {

@@ -132,6 +132,8 @@ fn messages_that_are_not_kafkas_read_the_same_when_they_are_written_again() {
     check_own::<dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest>();
     check_own::<dohle_protocol::messages::look_for_clients::LookForClientsRequest>();
     check_own::<dohle_protocol::messages::look_up_transactions::LookUpTransactionsRequest>();
+    check_own::<dohle_protocol::messages::mirror::MirrorRequest>();
+    check_own::<dohle_protocol::messages::alter_mirror::AlterMirrorRequest>();
     check_own::<dohle_protocol::messages::schema_log::SchemaLogRequest>();
 }
 

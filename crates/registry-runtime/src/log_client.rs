@@ -224,6 +224,9 @@ impl LogClient {
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => Ok(response),
             ErrorCode::OffsetOutOfRange => Err(StoreError::Conflict),
+            ErrorCode::PolicyViolation if let Some(message) = self.node.quorum.image().mirrors().read_only_message(SCHEMAS) => {
+                Err(StoreError::Permanent(ApiError::new(ApiError::NOT_PERMITTED, message)))
+            }
             ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => {
                 let message = format!("The change is larger than max.message.bytes of the topic {SCHEMAS}.");
                 Err(StoreError::Permanent(ApiError::new(ApiError::TOO_LARGE, message)))

@@ -53,7 +53,8 @@ pub use fetch_pass::{FetchLimits, FetchOrigin, FetchPass, FollowingBroker};
 pub use fetch_wait::{LogWatcher, ParkedPartitions};
 pub use fetch_watch::FetchWatch;
 pub use local_replica::{
-    LocalReplica, LocalTier, MarkerError, PendingVerification, ProduceContext, ProduceError, TransactionEnd, TransactionalCommitter,
+    LocalReplica, LocalTier, MarkerError, MirrorLog, PendingVerification, ProduceContext, ProduceError, TransactionEnd,
+    TransactionalCommitter,
 };
 pub use log_directory::LogDirectory;
 pub use metrics::replication::{IsrHealth, ReplicationGauges};

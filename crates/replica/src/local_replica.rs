@@ -9,6 +9,7 @@ mod copying;
 mod damage;
 mod following;
 mod leading;
+mod mirroring;
 mod reading;
 mod repair;
 mod share_reads;
@@ -47,6 +48,7 @@ use cleaning::CleaningNotes;
 pub(crate) use copying::{CopySource, Finish, LeftLog};
 use damage::Damage;
 pub(crate) use following::NextFetch;
+pub use mirroring::MirrorLog;
 pub(crate) use reading::{PartitionRead, ReadOutcome, Watcher};
 pub(crate) use repair::RepairSource;
 use storage::{LeaderBatch, ReplicaStorage};
@@ -332,6 +334,9 @@ impl LocalReplica {
         effects: &mut Vec<Effect>,
     ) -> Result<(AppendInfo, bool), ProduceError> {
         let leader = state.replica.check_append(&state.storage, context.leader_epoch, context.acks)?;
+        if state.storage.is_mirrored() {
+            return Err(ErrorCode::PolicyViolation.into());
+        }
         let is_taking_over = context.patience_ms > 0 && leader.is_taking_over(clock::steady_ms());
         if let Some(header) = batch.header
             && header.is_transactional()
@@ -423,7 +428,7 @@ impl LocalReplica {
             return Err(ErrorCode::KafkaStorageError);
         }
         let config = state.storage.log.config();
-        if config.compact && !config.delete {
+        if config.mirrored || config.compact && !config.delete {
             return Err(ErrorCode::PolicyViolation);
         }
         state.replica.delete_records(&mut state.storage, offset)

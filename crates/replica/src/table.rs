@@ -425,7 +425,7 @@ impl ReplicaTable {
     }
 
     /// Rewrites stale checkpoints. Blocks.
-    pub(crate) fn correct_checkpoints(&self) {
+    pub fn correct_checkpoints(&self) {
         for directory in self.directories() {
             // A failure is already reported and logged.
             if let Ok(written) = directory.correct_checkpoints(|| self.positions(directory)) {

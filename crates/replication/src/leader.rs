@@ -182,6 +182,11 @@ impl Leader {
         self.advance()
     }
 
+    pub(crate) fn skip_to(&mut self, start: Offset) {
+        self.high_watermark = self.high_watermark.max(start);
+        self.log.synced = self.log.synced.max(start);
+    }
+
     /// Records below `synced` are on the disk. Returns the bytes that became readable.
     pub(crate) fn on_synced(&mut self, synced: Offset) -> Option<u64> {
         self.log.synced = self.log.synced.max(synced.min(self.log.written));

@@ -171,6 +171,14 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         effects
     }
 
+    /// The leader's log starts at `start` now, so nothing below is left to replicate. All readers have to look again.
+    pub(crate) fn skip_to(&mut self, start: Offset) -> Vec<Effect<P, F>> {
+        self.leading().skip_to(start);
+        let mut effects = Vec::from_iter(self.fetches.take_all().map(|parked| Effect::WakeFetch { parked }));
+        self.acknowledge(&mut effects);
+        effects
+    }
+
     /// Everything below `synced` is on the disk.
     pub(crate) fn on_synced(&mut self, synced: Offset) -> Vec<Effect<P, F>> {
         let mut effects = Vec::new();

@@ -124,9 +124,9 @@ impl<P, F: ParkedFetch> Replica<P, F> {
             "the leader epoch moved back from {before} to {leader_epoch}"
         );
         let is_new_epoch = leader_epoch > before;
-        if is_new_epoch && has_uncommitted && self.replica_count > 1 && self.is_leader() {
+        if is_new_epoch && has_uncommitted && self.replica_count > 1 && self.is_leader() && !log.is_mirrored() {
             // This leader may commit records of earlier epochs before it appends any. If all replicas crash then, its log has to rank above
-            // those that end in an epoch in between.
+            // those that end in an epoch in between. A mirror has only the epochs of its source, so the longest log ranks first.
             log.begin_epoch(leader_epoch);
         }
         let is_ahead = self.is_log_ahead_of_epoch(log);

@@ -36,6 +36,11 @@ pub trait ReplicaLog {
     /// False while the disk is full or offline.
     fn accepts_writes(&self) -> bool;
 
+    /// Whether the records, with their offsets and epochs, are copied from another cluster.
+    fn is_mirrored(&self) -> bool {
+        false
+    }
+
     /// Records that `epoch` starts at the log end offset.
     fn begin_epoch(&mut self, epoch: LeaderEpoch);
 

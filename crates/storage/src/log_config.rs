@@ -33,6 +33,8 @@ pub struct LogConfig {
     pub max_message_bytes: u32,
     /// Decode every record that a client sends, instead of checking only the header and the checksum of its batch; see `batch_validator`.
     pub strict_validation: bool,
+    /// The batches are copied from another cluster, whatever their size.
+    pub mirrored: bool,
     /// Records are stamped by their producer, or by the log when it appends them.
     pub timestamp_type: TimestampType,
     /// How far a producer's timestamp may lie in the past.
@@ -74,6 +76,7 @@ impl Default for LogConfig {
             retention_bytes: -1,
             max_message_bytes: (1 << 20) + 12,
             strict_validation: true,
+            mirrored: false,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: i64::MAX,
             timestamp_after_max_ms: 60 * 60 * 1000,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use dohle_protocol::batch::{BatchHeader, NO_SEQUENCE, NO_TIMESTAMP, decrement_sequence, increment_sequence};
-use dohle_protocol::control_record::EndTxnMarker;
+use dohle_protocol::control_record::{EndTxnMarker, RESET_PRODUCER_ID};
 use dohle_protocol::error_code::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
@@ -300,6 +300,11 @@ impl ProducerState {
             return None;
         }
         let producer_id = batch.producer_id;
+        if marker.is_some() && producer_id == RESET_PRODUCER_ID {
+            self.producers.retain(|_, entry| entry.txn_first_offset.is_some());
+            // A client may have made up this id.
+            self.producers.get(&producer_id)?;
+        }
         if !self.producers.contains_key(&producer_id) {
             self.make_room();
             self.late.forget(producer_id);

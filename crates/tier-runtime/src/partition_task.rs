@@ -475,7 +475,8 @@ impl PartitionTask {
         let Some(policy) = policy else { return Ok(()) };
         let Some(tiers) = tiers(replica).await? else { return Ok(()) };
         let (log, now_ms) = (tiers.log(), clock::now_ms());
-        let is_limited = policy.retention_ms >= 0 || policy.retention_bytes >= 0;
+        // A mirror starts where its source does.
+        let is_limited = (policy.retention_ms >= 0 || policy.retention_bytes >= 0) && !replica.is_mirrored();
         let Some(epoch) = tiers.local.leader_epoch.filter(|_| is_limited) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use dohle_protocol::batch::{BatchHeader, NO_SEQUENCE};
-use dohle_protocol::control_record::EndTxnMarker;
+use dohle_protocol::control_record::{EndTxnMarker, RESET_PRODUCER_ID};
 use dohle_protocol::id::{Offset, ProducerEpoch, ProducerId};
 
 use crate::limits;
@@ -42,6 +42,11 @@ impl Producers {
     /// `marker` is that of a control batch.
     pub(crate) fn apply(&mut self, batch: &BatchHeader, marker: Option<EndTxnMarker>, now_ms: i64) {
         if !batch.has_producer_id() || batch.is_control() && marker.is_none() {
+            return;
+        }
+        if marker.is_some() && batch.producer_id == RESET_PRODUCER_ID {
+            self.0
+                .retain(|id, rows| *id != RESET_PRODUCER_ID && rows.iter().any(|row| row.txn_first_offset.is_some()));
             return;
         }
         let rows = self.0.entry(batch.producer_id).or_default();

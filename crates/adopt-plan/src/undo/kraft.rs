@@ -111,6 +111,11 @@ impl Values {
             MetadataRecord::ProducerIds(record) => self.push(RecordType::ProducerIds, 0, &record),
             MetadataRecord::ClientQuota(record) => self.push(RecordType::ClientQuota, 0, &record),
             MetadataRecord::Acl(record) => self.acl(record),
+            MetadataRecord::Mirror(record) => {
+                let text = format!("Kafka cannot continue mirror {}. Delete it first.", record.link.name);
+                self.report.push(Finding::refused("mirrors", text));
+            }
+            MetadataRecord::MirrorTopic(_) | MetadataRecord::MirrorPartition(_) => {}
             MetadataRecord::ScramCredential(record) if self.metadata_version < SCRAM_SINCE => {
                 self.lose("scram-credentials", &format!("The SCRAM credential of user {}", record.user));
             }
@@ -130,6 +135,8 @@ impl Values {
             // An image has no changes.
             MetadataRecord::PartitionChange(_)
             | MetadataRecord::RemoveTopic(_)
+            | MetadataRecord::RemoveMirror(_)
+            | MetadataRecord::LeaderEpoch(_)
             | MetadataRecord::BrokerChange(_)
             | MetadataRecord::RemoveScramCredential(_)
             | MetadataRecord::RemoveDelegationToken(_)

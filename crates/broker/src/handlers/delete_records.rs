@@ -81,6 +81,7 @@ fn delete_all(broker: &Arc<BrokerState>, request: DeleteRecordsRequest) -> (Vec<
             };
             if let Ok(replica) = broker.replicas.replica(&topic.name, asked.partition_index)
                 && replica.is_tiered()
+                && !replica.is_mirrored()
             {
                 let place = (topic_place, place);
                 tiered.push(Tiered { place, replica, offset });

@@ -237,6 +237,22 @@ impl Produce<'_> {
                 // Until it is acknowledged.
                 refused(index, ErrorCode::RequestTimedOut, String::new())
             }
+            Err(ProduceError::Refused(error @ ErrorCode::PolicyViolation)) => {
+                let message = topic
+                    .ok()
+                    .and_then(|topic| self.broker.quorum.image().mirrors().read_only_message(&topic.name));
+                match message {
+                    Some(message) => refused(index, error, message),
+                    // The mirror has stopped, and the replica is about to learn it.
+                    None if topic
+                        .and_then(|topic| topic.replica(index))
+                        .is_ok_and(|replica| replica.is_mirrored()) =>
+                    {
+                        refused(index, ErrorCode::NotLeaderOrFollower, String::new())
+                    }
+                    None => refused(index, error, error.message().to_owned()),
+                }
+            }
             Err(ProduceError::Refused(error)) => {
                 let error = not_leader::correct_error(&self.broker.quorum, &named(), index, error);
                 let error = self.transaction.told(error);

@@ -94,6 +94,13 @@ impl<'a> Assignments<'a> {
 
     pub(crate) fn settings(&self, topic: &str) -> TopicSettings {
         let overrides = self.image.topic_config(topic);
+        if self.image.mirrors().owner(topic).is_some() {
+            let mut settings = self.resolve(overrides);
+            // Records are deleted when the source deletes them, and kept if the source is lost.
+            let log = Arc::make_mut(&mut settings.log);
+            (log.mirrored, log.delete, log.retention_ms, log.retention_bytes) = (true, true, -1, -1);
+            return settings;
+        }
         if overrides.is_empty() {
             return self.default_settings.get_or_init(|| self.resolve(overrides)).clone();
         }
@@ -134,6 +141,7 @@ impl<'a> Assignments<'a> {
             retention_bytes: config.retention_bytes,
             max_message_bytes: size(config.max_message_bytes),
             strict_validation: config.strict_validation,
+            mirrored: false,
             timestamp_type: config.timestamp_type,
             timestamp_before_max_ms: config.timestamp_before_max_ms,
             timestamp_after_max_ms: config.timestamp_after_max_ms,

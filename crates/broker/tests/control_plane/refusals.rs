@@ -10,6 +10,7 @@ use dohle_protocol::messages::add_raft_voter::AddRaftVoterRequest;
 use dohle_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use dohle_protocol::messages::alter_client_quotas::{AlterClientQuotasRequest, QuotaAlteration};
 use dohle_protocol::messages::alter_configs::{self, AlterConfigsRequest};
+use dohle_protocol::messages::alter_mirror::AlterMirrorRequest;
 use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use dohle_protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
@@ -178,6 +179,7 @@ fn between_nodes() -> Vec<Row> {
     attach(&NodeQuestion::default(), &mut question).unwrap();
     rows! {
         AllocateProducerIdsRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
+        AlterMirrorRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
         AlterPartitionRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
         BrokerHeartbeatRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
         BrokerRegistrationRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];

@@ -53,7 +53,7 @@ impl Turn<'_> {
     }
 
     /// `unknown` is what members of a group are told that does not exist.
-    fn may_commit(&mut self, request: &OffsetCommitRequest, unknown: ErrorCode, kind: CommitKind) -> Result<(), ErrorCode> {
+    pub(super) fn may_commit(&mut self, request: &OffsetCommitRequest, unknown: ErrorCode, kind: CommitKind) -> Result<(), ErrorCode> {
         if let Some(group) = self.modern(&request.group_id) {
             return group.check_commit(self, request, kind).and_then(|()| self.fits_in_a_batch(request));
         }
@@ -99,7 +99,7 @@ impl Turn<'_> {
         }
     }
 
-    fn commit_each(&mut self, request: OffsetCommitRequest, refused: Option<ErrorCode>) -> OffsetCommitResponse {
+    pub(super) fn commit_each(&mut self, request: OffsetCommitRequest, refused: Option<ErrorCode>) -> OffsetCommitResponse {
         let expire_timestamp_ms = match request.retention_time_ms {
             -1 => -1,
             retention_ms => self.now_ms.saturating_add(retention_ms),

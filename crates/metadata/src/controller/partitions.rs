@@ -30,6 +30,7 @@ pub(super) fn create_partitions(
         let outcome = match names.remove(topic.name.as_str()) {
             Some(1) => controller
                 .refuse_if_protected(draft.image(), &topic.name, "have more than one partition")
+                .and_then(|()| super::mirrors::refuse_if_mirrored(draft.image(), &topic.name))
                 .and_then(|()| grow_topic(draft, random, topic)),
             Some(_) => Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
             None => continue,
@@ -48,7 +49,7 @@ pub(super) fn create_partitions(
     response
 }
 
-fn grow_topic(draft: &mut Draft, random: &mut Random, request: &CreatePartitionsTopic) -> Result<(), Refusal> {
+pub(super) fn grow_topic(draft: &mut Draft, random: &mut Random, request: &CreatePartitionsTopic) -> Result<(), Refusal> {
     let topic = draft
         .image()
         .topic(&request.name)

@@ -53,7 +53,7 @@ impl Controller {
     }
 
     /// `created` counts the partitions of the request.
-    fn create_topic(
+    pub(super) fn create_topic(
         &self,
         draft: &mut Draft,
         random: &mut Random,

@@ -6,7 +6,8 @@ use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 
 use super::shared_map::SharedMap;
 use crate::record::{
-    MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+    LeaderEpochRecord, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
+    TopicRecord,
 };
 use crate::topic_name;
 
@@ -161,6 +162,14 @@ impl TopicsImage {
             partition.leader = BrokerId(record.leader);
             partition.leader_epoch.0 += 1;
         }
+        partition.partition_epoch += 1;
+    }
+
+    pub(super) fn raise_leader_epoch(&mut self, record: &LeaderEpochRecord) {
+        let topic = self.topic_mut(TopicId(record.topic_id));
+        let partition = topic.partitions.get_mut(&PartitionIndex(record.partition_index));
+        let partition = partition.expect("only a partition that exists is changed");
+        partition.leader_epoch = partition.leader_epoch.max(LeaderEpoch(record.leader_epoch));
         partition.partition_epoch += 1;
     }
 

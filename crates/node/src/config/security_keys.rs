@@ -29,6 +29,13 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         "SASL clients must re-authenticate within this time, or their connection is closed; 0: never. It can be prefixed with a listener \
          and a mechanism.",
     ),
+    fixed(
+        "mirror.secret.key",
+        Password,
+        None,
+        "Encrypts the passwords with which mirrors connect to their sources. It must be the same on all brokers, and takes no listener \
+         prefix. A single broker generates one.",
+    ),
     key(
         "sasl.enabled.mechanisms",
         List,

@@ -130,7 +130,7 @@ impl ReplicaStorage {
     }
 
     #[cold]
-    fn on_leader_error(&self, error: AppendError, is_replicated: bool) -> AppendFailure<AppendError> {
+    pub(super) fn on_leader_error(&self, error: AppendError, is_replicated: bool) -> AppendFailure<AppendError> {
         if let AppendError::Storage(reason) = &error {
             if !self.location.directory.report(reason) {
                 let identity = self.log.identity();
@@ -147,7 +147,7 @@ impl ReplicaStorage {
 
     /// After DeleteRecords, the leader's log may start inside a batch. An empty log that was restarted there takes that whole batch, as in
     /// Kafka, and keeps its start offset.
-    fn append_fetched(&mut self, records: Bytes, leader_epoch: LeaderEpoch) -> Result<AppendInfo, AppendError> {
+    pub(super) fn append_fetched(&mut self, records: Bytes, leader_epoch: LeaderEpoch) -> Result<AppendInfo, AppendError> {
         let (start, now_ms) = (self.log.log_start_offset(), clock::now_ms());
         if start < self.log.log_end_offset() {
             return self.log.append_as_follower(records, leader_epoch, now_ms);
@@ -248,6 +248,10 @@ impl ReplicaLog for ReplicaStorage {
 
     fn accepts_writes(&self) -> bool {
         self.location.directory.takes_records()
+    }
+
+    fn is_mirrored(&self) -> bool {
+        self.log.config().mirrored
     }
 
     fn begin_epoch(&mut self, epoch: LeaderEpoch) {

@@ -54,6 +54,10 @@ fn diverges(log: &PartitionLog, pointer: &TierPointerRecord, assignment: &Assign
 
 /// Uploads end at the last stable offset, so a transaction with tiered records is open only if its marker was lost.
 fn without_marker(log: &PartitionLog, pointer: &TierPointerRecord) -> Vec<OpenTxn> {
+    if log.config().mirrored {
+        // The marker is copied from the source again.
+        return Vec::new();
+    }
     let is_tiered = |txn: &OpenTxn| txn.first_offset.0 < pointer.end_offset && pointer.start_offset < pointer.end_offset;
     log.producers().open_transactions().take_while(is_tiered).collect()
 }

@@ -126,6 +126,10 @@ impl LocalReplica {
     ) -> Result<Option<Offset>, MarkerError> {
         let (marker, committed, only) = (&end.marker, end.committed, end.only);
         state.replica.check_append(&state.storage, leader_epoch, Acks::All)?;
+        if state.storage.log.config().mirrored {
+            // No local transaction has records here, and those of the source end with the source's markers.
+            return Ok(None);
+        }
         let producers = state.storage.log.producers();
         if only.is_some_and(|only| !producers.open_transactions().any(|open| open == only)) {
             return Ok(None);
@@ -301,7 +305,7 @@ impl LocalReplica {
     pub fn long_transactions(&self, now_ms: i64) -> Vec<OpenTxn> {
         let long_ms = i64::try_from(self.services.long_transaction.as_millis()).unwrap_or(i64::MAX);
         let state = self.lock();
-        if !state.replica.is_leader() {
+        if !state.replica.is_leader() || state.storage.log.config().mirrored {
             return Vec::new();
         }
         let open = state.storage.log.producers().open_transactions();

@@ -50,6 +50,15 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         Ok(appended)
     }
 
+    /// The leader of a mirrored partition has appended `bytes`, or restarted its log at a later offset.
+    pub fn on_mirrored(&mut self, log: &impl ReplicaLog, restarted_at: Option<Offset>, bytes: u64) -> Vec<Effect<P, F>> {
+        let mut effects = self.transition(log, |role| role.on_append(log.log_end().written, bytes));
+        if let Some(start) = restarted_at {
+            effects.extend(self.transition(log, |role| role.skip_to(start)));
+        }
+        effects
+    }
+
     /// Parks a response until the records below `end` satisfy `acks`. False if they do already: then no ticket is taken. A duplicate batch has to
     /// wait like any other, since the original may not be committed yet.
     #[inline]

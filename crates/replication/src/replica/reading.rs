@@ -61,6 +61,10 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         };
         let view = self.view(log, current_leader_epoch, request.from_leader)?;
         let (offset, isolation) = (request.reader.offset, request.isolation);
+        if offset > view.log_end_offset && isolation != Isolation::Everything && log.is_mirrored() {
+            // The consumer has read further at the source, and must not reset its position.
+            return Err(ErrorCode::OffsetNotAvailable);
+        }
         let divergence = match follower {
             Some(FollowerFetchResult::Diverging(end)) => Some(end),
             None if isolation != Isolation::Everything => self.consumer_divergence(log, request.reader)?,

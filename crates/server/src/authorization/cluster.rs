@@ -4,6 +4,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::Operation::{Alter, ClusterAction, Describe, DescribeConfigs};
 use dohle_protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use dohle_protocol::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
+use dohle_protocol::messages::alter_mirror::{AlterMirrorRequest, AlterMirrorResponse};
 use dohle_protocol::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use dohle_protocol::messages::alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use dohle_protocol::messages::alter_replica_log_dirs::{
@@ -27,6 +28,7 @@ use dohle_protocol::messages::list_config_resources::{ListConfigResourcesRequest
 use dohle_protocol::messages::list_partition_reassignments::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use dohle_protocol::messages::look_for_clients::{LookForClientsRequest, LookForClientsResponse};
 use dohle_protocol::messages::look_up_transactions::{LookUpTransactionsRequest, LookUpTransactionsResponse};
+use dohle_protocol::messages::mirror::{self, MirrorRequest, MirrorResponse};
 use dohle_protocol::messages::peer_rpc::{PeerRpcRequest, PeerRpcResponse};
 use dohle_protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use dohle_protocol::messages::schema_log::{SchemaLogRequest, SchemaLogResponse};
@@ -101,6 +103,7 @@ whole! {
     Alter: UpdateFeaturesRequest => UpdateFeaturesResponse { error_message };
     // What nodes say to each other.
     ClusterAction: AllocateProducerIdsRequest => AllocateProducerIdsResponse {};
+    ClusterAction: AlterMirrorRequest => AlterMirrorResponse {};
     ClusterAction: AlterPartitionRequest => AlterPartitionResponse {};
     ClusterAction: BrokerHeartbeatRequest => BrokerHeartbeatResponse {};
     ClusterAction: BrokerRegistrationRequest => BrokerRegistrationResponse {};
@@ -148,6 +151,23 @@ impl Authorize for LookUpTransactionsRequest {
         AuthorizationOutcome::Refused(LookUpTransactionsResponse {
             error_code: ErrorCode::ClusterAuthorizationFailed.code(),
             ..LookUpTransactionsResponse::default()
+        })
+    }
+}
+
+impl Authorize for MirrorRequest {
+    fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<MirrorResponse> {
+        let operation = match self.operation {
+            _ if self.is_local => ClusterAction,
+            mirror::DESCRIBE => Describe,
+            _ => Alter,
+        };
+        if authorizer.may_cluster(operation) {
+            return AuthorizationOutcome::Allowed;
+        }
+        AuthorizationOutcome::Refused(MirrorResponse {
+            error_code: REFUSED.code(),
+            ..MirrorResponse::default()
         })
     }
 }

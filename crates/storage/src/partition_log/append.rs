@@ -270,7 +270,7 @@ impl PartitionLog {
     /// Closes the active segment if the batches do not fit it, or it is old enough.
     fn roll_for(&mut self, batches: &[PlacedBatch], size: usize, now_ms: i64) -> Result<bool, AppendError> {
         let max = self.config.segment_bytes as usize;
-        if batches.len() == 1 && size > max {
+        if batches.len() == 1 && size > max && !self.config.mirrored {
             return Err(AppendError::LargerThanSegment { size, max });
         }
         let (Some((first, _)), Some((last, _))) = (batches.first(), batches.last()) else {

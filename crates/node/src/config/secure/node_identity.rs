@@ -96,6 +96,7 @@ impl NodeIdentity {
                 "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
             ),
             ("super.users", format!("User:admin;User:{node}")),
+            ("mirror.secret.key", of_node.clone()),
         ];
         if let Some(advertised) = &self.clients.advertised {
             settings.push(("advertised.listeners", both(advertised, self.controller()?)));

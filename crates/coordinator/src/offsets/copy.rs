@@ -1,0 +1,55 @@
+//! Stores the offsets that a mirror has read at its source. They never replace what a client has committed here since the mirror began.
+
+use dohle_protocol::ErrorCode;
+use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
+
+use crate::decision::ReplyToken;
+use crate::hard::CommittedOffset;
+use crate::modern::CommitKind;
+use crate::request::GroupResponse;
+use crate::turn::Turn;
+
+/// An unchanged copy is written again at this age, so that it does not expire while the source has it.
+const COPY_REFRESH_MS: i64 = 24 * 60 * 60 * 1000;
+/// The retention of copies. Kafka's record format has no field for an origin, so this unusual value also marks an offset as copied.
+const COPY_RETENTION_MS: i64 = 30 * COPY_REFRESH_MS + 1279;
+
+fn is_copy(offset: &CommittedOffset) -> bool {
+    offset.expire_timestamp_ms.saturating_sub(offset.commit_timestamp_ms) == COPY_RETENTION_MS
+}
+
+impl Turn<'_> {
+    pub(crate) fn copy_offsets(&mut self, token: ReplyToken, mut request: OffsetCommitRequest, since_ms: i64) {
+        let (topics, hard) = (std::mem::take(&mut request.topics), self.hard);
+        let group = hard.groups.get(&request.group_id);
+        let stored = |topic: &OffsetCommitRequestTopic| group.and_then(|group| group.offsets.get(&topic.name));
+        let mut moved = request.clone();
+        for mut topic in topics {
+            let stored = stored(&topic);
+            let is_local = |offset: &CommittedOffset| !is_copy(offset) && offset.commit_timestamp_ms >= since_ms;
+            let is_pending = |index| hard.pending.contains(&request.group_id, &topic.name, index);
+            let has_moved = stored.is_some_and(|stored| stored.values().any(is_local))
+                || topic.partitions.iter().any(|partition| is_pending(partition.partition_index));
+            topic.partitions.retain(|new| {
+                stored.and_then(|stored| stored.get(&new.partition_index)).is_none_or(|old| {
+                    old.offset != new.committed_offset
+                        || *old.metadata != *new.committed_metadata.as_deref().unwrap_or_default()
+                        || self.now_ms.saturating_sub(old.commit_timestamp_ms) >= COPY_REFRESH_MS
+                })
+            });
+            let target = if has_moved { &mut moved } else { &mut request };
+            target.topics.push(topic);
+        }
+        // This format has no leader epoch, so no consumer waits for an epoch that only the source has reached.
+        request.retention_time_ms = COPY_RETENTION_MS;
+        let refused = self
+            .may_commit(&request, ErrorCode::GroupIdNotFound, CommitKind::Plain { api_version: 9 })
+            .err();
+        let mut response = self.commit_each(request, refused);
+        response
+            .topics
+            .extend(self.commit_each(moved, Some(ErrorCode::UnknownMemberId)).topics);
+        self.decision.is_revocable = true;
+        self.reply(token, GroupResponse::CommitOffsets(response));
+    }
+}

@@ -1,0 +1,61 @@
+//! Which settings of a mirrored topic follow its source.
+
+use std::collections::BTreeMap;
+
+use dohle_protocol::messages::describe_configs::DescribeConfigsResourceResult;
+
+use super::described::DescribedConfig;
+use super::topic_config::TopicConfig;
+
+/// Keys that begin with these depend on a cluster's brokers, disks and store.
+const LOCAL_PREFIXES: [&str; 7] = [
+    "flush.",
+    "follower.replication.",
+    "leader.replication.",
+    "local.retention.",
+    "min.insync.",
+    "remote.",
+    "unclean.",
+];
+
+/// These decide what a topic keeps and accepts, so they follow even if the source has them from its brokers' defaults.
+const INHERITED: [&str; 9] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// The `config_source` of a value that is set for the topic itself.
+const SET_FOR_TOPIC: i8 = 1;
+
+pub fn follows_source(key: &str) -> bool {
+    !LOCAL_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
+/// The overrides that give a topic the source's settings, and the reason for each setting that cannot be applied here.
+pub fn select(source: &[DescribeConfigsResourceResult], defaults: &[DescribedConfig]) -> (BTreeMap<String, String>, Vec<String>) {
+    let (mut selected, mut skipped) = (BTreeMap::new(), Vec::new());
+    for config in source.iter().filter(|config| follows_source(&config.name)) {
+        let is_default = || {
+            defaults
+                .iter()
+                .any(|default| default.name == config.name && default.value == config.value)
+        };
+        let is_wanted = config.config_source == SET_FOR_TOPIC || INHERITED.contains(&config.name.as_str()) && !is_default();
+        let Some(value) = config.value.as_ref().filter(|_| is_wanted) else {
+            continue;
+        };
+        selected.insert(config.name.clone(), value.clone());
+        if let Err(error) = TopicConfig::validate(&selected) {
+            selected.remove(&config.name);
+            skipped.push(error.to_string());
+        }
+    }
+    (selected, skipped)
+}

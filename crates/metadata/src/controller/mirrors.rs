@@ -1,0 +1,208 @@
+//! Creates, changes and deletes mirrors. A request is applied as a whole or not at all, and can be repeated.
+
+mod states;
+mod topics;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dohle_protocol::ErrorCode;
+use dohle_protocol::acl::{Acl, PatternType, ResourceType};
+use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, AlterMirrorResponse, MirrorAcl};
+use dohle_protocol::messages::delete_topics::DeleteTopicsRequest;
+use dohle_protocol::messages::mirror::MIRROR_LEVEL;
+
+use super::Controller;
+use super::draft::Draft;
+use super::features::require_level;
+use super::random::Random;
+use super::refusal::Refusal;
+use crate::config::mirroring::follows_source;
+use crate::config::topic_config::TopicConfig;
+use crate::image::ClusterImage;
+use crate::limits::{MIRROR_ACLS_MAX, MIRRORS_MAX};
+use crate::record::{AclRecord, MirrorRecord, ProducerIdsRecord, RemoveMirrorRecord};
+use crate::topic_name;
+
+fn invalid(message: impl Into<String>) -> Refusal {
+    Refusal::new(ErrorCode::InvalidRequest, message)
+}
+
+impl Controller {
+    pub(super) fn alter_mirror(
+        &self,
+        draft: &mut Draft,
+        random: &mut Random,
+        request: &AlterMirrorRequest,
+    ) -> Result<AlterMirrorResponse, Refusal> {
+        require_level(draft.image(), MIRROR_LEVEL, "mirrors")?;
+        let skipped = atomically(draft, |draft| self.change_mirror(draft, random, request))?;
+        Ok(AlterMirrorResponse {
+            skipped,
+            ..Default::default()
+        })
+    }
+
+    fn change_mirror(&self, draft: &mut Draft, random: &mut Random, request: &AlterMirrorRequest) -> Result<Vec<String>, Refusal> {
+        let (link, mut skipped) = (&request.link, Vec::new());
+        let existing = draft
+            .image()
+            .mirrors()
+            .get(&link.name)
+            .filter(|mirror| mirror.link.created_ms == link.created_ms)
+            .cloned();
+        match (request.operation, existing) {
+            (alter_mirror::CREATE, None) => self.create_mirror(draft, random, request)?,
+            (alter_mirror::CREATE, Some(_)) | (alter_mirror::DELETE, None) => {}
+            (_, None) => return Err(invalid(format!("There is no mirror {}.", link.name))),
+            (alter_mirror::SYNC, Some(mirror)) if mirror.link.is_stopped => {}
+            (alter_mirror::SYNC, Some(mirror)) => {
+                skipped = self.follow_topics(draft, random, &mirror.link, request);
+                follow_acls(draft, &mirror, request.acls.as_deref())?;
+            }
+            (alter_mirror::REPORT, Some(_)) => states::report(draft, request),
+            (alter_mirror::SET_STATE, Some(mirror)) => states::set(draft, &mirror, request)?,
+            (alter_mirror::RECONFIGURE, Some(mirror)) => {
+                let mut changed = MirrorRecord::clone(&mirror);
+                changed.link.settings.source.clone_from(&link.settings.source);
+                changed.link.settings.throttle = link.settings.throttle;
+                changed.link.client_config.clone_from(&link.client_config);
+                changed.link.sealed_config = link.sealed_config.clone();
+                draft.push(changed);
+            }
+            (alter_mirror::DELETE, Some(_)) => self.delete_mirror(draft, request)?,
+            (unknown, _) => return Err(invalid(format!("Unknown mirror operation {unknown}."))),
+        }
+        Ok(skipped)
+    }
+
+    fn create_mirror(&self, draft: &mut Draft, random: &mut Random, request: &AlterMirrorRequest) -> Result<(), Refusal> {
+        let (link, image) = (&request.link, draft.image());
+        topic_name::validate(&link.name)
+            .map_err(|_| invalid("The name of a mirror consists of 1 to 249 ASCII letters, digits, '.', '_' and '-'."))?;
+        if image.mirrors().get(&link.name).is_some() {
+            return Err(invalid(format!("Mirror {} already exists.", link.name)));
+        } else if image.mirrors().iter().count() >= MIRRORS_MAX {
+            return Err(invalid(format!("A cluster has at most {MIRRORS_MAX} mirrors.")));
+        }
+        let own = topics::to_map(&link.settings.topic_config);
+        TopicConfig::validate(&own).map_err(|error| invalid(error.to_string()))?;
+        if let Some(key) = own.keys().find(|key| follows_source(key)) {
+            return Err(invalid(format!(
+                "{key} follows the source. Only replication, flush and tiering settings can be set for a mirror."
+            )));
+        }
+        // Far from the ids of the source, and of any cluster that the source has mirrored.
+        let skipped_ids = (1 + random.below(1 << 12) as i64) << 33;
+        if let Some(next_producer_id) = image.next_producer_id().0.checked_add(skipped_ids) {
+            draft.push(ProducerIdsRecord {
+                broker_id: -1,
+                broker_epoch: -1,
+                next_producer_id,
+                ..Default::default()
+            });
+        }
+        let mirror = MirrorRecord {
+            link: link.clone(),
+            ..Default::default()
+        };
+        draft.push(mirror.clone());
+        let skipped = self.follow_topics(draft, random, link, request);
+        if !skipped.is_empty() {
+            return Err(invalid(skipped.join(" ")));
+        }
+        follow_acls(draft, &mirror, request.acls.as_deref())
+    }
+
+    fn delete_mirror(&self, draft: &mut Draft, request: &AlterMirrorRequest) -> Result<(), Refusal> {
+        let name = &request.link.name;
+        let read_only = draft.image().mirrors().topics_of(name).filter(|topic| !topic.state().is_stopped());
+        let topic_names = Vec::from_iter(read_only.map(|topic| topic.name.clone()));
+        if !topic_names.is_empty() && !request.accepts_loss {
+            return Err(invalid(format!(
+                "Mirror {name} still has read-only topics. Keep them with promote or failover, or add --delete-topics: {}",
+                topic_names.join(", ")
+            )));
+        }
+        let deleted = super::topics::delete_topics(
+            self,
+            draft,
+            DeleteTopicsRequest {
+                topic_names,
+                ..Default::default()
+            },
+        );
+        if let Some(message) = deleted.responses.into_iter().find_map(|result| result.error_message) {
+            return Err(invalid(message));
+        }
+        draft.push(RemoveMirrorRecord {
+            name: name.clone(),
+            ..Default::default()
+        });
+        Ok(())
+    }
+}
+
+/// Keeps the records of `change` only if it succeeds.
+fn atomically<T>(draft: &mut Draft, change: impl FnOnce(&mut Draft) -> Result<T, Refusal>) -> Result<T, Refusal> {
+    let mut attempt = Draft::new(draft.image());
+    let result = change(&mut attempt)?;
+    draft.extend(attempt.into_records());
+    Ok(result)
+}
+
+/// Creates the ACLs in `wanted`, and deletes the other ones that the mirror has created. Those that name a writable topic stay as they are.
+fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[MirrorAcl]>) -> Result<(), Refusal> {
+    let Some(wanted) = wanted else { return Ok(()) };
+    if wanted.len() > MIRROR_ACLS_MAX {
+        return Err(invalid(format!(
+            "A mirror copies at most {MIRROR_ACLS_MAX} ACLs; the source has {}.",
+            wanted.len()
+        )));
+    }
+    let image = draft.image().clone();
+    let is_local = |acl: &Acl| {
+        let name = &acl.resource_name;
+        let names_topic = acl.resource_type == ResourceType::Topic && acl.pattern_type == PatternType::Literal;
+        names_topic && image.topic(name).is_some() && image.mirrors().owner(name) != Some(&mirror.link.name)
+    };
+    let followed = |stored: &MirrorAcl| stored.to_acl().filter(|acl| !is_local(acl));
+    let mut obsolete = BTreeSet::from_iter(mirror.acls.iter().filter_map(followed));
+    let mut acls = Vec::new();
+    for (acl, stored) in BTreeMap::from_iter(wanted.iter().filter_map(|stored| Some((followed(stored)?, stored)))) {
+        let is_missing = !image.acls().contains(&acl);
+        if obsolete.remove(&acl) || is_missing {
+            acls.push(stored.clone());
+        }
+        if is_missing {
+            draft.push(AclRecord::new(acl, true));
+        }
+    }
+    draft.extend(obsolete.into_iter().map(|acl| AclRecord::new(acl, false).into()));
+    if acls != mirror.acls {
+        draft.push(MirrorRecord {
+            link: mirror.link.clone(),
+            acls,
+            ..Default::default()
+        });
+    }
+    Ok(())
+}
+
+pub(super) fn refuse_if_mirrored(image: &ClusterImage, topic: &str) -> Result<(), Refusal> {
+    let message = image.mirrors().read_only_message(topic);
+    message.map_or(Ok(()), |message| Err(Refusal::new(ErrorCode::PolicyViolation, message)))
+}
+
+/// Refuses a client's change that the mirror would undo.
+pub(super) fn check_config_change(
+    image: &ClusterImage,
+    topic: &str,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), Refusal> {
+    let mut keys = before.keys().chain(after.keys());
+    if keys.any(|key| follows_source(key) && before.get(key) != after.get(key)) {
+        refuse_if_mirrored(image, topic)?;
+    }
+    Ok(())
+}

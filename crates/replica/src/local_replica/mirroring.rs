@@ -1,0 +1,182 @@
+//! The leader of a mirrored partition: appends another cluster's batches unchanged, and seals the log when the mirror stops.
+//!
+//! Every call names the leader epoch in which it was decided. A pause or a stop begins a new epoch, which fences late fetch responses.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dohle_protocol::ErrorCode;
+use dohle_protocol::control_record::{EndTxnMarker, RESET_PRODUCER_ID};
+use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch};
+use dohle_replication::{Acks, CheckpointReason, ReplicaLog};
+use dohle_service::clock;
+use dohle_storage::AppendError;
+use tokio::time::Instant;
+
+use super::storage::ReplicaStorage;
+use super::{Effect, LocalReplica, ProduceContext, ProduceError, State};
+
+/// The offsets of a mirrored partition on its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MirrorLog {
+    pub start: Offset,
+    pub high_watermark: Offset,
+    pub end: Offset,
+    /// [`LeaderEpoch::NONE`] if the log has never held a record.
+    pub last_epoch: LeaderEpoch,
+    pub has_open_transactions: bool,
+}
+
+impl LocalReplica {
+    pub fn is_mirrored(&self) -> bool {
+        self.lock().storage.is_mirrored()
+    }
+
+    pub fn mirror_log(&self, leader_epoch: LeaderEpoch) -> Result<MirrorLog, ErrorCode> {
+        let state = self.lock();
+        let log = &state.storage.log;
+        Ok(MirrorLog {
+            start: log.earliest_offset(),
+            high_watermark: state.role().leader(leader_epoch)?.high_watermark(),
+            end: log.log_end_offset(),
+            last_epoch: log.last_record_epoch(),
+            has_open_transactions: log.producers().has_open_transactions(),
+        })
+    }
+
+    /// Appends whole batches of the source, if the log still ends at `log_end`.
+    pub fn append_mirrored(
+        self: &Arc<LocalReplica>,
+        leader_epoch: LeaderEpoch,
+        log_end: Offset,
+        records: Bytes,
+    ) -> Result<(), ProduceError> {
+        self.grow_mirror(leader_epoch, log_end, records.len() as u64, |storage| {
+            let info = storage.append_fetched(records, leader_epoch)?;
+            storage.schedule_flush(Instant::now());
+            if info.rolled {
+                storage.on_segment_rolled();
+            }
+            Ok(info.rolled || storage.has_records_to_flush())
+        })
+    }
+
+    /// Empties a log that ends at `log_end`, and restarts it at the later offset `start`. The caller corrects the checkpoints. Blocks.
+    pub fn restart_mirror(self: &Arc<LocalReplica>, leader_epoch: LeaderEpoch, log_end: Offset, start: Offset) -> Result<(), ProduceError> {
+        assert!(start > log_end, "a mirror only skips forward: from {log_end} to {start}");
+        self.grow_mirror(leader_epoch, log_end, 0, |storage| {
+            storage.tail.clear();
+            storage.location.directory.checkpoint_is_wrong();
+            storage.log.truncate_fully_and_start_at(start)?;
+            Ok(true)
+        })
+    }
+
+    /// `write` returns whether the log needs a sync. It may have moved the end of the log even if it fails.
+    fn grow_mirror(
+        self: &Arc<LocalReplica>,
+        leader_epoch: LeaderEpoch,
+        log_end: Offset,
+        bytes: u64,
+        write: impl FnOnce(&mut ReplicaStorage) -> Result<bool, AppendError>,
+    ) -> Result<(), ProduceError> {
+        let mut state = self.lock();
+        state.check_mirror_leader(leader_epoch)?;
+        let State { replica, storage, .. } = &mut *state;
+        if storage.log.log_end_offset() != log_end {
+            return Err(ErrorCode::OffsetOutOfRange.into());
+        }
+        let written = write(storage).map_err(|error| storage.on_leader_error(error, replica.replica_count() > 1));
+        let mut effects = if storage.log.log_end_offset() < log_end {
+            // An empty log was moved back for a batch that begins before it, and the write has failed.
+            replica.resign()
+        } else {
+            let restarted_at = Some(storage.log.log_start_offset()).filter(|start| *start > log_end);
+            replica.on_mirrored(storage, restarted_at, bytes)
+        };
+        match &written {
+            Ok(true) => effects.push(Effect::Sync),
+            Err(failure) if failure.is_disk_failure => effects.extend(replica.on_disk_failure()),
+            Ok(false) | Err(_) => {}
+        }
+        storage.schedule_checkpoint(CheckpointReason::Progress);
+        drop(state);
+        self.carry_out(effects);
+        written.map(drop).map_err(|failure| ProduceError::Log(failure.error))
+    }
+
+    /// Raises the log start offset to the source's, which must not be above the high watermark.
+    pub fn trim_mirror(&self, leader_epoch: LeaderEpoch, start: Offset) -> Result<(), ErrorCode> {
+        let state = &mut *self.lock();
+        state.check_mirror_leader(leader_epoch)?;
+        state.replica.delete_records(&mut state.storage, Some(start))?;
+        state.storage.schedule_checkpoint(CheckpointReason::Deletion);
+        Ok(())
+    }
+
+    /// Aborts the open transactions, and ends the state of the copied producers. `needs_record` makes it write a marker even if there are no
+    /// producers: once that is committed, no replica in sync has further records of the source.
+    pub fn seal_mirror(self: &Arc<LocalReplica>, leader_epoch: LeaderEpoch, needs_record: bool) -> Result<(), ProduceError> {
+        let mut state = self.lock();
+        state.check_mirror_leader(leader_epoch)?;
+        let producers = state.storage.log.producers();
+        let open = producers
+            .open_transactions()
+            .map(|txn| (txn.producer_id, txn.epoch, txn.coordinator_epoch.max(0)));
+        let reset = (needs_record || !producers.is_empty()).then_some((RESET_PRODUCER_ID, ProducerEpoch(i16::MAX), i32::MAX));
+        let markers = Vec::from_iter(open.chain(reset));
+        let context = ProduceContext {
+            ends_transaction: true,
+            ..ProduceContext::of_coordinator(leader_epoch, clock::now_ms())
+        };
+        let mut effects = Vec::new();
+        let written = markers.into_iter().try_for_each(|(id, epoch, coordinator_epoch)| {
+            let marker = EndTxnMarker {
+                committed: false,
+                coordinator_epoch,
+            };
+            let batch = marker.to_batch(context.now_ms, id, epoch, leader_epoch);
+            self.write(&mut state, batch.into(), &context, 0, &mut effects).map(drop)
+        });
+        drop(state);
+        self.carry_out(effects);
+        written
+    }
+
+    /// For a failback: resigns, and truncates the log to `offset`. The caller corrects the checkpoints, and asks for a new epoch. Blocks.
+    pub fn rewind_mirror(self: &Arc<LocalReplica>, leader_epoch: LeaderEpoch, offset: Offset) -> Result<(), ProduceError> {
+        let mut state = self.lock();
+        state.check_mirror_leader(leader_epoch)?;
+        let State { replica, storage, .. } = &mut *state;
+        let effects = replica.resign();
+        storage.tail.clear();
+        storage.location.directory.checkpoint_is_wrong();
+        let truncated = storage.log.truncate_to(offset).and_then(|_| storage.log.sync());
+        if let Err(error) = &truncated {
+            // Only recovery repairs a log that is half truncated.
+            storage.location.directory.disk().fail(error);
+            replica.stop_writes();
+        }
+        drop(state);
+        self.carry_out(effects);
+        truncated.map(drop).map_err(|error| ProduceError::Log(error.into()))
+    }
+
+    /// Whether this replica was elected in `leader_epoch`, but leads again only in a later one.
+    pub fn has_resigned(&self, leader_epoch: LeaderEpoch) -> bool {
+        let state = self.lock();
+        let is_elected = state.role().leader_epoch() == leader_epoch && state.role().leader_id() == self.services.me;
+        is_elected && !state.replica.is_leader() && state.restart.is_none() && !state.is_offline()
+    }
+}
+
+impl State {
+    fn check_mirror_leader(&self, leader_epoch: LeaderEpoch) -> Result<(), ErrorCode> {
+        self.replica.check_append(&self.storage, leader_epoch, Acks::All)?;
+        if self.storage.is_mirrored() {
+            Ok(())
+        } else {
+            Err(ErrorCode::FencedLeaderEpoch)
+        }
+    }
+}
