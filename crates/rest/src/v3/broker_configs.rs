@@ -74,7 +74,7 @@ pub(super) async fn get(scope: Scope, Segments((_, broker, name)): Segments<(Str
     operation_id = "v3_broker_configs_put",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path), ("name" = String, Path)),
-    request_body(content = super::configs::UpdateConfigRequest, content_type = "application/json", description = "The value"),
+    request_body(content = configs::UpdateConfigRequest, content_type = "application/json", description = "The value"),
     responses((status = 204, description = "The entry is set"), (status = "default", description = "An error", body = crate::error::ErrorBody))
 ))]
 pub(super) async fn put(scope: Scope, Segments((_, broker, name)): Segments<(String, i32, String)>, body: RequestBody) -> Answer {
@@ -99,7 +99,7 @@ pub(super) async fn reset(scope: Scope, Segments((_, broker, name)): Segments<(S
     operation_id = "v3_broker_configs_alter",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("broker" = i32, Path)),
-    request_body(content = super::configs::AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
+    request_body(content = configs::AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
     responses((status = 204, description = "All entries were changed"), (status = "default", description = "An error", body = crate::error::ErrorBody))
 ))]
 pub(super) async fn alter(scope: Scope, Segments((_, broker)): Segments<(String, i32)>, body: RequestBody) -> Answer {

@@ -57,7 +57,7 @@ pub(super) async fn get(scope: Scope, Segments((_, name)): Segments<(String, Str
     operation_id = "v3_cluster_configs_put",
     tag = "v3 configs",
     params(("cluster" = String, Path), ("name" = String, Path)),
-    request_body(content = super::configs::UpdateConfigRequest, content_type = "application/json", description = "The value"),
+    request_body(content = configs::UpdateConfigRequest, content_type = "application/json", description = "The value"),
     responses((status = 204, description = "The entry is set"), (status = "default", description = "An error", body = crate::error::ErrorBody))
 ))]
 pub(super) async fn put(scope: Scope, Segments((_, name)): Segments<(String, String)>, body: RequestBody) -> Answer {
@@ -82,7 +82,7 @@ pub(super) async fn reset(scope: Scope, Segments((_, name)): Segments<(String, S
     operation_id = "v3_cluster_configs_alter",
     tag = "v3 configs",
     params(("cluster" = String, Path)),
-    request_body(content = super::configs::AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
+    request_body(content = configs::AlterConfigsRequest, content_type = "application/json", description = "Entries to set or to reset"),
     responses((status = 204, description = "All entries were changed"), (status = "default", description = "An error", body = crate::error::ErrorBody))
 ))]
 pub(super) async fn alter(scope: Scope, body: RequestBody) -> Answer {
