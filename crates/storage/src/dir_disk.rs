@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::disk::{DirEntry, Disk, DiskFile};
 use crate::disk::{DirEntry, Disk, DiskFile, WriteThroughFile};
 use crate::io_budget::IoBudget;
 use crate::limits;
