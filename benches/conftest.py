@@ -16,6 +16,7 @@ os.environ.setdefault("HEAP_MB", "1024")
 # Whatever the caller has set: JVMs that are measured never get the tests' options.
 os.environ["DOHLE_JVM_PROFILE"] = "benchmark"
 
+import goals
 import plan
 import provenance
 import publish
@@ -48,7 +49,7 @@ def pytest_sessionstart(session):
     option = session.config.option
     facts = provenance.describe(pathlib.Path(option.basetemp).parent if option.basetemp else pathlib.Path(tempfile.gettempdir()))
     facts |= {"is_quick": option.quick, "is_for_page": option.for_page and not option.keyword, "is_finished": False}
-    facts |= {"repeated": [], "failed": [], "left_out": []}
+    facts |= {"method": plan.METHOD, "repeated": [], "failed": [], "left_out": []}
     if facts["is_for_page"] and not option.quick and (objections := publish.objections_at_start(facts)):
         raise pytest.UsageError(f"this run could not become the page: {'; '.join(objections)}")
     session.config.stash[PAGE] = Page(facts)
@@ -140,6 +141,9 @@ def pytest_terminal_summary(terminalreporter, config):
         if judged := [row for row in table.rows if row.verdict()]:
             terminalreporter.section(f"goals: {table.title}")
             terminalreporter.line("\n".join(row.line() for row in judged))
+    if verdicts := [line for line in goals.verdicts(config.stash[PAGE]) if "not measured" not in line]:
+        terminalreporter.section("main goals")
+        terminalreporter.line(goals.verdict_table(verdicts))
 
 
 @pytest.fixture(scope="session")

@@ -1,6 +1,5 @@
 """One run of the benchmark: its tables, where and how it was made, and the JSON file that holds all of that."""
 
-import dataclasses
 import json
 import pathlib
 import re
@@ -15,6 +14,18 @@ class Page:
 
     def __init__(self, facts: dict[str, Any]) -> None:
         self.facts = facts
+        self.steady = Table(
+            "Steady load",
+            "The shape of the OpenMessaging Benchmark on one node: four producers with `linger.ms=1` send records of 1 KiB with random "
+            "keys, and one consumer follows. Latency counts from when a record was due. Dohle syncs every record and Kafka none. The "
+            "baseline is Dohle without syncing. Disk writes are those of the whole device, including the write-back after each round.",
+        )
+        self.rates = Table(
+            "Latency against the offered rate",
+            "![End-to-end p99 against the offered rate](benchmarks-rates.svg)\n\nThe steady load on 100 partitions. Dohle syncs every "
+            "record and Kafka none. The rate rises until two steps in a row miss 20 ms. A record that is still missing 3 s after its "
+            "step counts as arriving then.",
+        )
         self.durable = Table(
             "Dohle syncs, Kafka does not",
             "One node each. Dohle has `flush.policy=commit`, its default for one replica, and syncs every record before it acknowledges "
@@ -70,13 +81,18 @@ class Page:
     def tables(self) -> dict[str, Table]:
         return {name: table for name, table in vars(self).items() if isinstance(table, Table)}
 
+    @property
+    def method(self) -> int:
+        """See plan.METHOD."""
+        return self.facts.get("method", 1)
+
     def find(self, key: str) -> Row | None:
         return next((row for table in self.tables.values() for row in table.rows if row.key == key), None)
 
     def to_json(self) -> str:
         """One line for each fact and each row."""
         facts = [f" {json.dumps(name)}: {json.dumps(value)}," for name, value in self.facts.items()]
-        rows = [f"  {json.dumps({'table': name, **dataclasses.asdict(row)})}" for name, table in self.tables.items() for row in table.rows]
+        rows = [f"  {json.dumps({'table': name, **row.to_raw()})}" for name, table in self.tables.items() for row in table.rows]
         return "\n".join(["{", *facts, ' "rows": [', ",\n".join(rows), " ]", "}", ""])
 
     @staticmethod

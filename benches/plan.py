@@ -3,8 +3,18 @@
 from typing import NamedTuple
 
 # The optional tests end by then, counted from the start of the run.
-MINUTES = 27
+MINUTES = 45
 HEADLINE_ROUNDS = 3
+# Recorded with each run, so that its page describes it correctly. Runs of method 1 had a fixed warm-up and no steady load.
+METHOD = 2
+
+# The partitions and records per second at which syncing is compared with not syncing.
+SYNC_SHAPES = [(1, 3000), (100, 3000), (100, 10_000), (1000, 3000)]
+RATE_PARTITIONS, LATENCY_MAX_MS = 100, 20
+
+
+def steady_key(measure: str, client: str, partitions: int = 100, rate: int = 3000) -> str:
+    return f"{measure} {client} {partitions} partitions {rate}/s"
 
 
 class Headline(NamedTuple):
@@ -13,52 +23,65 @@ class Headline(NamedTuple):
     key: str
     label: str
     test: str
+    # The row of "Neither syncs" with the same load, unless this row's baseline is that.
+    unsynced: str | None = None
+    since_method: int = 1
 
 
 BULK, TAIL = "test_peers.py::test_p1_p3_p4_bulk", "test_reads.py::test_p3_at_the_tail"
 LATENCY, IDLE = "test_peers.py::test_p6_latency[1000]", "test_partitions.py::test_p12_start_and_idle"
 ZSTD, THREE = "test_peers.py::test_p18_compressed[zstd]", "test_cluster.py::test_three_nodes"
+RDKAFKA, JAVA = "test_steady.py::test_steady_load[librdkafka]", "test_steady.py::test_steady_load[Java]"
 
 HEADLINES = [
-    Headline("produce cpu", "Produce: broker CPU", BULK),
-    Headline("produce time", "Produce: time at full speed", BULK),
-    Headline("latency", "Produce: p99 latency at 1,000 records/s", LATENCY),
-    Headline("zstd cpu", "Produce with zstd: broker CPU", ZSTD),
-    Headline("tail cpu", "Consume at the tail: broker CPU", TAIL),
-    Headline("backlog cpu", "Consume a backlog: broker CPU", BULK),
+    Headline(steady_key("p99", "Java"), "100 partitions, Java: end-to-end p99", JAVA, since_method=2),
+    Headline(steady_key("p99", "librdkafka"), "100 partitions, librdkafka: end-to-end p99", RDKAFKA, since_method=2),
+    Headline(steady_key("p99", "Java", 1000), "1,000 partitions, Java: end-to-end p99", JAVA, since_method=2),
+    Headline(steady_key("p99", "librdkafka", 1000), "1,000 partitions, librdkafka: end-to-end p99", RDKAFKA, since_method=2),
+    Headline(steady_key("cpu", "librdkafka"), "100 partitions, librdkafka: broker CPU per record", RDKAFKA, since_method=2),
+    Headline("three steady p99", "100 partitions, three nodes: end-to-end p99", THREE, since_method=2),
+    Headline("produce cpu", "Produce: broker CPU", BULK, "produce 1 KiB: broker CPU"),
+    Headline("produce time", "Produce: time at full speed", BULK, "produce 1 KiB: rate"),
+    Headline("latency", "Produce: p99 latency at 1,000 records/s", LATENCY, "produce latency at 1,000 records/s, 1 KiB: p99"),
+    Headline("zstd cpu", "Produce with zstd: broker CPU", ZSTD, "produce 1 KiB of text with zstd, validated: broker CPU"),
+    Headline("tail cpu", "Consume at the tail: broker CPU", TAIL, "consume at the tail, 1 KiB: broker CPU"),
+    Headline("backlog cpu", "Consume a backlog: broker CPU", BULK, "consume a backlog from the page cache, 1 KiB: broker CPU"),
     Headline("idle memory", "Memory of an idle node", IDLE),
 ]
 
 # These always run, with three rounds.
 MAIN = [
+    RDKAFKA,
+    "test_steady.py::test_offered_rate[librdkafka]",
+    JAVA,
     BULK,
     TAIL,
     LATENCY,
     ZSTD,
     IDLE,
     THREE,
-    "test_peers.py::test_p18_compressed[lz4]",
     "test_synced.py::test_p7_p8_synced[1 MB]",
-    "test_synced.py::test_p7_p8_synced[16 KiB]",
     "test_reads.py::test_p6_beside_a_cold_reader",
-    "test_floor.py::test_write_designs",
 ]
 
 # Each with the seconds that it takes on two cores. One that no longer fits is left out, and the page says so.
 OPTIONAL = {
     "test_partitions.py::test_p10_many_partitions[1000]": 60,
     "test_keeper.py::test_keeper_start": 10,
-    "test_keeper.py::test_keeper_requests": 60,
-    "test_agent.py::test_agent_into_a_topic[socket]": 30,
-    "test_peers.py::test_p5_small_requests[1]": 20,
-    "test_transactions.py::test_p19_transactions_of_one_record[32]": 25,
-    "test_peers.py::test_p2_small_records": 30,
+    "test_keeper.py::test_keeper_requests": 80,
+    "test_agent.py::test_agent_into_a_topic[socket]": 50,
+    "test_steady.py::test_offered_rate[Java]": 100,
+    "test_peers.py::test_p18_compressed[lz4]": 60,
+    "test_synced.py::test_p7_p8_synced[16 KiB]": 80,
+    "test_peers.py::test_p5_small_requests[1]": 30,
+    "test_transactions.py::test_p19_transactions_of_one_record[32]": 50,
+    "test_peers.py::test_p2_small_records": 45,
     "test_groups.py::test_rebalance": 10,
     "test_schemas.py::test_p23_record_validation": 25,
-    "test_security.py::test_p20_tls": 90,
+    "test_security.py::test_p20_tls": 130,
     "test_tiered.py::test_p24_requests_and_a_cold_reader": 90,
     "test_group_protocols.py::test_p22_first_record_of_a_share_group": 50,
-    "test_peers.py::test_p4b_java_defaults[1024]": 35,
+    "test_peers.py::test_p4b_java_defaults[1024]": 65,
     "test_keeper.py::test_keeper_change_of_leader": 15,
 }
 

@@ -58,6 +58,8 @@ def describe(data_folder: pathlib.Path) -> dict[str, Any]:
         "commit": printed("git", "rev-parse", "HEAD") or "unknown",
         "is_dirty": bool(printed("git", "status", "--porcelain")),
         "binary": printed(BINARY, "--version"),
+        # `cargo xtask bench` gives this name to the binary of the packages.
+        "is_packaged": pathlib.Path(BINARY).name == "dohle-static",
         "date": datetime.datetime.now(datetime.UTC).date().isoformat(),
         "processor": first(r"^Model name:\s*(.*)", printed("env", "LC_ALL=C", "lscpu")),
         "cores": os.cpu_count(),

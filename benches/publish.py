@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from page import Page
-from plan import HEADLINE_ROUNDS, HEADLINES
-from render import page_files, readme_figures
+from plan import HEADLINE_ROUNDS
+from render import headlines, page_files, readme_figures
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = "docs/reference"
@@ -37,7 +37,7 @@ def objections(page: Page) -> list[str]:
         found.append("it was made with --quick, --all or --only")
     if not facts["is_finished"]:
         found.append("it did not finish")
-    for headline in HEADLINES:
+    for headline in headlines(page):
         row = page.find(headline.key)
         if not row or row.ratio("kafka") is None or any(len(row.values[name]) < HEADLINE_ROUNDS for name in ("dohle", "kafka")):
             found.append(f"it lacks {HEADLINE_ROUNDS} rounds of `{headline.label}`")

@@ -1,20 +1,36 @@
 """Turns a run into text: the users' page, its plot, the README's figures, and the developers' report on goals."""
 
 import pathlib
+import re
 import textwrap
 
+from goals import verdict_table, verdicts
 from page import Page
-from plan import HEADLINES
-from plot import shares_of_kafka
-from tables import Row, factor, markdown_table, median, number
+from plan import HEADLINES, Headline
+from plot import latency_by_rate, shares_of_kafka
+from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, Row, factor, markdown_table, median, number
 
 LINE_MAX = 150
 
 CONDITIONS = (
     "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
-    "and syncs none. Lower is better in every row. The load goes to one partition. Dohle is the packaged binary; one built "
-    "with cargo takes more memory when idle."
+    "and syncs none. In the like-for-like column neither syncs. Lower is better in every row."
 )
+# By the method of a run.
+LOADS = {
+    1: "The load goes to one partition.",
+    2: "Rows that name partitions have 3,000 keyed records/s, or 1,000 on three nodes. The others use one partition.",
+}
+WARM_UPS = {
+    1: """Its JIT compiler had a fixed warm-up, except where start time or idle memory is measured.
+  This run did not measure the compiler's share of any JVM's CPU time, nor mark rows that were short of cores.
+  **On three nodes that warm-up is too short**: the compiler is still at work, so those rows overstate Kafka's CPU time and latency.""",
+    2: f"""The Java client of the steady load has the serial collector and only the C1 compiler.
+- Each JVM runs the workload until its JIT compiler takes under {COMPILER_SHARE_MAX:.0%} of its CPU time, or until a time limit.
+  The column JIT is that share during the measurement. Rows above it say "JVM not warm", and overstate the JVM's cost.
+  Starts, failovers, rebalances and idle memory have no warm-up of their own.
+- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. Its latencies and rates then depend on the clients too.""",
+}
 
 METHOD = """## Method
 
@@ -24,13 +40,11 @@ METHOD = """## Method
 - Broker CPU is the user and system time of the broker's process, per gigabyte of record values before compression. It leaves out the
   kernel's write-back threads, to which Kafka and `flush.policy=os` leave the writing to disk. The rows for the whole machine include them.
 - The clients are librdkafka and raw requests ([benches/load](../../benches/load)). Producers have `acks=all`, and batches of up to 1 MB
-  unless a row says otherwise. Latency is measured with `linger.ms=0` and up to five requests in flight.
+  unless a row says otherwise. Produce latency is measured with `linger.ms=0` and up to five requests in flight.
 - CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
   0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
   of 64 MiB can still hold the end of it.
-- Dohle is the static binary of the packages. One from `cargo install` is not linked in the same order, and takes more memory when idle.
-- Kafka runs with a heap of 1 GiB and the G1 collector. Its JIT compiler is warmed up, except where start time or idle memory is measured.
-  **On three nodes that warm-up is too short**: the compiler is still at work, so those rows overstate Kafka's CPU time and latency.
+- Kafka runs with a heap of 1 GiB and the G1 collector. {warm_up}
 - Before Dohle is measured with `commit`, it takes 150 MB, so that its write buffers are in use.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
   how much of a cost is the kernel's.
@@ -42,9 +56,10 @@ REPEATING = """## Run it yourself
 
 | Command | Result |
 |---|---|
-| `cargo xtask bench` | Measures for half an hour, and rewrites this page and the README's figures. Needs a clean work tree. |
+| `cargo xtask bench` | Measures for 45 minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
 | `cargo xtask bench --all` | Every measurement, with more rounds. Takes hours, and writes to `target/bench`. |
 | `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name. Writes to `target/bench`. |
+| `cargo xtask bench --only cost_of_syncing` | `commit` against `os` and beside a cold reader, in three minutes, without Kafka. |
 | `cargo xtask bench --quick` | One round with smaller counts; also with `--all` or `--only`. Writes to `target/bench`. |
 | `cargo xtask bench --from FILE` | Rewrites this page from the `benchmarks.json` of a finished run, without measuring. |
 
@@ -72,22 +87,43 @@ def paragraph(text: str) -> str:
     return textwrap.fill(text, LINE_MAX, break_long_words=False, break_on_hyphens=False) + "\n"
 
 
-def headline_rows(page: Page) -> list[tuple[str, Row]]:
+def headlines(page: Page) -> list[Headline]:
+    return [headline for headline in HEADLINES if headline.since_method <= page.method]
+
+
+def headline_rows(page: Page) -> list[tuple[Headline, Row]]:
     """Those that were measured for both."""
-    found = [(headline.label, page.find(headline.key)) for headline in HEADLINES]
-    return [(label, row) for label, row in found if row and row.ratio("kafka") is not None]
+    found = [(headline, page.find(headline.key)) for headline in headlines(page)]
+    return [(headline, row) for headline, row in found if row and row.ratio("kafka") is not None]
+
+
+def like_for_like(page: Page, headline: Headline, row: Row) -> float | None:
+    """Dohle's cost as a share of Kafka's when neither syncs."""
+    if "base" in row.values:
+        return median(row.values["base"]) / median(row.values["kafka"])
+    for other in page.beside.rows:
+        if other.measure == headline.unsynced and (ratio := other.ratio("kafka")):
+            return 1 / ratio if other.more_is_better else ratio
+    return None
 
 
 def headline_table(page: Page) -> str:
-    rows = [
-        [label, *(f"{number(median(row.values[name]))} {row.unit}" for name in ("dohle", "kafka")), factor(row.ratio("kafka"))]
-        for label, row in headline_rows(page)
-    ]
-    return markdown_table(["Measure", "Dohle", "Kafka", "Dohle / Kafka"], rows) + "\n"
+    head, rows = ["Measure", "Dohle", "Kafka", "Dohle / Kafka", "Like for like", "Caveats"], []
+    for headline, row in headline_rows(page):
+        values = [f"{number(median(row.values[name]))} {row.unit}" for name in ("dohle", "kafka")]
+        rows.append([headline.label, *values, factor(row.ratio("kafka")), factor(like_for_like(page, headline, row)), row.caveats()])
+    end = None if any(cells[-1] for cells in rows) else -1
+    return markdown_table(head[:end], [cells[:end] for cells in rows]) + "\n"
 
 
-def plot(page: Page) -> str:
-    return shares_of_kafka([(label, row.ratio("kafka") or 0) for label, row in headline_rows(page)])
+def plots(page: Page) -> dict[str, str]:
+    bars = [(headline.label + " (caveat)" * bool(row.caveats()), row.ratio("kafka") or 0) for headline, row in headline_rows(page)]
+    curves: dict[tuple[str, str], list[tuple[int, float]]] = {}
+    for row in page.rates.rows:
+        if point := re.fullmatch(r"offered (\w+) (\d+)", row.key or ""):
+            for name, values in row.values.items():
+                curves.setdefault((name, point[1]), []).append((int(point[2]), median(values)))
+    return {"benchmarks.svg": shares_of_kafka(bars)} | ({"benchmarks-rates.svg": latency_by_rate(curves)} if curves else {})
 
 
 def origin(page: Page) -> str:
@@ -95,8 +131,14 @@ def origin(page: Page) -> str:
     return f"one run of commit {facts['commit'][:8]} beside Apache Kafka {facts['versions']['Kafka']}, on {facts['cores']} cores"
 
 
+def conditions(page: Page) -> str:
+    packaged = "the static release build of the packages; one built with cargo takes more memory when idle"
+    build = packaged if page.facts.get("is_packaged", True) else "built with cargo"
+    return f"The binary is `{page.facts['binary']}`, {build}. {CONDITIONS} {LOADS[page.method]}"
+
+
 def readme_figures(page: Page) -> str:
-    return paragraph(f"From {origin(page)}. {CONDITIONS}") + "\n" + headline_table(page)
+    return paragraph(f"From {origin(page)}. {conditions(page)}") + "\n" + headline_table(page)
 
 
 def this_run(page: Page) -> str:
@@ -140,18 +182,23 @@ def users_page(page: Page) -> str:
     ]
     if headline_rows(page):
         picture = "![Dohle as a share of Apache Kafka, for each row of the table below](benchmarks.svg)\n"
-        parts += ["## Summary\n", paragraph(f"{CONDITIONS} The sections below have the spread of each."), picture, headline_table(page)]
+        parts += [
+            "## Summary\n",
+            paragraph(f"{conditions(page)} The sections below have the spread of each."),
+            picture,
+            headline_table(page),
+        ]
     tables = [table.markdown() for table in page.tables.values() if table.rows and table is not page.floor]
-    return "\n".join([*parts, METHOD, *tables, this_run(page), REPEATING])
+    return "\n".join([*parts, METHOD.format(warm_up=WARM_UPS[page.method]), *tables, this_run(page), REPEATING])
 
 
 def goals_report(page: Page) -> str:
     tables = [table.markdown(with_goals=True) for table in page.tables.values() if table.rows]
-    return "\n".join(["# Goals\n", paragraph(f"From {origin(page)}."), *tables, this_run(page)])
+    return "\n".join(["# Goals\n", paragraph(f"From {origin(page)}."), verdict_table(verdicts(page)), *tables, this_run(page)])
 
 
 def page_files(page: Page) -> dict[str, str]:
-    return {"benchmarks.json": page.to_json(), "benchmarks.md": users_page(page), "benchmarks.svg": plot(page)}
+    return {"benchmarks.json": page.to_json(), "benchmarks.md": users_page(page), **plots(page)}
 
 
 def save(page: Page, folder: pathlib.Path) -> None:
@@ -159,5 +206,5 @@ def save(page: Page, folder: pathlib.Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "benchmarks.json.new").write_text(page.to_json())
     (folder / "benchmarks.json.new").replace(folder / "benchmarks.json")
-    for name, text in {"benchmarks.md": users_page(page), "benchmarks.svg": plot(page), "goals.md": goals_report(page)}.items():
+    for name, text in {"benchmarks.md": users_page(page), **plots(page), "goals.md": goals_report(page)}.items():
         (folder / name).write_text(text)

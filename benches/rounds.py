@@ -2,13 +2,17 @@
 
 import os
 import time
+from typing import Any
 
+from jvm import CompilerMeter
 from peers import TICKS_PER_S, cpu_s, load
 from plan import HEADLINE_ROUNDS
+from tables import Sample
 
 __all__ = ["load"]
+Report = dict[str, Any]
 QUICK = os.environ.get("DOHLE_BENCH_QUICK") == "1"
-# The run for the manual's page has half an hour, and spends it on the main rows.
+# The run for the manual's page spends its time on the main rows.
 FOR_PAGE = os.environ.get("DOHLE_BENCH_FOR_PAGE") == "1"
 ROUNDS = int(os.environ.get("DOHLE_BENCH_ROUNDS", "1" if QUICK else str(HEADLINE_ROUNDS) if FOR_PAGE else "5"))
 # Of the tests in plan.MAIN that take long.
@@ -83,11 +87,15 @@ def known_s(peer):
 
 
 def measured(peer, work, attempts=ATTEMPTS):
-    """What `work` reports, with the processor time of the broker."""
+    """What `work` reports, with the processor time of the broker and the conditions of a Sample."""
     for attempt in range(attempts):
+        compiler = CompilerMeter(pids(peer))
         broker, known, busy, begin = broker_s(peer), known_s(peer), busy_s(), time.monotonic()
         report = work()
         report["broker_cpu_s"] = broker_s(peer) - broker
+        report["conditions"] = {"busy": (busy_s() - busy) / ((time.monotonic() - begin) * CORES)}
+        if (share := compiler.share()) is not None:
+            report["conditions"]["compiler"] = share
         foreign = busy_s() - busy - (known_s(peer) - known)
         report["foreign"] = max(0.0, foreign) / ((time.monotonic() - begin) * CORES)
         Disturbances.measured += 1
@@ -127,9 +135,20 @@ def rate_mb(report):
     return report["bytes"] / 1e6 / report["seconds"]
 
 
+def sample(value: float, *reports: Report) -> Sample:
+    """`value` with the mean conditions of the measurements that it comes from."""
+    result = Sample(value)
+    result.conditions = {name: sum(report["conditions"][name] for report in reports) / len(reports) for name in reports[0]["conditions"]}
+    return result
+
+
 def column(reports, value):
     """`value` of every report, by the kind of peer."""
-    return {kind: [value(report) for report in of_kind] for kind, of_kind in reports.items()}
+
+    def cell(report: Any) -> float:
+        return sample(value(report), report) if isinstance(report, dict) and "conditions" in report else value(report)
+
+    return {kind: [cell(report) for report in of_kind] for kind, of_kind in reports.items()}
 
 
 def warm_page_cache(folder, size=1 << 30):

@@ -2,7 +2,10 @@
 
 import contextlib
 import itertools
+from collections.abc import Callable
+from typing import Any
 
+import jvm
 from peers import KAFKA_DELETES_AT_ONCE, ApacheKafka, Dohle, Floor, wait_until_deleted
 from rounds import QUICK, ROUNDS, load, wait_until_quiet, warm_page_cache
 
@@ -20,6 +23,8 @@ TOPICS = {
     "kafka": {},
     "kafka synced": {"flush_messages": 1},
 }
+# For one workload, on a Kafka that has run others.
+WARM_UP_S = 25
 names = (f"t{number}" for number in itertools.count())
 
 
@@ -49,11 +54,11 @@ def latency(peer, topic, rate, seconds=5):
 
 
 def warm_kafka(folder):
-    """Everything that will be measured, twice; a quick run makes do with once."""
+    """A first pass over the common workloads. Each test then warms Kafka on its own."""
     peer = ApacheKafka(folder, **KAFKA_DELETES_AT_ONCE).start()
     try:
-        for size in [KIB] if QUICK else RECORDS:
-            warm(peer, next(names), size)
+        if not QUICK:
+            warm(peer, next(names), KIB)
         wait_until_quiet(peer)
     except BaseException:
         peer.discard()
@@ -100,6 +105,11 @@ def against_kafka(values, kind):
     return {"dohle": values[kind], "kafka": values["kafka"]}
 
 
+def synced_columns(values: dict[str, list[float]]) -> dict[str, list[float]]:
+    """The columns of a row about Dohle with `commit`, whose baseline is Dohle with `os`."""
+    return {{"synced": "dohle", "dohle": "base"}.get(kind, kind): taken for kind, taken in values.items()}
+
+
 class Stage:
     """`kafka` gives the one Kafka that all share."""
 
@@ -133,9 +143,20 @@ class Stage:
             else:
                 peer.discard()
 
+    def warm_up(self, work: Callable[[Any, str], object], kind: str = "kafka", partitions: int = 1) -> None:
+        """Warms Kafka on `work`. Each turn has a new topic, as in the measurement."""
+
+        def turn() -> None:
+            with self.on(kind, partitions, warm=False) as (peer, topic):
+                work(peer, topic)
+
+        jvm.warm_up([self.kafka().pid], turn, WARM_UP_S)
+
     def turns(self, kinds, work, rounds=ROUNDS, warm=True):
         """What `work` reports of each kind, round after round."""
         reports = {kind: [] for kind in kinds}
+        if "kafka" in kinds:
+            self.warm_up(work)
         for _ in range(rounds):
             for kind in kinds:
                 with self.on(kind, warm=warm) as (peer, topic):

@@ -13,8 +13,16 @@ GOAL_NUMBER = re.compile(r"^P\d+b? | \(P\d+\)")
 
 # A JVM is warm when its JIT compiler takes less of its CPU time.
 COMPILER_SHARE_MAX = 0.05
+# If the machine is busier during a measurement, the broker and its clients wait for cores.
+BUSY_SHARE_MAX = 0.8
 
 median = statistics.median
+
+
+class Sample(float):
+    """A value with the conditions of its measurement: the shares `busy` of the machine and, for a JVM, `compiler` of its CPU time."""
+
+    conditions: dict[str, float]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -48,6 +56,11 @@ class Row:
     goals: list[Goal | str]
     more_is_better: bool
     key: str | None
+    # By condition of a Sample and by column: one share per round.
+    conditions: dict[str, dict[str, list[float]]] = dataclasses.field(default_factory=dict)
+
+    def to_raw(self) -> dict[str, Any]:
+        return {name: value for name, value in dataclasses.asdict(self).items() if name != "conditions" or value}
 
     @staticmethod
     def from_raw(raw: Mapping[str, Any]) -> "Row":
@@ -68,6 +81,21 @@ class Row:
         counts = sorted(map(len, self.values.values()))
         return str(counts[0]) if counts[0] == counts[-1] else f"{counts[0]} to {counts[-1]}"
 
+    def shares(self, condition: str) -> dict[str, float]:
+        return {name: median(shares) for name, shares in self.conditions.get(condition, {}).items()}
+
+    def compiler_cell(self) -> str:
+        return ", ".join(f"{share:.1%}" for share in self.shares("compiler").values())
+
+    def caveats(self) -> str:
+        """Why this row may say more about the machine or the warm-up than about the programs."""
+        limits = {"JVM not warm": ("compiler", COMPILER_SHARE_MAX), "short of cores": ("busy", BUSY_SHARE_MAX)}
+        found = []
+        for text, (condition, limit) in limits.items():
+            if names := [COLUMNS[name] for name, share in self.shares(condition).items() if share >= limit]:
+                found.append(f"{text}: {', '.join(names)}")
+        return "; ".join(found)
+
     def goal_text(self) -> str:
         sign = "≥" if self.more_is_better else "≤"
         return "; ".join(goal if isinstance(goal, str) else f"{sign} {goal.text(self.unit)}" for goal in self.goals)
@@ -83,7 +111,7 @@ class Row:
         cells = ", ".join(f"{name} {self.cell(name)}" for name in self.values)
         ratios = "".join(f"; {factor(ratio)}x {name}" for name in self.values if name != "dohle" and (ratio := self.ratio(name)))
         goals = f"; goal {self.goal_text()} {self.verdict()}" if self.goals else ""
-        return f"{self.measure}: {cells} {self.unit}{ratios}{goals}"
+        return f"{self.measure}: {cells} {self.unit}{ratios}{goals}" + (f"; {self.caveats()}" if self.caveats() else "")
 
 
 def number(value: float) -> str:
@@ -115,20 +143,28 @@ class Table:
         """`measure` may end with "; base: WHAT", which says what the column `base` is. A row without values is left out."""
         measure = GOAL_NUMBER.sub("", measure)
         taken = {name: [float(f"{value:.6g}") for value in values[name]] for name in COLUMNS if values.get(name)}
+        conditions: dict[str, dict[str, list[float]]] = {}
+        for name in taken:
+            for value in values[name]:
+                for condition, share in getattr(value, "conditions", {}).items():
+                    conditions.setdefault(condition, {}).setdefault(name, []).append(round(share, 3))
         if taken:
-            self.rows.append(Row(measure, unit, taken, list(goals), more_is_better, key))
+            self.rows.append(Row(measure, unit, taken, list(goals), more_is_better, key, conditions))
             print(self.rows[-1].line(), flush=True)
 
     def markdown(self, with_goals: bool = False) -> str:
         columns = [name for name in COLUMNS if any(name in row.values for row in self.rows)]
         others = [name for name in columns if name != "dohle"]
         head = ["Measure", "Unit", *(COLUMNS[name] for name in columns), *(f"Dohle / {COLUMNS[name]}" for name in others), "Rounds"]
+        notes = {title: cell for title, cell in (("JIT", Row.compiler_cell), ("Caveats", Row.caveats)) if any(map(cell, self.rows))}
+        head += notes
 
         def cells(row: Row) -> list[str]:
             what, _, base = row.measure.partition("; base: ")
             what = what[0].upper() + what[1:] + (" (higher is better)" if row.more_is_better else "")
             measure = f"{what}. Baseline: {base}" if base else what
             shown = [measure, row.unit, *map(row.cell, columns), *(factor(row.ratio(name)) for name in others), row.rounds()]
+            shown += [cell(row) for cell in notes.values()]
             return [*shown, row.goal_text(), row.verdict()] if with_goals else shown
 
         table = markdown_table([*head, "Goal", "Verdict"] if with_goals else head, map(cells, self.rows))

@@ -13,6 +13,7 @@ from harness.agent import Agent, Flume, Rsyslog, pipeline, tailing
 from harness.destinations import OpenSearch
 from harness.node import Node, dohle
 from harness.ports import free_port
+from jvm import warm_up
 from rounds import DEAR_ROUNDS, QUICK, column, measured
 from tables import Goal
 
@@ -98,7 +99,7 @@ class Intake:
     def measure(self, make):
         collector = make(self).start()
         try:
-            self.send(collector, EVENTS // 5)
+            warm_up([collector.pid], lambda: self.send(collector, EVENTS // 5), 40)
             return measured(collector, lambda: self.send(collector, EVENTS))
         finally:
             collector.kill()

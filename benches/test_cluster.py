@@ -4,6 +4,7 @@ Everything is measured on one cluster after the other, since three nodes of Kafk
 
 import contextlib
 import json
+import operator
 import shutil
 import subprocess
 import time
@@ -14,14 +15,16 @@ from typing import NamedTuple
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 
+import jvm
+import steady
 from harness.cluster import DohleCluster, KafkaCluster
 from harness.kafka import Kafka
 from harness.ledger import Writer
 from harness.node import BINARY
 from peers import KAFKA_DELETES_AT_ONCE, Dohle, cpu_s, load, resident_mib, wait_until_deleted
-from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, measured, measured_to_disk, per_gb, rate_mb, wait_until_quiet, warm_page_cache
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, Report, column, measured, measured_to_disk, per_gb, rate_mb, sample, warm_page_cache
 from stage import KIB, latency, produce
-from tables import Goal
+from tables import Goal, Table
 
 PARTITIONS = 6
 PROBES_PER_S = 600
@@ -31,7 +34,9 @@ SESSION_S = 9
 STEADY_RECORDS_PER_S = 50_000
 # A load that neither cluster is short of processors for.
 LIGHT_RECORDS_PER_S = 1000
-WARM_UP_TURNS = 1 if QUICK else 3
+KEYED_PARTITIONS = 100
+# Three compilers share the cores.
+KEYED_WARM_UP_S, WARM_UP_S = 240, 100
 STEADY_S = 5 if QUICK else 15
 MOVED_PARTITIONS = 200 if QUICK else 1000
 AFTER_FAULT_S = {"dohle": 15, "kafka": 60}
@@ -167,12 +172,35 @@ def back_in_sync(peer):
 
 def warm_up(peer):
     """For Kafka's compiler: large requests, and many small ones."""
-    for _ in range(WARM_UP_TURNS):
+
+    def turn():
         topic = peer.topic(1)
         produce(peer, topic, KIB)
-        latency(peer, topic, 2 * LIGHT_RECORDS_PER_S, seconds=3 if QUICK else 8)
+        latency(peer, topic, LIGHT_RECORDS_PER_S)
         peer.delete(topic)
-    wait_until_quiet(peer)
+
+    jvm.warm_up(peer.pids, turn, WARM_UP_S)
+
+
+def keyed_load(peer: Peer, policies: Sequence[str]) -> dict[str, list[Report]]:
+    """The steady load, by flush policy."""
+    client, topics = steady.Librdkafka(), {policy: peer.topic(KEYED_PARTITIONS, policy) for policy in policies}
+    for topic in topics.values():
+        steady.warm(client, peer, topic, LIGHT_RECORDS_PER_S, KEYED_WARM_UP_S)
+    reports = {policy: [] for policy in policies}
+    for policy in list(policies) * MAIN_ROUNDS:
+        reports[policy].append(steady.measure(client, peer, topics[policy], LIGHT_RECORDS_PER_S))
+    for topic in topics.values():
+        peer.delete(topic)
+    return reports
+
+
+def add_keyed_load(table: Table, reports: dict[str, list[Report]]) -> None:
+    columns = {"dohle": reports["commit"], "base": reports["os"], "kafka": reports["kafka"]}
+    what = f"Dohle syncs on every replica; steady load, {KEYED_PARTITIONS} partitions, {LIGHT_RECORDS_PER_S:,} records/s"
+    for name in ("p50", "p99", "cpu"):
+        text, unit = steady.MEASURES[name]
+        table.add(f"{what}: {text}; base: Dohle with `os`", unit, column(columns, operator.itemgetter(name)), key=f"three steady {name}")
 
 
 def bulk(peer, policy):
@@ -180,7 +208,8 @@ def bulk(peer, policy):
     warm_page_cache(peer.folder, 2 << 30)
     report = measured_to_disk(peer, lambda: produce(peer, topic, KIB))
     peer.delete(topic)
-    return {"cpu": per_gb(report), "machine": per_gb(report, "machine_cpu_s"), "rate": rate_mb(report)}
+    values = {"cpu": per_gb(report), "machine": per_gb(report, "machine_cpu_s"), "rate": rate_mb(report)}
+    return {name: sample(value, report) for name, value in values.items()}
 
 
 def light_latency(peer, policy):
@@ -188,7 +217,7 @@ def light_latency(peer, policy):
     warm_page_cache(peer.folder, 128 << 20)
     report = measured(peer, lambda: latency(peer, topic, LIGHT_RECORDS_PER_S))
     peer.delete(topic)
-    return {quantile: report["delivery_us"][quantile] / 1000 for quantile in ("p50", "p99")}
+    return {quantile: sample(report["delivery_us"][quantile] / 1000, report) for quantile in ("p50", "p99")}
 
 
 def steady_latency(peer):
@@ -353,18 +382,20 @@ def add_loads(table, loads, base):
             table.add(f"{who}; {text}", unit, values, goals[policy].get(name, []), name == "rate", keys.get((policy, name)))
 
 
-@pytest.mark.timeout(1200)
+@pytest.mark.timeout(1500)
 def test_three_nodes(page, tmp_path):
-    base, taken, loads = one_node(tmp_path / "one"), Taken(), {}
+    base, taken, loads, keyed = one_node(tmp_path / "one"), Taken(), {}, {}
     for name, kinds in (("dohle", ["commit", "os"]), ("kafka", ["kafka"])):
         with running(name, tmp_path) as peer:
             taken.take(peer, IDLE[:1])
+            keyed |= keyed_load(peer, kinds)
             if name == "kafka":
                 warm_up(peer)
             for kind in kinds * MAIN_ROUNDS:
                 loads.setdefault(kind, []).append(bulk(peer, kind) | light_latency(peer, kind))
                 print(f"{kind}: {loads[kind][-1]}", flush=True)
             taken.take(peer, [*IDLE[1:], *FAILOVERS])
+    add_keyed_load(page.three, keyed)
     add_loads(page.three, loads, base)
     taken.add(page.three, [*FAILOVERS, *IDLE])
 

@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from harness.worker_history import Assigned
 from harness.workers import Worker
+from jvm import warm_up
 from page import Page
 from peers import ApacheKafka, Dohle, Peer, load
 from rounds import DEAR_ROUNDS, QUICK, column, measured
@@ -32,7 +33,7 @@ PARTITIONS = 12
 QUEUE_PARTITIONS = 4
 QUEUE_RECORDS = 8_000_000
 QUEUE_SECONDS = 4 if QUICK else 10
-QUEUE_WARM_UP_S = 15 if QUICK else 60
+QUEUE_WARM_UP_S = 120
 # Records per poll, and a `fetch.max.bytes` that just holds them. Kafka walks all batches within that limit at every fetch.
 POLLS = {500: 64 * 1024, 1: 16 * 1024}
 # Kafka refuses to create 10,000 partitions with one request.
@@ -145,9 +146,7 @@ def test_p22_share_records_per_cpu_second(peers: list[Peer], page: Page) -> None
         peer.create("queue", QUEUE_PARTITIONS, file_delete_delay_ms=1000)
         produce(peer, "queue", 100, "--partitions", QUEUE_PARTITIONS, records=QUEUE_RECORDS, batch_num_messages=100)
     for max_records in POLLS:
-        warm_at = time.monotonic() + QUEUE_WARM_UP_S
-        while time.monotonic() < warm_at:
-            consume(peers[-1], max_records)
+        warm_up([peers[-1].pid], lambda max_records=max_records: consume(peers[-1], max_records), QUEUE_WARM_UP_S)
         reports = {peer.name: [] for peer in peers}
         for peer in peers * DEAR_ROUNDS:
             reports[peer.name].append(measured(peer, lambda peer=peer, max_records=max_records: consume(peer, max_records)))

@@ -13,13 +13,16 @@ import pytest
 
 from harness import jute
 from harness.keeper import SERVERS, ApacheMember, Ensemble, Member, wait_until
+from jvm import warm_up
 from peers import TICKS_PER_S, resident_mib
-from rounds import DEAR_ROUNDS, QUICK, ROUNDS, load, measured
+from rounds import DEAR_ROUNDS, QUICK, ROUNDS, load, measured, sample
 from tables import Goal
 
 KINDS = {"dohle": Member, "zookeeper": ApacheMember}
 OPERATIONS = ["create", "set", "get"]
 REQUESTS = 40_000 if QUICK else 200_000
+# Short, because the nodes of a warm-up stay in the heap.
+WARM_UP_REQUESTS, WARM_UP_S = REQUESTS // 4, 15
 NODES = 100_000 if QUICK else 1_000_000
 MB_PER_MIB = 1.048576
 _numbers = itertools.count()
@@ -68,18 +71,18 @@ def seconds_until_it_serves(member, event):
 
 
 def test_keeper_requests(fresh, page):
-    def work(member, operation):
-        return ask(member, operation, f"/{next(_numbers)}-" if operation == "create" else "/warm-")
+    def work(member, operation, nodes=REQUESTS):
+        return ask(member, operation, f"/{next(_numbers)}-" if operation == "create" else "/warm-", nodes)
 
     rates = {operation: collections.defaultdict(list) for operation in OPERATIONS}
     for kind in turns(DEAR_ROUNDS):
         with fresh(kind) as ensemble:
             (member,) = ensemble.start().members
+            ask(member, "create", "/warm-")
             for operation in OPERATIONS:
-                ask(member, operation, "/warm-")
-            for operation in OPERATIONS:
+                warm_up([member.process.pid], functools.partial(work, member, operation, WARM_UP_REQUESTS), WARM_UP_S)
                 done = measured(types.SimpleNamespace(name=kind, pid=member.process.pid), functools.partial(work, member, operation))
-                rates[operation][kind].append(done["requests"] / max(done["broker_cpu_s"], 1 / TICKS_PER_S))
+                rates[operation][kind].append(sample(done["requests"] / max(done["broker_cpu_s"], 1 / TICKS_PER_S), done))
     for operation, values in rates.items():
         page.keeper.add(f"`{operation}`, 100 B: requests per CPU second", "1/s", values, [Goal(5, "zookeeper")], more_is_better=True)
 

@@ -19,6 +19,7 @@ LABELS = {KIB: "1 KiB", 100: "100 B"}
 def test_p1_p3_p4_bulk(stage, page):
     """Each turn writes half a gigabyte, and reads it: as the writing has left it, again, and after it has been evicted."""
     steps = {step: {} for step in ("written", "first", "cached", "cold")}
+    stage.warm_up(lambda peer, topic: (produce(peer, topic, KIB), read_through(peer, topic, KIB)))
     for _ in range(ROUNDS):
         for kind in ("sink", "floor", "dohle", "synced", "kafka"):
             with stage.on(kind) as (peer, topic):
@@ -66,6 +67,7 @@ def add_synced_bulk(page, written, read):
 @pytest.mark.timeout(900)
 def test_p2_small_records(stage, page):
     written, read, large = {kind: [] for kind in ("sink", *PEERS)}, {kind: [] for kind in PEERS}, []
+    stage.warm_up(lambda peer, topic: (produce(peer, topic, 100), consume(peer, topic, 100)))
     for _ in range(DEAR_ROUNDS):
         for kind, reports in written.items():
             with stage.on(kind) as (peer, topic):
@@ -134,12 +136,13 @@ def test_p4b_java_defaults(stage, page, size):
     reports = stage.turns(("dohle", "kafka"), work, DEAR_ROUNDS)
     for key, verb in (("written", "ProducerPerformance"), ("read", "ConsumerPerformance")):
         what = f"Kafka's {verb} with its defaults, {LABELS[size]}"
-        costs = column(reports, lambda report: per_gb(report[key]))
+        of_tool = column(reports, lambda report: report[key])
+        costs = column(of_tool, per_gb)
         page.beside.add(f"{what}: broker CPU", "s/GB", costs, [Goal(0.4, "kafka")])
-        rates = column(reports, lambda report: report[key]["rate"])
+        rates = column(of_tool, lambda report: report["rate"])
         page.beside.add(f"{what}: rate", "MiB/s", rates, [Goal(1, "kafka")], more_is_better=True)
         for quantile in ("mean", "p99") if key == "written" else ():
-            latencies = column(reports, lambda report: report[key][quantile])
+            latencies = column(of_tool, lambda report: report[quantile])
             page.beside.add(f"{what}: latency, {quantile}", "ms", latencies, [Goal(1, "kafka")])
 
 

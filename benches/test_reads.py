@@ -1,10 +1,11 @@
 """Consumers beside producers: what following the tail costs, and what a reader of old records does to the latency of writes."""
 
 import contextlib
+import operator
 import os
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -12,8 +13,8 @@ import pytest
 
 from page import Page
 from peers import evict
-from rounds import MAIN_ROUNDS, QUICK, column, measured, warm_page_cache
-from stage import KIB, RECORDS, Stage, against_kafka, consume, latency, more_topics, produce
+from rounds import MAIN_ROUNDS, QUICK, Report, column, measured, per_gb, rate_mb, sample, warm_page_cache
+from stage import KIB, RECORDS, Stage, against_kafka, consume, latency, more_topics, produce, synced_columns
 from tables import Goal
 
 pytestmark = pytest.mark.timeout(900)
@@ -26,8 +27,8 @@ HEAD_START_S = 0.2
 LATENCY_RATE = 1000
 
 
-def cost_of_slice(peer: Any, topic: str, is_followed: bool) -> float:
-    """Broker CPU in s/GB for a producer at a fixed rate, with a consumer of the same records or without."""
+def cost_of_slice(peer: Any, topic: str, is_followed: bool) -> Report:
+    """Measures a producer at a fixed rate, with a consumer of the same records or without."""
 
     def work() -> dict[str, Any]:
         with ThreadPoolExecutor(1) as threads:
@@ -39,16 +40,16 @@ def cost_of_slice(peer: Any, topic: str, is_followed: bool) -> float:
 
     warm_page_cache(peer.folder, 2 * TAIL_RECORDS * KIB)
     # A second attempt would read what the first has written.
-    report = measured(peer, work, attempts=1)
-    return report["broker_cpu_s"] / (report["bytes"] / 1e9)
+    return measured(peer, work, attempts=1)
 
 
 def test_p3_at_the_tail(stage: Stage, page: Page) -> None:
     def work(peer: Any, _topic: str) -> dict[str, float]:
         """Either is first as often as the other, since the speed of a machine drifts."""
         with more_topics(peer, 4) as topics:
-            alone, first, second, again = (cost_of_slice(peer, *turn) for turn in zip(topics, (False, True, True, False), strict=True))
-        return {"both": (first + second) / 2, "added": (first + second - alone - again) / 2}
+            slices = [cost_of_slice(peer, *turn) for turn in zip(topics, (False, True, True, False), strict=True)]
+        alone, first, second, again = map(per_gb, slices)
+        return {"both": sample((first + second) / 2, *slices[1:3]), "added": sample((first + second - alone - again) / 2, *slices)}
 
     reports = stage.turns(("dohle", "synced", "kafka"), work, MAIN_ROUNDS, warm=False)
     added, both = column(reports, lambda report: report["added"]), column(reports, lambda report: report["both"])
@@ -58,41 +59,49 @@ def test_p3_at_the_tail(stage: Stage, page: Page) -> None:
 
 
 @contextlib.contextmanager
-def cold_reader(peer: Any, topic: str) -> Iterator[None]:
+def cold_reader(peer: Any, topic: str) -> Iterator[list[Report]]:
     """Reads the topic from disk again and again. The client stands for another machine, and inherits this thread's low priority."""
-    done = threading.Event()
+    done, passes = threading.Event(), []
 
     def read() -> None:
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
         while not done.is_set():
             evict(peer.data / f"{topic}-0")
-            consume(peer, topic, KIB, records=RECORDS[KIB])
+            passes.append(consume(peer, topic, KIB, records=RECORDS[KIB]))
 
     with ThreadPoolExecutor(1) as threads:
         reader = threads.submit(read)
         try:
-            yield
+            yield passes
         finally:
             done.set()
         reader.result()
 
 
-def test_p6_beside_a_cold_reader(stage: Stage, page: Page) -> None:
+def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None:
     def work(peer: Any, topic: str) -> dict[str, float]:
-        def p99_ms() -> float:
-            return measured(peer, lambda: latency(peer, topic, LATENCY_RATE, seconds=4))["delivery_us"]["p99"] / 1000
+        def timed() -> Report:
+            return measured(peer, lambda: latency(peer, topic, LATENCY_RATE, seconds=4))
 
         with more_topics(peer, 1) as (backlog,):
             produce(peer, backlog, KIB)
             # Also what pushes the backlog out of Dohle's cache of recent batches.
             produce(peer, topic, KIB, records=100_000)
             os.sync()
-            alone = p99_ms()
-            with cold_reader(peer, backlog):
-                return {"alone": alone, "beside": p99_ms()}
+            alone = timed()
+            with cold_reader(peer, backlog) as passes:
+                beside = timed()
+        p99_us = beside["delivery_us"]["p99"]
+        read = {name: sum(report[name] for report in passes) for name in ("bytes", "seconds")}
+        return beside | {"p99": p99_us / 1000, "multiple": p99_us / alone["delivery_us"]["p99"], "rate": rate_mb(read)}
 
-    reports = stage.turns(("synced", "kafka"), work, MAIN_ROUNDS)
+    reports = stage.turns(kinds, work, MAIN_ROUNDS)
+    p99, multiple, rate = (synced_columns(column(reports, operator.itemgetter(name))) for name in ("p99", "multiple", "rate"))
     what = f"produce latency at {LATENCY_RATE:,} records/s beside a consumer of a cold backlog: p99"
-    page.durable.add(what, "ms", against_kafka(column(reports, lambda report: report["beside"]), "synced"))
-    multiples = against_kafka(column(reports, lambda report: report["beside"] / report["alone"]), "synced")
-    page.durable.add(f"{what}, as a multiple of that without the consumer", "", multiples, [Goal(1.5)])
+    page.durable.add(what, "ms", p99)
+    page.durable.add(f"{what}, as a multiple of that without the consumer", "", multiple, key="cold reader")
+    page.durable.add("that consumer's rate, which begins before the producer and ends after it", "MB/s", rate, more_is_better=True)
+
+
+def test_p6_beside_a_cold_reader(stage: Stage, page: Page) -> None:
+    beside_a_cold_reader(stage, page, ["synced", "kafka"])

@@ -23,8 +23,9 @@ from confluent_kafka.admin import AclBinding, AclBindingFilter, AdminClient
 from harness.certificates import Authority
 from harness.node import dohle
 from harness.ports import free_port
+from jvm import warm_up
 from peers import ApacheKafka, Dohle
-from rounds import DEAR_ROUNDS, PAIRS, QUICK, broker_s, column, load, measured, rate_mb, warm_page_cache
+from rounds import DEAR_ROUNDS, PAIRS, QUICK, broker_s, column, load, measured, rate_mb, sample, warm_page_cache
 from stage import KIB, names, produce
 from tables import Goal
 
@@ -134,15 +135,21 @@ def secured(tmp_path_factory):
 
 
 def in_turns(peers, work):
-    """What `work` returns for each peer and a fresh topic. The first round warms Kafka's compiler, and does not count."""
+    """What `work` returns for each peer and a fresh topic, after a warm-up."""
+
+    def turn(peer):
+        topic = next(names)
+        peer.create(topic, file_delete_delay_ms=1000)
+        result = work(peer, topic)
+        peer.delete(topic)
+        return result
+
+    for peer in peers:
+        warm_up([peer.pid], functools.partial(turn, peer))
     values = {peer.name: [] for peer in peers}
-    for _ in range(1 + DEAR_ROUNDS):
-        for peer in peers:
-            topic = next(names)
-            peer.create(topic, file_delete_delay_ms=1000)
-            values[peer.name].append(work(peer, topic))
-            peer.delete(topic)
-    return {name: taken[1:] for name, taken in values.items()}
+    for peer in list(peers) * DEAR_ROUNDS:
+        values[peer.name].append(turn(peer))
+    return values
 
 
 def cost_of_slice(peer, producer, topic):
@@ -173,12 +180,15 @@ def test_p20_tls(secured, page):
 
         # They connect.
         pairs()
-        taken = []
+        reports = []
         for _ in range(PAIRS):
             warm_page_cache(peer.folder, 512 << 20)
-            taken += measured(peer, lambda: {"pairs": pairs() + pairs() + pairs()})["pairs"]
+            reports.append(measured(peer, lambda: {"pairs": pairs() + pairs() + pairs()}))
+        taken = [pair for report in reports for pair in report["pairs"]]
         assert not any(failed)
-        return [statistics.median(values) for values in ([base for base, _ in taken], [both - base for base, both in taken])]
+        return [
+            sample(statistics.median(values), *reports) for values in ([base for base, _ in taken], [both - base for base, both in taken])
+        ]
 
     reports = in_turns(secured, work)
     page.security.add("produce 16 KiB in plain text: broker CPU", "s/GB", column(reports, operator.itemgetter(0)))
@@ -305,7 +315,7 @@ def test_p20_logins(secured, page):
     def work(peer, _topic):
         report = measured(peer, lambda: {"logins": sum(log_in(peer.login_port) for _ in range(LOGINS))})
         assert report["logins"] == LOGINS
-        return report["broker_cpu_s"] / LOGINS * 1000
+        return sample(report["broker_cpu_s"] / LOGINS * 1000, report)
 
     page.security.add("SCRAM-SHA-512 authentication: CPU", "ms", in_turns(secured, work), [Goal(20)])
 

@@ -32,6 +32,7 @@ def test_p7_p8_synced(stage, page, batch):
     settings, goals = BATCHES[batch]
     reports = {"dohle": [], "synced": [], "kafka synced": []}
     gathered, counters = [], ('dohle_requests_total{api="Produce"}', "dohle_syncs_total")
+    stage.warm_up(lambda peer, topic: produce(peer, topic, KIB, records=RECORDS[KIB] // 5, **settings), "kafka synced")
     for _ in range(MAIN_ROUNDS):
         for kind in reports:
             port = free_port()

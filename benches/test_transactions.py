@@ -28,6 +28,7 @@ def transact(peer, topic, producers):
 @pytest.mark.parametrize("producers", [1, 32])
 def test_p19_transactions_of_one_record(stage, page, producers):
     reports = {"dohle": [], "kafka": []}
+    stage.warm_up(lambda peer, topic: transact(peer, topic, producers), partitions=PARTITIONS)
     for _ in range(DEAR_ROUNDS):
         for kind, taken in reports.items():
             with stage.on(kind, PARTITIONS, warm=False) as (peer, topic):
@@ -46,6 +47,7 @@ def test_p19_commits(stage, page, policy):
     """Of one producer that has the broker to itself."""
     ours, theirs, median_max = COMMITS[policy]
     reports = {"dohle": [], "kafka": []}
+    stage.warm_up(lambda peer, topic: transact(peer, topic, 1), theirs, PARTITIONS)
     for _ in range(DEAR_ROUNDS):
         for column_name, kind in (("dohle", ours), ("kafka", theirs)):
             with stage.on(kind, PARTITIONS, warm=False) as (peer, topic):

@@ -35,7 +35,7 @@ def run() -> Run:
         "cores": 2, "is_virtual": True, "memory_gib": 4, "kernel": "Linux 1.0", "file_system": "ext4", "is_quick": False,
         "is_for_page": True, "is_finished": True, "repeated": [], "failed": ["test_a.py::test_b"], "left_out": ["test_c.py::test_d"],
         "minutes": 20, "disturbances": {"measured": 5, "voided": 1, "kept": 0, "share_max": 0.1}, "versions": {"Kafka": "4.0.0"},
-        "rows": [*rows, row("floor", "a design", dohle=[1], floor=[1])],
+        "method": PLAN["METHOD"], "rows": [*rows, row("floor", "a design", dohle=[1], floor=[1])],
     }  # fmt: skip
 
 
@@ -44,7 +44,7 @@ def clone(tmp_path: pathlib.Path) -> pathlib.Path:
     """As much of the repository as writing the page takes."""
     for folder in ("benches", "docs/reference"):
         (tmp_path / folder).mkdir(parents=True)
-    for name in ("publish", "page", "plan", "plot", "render", "tables"):
+    for name in ("publish", "goals", "page", "plan", "plot", "render", "tables"):
         shutil.copy(ROOT / f"benches/{name}.py", tmp_path / "benches")
     (tmp_path / "README.md").write_text(README)
     return tmp_path
@@ -69,6 +69,26 @@ def test_a_run_becomes_the_page_the_plot_and_the_readme(clone: pathlib.Path, run
     assert not re.search(r"(?i)\bgoals?\b|\bmet\b|0\.123|a design", page)
 
 
+def test_the_readme_has_the_like_for_like_column_and_the_caveats(clone: pathlib.Path, run: Run) -> None:
+    run["rows"][0]["values"]["base"] = [1, 1, 1]
+    run["rows"][0]["conditions"] = {"compiler": {"kafka": [0.01, 0.3, 0.4]}, "busy": {"dohle": [0.9] * 3, "kafka": [0.5] * 3}}
+    run["rows"][1]["conditions"] = {"compiler": {"kafka": [0.01, 0.02, 0.4]}}
+    run["rows"].append(row("beside", "produce 1 KiB: rate", dohle=[500], kafka=[100]) | {"more_is_better": True})
+    assert publish(clone, json.dumps(run)).returncode == 0
+    readme, _, page, _ = ((clone / name).read_text() for name in WRITTEN)
+    assert "| 0.25 | 0.12 | JVM not warm: Kafka; short of cores: Dohle |" in readme
+    assert "time at full speed | 2 s | 8 s | 0.25 | 0.20 |  |" in readme
+    assert "| 30.0% | JVM not warm" in page and "| 2.0% |  |" in page
+
+
+def test_latency_is_plotted_against_the_offered_rate(clone: pathlib.Path, run: Run) -> None:
+    run["rows"] += [row("rates", "a", "offered Java 1000", dohle=[2], kafka=[30]), row("rates", "b", "offered Java 9000", dohle=[5])]
+    assert publish(clone, json.dumps(run)).returncode == 0
+    points = ElementTree.parse(clone / "docs/reference/benchmarks-rates.svg").findall("{*}circle")
+    slow, fast, kafka = ((float(point.attrib["cx"]), float(point.attrib["cy"])) for point in points)
+    assert slow[0] == kafka[0] < fast[0] and slow[1] > fast[1] > kafka[1]
+
+
 @pytest.mark.parametrize(
     ("spoil", "reason"),
     [
@@ -78,7 +98,7 @@ def test_a_run_becomes_the_page_the_plot_and_the_readme(clone: pathlib.Path, run
         (lambda run: run.update(is_quick=True), "--quick"),
         (lambda run: run.update(is_for_page=False), "--only"),
         (lambda run: run.update(is_finished=False), "did not finish"),
-        (lambda run: run["rows"].pop(0), "lacks 3 rounds of `Produce: broker CPU`"),
+        (lambda run: run["rows"].pop(0), "lacks 3 rounds of `100 partitions, Java"),
         (lambda run: run["rows"][0]["values"].pop("kafka"), "lacks 3 rounds"),
         (lambda run: run["rows"][0]["values"]["dohle"].pop(), "lacks 3 rounds"),
         (lambda run: run.pop("rows"), "is not the benchmarks.json of a run"),
@@ -95,7 +115,8 @@ def test_the_published_files_are_what_their_run_gives(clone: pathlib.Path) -> No
     shutil.copy(ROOT / "README.md", clone)
     finished = publish(clone, (ROOT / "docs/reference/benchmarks.json").read_text())
     assert finished.returncode == 0, finished.stderr
-    edited = [name for name in WRITTEN if (clone / name).read_text() != (ROOT / name).read_text()]
+    written = ["README.md", *(path.relative_to(clone) for path in (clone / "docs/reference").iterdir())]
+    edited = [name for name in written if (clone / name).read_text() != (ROOT / name).read_text()]
     assert not edited, "run `cargo xtask bench --from docs/reference/benchmarks.json`"
 
 

@@ -1,6 +1,6 @@
 //! The clients of the bench: each does one thing to one broker, and prints what it took as one line of JSON.
 //!
-//! `produce`, `consume` and `latency` are librdkafka, so that every broker meets the same client; the others write to sockets, so that
+//! `produce`, `consume`, `latency` and `steady` are librdkafka, so that every broker meets the same client; the others write to sockets, so that
 //! the client costs next to nothing.
 
 mod bulk;
@@ -11,6 +11,7 @@ mod overload;
 mod requests;
 mod settle;
 mod share;
+mod steady;
 mod topics;
 mod transactions;
 mod wire;
@@ -35,6 +36,8 @@ enum Load {
     Consume(bulk::Consume),
     /// Writes and reads at a fixed rate, and measures each record's way.
     Latency(latency::Latency),
+    /// Writes keyed records to all partitions at a fixed rate, and measures their end-to-end latency.
+    Steady(steady::Steady),
     /// Keeps small produce requests in flight on many connections.
     Requests(requests::Requests),
     /// Writes to every partition of a topic with one request, again and again.
@@ -90,6 +93,7 @@ fn main() -> Result<()> {
         Load::Produce(produce) => produce.run()?,
         Load::Consume(consume) => consume.run()?,
         Load::Latency(latency) => latency.run()?,
+        Load::Steady(steady) => steady.run()?,
         Load::Requests(requests) => requests.run()?,
         Load::Fanout(fanout) => fanout.run()?,
         Load::Overload(overload) => overload.run()?,

@@ -1,0 +1,96 @@
+"""The steady load of keyed records with either client, and what it costs the broker and the disk."""
+
+import json
+import os
+import pathlib
+import subprocess
+from typing import Any
+
+from harness.java import classpath, folder_from
+from jvm import warm_up
+from rounds import QUICK, Report, load, measured, pids
+
+# The first second of a run is not part of its latencies.
+SECONDS = 2 if QUICK else 4
+VALUE_BYTES = 1024
+SECTOR_BYTES = 512
+# What `measure` reports, with its label and unit.
+MEASURES = {
+    "p50": ("end-to-end p50", "ms"),
+    "p99": ("end-to-end p99", "ms"),
+    "cpu": ("broker CPU per record", "µs"),
+    "writes": ("disk writes", "1/s"),
+    "amplification": ("bytes written to disk per byte", ""),
+}
+
+
+class Librdkafka:
+    name = "librdkafka"
+    pids: tuple[int, ...] = ()
+
+    def run(self, address: str, topic: str, rate: int, seconds: int) -> Report:
+        return load("steady", "--bootstrap-server", address, "--topic", topic, "--rate", rate, "--seconds", seconds)
+
+    def close(self) -> None:
+        """Each run has its own process."""
+
+
+class Java:
+    name = "Java"
+
+    def __init__(self) -> None:
+        classes = classpath(folder_from("kafka", "lib"), pathlib.Path(__file__).with_name("Steady.java"))
+        # The optimizing compiler would compete with the brokers for minutes.
+        options = ["-Xms512m", "-Xmx512m", "-XX:+AlwaysPreTouch", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]
+        command = ["java", *options, "-cp", classes, "Steady"]
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.pids = (self.process.pid,)
+
+    def run(self, address: str, topic: str, rate: int, seconds: int) -> Report:
+        print(address, topic, rate, seconds, file=self.process.stdin, flush=True)
+        line = self.process.stdout.readline()
+        assert line, f"the Java client has exited with {self.process.wait()}"
+        return json.loads(line)
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.communicate()
+
+
+Client = Librdkafka | Java
+
+
+def disk_writes(folder: pathlib.Path) -> tuple[int, int] | None:
+    """Write requests and bytes so far on the folder's block device, once nothing is left to write back. None without such a device."""
+    device = folder.stat().st_dev
+    counters = pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    os.sync()
+    if not counters.exists():
+        return None
+    fields = counters.read_text().split()
+    return int(fields[4]), int(fields[6]) * SECTOR_BYTES
+
+
+def warm(client: Client, peer: Any, topic: str, rate: int, seconds_max: float) -> None:
+    """Kafka warms its compiler. Dohle creates its journal meanwhile, and the Java client warms its own compiler."""
+    if peer.name == "kafka":
+        warm_up(pids(peer), lambda: client.run(peer.address, topic, rate, 2 * SECONDS), seconds_max)
+    else:
+        warm_up(client.pids, lambda: client.run(peer.address, topic, rate, 2), 15)
+
+
+def measure(client: Client, peer: Any, topic: str, rate: int, seconds: int = SECONDS) -> Report:
+    before = disk_writes(peer.folder)
+    attempts = []
+
+    def work() -> Report:
+        attempts.append(client.run(peer.address, topic, rate, seconds))
+        return attempts[-1]
+
+    report = measured(peer, work)
+    report |= {name: report["end_to_end_us"][name] / 1000 for name in ("p50", "p99")}
+    report["cpu"] = report["broker_cpu_s"] / report["records"] * 1e6
+    if before and (after := disk_writes(peer.folder)):
+        report["writes"] = (after[0] - before[0]) / (seconds * len(attempts))
+        report["amplification"] = (after[1] - before[1]) / (sum(attempt["records"] for attempt in attempts) * VALUE_BYTES)
+    return report
