@@ -7,7 +7,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replica::LocalReplica;
 use dohle_service::system;
-use dohle_storage::{ReadRequest, ReadResult};
+use dohle_storage::{Pacer, ReadRequest, ReadResult};
 
 use crate::limits::CHUNK_BYTES;
 
@@ -17,18 +17,25 @@ pub(crate) async fn read(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, from: 
     let not_leader = |code: ErrorCode| anyhow!("the partition is unavailable: {code}");
     let reading = system::spawn_blocking(move || {
         let view = replica.view(epoch).map_err(not_leader)?;
-        let read = view.log.read(ReadRequest {
+        let request = ReadRequest {
             offset: from.max(view.log_start_offset),
             upper_bound: to,
             max_bytes: CHUNK_BYTES,
             min_one_batch: true,
-        })?;
+        };
+        let pacer = Pacer::default();
+        let read = pacer.metered(&replica.io_budget(), || view.log.read(request))?;
         // A follower's log may have been truncated during the read.
         replica.view(epoch).map_err(not_leader)?;
-        Ok(match read.records.is_empty() {
+        let read = match read.records.is_empty() {
             true => ReadResult { next_offset: to, ..read },
             false => read,
-        })
+        };
+        anyhow::Ok((read, replica.take_pause(&pacer)))
     });
-    reading.await?
+    let (read, pause) = reading.await??;
+    if !pause.is_zero() {
+        tokio::time::sleep(pause).await;
+    }
+    Ok(read)
 }
