@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use dohle_adopt_plan::Properties;
-use dohle_client::config_providers;
+use dohle_client_core::config_providers;
 use dohle_storage::{Disk, LOCK, LogDir, METADATA_LOG_DIR, RealDisk};
 use dohle_text::properties;
 use rustix::fs::{Mode, OFlags};

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_container::InitialTopics;
 use dohle_container::zookeeper::Guard;
 use dohle_controller_client::identity;

@@ -10,7 +10,7 @@ mod projection;
 
 use std::sync::Arc;
 
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_controller_client::ControllerClient;
 use dohle_keeper_client::messages::Write;
 use dohle_keeper_client::{Code, Ensemble, Node, Options, Session, SessionError, Standing};

@@ -5,7 +5,7 @@ mod tls;
 
 use anyhow::{Context, Result};
 use dohle_auth::scram::StoredUser;
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_node::config::{Listeners, parse_voters};
 
 use crate::draft::{Draft, list};

@@ -4,7 +4,7 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_client::{ClientError, Connection, ExpectedNode};
+use dohle_client_core::{ClientError, Connection, ExpectedNode};
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal};
 use dohle_node::config::{Endpoint, NodeConfig};
 use dohle_node::expected_node;

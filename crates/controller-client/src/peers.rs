@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dohle_client::{ClientError, Connection, ConnectionConfig, ExpectedNode, Security};
+use dohle_client_core::{ClientError, Connection, ConnectionConfig, ExpectedNode, Security};
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::NodeConfig;
 use dohle_node::connect_to_broker;

@@ -1,7 +1,7 @@
 //! UpdateFeatures on the active controller. It first checks that all nodes support the new level: a node of an older release stops at
 //! the first metadata record that it does not know.
 
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::{ClientError, Connection};
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, METADATA_FEATURE, METADATA_LEVEL, Refusal};
 use dohle_node::inter_broker_address;
 use dohle_protocol::messages::api_versions::ApiVersionsRequest;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use dohle_client::ClientError;
+use dohle_client_core::ClientError;
 use dohle_controller_client::NodeConnections;
 use dohle_controller_client::limits::PEER_CONNECT_TIMEOUT;
 use dohle_coordinator::differences::{ClientSoftware, Reconnects};

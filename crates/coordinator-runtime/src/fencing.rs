@@ -1,6 +1,6 @@
 //! Abandons a request to a broker that gets fenced, so that a long request timeout does not delay the failover.
 
-use dohle_client::ClientError;
+use dohle_client_core::ClientError;
 use dohle_protocol::id::BrokerId;
 use dohle_replica::ReplicaNode;
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dohle_client::ClientError;
+use dohle_client_core::ClientError;
 use dohle_controller_client::NodeConnections;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name::TRANSACTION_STATE;

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dohle_client::connection::Reply;
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::connection::Reply;
+use dohle_client_core::{ClientError, Connection};
 use dohle_protocol::id::{BrokerId, ProducerId};
 use dohle_protocol::messages::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use dohle_protocol::{ErrorCode, Request};

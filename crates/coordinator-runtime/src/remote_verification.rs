@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::{ClientError, Connection};
 use dohle_controller_client::NodeConnections;
 use dohle_coordinator::txn::TopicPartition;
 use dohle_protocol::id::BrokerId;

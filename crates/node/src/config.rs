@@ -50,7 +50,7 @@ pub use settings::{CoordinatorTopicSettings, GroupSettings, Settings};
 
 use crate::limits::LEADER_BALANCE_INTERVAL_MAX;
 use dohle_auth::DelegationKey;
-use dohle_client::config_providers::ConfigProviderError;
+use dohle_client_core::config_providers::ConfigProviderError;
 use dohle_keeper_client::Ensemble;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigError as ValueError;
@@ -214,7 +214,7 @@ impl NodeConfig {
     pub fn has_anonymous_peers(&self) -> bool {
         let protocols = [self.listeners.inter_broker_protocol, self.listeners.controller_protocol];
         self.is_written_for_zookeeper()
-            && protocols == [dohle_client::SecurityProtocol::Plaintext; 2]
+            && protocols == [dohle_client_core::SecurityProtocol::Plaintext; 2]
             && self.values.text("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true")
     }
 

@@ -1,6 +1,6 @@
 //! Finds another broker, and connects to it.
 
-use dohle_client::{ClientError, Connection, ConnectionConfig, ExpectedNode};
+use dohle_client_core::{ClientError, Connection, ConnectionConfig, ExpectedNode};
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::id::BrokerId;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dohle_client::{ClientError, Connection, ConnectionConfig};
+use dohle_client_core::{ClientError, Connection, ConnectionConfig};
 use dohle_node::connect_to_broker;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset};

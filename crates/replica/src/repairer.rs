@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::{ClientError, Connection};
 use dohle_node::connect_to_broker;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{self, BatchError, RecordBatch};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::{ClientError, Connection};
 use dohle_controller_client::limits::CONTROLLER_TIMEOUT_MAX;
 use dohle_controller_client::{ControllerClient, NodeConnections};
 use dohle_metadata::topic_name;

@@ -17,7 +17,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "dohle-adopt-logs",
             "dohle-adopt-plan",
-            "dohle-client",
+            "dohle-client-core",
             "dohle-keeper-client",
             "dohle-keeper-server",
             "dohle-metadata",
@@ -161,7 +161,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-node",
         &[
             "dohle-auth",
-            "dohle-client",
+            "dohle-client-core",
             "dohle-coordinator",
             "dohle-keeper-client",
             "dohle-metadata",
@@ -177,7 +177,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-server",
         &[
             "dohle-auth",
-            "dohle-client",
+            "dohle-client-core",
             "dohle-coordinator",
             "dohle-metadata",
             "dohle-node",
@@ -192,7 +192,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-replica",
         &[
-            "dohle-client",
+            "dohle-client-core",
             "dohle-metadata",
             "dohle-node",
             "dohle-protocol",
@@ -207,7 +207,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-controller-client",
         &[
             "dohle-auth",
-            "dohle-client",
+            "dohle-client-core",
             "dohle-metadata",
             "dohle-node",
             "dohle-protocol",
@@ -221,7 +221,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-coordinator-runtime",
         &[
-            "dohle-client",
+            "dohle-client-core",
             "dohle-controller-client",
             "dohle-coordinator",
             "dohle-metadata",
@@ -237,7 +237,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-share-runtime",
         &[
-            "dohle-client",
+            "dohle-client-core",
             "dohle-controller-client",
             "dohle-coordinator",
             "dohle-coordinator-runtime",
@@ -287,7 +287,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-container",
         &[
             "dohle-auth",
-            "dohle-client",
+            "dohle-client-core",
             "dohle-controller-client",
             "dohle-keeper-client",
             "dohle-metadata",
@@ -306,7 +306,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-registry-runtime",
             "dohle-share-runtime",
             "dohle-auth",
-            "dohle-client",
+            "dohle-client-core",
             "dohle-controller-client",
             "dohle-coordinator",
             "dohle-coordinator-runtime",

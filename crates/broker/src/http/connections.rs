@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::{Extension, Router};
-use dohle_client::Stream;
+use dohle_client_core::Stream;
 use dohle_server::limits::HANDSHAKE_TIMEOUT;
 use dohle_service::http;
 use dohle_service::listener::{self, ConnectionLimit};

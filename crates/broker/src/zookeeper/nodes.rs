@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_keeper_client::Node;
 use dohle_keeper_client::messages::Write;
 use dohle_metadata::delta::Delta;

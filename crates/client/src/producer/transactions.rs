@@ -31,8 +31,8 @@ use crate::limits::MARKERS_AWAITED_FOR;
 mod presence;
 mod state;
 
+pub use dohle_client_core::SOFTWARE_THAT_RETURNS;
 use presence::Presence;
-pub use presence::SOFTWARE_THAT_RETURNS;
 pub(super) use state::TransactionState;
 use state::{Abort, Protocol};
 

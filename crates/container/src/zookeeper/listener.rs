@@ -1,6 +1,6 @@
 //! The controller listener that a broker gets in ZooKeeper mode. It has the interface and the security of the inter-broker listener.
 
-use dohle_client::LoginModules;
+use dohle_client_core::LoginModules;
 use dohle_node::config::{Endpoint, Listener, NodeConfig};
 
 use crate::draft::list;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::{ClientError, Connection};
 use dohle_controller_client::NodeConnections;
 use dohle_coordinator::share_state::{ShareKey, ShareState, StateError, StateOperation, StateResult};
 use dohle_metadata::topic_name;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_client::{ClientError, Connection};
+use dohle_client_core::{ClientError, Connection};
 use dohle_coordinator::share_state::{ShareKey, StateOperation, StateResult};
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::delete_share_group_state::DeleteShareGroupStateRequest;

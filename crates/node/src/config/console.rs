@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 
 use super::http_ports::{client_settings, key_store, login_methods};
 use super::security::setting;

@@ -4,7 +4,7 @@
 //! authenticating to the cluster.
 
 use dohle_auth::Mechanism;
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 
 use super::security::setting;
 use super::settings::Values;

@@ -9,7 +9,7 @@ use thiserror::Error;
 use super::registry::broker_key;
 use super::security::ListenerSecurity;
 use super::{ConfigError, Roles};
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_service::{host_port, system};
 
 /// An address as a person writes it: the host may be a name, or empty for "every interface".

@@ -1,6 +1,6 @@
 //! Warns about settings that restrict access or load in Kafka but are not enforced, with the consequence of each.
 
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 
 use super::listeners::{is_listener, opened, protocol_of, used};
 use super::security::{CLIENT_AUTH, FOR_LISTENER, after_listener, listener_of, without_listener};

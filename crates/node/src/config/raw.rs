@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use dohle_client::config_providers::{self, Unresolved};
+use dohle_client_core::config_providers::{self, Unresolved};
 use dohle_text::properties::{self, Property};
 
 use super::known_keys::{self, KeySupport, UnknownKey};

@@ -1,6 +1,6 @@
 //! Validates combinations of keys as Kafka does, and warns about doubtful values.
 
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_keeper_client::Ensemble;
 
 use super::registry::broker_key;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_auth::{Mechanism, TokenRules};
-use dohle_client::http::Provider;
-use dohle_client::{LoginModules, LoginSource};
+use dohle_client_core::http::Provider;
+use dohle_client_core::{LoginModules, LoginSource};
 
 use super::token_keys::TokenKeys;
 use super::{Listeners, StaticValues, list, security};

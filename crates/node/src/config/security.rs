@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use dohle_auth::scram::{ScramCredential, ScramMechanism};
 use dohle_auth::{ClientLogin, Mechanism};
-use dohle_client::{LoginSource, Security, SecurityProtocol};
+use dohle_client_core::{LoginSource, Security, SecurityProtocol};
 use dohle_tls::{ClientTls, ServerTls, TlsError, TlsSettings};
 use uuid::Uuid;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use dohle_auth::KeySet;
-use dohle_client::http::{Provider, file_path};
+use dohle_client_core::http::{Provider, file_path};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -138,7 +138,7 @@ impl fmt::Debug for TokenKeys {
 
 #[cfg(test)]
 mod tests {
-    use dohle_client::LoginModules;
+    use dohle_client_core::LoginModules;
     use tokio::net::TcpListener;
 
     use super::*;

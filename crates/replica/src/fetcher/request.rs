@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dohle_client::{Connection, ConnectionConfig};
+use dohle_client_core::{Connection, ConnectionConfig};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchRequest, ReplicaState};

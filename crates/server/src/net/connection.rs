@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use dohle_client::Stream;
+use dohle_client_core::Stream;
 use dohle_node::TruncatedResponse;
 use dohle_protocol::ApiKey;
 use dohle_protocol::frame::FrameError;

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use dohle_client::Stream;
+use dohle_client_core::Stream;
 use dohle_protocol::ApiKey;
 use dohle_protocol::frame::{self, FrameError, LENGTH_BYTES};
 use dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest;

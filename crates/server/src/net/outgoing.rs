@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, Bytes};
-use dohle_client::Stream;
+use dohle_client_core::Stream;
 use dohle_node::{StoredRecords, TruncatedResponse};
 use dohle_protocol::wire::Rope;
 use dohle_service::system;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use dohle_client::Stream;
+use dohle_client_core::Stream;
 use dohle_protocol::frame::{self, FrameError, LENGTH_BYTES};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;

@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn the_coordinator_knows_the_name_of_our_own_client() {
-        let name = dohle_client::producer::SOFTWARE_THAT_RETURNS;
+        let name = dohle_client_core::SOFTWARE_THAT_RETURNS;
         assert_eq!(ClientSoftware::named(name, "0.1.0"), Some(ClientSoftware::Dohle));
     }
 

@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Weak};
 
+use dohle_client_core::SOFTWARE_THAT_RETURNS;
 use dohle_protocol::messages::api_versions::ApiVersionsRequest;
 use parking_lot::Mutex;
 
@@ -10,9 +11,6 @@ use super::Transactions;
 use crate::connection::Connection;
 use crate::error::ClientError;
 use crate::limits::COORDINATOR_LOOK_PAUSE;
-
-/// The client software name in ApiVersions by which a producer promises to reconnect to its coordinator while it has a transaction open.
-pub const SOFTWARE_THAT_RETURNS: &str = "dohle-transactional-producer";
 
 /// The connection on which that was promised last.
 #[derive(Default)]

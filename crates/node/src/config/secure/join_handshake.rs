@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use dohle_client::{ClientError, Connection, ConnectionConfig, Security};
+use dohle_client_core::{ClientError, Connection, ConnectionConfig, Security};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest;
 use dohle_tls::{ClientTls, TlsSettings};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dohle_auth::jaas::LoginModule;
-use dohle_client::SecurityProtocol;
+use dohle_client_core::SecurityProtocol;
 use dohle_protocol::id::BrokerId;
 use dohle_text::properties;
 
