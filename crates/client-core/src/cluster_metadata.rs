@@ -10,7 +10,7 @@ use dohle_protocol::messages::metadata::{MetadataResponse, MetadataResponseParti
 use dohle_service::host_port;
 use uuid::Uuid;
 
-pub use dohle_client_assignors::TopicPartition;
+pub use crate::assignors::TopicPartition;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broker {

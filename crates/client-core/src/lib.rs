@@ -4,6 +4,7 @@
 //! logs under that crate's targets. Items that are hidden from the documentation are for Dohle's own crates.
 
 mod address;
+pub mod assignors;
 pub mod cluster;
 pub mod cluster_metadata;
 pub mod config;

@@ -36,8 +36,8 @@ mod rebalancing;
 mod reconciling;
 mod topic_ids;
 
-pub use dohle_client_assignors::Assignor;
-pub(crate) use dohle_client_assignors::by_topic;
+pub use dohle_client_core::assignors::Assignor;
+pub(crate) use dohle_client_core::assignors::by_topic;
 pub use gap::{Gap, Unread};
 pub use group::PendingCommit;
 pub use listener::RebalanceListener;

@@ -1,5 +1,5 @@
 //! What all simulations share: [`queue`] is virtual time, [`random`] the seeded generator, [`trace`] what happened, and [`seeds`] runs many
-//! seeds in parallel. The worlds are in `dohle-sim`, `dohle-sim-keeper` and `dohle-sim-tier`.
+//! seeds in parallel. The worlds are in `dohle-sim` and `dohle-sim-nodes`.
 
 pub mod outcome;
 pub mod queue;

@@ -9,11 +9,11 @@
 pub mod cluster;
 pub mod consumer_groups;
 pub mod groups;
+pub mod keeper;
 pub mod mutants;
 pub mod quorum;
 pub mod share;
+pub mod tier;
 pub mod transactions;
 
 pub use dohle_sim_core::{outcome, queue, random, seeds, trace, violation};
-pub use dohle_sim_keeper as keeper;
-pub use dohle_sim_tier as tier;

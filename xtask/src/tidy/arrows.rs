@@ -91,11 +91,6 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-storage",
         ],
     ),
-    ("dohle-sim-keeper", &["dohle-keeper", "dohle-sim-core"]),
-    (
-        "dohle-sim-tier",
-        &["dohle-protocol", "dohle-sim-core", "dohle-storage", "dohle-tier"],
-    ),
     (
         "dohle-sim",
         &[
@@ -103,8 +98,8 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-coordinator",
             "dohle-share",
             "dohle-sim-core",
-            "dohle-sim-keeper",
-            "dohle-sim-tier",
+            "dohle-keeper",
+            "dohle-tier",
             "dohle-metadata",
             "dohle-storage",
             "dohle-quorum",
@@ -112,21 +107,13 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-replication",
         ],
     ),
-    ("dohle-client-assignors", &["dohle-protocol"]),
     (
         "dohle-client",
-        &[
-            "dohle-auth",
-            "dohle-client-assignors",
-            "dohle-client-core",
-            "dohle-protocol",
-            "dohle-service",
-        ],
+        &["dohle-auth", "dohle-client-core", "dohle-protocol", "dohle-service"],
     ),
     (
         "dohle-client-core",
         &[
-            "dohle-client-assignors",
             "dohle-protocol",
             "dohle-regex",
             "dohle-text",

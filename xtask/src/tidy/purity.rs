@@ -10,7 +10,7 @@ const PURE: &[&str] = &[
     "crates/registry/src",
     "crates/agent-config/src",
     "crates/protocol/src",
-    "crates/client-assignors/src",
+    "crates/client-core/src/assignors",
     "crates/metadata/src",
     "crates/adopt-plan/src",
     "crates/replication/src",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dohle_client_assignors::Assignor;
+use crate::assignors::Assignor;
 
 use super::{ClientConfig, ConfigError, Reader, invalid};
 use crate::properties::Properties;

@@ -26,7 +26,7 @@ use crate::connection::Connection;
 use crate::error::ClientError;
 use crate::limits::REBALANCE_GRACE;
 use crate::subscription::Subscription;
-use dohle_client_assignors::PartitionCounts;
+use dohle_client_core::assignors::PartitionCounts;
 
 pub(super) struct Member {
     coordinator: Arc<Coordinator>,

@@ -14,7 +14,7 @@ use dohle_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAss
 use crate::cluster_metadata::TopicPartition;
 use crate::config::GroupConfig;
 use crate::error::ClientError;
-use dohle_client_assignors::{Assignments, Assignor, MemberSubscription, Members, PartitionCounts, by_topic, flattened};
+use dohle_client_core::assignors::{Assignments, Assignor, MemberSubscription, Members, PartitionCounts, by_topic, flattened};
 
 const PROTOCOL_TYPE: &str = "consumer";
 

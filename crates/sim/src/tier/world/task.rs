@@ -6,8 +6,8 @@ use dohle_sim_core::violation::{Violation, demand};
 use dohle_tier::{Chain, Change, ObjectBuilder, ObjectId, Pointer, Refusal, Writer, deletable_segments, next_upload};
 
 use super::{Event, Metadata, World};
-use crate::batch::{count_below, overlapping};
-use crate::check::check_retention;
+use crate::tier::batch::{count_below, overlapping};
+use crate::tier::check::check_retention;
 
 const ROLL_MS: i64 = 700;
 const DELETE_DELAY_MS: i64 = 200;

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::TopicPartition;
 use super::sticky::Claims;
 use super::{Assignments, Members, PartitionCounts, partitions_of};
-use crate::TopicPartition;
 
 pub(super) struct UnequalSubscriptions<'a> {
     /// In order of their ids.

@@ -9,8 +9,8 @@ use dohle_sim_core::violation::{Violation, demand};
 use dohle_tier::{AbortedTxn, Entry, Found, Kind, Pointer};
 
 use super::Checker;
-use crate::batch::{Batch, KEYS, PRODUCERS, count_below, overlapping};
-use crate::store::Store;
+use crate::tier::batch::{Batch, KEYS, PRODUCERS, count_below, overlapping};
+use crate::tier::store::Store;
 
 pub(crate) const DELETE_RETENTION_MS: i64 = 300;
 

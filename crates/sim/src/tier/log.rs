@@ -5,7 +5,7 @@ use std::rc::Rc;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_tier::{LocalLog, LocalSegment, Pointer};
 
-use crate::batch::{Batch, count_below, end_of, overlapping};
+use crate::tier::batch::{Batch, count_below, end_of, overlapping};
 
 #[derive(Debug)]
 pub(crate) struct Log {

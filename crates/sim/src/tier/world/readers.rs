@@ -9,8 +9,8 @@ use dohle_sim_core::violation::{Violation, demand};
 use dohle_tier::{Chain, Footer, Found, Pointer, Read, Slice, search_time};
 
 use super::World;
-use crate::batch::{count_below, overlapping};
-use crate::check::DECODE_LIMITS;
+use crate::tier::batch::{count_below, overlapping};
+use crate::tier::check::DECODE_LIMITS;
 
 impl World {
     /// One fetch from the leader. A consumer that has reached the tiered end starts again somewhere below it.

@@ -17,11 +17,11 @@ use dohle_sim_core::trace::Trace;
 use dohle_sim_core::violation::{Violation, demand};
 use dohle_tier::{ObjectId, Pointer, Policy, Put};
 
-use crate::batch::{Batch, end_of};
-use crate::check::Checker;
-use crate::log::Log;
-use crate::plan::Plan;
-use crate::store::Store;
+use crate::tier::batch::{Batch, end_of};
+use crate::tier::check::Checker;
+use crate::tier::log::Log;
+use crate::tier::plan::Plan;
+use crate::tier::store::Store;
 use cleaner::Round;
 use task::Job;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::TopicPartition;
 use super::sticky::Claims;
 use super::{Assignments, PartitionCounts, partitions_of};
-use crate::TopicPartition;
 
 pub(super) struct EqualSubscriptions<'a> {
     claims: &'a Claims<'a>,

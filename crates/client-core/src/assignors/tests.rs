@@ -94,7 +94,7 @@ fn cases(text: &str) -> Vec<Case> {
 
 #[test]
 fn the_results_are_those_of_kafka() {
-    let cases = cases(include_str!("../testdata/assignors.txt"));
+    let cases = cases(include_str!("../../testdata/assignors.txt"));
     assert!(cases.len() > 100);
     for case in cases {
         let assignor = case.assignor.unwrap();

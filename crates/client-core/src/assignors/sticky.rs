@@ -10,10 +10,10 @@ use dohle_protocol::Message;
 use dohle_protocol::consumer_protocol;
 use dohle_protocol::wire::{Decoder, Encoder};
 
+use super::TopicPartition;
 use super::equal_subscriptions::EqualSubscriptions;
 use super::unequal_subscriptions::UnequalSubscriptions;
 use super::{Assignments, MemberSubscription, Members, NO_GENERATION, PartitionCounts, by_topic, flattened};
-use crate::TopicPartition;
 
 /// What one member says that it had.
 pub(super) struct Claim {

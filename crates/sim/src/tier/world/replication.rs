@@ -8,8 +8,8 @@ use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_sim_core::violation::Violation;
 
 use super::World;
-use crate::batch::{Batch, common_prefix, count_below, end_of};
-use crate::log::Log;
+use crate::tier::batch::{Batch, common_prefix, count_below, end_of};
+use crate::tier::log::Log;
 
 impl World {
     fn is_running(&self, node: usize) -> bool {

@@ -4,8 +4,8 @@ use dohle_protocol::id::LeaderEpoch;
 use dohle_sim_core::violation::Violation;
 
 use super::{DELAY_MS_MAX, Event, FAULTS_END_MS, World};
-use crate::check::Checker;
-use crate::log::Log;
+use crate::tier::check::Checker;
+use crate::tier::log::Log;
 
 impl World {
     pub(super) fn has_faults(&self) -> bool {

@@ -12,8 +12,8 @@ use dohle_storage::{CleanerLimits, LogConfig, txn_index};
 use dohle_tier::{AbortedTxn, Chain, Change, CleanerPolicy, Entry, Footer, Rewrite, Writer};
 
 use super::World;
-use crate::check::DELETE_RETENTION_MS;
-use crate::store::Store;
+use crate::tier::check::DELETE_RETENTION_MS;
+use crate::tier::store::Store;
 
 #[derive(Debug)]
 pub(super) struct Round {

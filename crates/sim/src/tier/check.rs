@@ -9,8 +9,8 @@ use dohle_protocol::id::{Offset, ProducerId};
 use dohle_sim_core::violation::{Violation, demand};
 use dohle_tier::{Chain, Entry, EpochStart, Found, Kind, ObjectId, Pointer, Policy, restore_candidates};
 
-use crate::batch::{Batch, common_prefix, count_below, end_of, overlapping};
-use crate::store::Store;
+use crate::tier::batch::{Batch, common_prefix, count_below, end_of, overlapping};
+use crate::tier::store::Store;
 pub(crate) use records::{DECODE_LIMITS, DELETE_RETENTION_MS};
 
 #[derive(Debug, Default)]
