@@ -14,11 +14,6 @@ pub fn share_partition_key(group: &str, topic: TopicId, partition: i32) -> Strin
     format!("{group}:{topic}:{partition}")
 }
 
-/// The partition of `__share_group_state`, among `partitions`, that holds the state of a share partition.
-pub fn share_state_partition_of(group: &str, topic: TopicId, partition: i32, partitions: i32) -> i32 {
-    partition_of(&share_partition_key(group, topic, partition), partitions)
-}
-
 /// `String.hashCode` of Java.
 pub fn java_hash(text: &str) -> i32 {
     text.encode_utf16()

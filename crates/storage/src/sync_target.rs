@@ -83,11 +83,6 @@ impl SyncTarget {
         }
     }
 
-    /// Files that [`SyncTarget::sync`] would sync one by one.
-    pub fn file_count(&self) -> usize {
-        self.files.len()
-    }
-
     /// Makes the target durable. Blocks.
     pub fn sync(&self, disk: &dyn Disk) -> Result<(), SyncError> {
         if let Some(journal) = &self.journal {
