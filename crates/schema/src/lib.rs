@@ -27,4 +27,5 @@ mod protobuf;
 mod schema;
 
 pub use error::{DataError, SchemaError};
+pub use protobuf::wire as protobuf_wire;
 pub use schema::{Comparison, Formats, JsonStyle, Policy, Referenced, Schema, SchemaType, Strictness, Template};

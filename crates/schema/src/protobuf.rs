@@ -26,7 +26,7 @@ mod template;
 mod tests;
 mod to_json;
 mod well_known;
-mod wire;
+pub mod wire;
 
 use std::collections::BTreeSet;
 

@@ -8,13 +8,11 @@
 mod instances;
 mod limits;
 mod otlp;
-mod protobuf;
 mod series;
 mod subscription;
 #[cfg(test)]
 mod tests;
 
 pub use instances::{Client, ClientInstances, Rejection};
-pub use protobuf::Malformed;
 pub use series::Push;
 pub use subscription::Requested;

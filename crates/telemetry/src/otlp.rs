@@ -2,32 +2,35 @@
 
 use std::borrow::Cow;
 
-use crate::protobuf::{Malformed, Value, for_each_field, for_each_nested, nested};
+use dohle_schema::protobuf_wire::{Value, for_each_field, for_each_nested, nested};
+
+/// Why the bytes are not a Protocol Buffers message.
+pub(crate) type Malformed = &'static str;
 
 /// Field numbers, by message.
 mod field {
-    pub(super) const METRICS_DATA_RESOURCE_METRICS: u64 = 1;
-    pub(super) const RESOURCE_METRICS_RESOURCE: u64 = 1;
-    pub(super) const RESOURCE_METRICS_SCOPE_METRICS: u64 = 2;
-    pub(super) const RESOURCE_ATTRIBUTES: u64 = 1;
-    pub(super) const SCOPE_METRICS_METRICS: u64 = 2;
-    pub(super) const METRIC_NAME: u64 = 1;
-    pub(super) const METRIC_GAUGE: u64 = 5;
-    pub(super) const METRIC_SUM: u64 = 7;
-    pub(super) const METRIC_HISTOGRAM: u64 = 9;
-    pub(super) const METRIC_SUMMARY: u64 = 11;
-    pub(super) const DATA_POINTS: u64 = 1;
-    pub(super) const SUM_TEMPORALITY: u64 = 2;
-    pub(super) const SUM_IS_MONOTONIC: u64 = 3;
-    pub(super) const POINT_AS_DOUBLE: u64 = 4;
-    pub(super) const POINT_AS_INT: u64 = 6;
-    pub(super) const POINT_ATTRIBUTES: u64 = 7;
-    pub(super) const KEY_VALUE_KEY: u64 = 1;
-    pub(super) const KEY_VALUE_VALUE: u64 = 2;
-    pub(super) const ANY_STRING: u64 = 1;
-    pub(super) const ANY_BOOL: u64 = 2;
-    pub(super) const ANY_INT: u64 = 3;
-    pub(super) const ANY_DOUBLE: u64 = 4;
+    pub(super) const METRICS_DATA_RESOURCE_METRICS: i32 = 1;
+    pub(super) const RESOURCE_METRICS_RESOURCE: i32 = 1;
+    pub(super) const RESOURCE_METRICS_SCOPE_METRICS: i32 = 2;
+    pub(super) const RESOURCE_ATTRIBUTES: i32 = 1;
+    pub(super) const SCOPE_METRICS_METRICS: i32 = 2;
+    pub(super) const METRIC_NAME: i32 = 1;
+    pub(super) const METRIC_GAUGE: i32 = 5;
+    pub(super) const METRIC_SUM: i32 = 7;
+    pub(super) const METRIC_HISTOGRAM: i32 = 9;
+    pub(super) const METRIC_SUMMARY: i32 = 11;
+    pub(super) const DATA_POINTS: i32 = 1;
+    pub(super) const SUM_TEMPORALITY: i32 = 2;
+    pub(super) const SUM_IS_MONOTONIC: i32 = 3;
+    pub(super) const POINT_AS_DOUBLE: i32 = 4;
+    pub(super) const POINT_AS_INT: i32 = 6;
+    pub(super) const POINT_ATTRIBUTES: i32 = 7;
+    pub(super) const KEY_VALUE_KEY: i32 = 1;
+    pub(super) const KEY_VALUE_VALUE: i32 = 2;
+    pub(super) const ANY_STRING: i32 = 1;
+    pub(super) const ANY_BOOL: i32 = 2;
+    pub(super) const ANY_INT: i32 = 3;
+    pub(super) const ANY_DOUBLE: i32 = 4;
 }
 
 const TEMPORALITY_DELTA: u64 = 1;
@@ -47,7 +50,7 @@ pub(crate) struct Metric<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Attributes<'a> {
     message: &'a [u8],
-    field: u64,
+    field: i32,
 }
 
 /// The metrics of one resource: a producer or a consumer.

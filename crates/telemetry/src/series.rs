@@ -9,8 +9,7 @@ use dohle_protocol::messages::push_telemetry::PushTelemetryRequest;
 
 use crate::instances::Rejection;
 use crate::limits::{SERIES_BYTES_MAX, SERIES_PER_INSTANCE_MAX};
-use crate::otlp::{self, Attributes, Metric};
-use crate::protobuf::Malformed;
+use crate::otlp::{self, Attributes, Malformed, Metric};
 use crate::subscription::Requested;
 
 /// Keeps clients from imitating the node's own metrics.

@@ -73,7 +73,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("dohle-auth", &["dohle-protocol"]),
     ("dohle-tls", &["dohle-regex", "dohle-text"]),
-    ("dohle-telemetry", &["dohle-metadata", "dohle-protocol"]),
+    ("dohle-telemetry", &["dohle-metadata", "dohle-protocol", "dohle-schema"]),
     ("dohle-keeper", &[]),
     ("dohle-keeper-client", &["dohle-keeper", "dohle-service"]),
     ("dohle-sim-core", &[]),
