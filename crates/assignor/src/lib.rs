@@ -1,4 +1,4 @@
-//! Decides which member of a consumer group gets which partition, and which topics a regex subscription means.
+//! Decides which member of a consumer group gets which partition.
 //!
 //! Pure. Topics, members, subscriptions and racks are indexes here; the coordinator knows their names.
 
@@ -7,12 +7,10 @@ pub mod limits;
 mod locality;
 mod range;
 pub mod tasks;
-mod topic_pattern;
 mod uniform;
 
 pub use group::{Group, Member, Owners, Rack, Topic};
 pub use range::range;
-pub use topic_pattern::{PatternError, TopicPattern};
 pub use uniform::uniform;
 
 #[cfg(test)]

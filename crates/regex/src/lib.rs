@@ -1,4 +1,5 @@
 //! Regular expressions and replacements in the syntax of `java.util.regex`, which is what Kafka's and Flume's settings contain.
+//! [`Re2`] is for the patterns in Kafka's requests.
 //!
 //! A construct means what it means in Java 17, or it is rejected by name. Patterns are parsed here and translated for two engines: one that
 //! runs in linear time, and one that backtracks, for look-around, back references and atomic groups. The second has a limit, so matching
@@ -22,6 +23,7 @@ mod limits;
 mod pattern;
 mod predicate;
 mod property;
+mod re2;
 mod replacement;
 mod scanner;
 mod translate;
@@ -30,4 +32,5 @@ pub use error::{LimitExceeded, SyntaxError};
 pub use limits::Limits;
 pub use pattern::{Captures, Pattern};
 pub use predicate::Predicate;
+pub use re2::{Re2, Re2Error};
 pub use replacement::Replacement;

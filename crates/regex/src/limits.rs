@@ -6,6 +6,18 @@ pub(crate) const NESTING_MAX: usize = 50;
 /// A pattern with more distinct character classes is compiled for all of Unicode.
 pub(crate) const ALPHABET_CLASSES_MAX: usize = 256;
 
+/// The largest count in `{n,m}`, as in RE2.
+pub(crate) const RE2_REPEAT_MAX: u32 = 1_000;
+
+/// The size of a compiled pattern. It is enough for about a thousand alternatives of thirty characters.
+pub(crate) const RE2_COMPILED_BYTES_MAX: usize = 1 << 20;
+
+/// The size of the automaton that matching builds. A pattern that fills it is expensive.
+pub(crate) const RE2_CACHE_BYTES: usize = 256 << 10;
+
+/// The length of an RE2 pattern times the size of its alphabet, which bounds the work of parsing.
+pub(crate) const RE2_PARSE_STEPS_MAX: usize = 1 << 24;
+
 /// The budget of one pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {

@@ -7,8 +7,8 @@ use dohle_coordinator::txn::{TxnRequest, TxnResponse};
 use dohle_protocol::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse, TransactionState};
 use dohle_protocol::transaction_records::TransactionStatus;
 use dohle_protocol::{ApiKey, ErrorCode};
+use dohle_regex::Re2;
 use dohle_server::RequestContext;
-use regex_lite::Regex;
 
 use crate::state::BrokerState;
 
@@ -33,7 +33,6 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, _ctx: &RequestContext, req
 
 async fn list(broker: &BrokerState, request: ListTransactionsRequest) -> Result<Vec<TransactionState>, ErrorCode> {
     let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let pattern = pattern.map(|pattern| whole(&pattern)).transpose()?;
     let request = TxnRequest::List {
         states: request.state_filters,
         producer_ids: request.producer_id_filters,
@@ -46,16 +45,18 @@ async fn list(broker: &BrokerState, request: ListTransactionsRequest) -> Result<
             other => unreachable!("the response to List is not {other:?}"),
         }
     }
-    if let Some(pattern) = pattern {
-        listed.retain(|state| pattern.is_match(&state.transactional_id));
+    match pattern {
+        Some(pattern) => matching(&pattern, listed),
+        None => Ok(listed),
     }
-    Ok(listed)
 }
 
 /// The pattern must match the whole id.
-fn whole(pattern: &str) -> Result<Regex, ErrorCode> {
-    let compiled = Regex::new(pattern).and_then(|_| Regex::new(&format!(r"\A(?:{pattern})\z")));
-    compiled.map_err(|_| ErrorCode::InvalidRegularExpression)
+fn matching(pattern: &str, mut listed: Vec<TransactionState>) -> Result<Vec<TransactionState>, ErrorCode> {
+    let ids = listed.iter().map(|state| &*state.transactional_id);
+    let mut pattern = Re2::for_names(pattern, ids).map_err(|_| ErrorCode::InvalidRegularExpression)?;
+    listed.retain(|state| pattern.matches(&state.transactional_id));
+    Ok(listed)
 }
 
 #[cfg(test)]
@@ -64,10 +65,16 @@ mod tests {
 
     #[test]
     fn a_pattern_is_about_the_whole_id() {
-        let pattern = whole("a|ab").unwrap();
-        assert!(pattern.is_match("ab") && !pattern.is_match("abc") && !pattern.is_match("xa"));
+        let state = |id: &str| TransactionState {
+            transactional_id: id.to_owned(),
+            ..Default::default()
+        };
+        let listed = |pattern| matching(pattern, ["ab", "abc", "xa", "a.b", "é-b"].map(state).into());
+        assert_eq!(listed("a|ab"), Ok(vec![state("ab")]));
+        assert_eq!(listed(r"\Qa.b\E"), Ok(vec![state("a.b")]));
+        assert_eq!(listed(r"\pL.b"), Ok(vec![state("a.b"), state("é-b")]));
         for wrong in ["(", "a)(b", "[z-a]"] {
-            assert_eq!(whole(wrong).unwrap_err(), ErrorCode::InvalidRegularExpression, "{wrong}");
+            assert_eq!(listed(wrong), Err(ErrorCode::InvalidRegularExpression), "{wrong}");
         }
     }
 }

@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
 fn consumer_groups(args: &GroupsArgs) -> anyhow::Result<ExitCode> {
     check(args)?;
     if let Some(pattern) = &args.validate_regex {
-        match regex_lite::Regex::new(pattern) {
+        match dohle_regex::Re2::ascii(pattern) {
             Ok(_) => println!("The regular expression `{pattern}` is valid."),
             Err(error) => println!("The regular expression `{pattern}` is invalid: {error}."),
         }

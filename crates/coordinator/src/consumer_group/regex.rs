@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dohle_assignor::TopicPattern;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::coordinator_records::consumer::ConsumerGroupRegularExpressionValue;
+use dohle_regex::Re2;
 
 use super::live::ConsumerGroup;
 use super::member::name_bytes;
@@ -68,8 +68,8 @@ impl Regexes {
     }
 }
 
-pub(super) fn compile(pattern: &str) -> Result<TopicPattern, GroupError> {
-    TopicPattern::new(pattern).map_err(|reason| {
+pub(super) fn compile(pattern: &str) -> Result<Re2, GroupError> {
+    Re2::ascii(pattern).map_err(|reason| {
         let shown = &pattern[..pattern.floor_char_boundary(limits::ERROR_MESSAGE_BYTES_MAX / 2)];
         let message = format!("SubscribedTopicRegex `{shown}` is not a valid regular expression: {reason}.");
         GroupError::new(ErrorCode::InvalidRegularExpression, message)
@@ -130,7 +130,7 @@ impl Turn<'_> {
 
 impl Scan {
     /// Returns whether it is finished.
-    fn advance(&mut self, pattern: &mut TopicPattern, describable: &DescribableTopics) -> bool {
+    fn advance(&mut self, pattern: &mut Re2, describable: &DescribableTopics) -> bool {
         for topic in self.cluster.topics().skip(self.scanned) {
             if pattern.has_become_expensive() {
                 return false;

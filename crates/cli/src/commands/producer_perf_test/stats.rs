@@ -106,7 +106,7 @@ impl Stats {
 
 #[cfg(test)]
 mod tests {
-    use regex_lite::Regex;
+    use regex_automata::meta::Regex;
 
     use super::*;
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use dohle_auth::jaas::LoginModule;
-use regex_lite::Regex;
+use regex_automata::meta::Regex;
+use regex_automata::util::syntax;
 
 use crate::limits::BUNDLE_SECRET_BYTES_MIN;
 
@@ -46,7 +47,8 @@ pub(super) struct Redactor {
 }
 
 fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("a constant pattern")
+    let ascii = syntax::Config::new().unicode(false).utf8(false);
+    Regex::builder().syntax(ascii).build(text).expect("a constant pattern")
 }
 
 impl Default for Redactor {
@@ -125,8 +127,8 @@ impl Redactor {
                 let found = self.shapes.iter().flat_map(|shape| shape.captures_iter(line));
                 secrets.extend(
                     found
-                        .filter_map(|found| found.get(1))
-                        .map(|secret| start + secret.start()..start + secret.end()),
+                        .filter_map(|found| found.get_group(1))
+                        .map(|secret| start + secret.start..start + secret.end),
                 );
             }
         }

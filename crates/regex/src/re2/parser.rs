@@ -2,37 +2,47 @@
 
 use std::collections::BTreeMap;
 
-use regex_syntax::hir::{Hir, Look, Repetition};
+use regex_syntax::hir::{Class, Hir, Look, Repetition};
 
-use super::PatternError;
+use super::Re2Error;
 use super::class::{self, Chars};
 use crate::limits;
 
-const INVALID_ESCAPE: PatternError = PatternError("invalid escape sequence");
-const INVALID_RANGE: PatternError = PatternError("invalid character class range");
-const INVALID_NAME: PatternError = PatternError("invalid named capture");
-const UNSUPPORTED: PatternError = PatternError("invalid or unsupported Perl syntax");
+const INVALID_ESCAPE: Re2Error = Re2Error("invalid escape sequence");
+const INVALID_RANGE: Re2Error = Re2Error("invalid character class range");
+const INVALID_NAME: Re2Error = Re2Error("invalid named capture");
+const UNSUPPORTED: Re2Error = Re2Error("invalid or unsupported Perl syntax");
 
-type Parsed<T> = Result<T, PatternError>;
+type Parsed<T> = Result<T, Re2Error>;
 
-pub(super) fn parse(pattern: &str) -> Parsed<Hir> {
+pub(super) fn parse(pattern: &str, alphabet: Chars) -> Parsed<Hir> {
     let mut parser = Parser {
         rest: pattern,
-        ignores_case: false,
+        flags: Flags::default(),
+        alphabet,
         unicode_classes: BTreeMap::new(),
     };
     let hir = parser.alternatives(0)?;
     if parser.rest.is_empty() {
         Ok(hir)
     } else {
-        Err(PatternError("unexpected )"))
+        Err(Re2Error("unexpected )"))
     }
+}
+
+/// `U` is not among them: it only decides which of several matches is found.
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    ignores_case: bool,
+    is_multiline: bool,
+    dot_matches_newline: bool,
 }
 
 struct Parser<'a> {
     rest: &'a str,
-    /// The other flags concern line breaks, which no name has, and which of several matches is found.
-    ignores_case: bool,
+    flags: Flags,
+    /// Every set of characters is reduced to these.
+    alphabet: Chars,
     /// Looking one up is slow, and a pattern may name it thousands of times.
     unicode_classes: BTreeMap<&'a str, Option<Chars>>,
 }
@@ -58,8 +68,8 @@ impl<'a> Parser<'a> {
 
     /// Up to a closing parenthesis or the end.
     fn alternatives(&mut self, depth: usize) -> Parsed<Hir> {
-        if depth > limits::PATTERN_DEPTH_MAX {
-            return Err(PatternError("expression nests too deeply"));
+        if depth > limits::NESTING_MAX {
+            return Err(Re2Error("expression nests too deeply"));
         }
         let mut alternatives = vec![self.sequence(depth)?];
         while self.eat("|") {
@@ -79,9 +89,9 @@ impl<'a> Parser<'a> {
                 continue;
             };
             if std::mem::replace(&mut is_repeated, true) {
-                return Err(PatternError("invalid nested repetition operator"));
+                return Err(Re2Error("invalid nested repetition operator"));
             }
-            let sub = Box::new(items.pop().ok_or(PatternError("missing argument to repetition operator"))?);
+            let sub = Box::new(items.pop().ok_or(Re2Error("missing argument to repetition operator"))?);
             items.push(Hir::repetition(Repetition {
                 min,
                 max,
@@ -104,8 +114,8 @@ impl<'a> Parser<'a> {
             _ => return Ok(None),
         };
         let largest = counts.1.unwrap_or(counts.0);
-        if largest > limits::PATTERN_REPEAT_MAX || largest < counts.0 {
-            return Err(PatternError("invalid repeat count"));
+        if largest > limits::RE2_REPEAT_MAX || largest < counts.0 {
+            return Err(Re2Error("invalid repeat count"));
         }
         self.rest = rest;
         self.eat("?");
@@ -113,37 +123,42 @@ impl<'a> Parser<'a> {
     }
 
     fn item(&mut self, depth: usize, items: &mut Vec<Hir>) -> Parsed<()> {
-        const LOOKS: [(&str, Look); 6] = [
-            ("^", Look::Start),
+        let looks = [
+            ("^", if self.flags.is_multiline { Look::StartLF } else { Look::Start }),
             (r"\A", Look::Start),
-            ("$", Look::End),
+            ("$", if self.flags.is_multiline { Look::EndLF } else { Look::End }),
             (r"\z", Look::End),
             (r"\b", Look::WordAscii),
             (r"\B", Look::WordAsciiNegate),
         ];
-        if let Some((_, look)) = LOOKS.iter().find(|(text, _)| self.eat(text)) {
+        if let Some((_, look)) = looks.iter().find(|(text, _)| self.eat(text)) {
             items.push(Hir::look(*look));
         } else if self.eat("(") {
             items.extend(self.group(depth)?);
         } else if self.eat(r"\Q") {
             let quoted = self.until(r"\E").unwrap_or_else(|| std::mem::take(&mut self.rest));
-            items.extend(quoted.chars().map(|it| class::to_hir(self.folded(class::one(it), false))));
+            items.extend(quoted.chars().map(|it| to_hir(self.folded(class::one(it), false))));
         } else if self.eat("[") {
-            items.push(class::to_hir(self.bracketed()?));
+            items.push(to_hir(self.bracketed()?));
         } else if self.eat(".") {
-            items.push(class::to_hir(Chars::MAX));
+            let excluded = if self.flags.dot_matches_newline {
+                Chars::empty()
+            } else {
+                class::one('\n')
+            };
+            items.push(to_hir(self.folded(excluded, true)));
         } else if let Some(chars) = self.named_class()? {
-            items.push(class::to_hir(chars));
+            items.push(to_hir(chars));
         } else {
             let literal = self.literal()?;
-            items.push(class::to_hir(self.folded(class::one(literal), false)));
+            items.push(to_hir(self.folded(class::one(literal), false)));
         }
         Ok(())
     }
 
     /// After `(`. `None` if it only sets flags, which then hold to the end of the enclosing group.
     fn group(&mut self, depth: usize) -> Parsed<Option<Hir>> {
-        let outer = self.ignores_case;
+        let outer = self.flags;
         if self.rest.starts_with("?<=") || self.rest.starts_with("?<!") {
             return Err(UNSUPPORTED);
         } else if self.eat("?P<") || self.eat("?<") {
@@ -155,11 +170,11 @@ impl<'a> Parser<'a> {
             return Ok(None);
         }
         let inner = self.alternatives(depth + 1)?;
-        self.ignores_case = outer;
+        self.flags = outer;
         if self.eat(")") {
             Ok(Some(inner))
         } else {
-            Err(PatternError("missing closing )"))
+            Err(Re2Error("missing closing )"))
         }
     }
 
@@ -168,8 +183,10 @@ impl<'a> Parser<'a> {
         let (mut is_on, mut needs_flag) = (true, false);
         loop {
             match self.next_char().ok_or(UNSUPPORTED)? {
-                'i' => (self.ignores_case, needs_flag) = (is_on, false),
-                'm' | 's' | 'U' => needs_flag = false,
+                'i' => (self.flags.ignores_case, needs_flag) = (is_on, false),
+                'm' => (self.flags.is_multiline, needs_flag) = (is_on, false),
+                's' => (self.flags.dot_matches_newline, needs_flag) = (is_on, false),
+                'U' => needs_flag = false,
                 '-' if is_on => (is_on, needs_flag) = (false, true),
                 end @ (':' | ')') if !needs_flag => return Ok(end),
                 _ => return Err(UNSUPPORTED),
@@ -182,14 +199,14 @@ impl<'a> Parser<'a> {
         let is_negated = self.eat("^");
         let mut chars = self.class_item()?;
         while !self.eat("]") {
-            chars |= self.class_item()?;
+            chars.union(&self.class_item()?);
         }
         Ok(self.folded(chars, is_negated))
     }
 
     fn class_item(&mut self) -> Parsed<Chars> {
         if self.rest.is_empty() {
-            return Err(PatternError("missing closing ]"));
+            return Err(Re2Error("missing closing ]"));
         }
         if let Some((name, rest)) = self.rest.strip_prefix("[:").and_then(posix_name) {
             self.rest = rest;
@@ -203,7 +220,7 @@ impl<'a> Parser<'a> {
         let is_range = self.rest.len() > 1 && !self.rest.starts_with("-]") && self.eat("-");
         let last = if is_range { self.literal()? } else { first };
         if first <= last {
-            Ok(class::range(first, last))
+            Ok(self.folded(class::range(first, last), false))
         } else {
             Err(INVALID_RANGE)
         }
@@ -228,6 +245,7 @@ impl<'a> Parser<'a> {
             .unicode_classes
             .entry(bare)
             .or_insert_with(|| class::unicode(bare))
+            .clone()
             .ok_or(INVALID_RANGE)?;
         Ok(Some(self.folded(chars, letter.is_ascii_uppercase() != name.starts_with('^'))))
     }
@@ -248,7 +266,7 @@ impl<'a> Parser<'a> {
         if octal_digits > 1 || self.rest.starts_with('0') {
             return code_point(self.take(octal_digits), 8);
         }
-        match self.next_char().ok_or(PatternError("trailing backslash at end of expression"))? {
+        match self.next_char().ok_or(Re2Error("trailing backslash at end of expression"))? {
             'x' if self.eat("{") => code_point(self.until("}"), 16),
             'x' => code_point(self.take(2), 16),
             'a' => Ok('\x07'),
@@ -262,10 +280,21 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn folded(&self, chars: Chars, is_negated: bool) -> Chars {
-        let chars = if self.ignores_case { class::with_both_cases(chars) } else { chars };
-        if is_negated { !chars } else { chars }
+    fn folded(&self, mut chars: Chars, is_negated: bool) -> Chars {
+        if self.flags.ignores_case {
+            chars.intersect(&self.alphabet);
+            chars.case_fold_simple();
+        }
+        if is_negated {
+            chars.negate();
+        }
+        chars.intersect(&self.alphabet);
+        chars
     }
+}
+
+fn to_hir(chars: Chars) -> Hir {
+    Hir::class(Class::Unicode(chars))
 }
 
 /// `name:]`, and what follows.

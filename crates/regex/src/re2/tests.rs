@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::TopicPattern;
+use super::Re2;
 
 #[test]
 fn a_pattern_means_what_it_means_in_re2_and_matches_whole_names() {
@@ -30,7 +30,23 @@ fn a_pattern_means_what_it_means_in_re2_and_matches_whole_names() {
         ("(?P<x>a)(?<y>b)", "ab", "a"),
         ("é|a", "a", "e"),
     ] {
-        let mut compiled = TopicPattern::new(pattern).unwrap();
+        let mut compiled = Re2::ascii(pattern).unwrap();
+        assert!(compiled.matches(matching) && !compiled.matches(other), "{pattern}");
+    }
+}
+
+#[test]
+fn names_may_have_any_character() {
+    for (pattern, matching, other) in [
+        (r"\pL.b", "é日b", "1日b"),
+        (r"\p{Greek}{1,1000}", "αβ", "αb"),
+        ("(?i)É[^ä]", "éö", "éÄ"),
+        (r"\W\p{Zl}", "é\u{2028}", "e\u{2028}"),
+        ("a.b", "a\rb", "a\nb"),
+        ("(?s:.).", "\na", "\n\n"),
+        (r"(?m)a$\s^b", "a\nb", "a b"),
+    ] {
+        let mut compiled = Re2::for_names(pattern, [matching, other]).unwrap();
         assert!(compiled.matches(matching) && !compiled.matches(other), "{pattern}");
     }
 }
@@ -54,7 +70,7 @@ fn what_re2_refuses_is_refused() {
         ("((a{1000}){1000}){1000}", "expression too large"),
         (&"(".repeat(30_000), "expression nests too deeply"),
     ] {
-        assert_eq!(TopicPattern::new(pattern).unwrap_err().to_string(), reason, "{pattern:.20}");
+        assert_eq!(Re2::ascii(pattern).unwrap_err().to_string(), reason, "{pattern:.20}");
     }
 }
 
@@ -62,7 +78,7 @@ fn what_re2_refuses_is_refused() {
 fn only_a_pattern_with_very_many_states_becomes_expensive() {
     let name = |number: u64| format!("{:b}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     for (pattern, is_expensive) in [("(.*)*(0+)+x", false), (".*1.{30}", true)] {
-        let mut compiled = TopicPattern::new(pattern).unwrap();
+        let mut compiled = Re2::ascii(pattern).unwrap();
         for name in (1..200).map(name) {
             assert_eq!(compiled.matches(&name), is_expensive && name.as_bytes()[name.len() - 31] == b'1');
         }
@@ -73,7 +89,7 @@ fn only_a_pattern_with_very_many_states_becomes_expensive() {
 proptest! {
     #[test]
     fn no_pattern_panics(pattern in r"[\[\](){}|*+?^$.,:<>\\aipPQExd0-2é-]{0,12}") {
-        if let Ok(mut compiled) = TopicPattern::new(&pattern) {
+        if let Ok(mut compiled) = Re2::ascii(&pattern) {
             compiled.matches("a-0");
         }
     }
