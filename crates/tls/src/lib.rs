@@ -22,6 +22,7 @@ mod path;
 mod pbe;
 mod pem;
 mod principal_rules;
+mod public_roots;
 mod rotation;
 mod server;
 mod settings;

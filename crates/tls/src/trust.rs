@@ -4,18 +4,22 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use crate::path::{Purpose, TrustAnchors};
+use crate::public_roots::PublicRoots;
 use crate::witness::Witness;
 use crate::{certificate, signature};
 
 /// Verifies server certificates.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
+    /// All trusted certificates, which `private` and `public` divide between them.
     pub(crate) trust: Arc<TrustAnchors>,
+    private: TrustAnchors,
+    public: PublicRoots,
     /// Whether a certificate must be for the host that was dialled.
     checks_names: bool,
     /// It is shown the certificates in place of any check.
@@ -26,8 +30,20 @@ pub(crate) struct ServerVerifier {
 
 impl ServerVerifier {
     pub(crate) fn new(certificates: Vec<CertificateDer<'static>>, checks_names: bool, provider: &CryptoProvider) -> ServerVerifier {
+        ServerVerifier::with_public_list(certificates, webpki_roots::TLS_SERVER_ROOTS, checks_names, provider)
+    }
+
+    pub(crate) fn with_public_list(
+        mut certificates: Vec<CertificateDer<'static>>,
+        list: &[TrustAnchor<'static>],
+        checks_names: bool,
+        provider: &CryptoProvider,
+    ) -> ServerVerifier {
+        let algorithms = provider.signature_verification_algorithms;
         ServerVerifier {
-            trust: Arc::new(TrustAnchors::new(certificates, provider.signature_verification_algorithms)),
+            trust: Arc::new(TrustAnchors::new(certificates.clone(), algorithms)),
+            public: PublicRoots::extract(&mut certificates, list, algorithms),
+            private: TrustAnchors::new(certificates, algorithms),
             checks_names,
             witness: None,
             other: None,
@@ -60,7 +76,13 @@ impl ServerCertVerifier for ServerVerifier {
             witness.see(end_entity, intermediates);
             return Ok(ServerCertVerified::assertion());
         }
-        if let Err(error) = self.trust.verify(end_entity, intermediates, Purpose::Server, now) {
+        if let Err(error) = self.private.verify(end_entity, intermediates, Purpose::Server, now) {
+            let host = self.checks_names.then_some(server_name);
+            let error = match self.public.verify(end_entity, intermediates, host, now) {
+                Ok(()) => return Ok(ServerCertVerified::assertion()),
+                Err(public) if error == Error::from(CertificateError::UnknownIssuer) => public,
+                Err(_) => error,
+            };
             let Some(other) = &self.other else { return Err(error) };
             return match other.verify_server_cert(end_entity, intermediates, server_name, &[], now) {
                 Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Err(error),
