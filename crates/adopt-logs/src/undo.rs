@@ -71,7 +71,10 @@ pub fn undo(
     for dir in dirs {
         for name in folders(disk, dir)? {
             // Older versions of Kafka do not know the suffix of stray logs.
-            if name == SECURITY_DIR || support == RecordSupport::Classic && FolderKind::of(&name) == FolderKind::Stray {
+            if name == SECURITY_DIR
+                || name == log_dir::SET_ASIDE_DIR
+                || support == RecordSupport::Classic && FolderKind::of(&name) == FolderKind::Stray
+            {
                 undone.set_aside.push(set_aside(disk, dir, &name)?);
             } else if log_dir::parse_log_dir(&name).is_some() {
                 let note = dir.join(&name).join(file_name::RECORDS_LOST);

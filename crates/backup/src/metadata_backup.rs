@@ -66,12 +66,9 @@ impl MetadataBackup {
             secrets.length(Some(bytes.len()), true)?;
             secrets.slice(&bytes);
         }
-        if let Some(Encryption { secret, salt }) = encryption.filter(|_| backup.secret_count > 0) {
-            let mut sealed = Vec::from(secrets.finish().to_bytes());
-            key(secret, &salt)
-                .seal_in_place_append_tag(nonce(), Aad::from(&backup.cluster_id), &mut sealed)
-                .expect("AES-GCM takes messages of up to 64 GiB");
-            (backup.salt, backup.encrypted) = (Bytes::copy_from_slice(&salt), sealed.into());
+        if let Some(encryption) = encryption.filter(|_| backup.secret_count > 0) {
+            let sealed = encryption.seal(&backup.cluster_id, secrets.finish().to_bytes().into());
+            (backup.salt, backup.encrypted) = (Bytes::copy_from_slice(&encryption.salt), sealed.into());
         }
         Ok(backup)
     }
@@ -88,9 +85,10 @@ impl MetadataBackup {
         if self.encrypted.is_empty() {
             return Err(SecretsError::LeftOut);
         }
-        let (key, mut sealed) = (key(secret.ok_or(SecretsError::NoKey)?, &self.salt), self.encrypted.to_vec());
-        let opened = key.open_in_place(nonce(), Aad::from(&self.cluster_id), &mut sealed);
-        let mut decoder = Decoder::new(Bytes::copy_from_slice(opened.map_err(|_| SecretsError::WrongKey)?));
+        let secret = secret.ok_or(SecretsError::NoKey)?;
+        let salt = self.salt[..].try_into().map_err(|_| SecretsError::WrongKey)?;
+        let opened = Encryption { secret, salt }.open(&self.cluster_id, &self.encrypted);
+        let mut decoder = Decoder::new(opened.ok_or(SecretsError::WrongKey)?.into());
         let next = |_| {
             let length = decoder.bytes_length(true).ok()??;
             MetadataRecord::decode(&decoder.bytes(length).ok()?).ok()
@@ -99,6 +97,23 @@ impl MetadataBackup {
             .map(next)
             .collect::<Option<_>>()
             .ok_or(SecretsError::Malformed)
+    }
+}
+
+impl Encryption<'_> {
+    /// Encrypts one message, which then opens only with the same `context`.
+    pub fn seal(self, context: &str, mut message: Vec<u8>) -> Vec<u8> {
+        key(self.secret, &self.salt)
+            .seal_in_place_append_tag(nonce(), Aad::from(context), &mut message)
+            .expect("AES-GCM takes messages of up to 64 GiB");
+        message
+    }
+
+    /// `None` if the secret, the context or the message is another.
+    pub fn open(self, context: &str, sealed: &[u8]) -> Option<Vec<u8>> {
+        let mut message = sealed.to_vec();
+        let opened = key(self.secret, &self.salt).open_in_place(nonce(), Aad::from(context), &mut message);
+        opened.ok().map(|opened| opened.to_vec())
     }
 }
 

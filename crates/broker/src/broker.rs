@@ -14,6 +14,7 @@ use dohle_coordinator_runtime::{
     TransactionCoordinator, TransactionVerifier, hanging_transactions,
 };
 use dohle_metadata::controller::Controller;
+use dohle_mirror_runtime::Mirrors;
 use dohle_node::config;
 use dohle_node::config::{Endpoint, Listener, NodeConfig, Settings, Voters};
 use dohle_node::memory;
@@ -283,6 +284,7 @@ impl Broker {
         );
         self.background.spawn(|stop| Arc::new(markers).run(stop));
         self.background.spawn(|stop| Arc::clone(&state.tier).run(stop));
+        self.background.spawn(|stop| Arc::clone(&state.mirrors).run(stop));
         if matches!(store_settings(&state.config), Ok(Some(_))) {
             let (backups, node, tier) = (Arc::clone(&state.backups), Arc::clone(&state.replica_node), Arc::clone(&state.tier));
             self.background
@@ -563,6 +565,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: O
         Arc::clone(&groups),
         Arc::clone(&authorizer),
     );
+    let tier = TieredStorage::new(Arc::clone(&node), Arc::clone(&controller), store);
     Arc::new(BrokerState {
         config: Arc::clone(&node.config),
         settings: Arc::clone(&node.settings),
@@ -571,6 +574,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: O
         quotas,
         suspects: Arc::clone(&node.suspects),
         producer_ids: Arc::new(ProducerIds::new(me, Arc::clone(&node.epoch), Arc::clone(&controller))),
+        mirrors: Mirrors::new(&node, &controller, &groups, &tier),
         groups,
         schema_registry: Arc::new(schema_registry),
         transaction_verifier: TransactionVerifier::new(Arc::clone(&node), Arc::clone(&transactions), peers.clone()),
@@ -584,7 +588,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: O
         end_offsets: EndOffsets::new(Arc::clone(&node)),
         share_manager: Arc::new(share_manager),
         backups: Arc::default(),
-        tier: TieredStorage::new(Arc::clone(&node), Arc::clone(&controller), store),
+        tier,
         peers,
         controller,
         epoch: Arc::clone(&node.epoch),

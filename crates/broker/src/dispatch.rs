@@ -147,6 +147,7 @@ pub(crate) static APIS: Served = apis! {
     sasl_authenticate(SaslAuthenticateRequest),
     describe_user_scram_credentials(DescribeUserScramCredentialsRequest),
     alter_user_scram_credentials(AlterUserScramCredentialsRequest),
+    mirror(MirrorRequest),
     look_for_clients(LookForClientsRequest),
     look_up_transactions(LookUpTransactionsRequest),
     schema_log(SchemaLogRequest),

@@ -71,6 +71,7 @@ pub(crate) mod list_transactions;
 pub(crate) mod look_for_clients;
 pub(crate) mod look_up_transactions;
 pub(crate) mod metadata;
+pub(crate) mod mirror;
 mod node_report;
 pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use dohle_backup_runtime::Backups;
 use dohle_controller_client::{ControllerClient, reaches_majority};
 use dohle_coordinator_runtime::{EndOffsets, GroupCoordinator, GroupLag, ShareCoordinator, TransactionCoordinator};
+use dohle_mirror_runtime::Mirrors;
 use dohle_registry_runtime::SchemaRegistry;
 use dohle_replica::ReplicaNode;
 use dohle_service::system;
@@ -43,6 +44,7 @@ pub(crate) struct Exporter {
     share_manager: Arc<ShareManager>,
     schema_registry: Arc<SchemaRegistry>,
     tier: Arc<TieredStorage>,
+    mirrors: Arc<Mirrors>,
     backups: Arc<Backups>,
 }
 
@@ -62,6 +64,7 @@ impl Exporter {
         state.schema_registry.register_metrics(&mut registry);
         replicas.register_maintenance(&mut registry);
         state.tier.register_metrics(&mut registry);
+        state.mirrors.register_metrics(&mut registry);
         state.backups.register_metrics(&mut registry);
         state.metrics.quotas.register(&mut registry);
         state.client_metrics.register(&mut registry);
@@ -82,6 +85,7 @@ impl Exporter {
             share_manager: Arc::clone(&state.share_manager),
             schema_registry: Arc::clone(&state.schema_registry),
             tier: Arc::clone(&state.tier),
+            mirrors: Arc::clone(&state.mirrors),
             backups: Arc::clone(&state.backups),
         }
     }
@@ -120,6 +124,7 @@ impl Exporter {
         self.share_manager.update_metrics();
         self.schema_registry.update_metrics();
         self.tier.update_metrics();
+        self.mirrors.update_metrics();
         self.backups.update_metrics();
         let min_isr = |topic: &str| assignments.min_insync_replicas(topic);
         let scrape = Scrape {

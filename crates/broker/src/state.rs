@@ -8,6 +8,7 @@ use dohle_controller_client::{ControllerClient, NodeConnections, ProducerIds};
 use dohle_coordinator_runtime::{
     DisconnectedProducers, EndOffsets, GroupCoordinator, ShareStateClient, Takeovers, TransactionCoordinator, TransactionVerifier,
 };
+use dohle_mirror_runtime::Mirrors;
 use dohle_node::config::{NodeConfig, Settings};
 use dohle_node::{BrokerEpoch, SuspectedBrokers};
 use dohle_quorum::Quorum;
@@ -54,6 +55,7 @@ pub(crate) struct BrokerState {
     pub(crate) share_manager: Arc<ShareManager>,
     pub(crate) schema_registry: Arc<SchemaRegistry>,
     pub(crate) tier: Arc<TieredStorage>,
+    pub(crate) mirrors: Arc<Mirrors>,
     pub(crate) backups: Arc<Backups>,
     pub(crate) transaction_verifier: TransactionVerifier,
     pub(crate) clients: Arc<DisconnectedProducers>,

@@ -53,6 +53,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "status",
             "waste",
             "cluster",
+            "mirror",
             "metadata-quorum",
             "leader-election",
             "reassign-partitions",

@@ -155,6 +155,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::metadata_quorum::run,
     },
     Tool {
+        name: "mirror",
+        about: "copy another cluster with its offsets, promote or fail over",
+        run: commands::mirror::run,
+    },
+    Tool {
         name: "leader-election",
         about: "trigger a preferred or unclean leader election",
         run: commands::leader_election::run,

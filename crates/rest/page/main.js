@@ -7,6 +7,7 @@ import { group } from "./group.js";
 import { groups } from "./groups.js";
 import { help, jump, onKey } from "./keys.js";
 import { loginForm } from "./login.js";
+import { mirrors } from "./mirrors.js";
 import { node, nodes } from "./nodes.js";
 import { overview } from "./overview.js";
 import { schema, schemas } from "./schemas.js";
@@ -17,7 +18,7 @@ import { traffic } from "./traffic.js";
 import { transactions } from "./transactions.js";
 
 /** A page gets the parameters of the address, and a signal that ends its calls when it is left. It returns its elements. */
-const PAGES = { overview, topics, topic, groups, group, nodes, node, traffic, schemas, schema, transactions, security };
+const PAGES = { overview, topics, topic, groups, group, nodes, node, traffic, schemas, schema, transactions, mirrors, security };
 
 const element = (selector) => document.querySelector(selector);
 const main = element("main");

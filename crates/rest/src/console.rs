@@ -27,6 +27,7 @@ mod gzip;
 mod history;
 mod json_escapes;
 mod messages;
+mod mirrors;
 mod outages;
 mod preview;
 mod records;
@@ -76,6 +77,7 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/compatibility", get(schemas::default_level).post(schema_changes::set_level))
         .route("/api/users", get(security::users).post(security::alter_user))
         .route("/api/quotas", get(security::quotas).post(security::alter_quota))
+        .route("/api/mirrors", get(mirrors::list))
         .route("/api/transactions", get(transactions::list))
         .route("/api/transactions/abort", post(transactions::abort))
         .route("/api/traffic", get(traffic::get))

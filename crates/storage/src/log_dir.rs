@@ -34,6 +34,8 @@ pub const METADATA_PREFIX: &str = "__cluster_metadata";
 pub const KAFKA_BOOTSTRAP: &str = "bootstrap.checkpoint";
 /// Keys and passwords of a cluster that protects itself lie beside the logs.
 pub const SECURITY_DIR: &str = "security";
+/// Holds the records that a failback has removed from their logs.
+pub const SET_ASIDE_DIR: &str = "set-aside";
 pub const DELETE_SUFFIX: &str = "-delete";
 pub const STRAY_SUFFIX: &str = "-stray";
 /// Of a log that is being copied here from another directory, and will take its place (KIP-113).
@@ -541,7 +543,11 @@ fn find_logs(disk: &dyn Disk, path: &Path, entries: Vec<DirEntry>, clean_shutdow
     let (mut logs, mut futures) = (Vec::new(), Vec::new());
     for entry in entries {
         let dir = path.join(&entry.name);
-        if entry.kind == EntryKind::File || is_deleted(&entry) || entry.name == SECURITY_DIR || is_metadata(&entry.name) {
+        if entry.kind == EntryKind::File
+            || is_deleted(&entry)
+            || [SECURITY_DIR, SET_ASIDE_DIR].contains(&&*entry.name)
+            || is_metadata(&entry.name)
+        {
             continue;
         }
         let future = future_of(&entry.name);

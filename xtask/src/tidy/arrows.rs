@@ -32,6 +32,25 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-metadata", &["dohle-protocol", "dohle-regex", "dohle-text", "dohle-tier"]),
     ("dohle-adopt-plan", &["dohle-metadata", "dohle-protocol"]),
     ("dohle-replication", &["dohle-protocol"]),
+    ("dohle-mirror", &["dohle-protocol", "dohle-regex"]),
+    (
+        "dohle-mirror-runtime",
+        &[
+            "dohle-backup",
+            "dohle-client-core",
+            "dohle-controller-client",
+            "dohle-coordinator",
+            "dohle-coordinator-runtime",
+            "dohle-metadata",
+            "dohle-mirror",
+            "dohle-node",
+            "dohle-protocol",
+            "dohle-replica",
+            "dohle-service",
+            "dohle-storage",
+            "dohle-tier-runtime",
+        ],
+    ),
     ("dohle-assignor", &[]),
     ("dohle-coordinator", &["dohle-assignor", "dohle-protocol", "dohle-regex"]),
     ("dohle-coordinator-json", &["dohle-protocol"]),
@@ -287,6 +306,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-broker",
         &[
+            "dohle-mirror-runtime",
             "dohle-container",
             "dohle-backup-runtime",
             "dohle-tier-runtime",
@@ -337,6 +357,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-cli",
         &[
+            "dohle-mirror",
             "dohle-registry-client",
             "dohle-schema",
             "dohle-coordinator-json",
@@ -355,6 +376,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-rest",
         &[
+            "dohle-mirror",
             "dohle-registry-client",
             "dohle-schema",
             "dohle-coordinator-json",

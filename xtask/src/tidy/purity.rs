@@ -14,6 +14,7 @@ const PURE: &[&str] = &[
     "crates/metadata/src",
     "crates/adopt-plan/src",
     "crates/replication/src",
+    "crates/mirror/src",
     "crates/coordinator/src",
     "crates/coordinator-json/src",
     "crates/share/src",

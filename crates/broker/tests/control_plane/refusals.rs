@@ -54,6 +54,7 @@ use dohle_protocol::messages::list_partition_reassignments::ListPartitionReassig
 use dohle_protocol::messages::look_for_clients::LookForClientsRequest;
 use dohle_protocol::messages::look_up_transactions::LookUpTransactionsRequest;
 use dohle_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use dohle_protocol::messages::mirror::{self, MirrorRequest};
 use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use dohle_protocol::messages::offset_fetch::{
@@ -160,6 +161,9 @@ pub(crate) fn at_brokers() -> Vec<Row> {
     rows! {
         IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(AlterConfigs)];
         LookForClientsRequest { clients: vec!["gone".into()] } in .. => |it| as_code(it.are_connected[0]), [cluster(ClusterAction)];
+        MirrorRequest {} in .. => |it| it.error_code, [cluster(Describe)];
+        MirrorRequest { operation: mirror::FAILOVER } in .. => |it| it.error_code, [cluster(Alter)];
+        MirrorRequest { is_local: true } in .. => |it| it.error_code, [cluster(ClusterAction)];
         SchemaLogRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
         LookUpTransactionsRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
     }

@@ -2,25 +2,15 @@
 
 use std::time::Duration;
 
-use dohle_protocol::messages::mirror::{MIRROR_LEVEL, MirrorRequest, MirrorStatus};
+use dohle_protocol::messages::mirror::{MIRROR_LEVEL, MirrorRequest, MirrorStatus, is_supported};
 
 use super::Admin;
-use crate::connection::Connection;
 use crate::error::ClientError;
-
-/// Whether the server is a Dohle whose metadata can hold mirrors.
-pub fn supports_mirrors(connection: &Connection) -> bool {
-    connection
-        .versions()
-        .features
-        .get("dohle.metadata")
-        .is_some_and(|level| *level >= MIRROR_LEVEL)
-}
 
 impl Admin {
     /// Returns all mirrors; none for a cluster that does not support them. Requires Describe permission on the cluster.
     pub async fn describe_mirrors(&self) -> Result<Vec<MirrorStatus>, ClientError> {
-        if !supports_mirrors(&*self.cluster.any().await?) {
+        if !is_supported(&self.cluster.any().await?.versions().features) {
             return Ok(Vec::new());
         }
         self.mirror(&MirrorRequest::default()).await
@@ -29,7 +19,7 @@ impl Admin {
     /// Runs an operation on a mirror, and returns the state afterwards. Every operation can be repeated after an error.
     pub async fn mirror(&self, request: &MirrorRequest) -> Result<Vec<MirrorStatus>, ClientError> {
         let connection = self.cluster.any().await?;
-        if !supports_mirrors(&connection) {
+        if !is_supported(&connection.versions().features) {
             return Err(ClientError::Incomplete(format!(
                 "{} does not support mirrors. They need Dohle 0.4.0 on every node, and then: dohle features upgrade --feature \
                  dohle.metadata={MIRROR_LEVEL}",

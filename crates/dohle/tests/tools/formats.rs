@@ -35,6 +35,8 @@ fn listings() -> Value {
         "consumer-groups --describe --group g --members": null,
         "consumer-groups --reset-offsets --group g --topic t --to-offset 1 --dry-run": {"group": "g", "partition": 0, "new_offset": 1},
         "groups --list": {"group": "g", "type": "classic", "protocol": ""},
+        "mirror list": null,
+        "mirror describe": null,
         "share-groups --list": null,
         "share-groups --describe --all-groups": null,
         "streams-groups --list": null,

@@ -9,6 +9,11 @@ use crate::{ApiKey, Message, Request};
 /// The first level of the feature `dohle.metadata` with mirrors. Clients check it, because ApiVersions does not list this API.
 pub const MIRROR_LEVEL: i16 = 4;
 
+/// Whether a server with these finalized features serves this API.
+pub fn is_supported(features: &std::collections::BTreeMap<String, i16>) -> bool {
+    features.get("dohle.metadata").is_some_and(|level| *level >= MIRROR_LEVEL)
+}
+
 pub const DESCRIBE: i8 = 0;
 pub const CREATE: i8 = 1;
 pub const PAUSE: i8 = 2;

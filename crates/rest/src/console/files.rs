@@ -45,6 +45,7 @@ const MODULES: &[(&str, &str)] = modules![
     "group",
     "keys",
     "login",
+    "mirrors",
     "nodes",
     "topic",
     "topics",

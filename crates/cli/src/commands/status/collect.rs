@@ -73,6 +73,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
         min_in_sync: BTreeMap::new(),
         adding: BTreeMap::new(),
         groups: Vec::new(),
+        mirrors: Vec::new(),
         ends: BTreeMap::new(),
         transactions: Vec::new(),
         now_ms: clock::now_ms(),
@@ -95,6 +96,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
     facts.adding = adding.collect();
     nodes.into_iter().for_each(|answers| take_answers(answers, &mut facts));
     ask_fenced(admin, wait_max, &mut facts).await;
+    ask_for_mirrors(admin, wait_max, &mut facts).await;
     ask_for_ends(admin, wait_max, &mut facts).await;
     ask_controllers(admin, wait_max, &mut facts).await;
     Ok(facts)
@@ -195,6 +197,14 @@ fn take_answers(answers: NodeAnswers, facts: &mut Facts) {
     facts
         .transactions
         .extend(unanswered.take(node, "open transactions", answers.transactions).unwrap_or_default());
+}
+
+async fn ask_for_mirrors(admin: &Admin, wait_max: Duration, facts: &mut Facts) {
+    // Without any report, the cluster is not Dohle, or the user lacks the permission, which is already noted.
+    if !facts.reports.is_empty() {
+        let mirrors = within(wait_max, "the cluster", "Mirror", Box::pin(admin.describe_mirrors())).await;
+        facts.mirrors = facts.unanswered.take(None, "mirrors", mirrors).unwrap_or_default();
+    }
 }
 
 /// A fenced broker may be running: one with a full disk asks to be fenced.

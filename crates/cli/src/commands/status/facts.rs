@@ -9,6 +9,7 @@ use dohle_client::admin::quorum::QuorumDescription;
 use dohle_client::admin::transactions::TransactionDescription;
 use dohle_client::cluster_metadata::Broker;
 use dohle_client::{ClientError, ClusterMetadata, TopicPartition};
+use dohle_protocol::messages::mirror::MirrorStatus;
 use dohle_protocol::node_report::NodeReport;
 
 use crate::limits::STATUS_VOTER_SILENCE;
@@ -28,6 +29,7 @@ pub(super) struct Facts {
     /// Replicas that a partition does not have yet, because they are on their way.
     pub(super) adding: BTreeMap<TopicPartition, Vec<i32>>,
     pub(super) groups: Vec<Group>,
+    pub(super) mirrors: Vec<MirrorStatus>,
     /// The end of each partition that a group has committed for.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
     /// Transactions by their ids.

@@ -136,6 +136,16 @@ pub(super) static REMOTE_STORE_UNUSABLE: Kind = trouble(
     "Nodes that cannot use tiered storage",
     "fix the store or the node's remote.log.storage.* settings. Until then records stay on the disks; see docs/operating/tiered-storage.md",
 );
+pub(super) static MIRROR_ERRORS: Kind = trouble(
+    "mirror_errors",
+    "Errors of mirrors",
+    "dohle mirror describe {server}; see docs/operating/mirroring.md",
+);
+pub(super) static MIRROR_LAGS: Kind = notice(
+    "mirror_lags",
+    "Mirrored topics that are more than a minute behind",
+    "dohle mirror describe {server}",
+);
 pub(super) static BACKUPS_FAIL: Kind = trouble(
     "backups_fail",
     "Nodes whose backups fail",

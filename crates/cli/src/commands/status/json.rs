@@ -26,6 +26,7 @@ pub(super) fn to_json(report: &Report, server: &str) -> Value {
             "lagging": groups.lagging,
             "worst": worst.collect::<Vec<_>>(),
         },
+        "mirrors": Vec::from_iter(report.mirrors.iter().map(|it| dohle_mirror::summary::to_json(it, false))),
         "tiered_storage": report.tiering.as_ref().map(|it| {
             json!({"remote_bytes": it.remote_bytes, "upload_lag_bytes": it.upload_lag_bytes, "upload_lag_ms": it.upload_lag_ms})
         }),
@@ -124,6 +125,7 @@ mod tests {
                 "total": 2, "without_members": 1, "lagging": 1,
                 "worst": [{"group": "g\u{1b}[31m", "type": "classic", "state": "Stable", "members": 3, "lag": 12}],
             },
+            "mirrors": [],
             "tiered_storage": null,
             "findings": [{
                 "kind": "under_replicated", "trouble": true, "count": 2, "first": [{"what": "t-0", "reason": "without node 2"}],

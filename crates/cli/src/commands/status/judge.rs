@@ -5,6 +5,7 @@ use super::findings::Findings;
 use super::report::{Missing, Report};
 
 mod groups;
+mod mirrors;
 mod nodes;
 mod partitions;
 mod quorum;
@@ -20,6 +21,7 @@ pub(super) fn judge(facts: &Facts) -> Report {
     let unwritable_partitions = partitions::judge(facts, &nodes, &mut findings);
     transactions::judge(&facts.transactions, facts.now_ms, &mut findings);
     let groups = groups::judge(&facts.groups, &facts.ends, &mut findings);
+    mirrors::judge(&facts.mirrors, &mut findings);
     let tiering = tiering::judge(facts, &mut findings);
     let topics = &facts.metadata.topics;
     let missing = facts.unanswered.missing.iter().map(|((what, reason), nodes)| Missing {
@@ -35,6 +37,7 @@ pub(super) fn judge(facts: &Facts) -> Report {
         partitions: topics.values().map(|topic| topic.partitions.len()).sum(),
         unwritable_partitions,
         groups,
+        mirrors: facts.mirrors.clone(),
         tiering,
         findings: findings.in_order(),
         missing: missing.collect(),

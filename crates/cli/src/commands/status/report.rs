@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use dohle_protocol::messages::mirror::MirrorStatus;
+
 use super::findings::Finding;
 
 pub(super) struct Report {
@@ -14,6 +16,7 @@ pub(super) struct Report {
     /// Those on which a write with `acks=all` fails.
     pub(super) unwritable_partitions: usize,
     pub(super) groups: Groups,
+    pub(super) mirrors: Vec<MirrorStatus>,
     /// `None` without tiered topics.
     pub(super) tiering: Option<Tiering>,
     pub(super) findings: Vec<Finding>,

@@ -28,6 +28,7 @@ pub(super) fn to_text(report: &Report, server: &str, with_colours: bool) -> Stri
     lines.push(String::new());
     lines.push(summary(report));
     lines.extend(report.quorum.as_ref().map(quorum));
+    lines.extend(report.mirrors.iter().map(crate::commands::mirror::headline));
     lines.extend(report.tiering.as_ref().map(|tiering| {
         let (stored, waiting) = (HumanBytes(tiering.remote_bytes), HumanBytes(tiering.upload_lag_bytes));
         format!("Tiered storage: {stored} in the store, {waiting} waiting for upload")
@@ -270,6 +271,7 @@ pub(super) mod tests {
                 lagging: 1,
                 worst: vec![group],
             },
+            mirrors: Vec::new(),
             tiering: None,
             findings: vec![Finding {
                 kind: &UNDER_REPLICATED,

@@ -56,6 +56,7 @@ pub(super) fn facts(brokers: &[i32], partitions: Vec<Partition>) -> Facts {
         min_in_sync: [].into(),
         adding: [].into(),
         groups: vec![],
+        mirrors: vec![],
         ends: [].into(),
         transactions: vec![],
         unanswered: Unanswered::default(),

@@ -1,0 +1,50 @@
+//! Mirror: the operations of `dohle mirror`.
+
+use std::sync::Arc;
+
+use dohle_protocol::ApiKey;
+use dohle_protocol::acl::{Operation, ResourceType};
+use dohle_protocol::messages::mirror::{self, MirrorRequest, MirrorResponse};
+use dohle_server::RequestContext;
+
+use crate::handlers::audit;
+use crate::state::BrokerState;
+
+pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: MirrorRequest) -> MirrorResponse {
+    let verb = match request.operation {
+        mirror::CREATE => Some("create"),
+        mirror::PAUSE => Some("pause"),
+        mirror::RESUME => Some("resume"),
+        mirror::PROMOTE => Some("promote"),
+        mirror::FAILOVER => Some("failover"),
+        mirror::DELETE => Some("delete"),
+        _ => None,
+    };
+    if let Some(verb) = verb {
+        // Beforehand, because a switch goes on even if its request times out.
+        let topics = request.topics.as_ref().map_or("all topics".to_owned(), |topics| topics.join(", "));
+        audit::done(
+            ctx,
+            0,
+            format_args!("mirror {:.249}: {verb} requested for {topics:.1000}", request.name),
+        );
+    }
+    let mut response = broker.mirrors.serve(&request).await;
+    if let Some(authorizer) = broker.authorizer.for_request(ApiKey::Mirror, ctx)
+        && !request.is_local
+        && !authorizer.sees_cluster(Operation::Alter)
+    {
+        for mirror in &mut response.mirrors {
+            mirror
+                .topics
+                .retain(|topic| authorizer.sees_listed(Operation::Describe, ResourceType::Topic, &topic.name));
+            // They name topics and groups.
+            mirror.warnings.clear();
+            mirror.errors.truncate(1);
+            mirror
+                .errors
+                .fill("A job of the mirror fails. Its details need Alter permission on the cluster.".to_owned());
+        }
+    }
+    response
+}

@@ -1,0 +1,154 @@
+//! `dohle mirror`: makes this cluster follow another one, and switches over.
+
+mod args;
+mod report;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::{Context, Error, Result, ensure};
+use dohle_client::{Admin, Properties};
+use dohle_mirror::Filter;
+use dohle_protocol::messages::alter_mirror::{MirrorSettings, Setting};
+use dohle_protocol::messages::mirror::{self, MirrorRequest};
+
+use crate::arguments::run_tool;
+use crate::connect::block_on;
+use args::{Action, Create, MirrorArgs};
+pub(crate) use report::headline;
+
+pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
+    run_tool(arguments, |MirrorArgs { action }: &MirrorArgs| {
+        let (mut request, (common, patterns)) = (request(action)?, action.common());
+        block_on(async {
+            let admin = common.server.admin().await?;
+            if !patterns.is_empty() {
+                request.topics = Some(matching_topics(&admin, &request.name, patterns).await?);
+            }
+            report::print(action, &admin.mirror(&request).await?)
+        })
+    })
+}
+
+fn request(action: &Action) -> Result<MirrorRequest> {
+    let of = |operation, name: &str| MirrorRequest {
+        operation,
+        name: name.to_owned(),
+        ..Default::default()
+    };
+    Ok(match action {
+        Action::Create(create) => MirrorRequest {
+            settings: settings(create),
+            source_config: create.source_config.as_deref().map(read_source_config).transpose()?,
+            start_time_ms: create.start_time.map_or(-1, |ms| ms.max(0)),
+            is_failback: create.failback,
+            timeout_ms: create.timeout.timeout_ms,
+            ..of(mirror::CREATE, &create.name)
+        },
+        Action::List(_) => MirrorRequest::default(),
+        Action::Describe { name, .. } => of(mirror::DESCRIBE, name.as_deref().unwrap_or_default()),
+        Action::Pause(target) => of(mirror::PAUSE, &target.name),
+        Action::Resume(resume) => MirrorRequest {
+            settings: MirrorSettings {
+                source: resume.source.clone().unwrap_or_default(),
+                ..Default::default()
+            },
+            source_config: resume.source_config.as_deref().map(read_source_config).transpose()?,
+            throttle: resume.throttle.unwrap_or(-1),
+            accepts_loss: resume.skip_holes,
+            ..of(mirror::RESUME, &resume.target.name)
+        },
+        // It takes as long as reading the topics does.
+        Action::Verify(target) => MirrorRequest {
+            timeout_ms: i32::MAX,
+            ..of(mirror::VERIFY, &target.name)
+        },
+        Action::Promote { target, quiet_ms, timeout } => MirrorRequest {
+            quiet_ms: *quiet_ms,
+            timeout_ms: timeout.timeout_ms.saturating_add(*quiet_ms),
+            ..of(mirror::PROMOTE, &target.name)
+        },
+        Action::Failover { target, timeout } => MirrorRequest {
+            timeout_ms: timeout.timeout_ms,
+            ..of(mirror::FAILOVER, &target.name)
+        },
+        Action::Delete { name, delete_topics, .. } => MirrorRequest {
+            accepts_loss: *delete_topics,
+            ..of(mirror::DELETE, name)
+        },
+    })
+}
+
+fn settings(create: &Create) -> MirrorSettings {
+    MirrorSettings {
+        source: create.source.clone(),
+        topics: create.topics.iter().flat_map(|list| split_patterns(list)).collect(),
+        excluded_topics: create.exclude_topics.iter().flat_map(|list| split_patterns(list)).collect(),
+        groups: create.groups.iter().flat_map(|list| split_patterns(list)).collect(),
+        excluded_groups: create.exclude_groups.iter().flat_map(|list| split_patterns(list)).collect(),
+        copies_acls: !create.no_acls,
+        replication_factor: create.replication_factor.unwrap_or(-1),
+        topic_config: create.topic_config.clone(),
+        throttle: create.throttle,
+        sync_interval_ms: create.sync_interval_ms,
+        ..Default::default()
+    }
+}
+
+/// Splits at the commas that are not within brackets, as the one in `a{1,2}` is.
+fn split_patterns(list: &str) -> Vec<String> {
+    let mut depth = 0;
+    let parts = list.split(|character| {
+        depth += i32::from("{[(".contains(character)) - i32::from("}])".contains(character));
+        character == ',' && depth == 0
+    });
+    parts.map(|part| part.trim().to_owned()).collect()
+}
+
+/// The brokers open the key stores, so a PEM trust store that is on this machine is sent as text.
+fn read_source_config(path: &Path) -> Result<Vec<Setting>> {
+    let mut properties = Properties::from_file(path)?;
+    let trusted = properties
+        .get("ssl.truststore.location")
+        .and_then(|file| std::fs::read_to_string(file.trim()).ok());
+    if let Some(text) = trusted.filter(|text| text.contains("BEGIN CERTIFICATE") && !text.contains("PRIVATE KEY")) {
+        properties.remove("ssl.truststore.location");
+        properties.set("ssl.truststore.type", "PEM");
+        properties.set("ssl.truststore.certificates", text);
+    }
+    for key in ["ssl.truststore.location", "ssl.keystore.location"] {
+        if let Some(file) = properties.remove(key).filter(|file| !file.trim().is_empty()) {
+            properties.set(key, std::path::absolute(file.trim()).context(key)?.to_string_lossy());
+        }
+    }
+    Ok(properties
+        .keys()
+        .map(|key| Setting::new(key, properties.get(key).unwrap_or_default()))
+        .collect())
+}
+
+/// Every pattern has to match, so that a typing error cannot switch half of an application.
+async fn matching_topics(admin: &Admin, name: &str, patterns: &[String]) -> Result<Vec<String>> {
+    let mirrors = admin
+        .mirror(&MirrorRequest {
+            name: name.to_owned(),
+            ..Default::default()
+        })
+        .await?;
+    let (all, mut topics) = (
+        Vec::from_iter(mirrors.iter().flat_map(|it| &it.topics).map(|it| &it.name)),
+        Vec::new(),
+    );
+    for pattern in patterns.iter().flat_map(|list| split_patterns(list)) {
+        // The dot in a topic's name is not meant as a wildcard.
+        if all.contains(&&pattern) {
+            topics.push(pattern);
+            continue;
+        }
+        let (filter, before) = (Filter::new(std::slice::from_ref(&pattern), &[]).map_err(Error::msg)?, topics.len());
+        topics.extend(all.iter().filter(|topic| filter.matches(topic)).map(|topic| (*topic).clone()));
+        ensure!(topics.len() > before, "No topic of mirror {name} matches '{pattern}'.");
+    }
+    Ok(topics)
+}

@@ -1,0 +1,112 @@
+//! Failback: a former source mirrors the cluster that took its topics over. It keeps the common records, and moves those that the other
+//! cluster never got into a file.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use dohle_mirror::copy::Failure;
+use dohle_protocol::id::Offset;
+use dohle_protocol::messages::alter_mirror::{MirrorPartition, SourceTopic};
+use dohle_protocol::messages::mirror::{MirrorStatus, TopicState};
+use dohle_service::system;
+use dohle_storage::log_dir::SET_ASIDE_DIR;
+use dohle_storage::{Disk, ReadRequest};
+
+use crate::limits::READ_BYTES;
+use crate::link::Link;
+use crate::partition::{Partition, local_error};
+
+/// Ties the source's topics to the local ones from which its `reverse` mirrors have copied them.
+pub(crate) fn attach(topics: &mut [SourceTopic], reverse: &[MirrorStatus]) -> Result<()> {
+    let stopped = reverse
+        .iter()
+        .flat_map(|mirror| &mirror.topics)
+        .filter(|it| TopicState::from_code(it.state).is_stopped());
+    let stopped = BTreeMap::from_iter(stopped.map(|topic| (topic.topic_id, topic)));
+    ensure!(
+        !stopped.is_empty(),
+        "A failback needs a Dohle source that still has its promoted or failed-over mirror of this cluster."
+    );
+    for topic in topics {
+        let Some(former) = stopped.get(&topic.source_id) else { continue };
+        let sealed = former.partitions.iter().map(|it| &it.stored).take_while(|stored| stored.is_sealed);
+        topic.local_id = former.source_id;
+        topic.partitions = sealed
+            .map(|it| MirrorPartition {
+                index: it.index,
+                rewind_offset: it.end_offset,
+                rewind_epoch: it.stop_epoch,
+                ..Default::default()
+            })
+            .collect();
+    }
+    Ok(())
+}
+
+/// The first call saves the records. Once the metadata name the file, the next one truncates the log.
+pub(crate) async fn rewind(link: &Link, partition: &Arc<Partition>) -> Result<()> {
+    let (node, partition) = (Arc::clone(&link.host.node), Arc::clone(partition));
+    system::spawn_blocking(move || {
+        let (replica, stored) = (&partition.replica, partition.state.lock().stored.clone());
+        let (offset, end) = (Offset(stored.rewind_offset), partition.position()?.end);
+        // Compaction may have dropped common records in favour of the ones that go now.
+        let is_changed = replica.inspect(|log| log.log_start_offset() > offset || log.cleaned_to() > Some(offset));
+        if is_changed || replica.tier_pointer().is_some_and(|pointer| pointer.end_offset > offset.0) {
+            partition.fail(&mut partition.state.lock(), &Failure::CannotRewind(offset));
+            return Ok(());
+        }
+        let path = save(&partition, offset, end, stored.rewind_epoch).context("cannot set records aside")?;
+        let note = format!(
+            "offsets {offset} to {} are in {} on broker {}",
+            end - 1,
+            std::path::absolute(path)?.display(),
+            node.services.me
+        );
+        if stored.set_aside.as_ref() != Some(&note) {
+            partition.state.lock().wanted.set_aside = Some(note);
+            return Ok(());
+        }
+        tracing::warn!("mirror {}: {partition} is truncated for a failback; {note}", partition.topic.mirror);
+        let rewound = replica.rewind_mirror(partition.epoch, offset).map_err(local_error);
+        node.replicas.correct_checkpoints();
+        rewound
+    })
+    .await?
+}
+
+/// Copies `from..to` into a durable segment file, unless that exists. Blocks.
+fn save(partition: &Partition, from: Offset, to: Offset, epoch: i32) -> Result<PathBuf> {
+    let (directory, log) = (partition.replica.directory(), partition.replica.inspect(|log| log.read_view()));
+    let (disk, mut dir) = (directory.disk(), directory.path().to_owned());
+    for name in [
+        SET_ASIDE_DIR.to_owned(),
+        partition.to_string(),
+        format!("{}-{epoch}-{to}", partition.topic.created_ms),
+    ] {
+        disk.create_dir(&dir.join(&name))?;
+        disk.sync_dir(&dir)?;
+        dir.push(name);
+    }
+    let (path, partial) = (dir.join(format!("{:020}.log", from.0)), dir.join("partial"));
+    if disk.len(&path)?.is_none() {
+        disk.write(&partial, &[])?;
+        let (file, mut offset, mut position) = (disk.file(partial), from, 0);
+        while offset < to {
+            let read = log.read(ReadRequest {
+                offset,
+                upper_bound: to,
+                max_bytes: READ_BYTES,
+                min_one_batch: true,
+            })?;
+            ensure!(read.next_offset > offset, "the log has no batch at offset {offset}");
+            file.write_at(position, &read.records)?;
+            (offset, position) = (read.next_offset, position + read.records.len() as u64);
+        }
+        file.sync_data()?;
+        file.rename(&path)?;
+    }
+    disk.sync_dir(&dir)?;
+    Ok(path)
+}

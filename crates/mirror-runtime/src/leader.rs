@@ -1,0 +1,290 @@
+//! Looks after the mirrored partitions that this broker leads: hands them to fetchers, seals them at a stop, and reports to the controller.
+//! It never waits for the source.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::record::MirrorTopicRecord;
+use dohle_mirror::copy::Failure;
+use dohle_protocol::id::{LeaderEpoch, TopicId};
+use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorPartition, PartitionReport};
+use dohle_protocol::messages::mirror::TopicState;
+use dohle_replica::LocalReplica;
+use dohle_service::clock;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::link::{Job, Link, Snapshot};
+use crate::partition::{Lease, Partition, State, local_error};
+use crate::source::Route;
+use crate::{fetcher, limits};
+
+struct Leader {
+    link: Arc<Link>,
+    image: Arc<ClusterImage>,
+    /// By the source's broker, the lane and the highest fetch version. A queue holds at most one valid lease for each partition.
+    fetchers: BTreeMap<(i32, usize, i16), mpsc::UnboundedSender<Lease>>,
+    next_pass: Instant,
+}
+
+/// What a partition needs.
+enum Step {
+    Wait,
+    Fetch(Route),
+    ExceedEpoch(i32),
+}
+
+pub(crate) async fn run(link: Arc<Link>) {
+    let mut versions = link.host.node.quorum.watch();
+    let mut leader = Leader {
+        link: Arc::clone(&link),
+        image: Arc::default(),
+        fetchers: BTreeMap::new(),
+        next_pass: Instant::now(),
+    };
+    loop {
+        leader.apply(link.host.applied_image().await);
+        let (reports, mut outcome) = (leader.pass(), Ok(Vec::new()));
+        if !reports.is_empty() {
+            outcome = link
+                .host
+                .alter(
+                    alter_mirror::REPORT,
+                    &link.config,
+                    AlterMirrorRequest {
+                        reports,
+                        ..Default::default()
+                    },
+                )
+                .await;
+        }
+        link.note(Job::Reports, outcome.context("cannot store the state of partitions"));
+        sleep(limits::POLL).await;
+        tokio::select! {
+            Ok(()) = versions.changed() => {}
+            () = link.changed.notified() => {}
+            () = sleep_until(leader.next_pass) => {}
+        }
+    }
+}
+
+impl Leader {
+    /// Updates the link's partitions from the metadata.
+    fn apply(&mut self, image: Arc<ClusterImage>) {
+        if Arc::ptr_eq(&image, &self.image) {
+            return;
+        }
+        let (node, mut before) = (&self.link.host.node, BTreeMap::clone(&self.link.partitions()));
+        let mut partitions = BTreeMap::new();
+        for topic in image.mirrors().topics_of(&self.link.config.name) {
+            let id = TopicId(topic.topic_id);
+            let Some((local, replicas)) = image.topic_by_id(id).zip(node.replicas.topic_by_id(id)) else {
+                continue;
+            };
+            for (index, assigned) in local.partitions.iter().filter(|(_, it)| it.leader == node.services.me) {
+                let Ok(replica) = replicas.replica(index.0) else { continue };
+                let (key, stored) = ((Arc::clone(&local.name), index.0), image.mirrors().partition(id, index.0));
+                let partition = renew(before.remove(&key), replica, assigned.leader_epoch, topic, stored);
+                partitions.insert(key, partition);
+            }
+        }
+        before.values().for_each(|partition| partition.state.lock().revoke());
+        *self.link.partitions.lock() = Arc::new(partitions);
+        self.image = image;
+    }
+
+    /// Moves every partition on, and returns what the controller has to store.
+    fn pass(&mut self) -> Vec<PartitionReport> {
+        self.next_pass = Instant::now() + limits::TICK;
+        let (snapshot, mut reports) = (self.link.snapshot.borrow().clone(), Vec::new());
+        let mut routed = BTreeMap::<i32, usize>::new();
+        for partition in self.link.partitions().values().filter(|it| !it.topic.state().is_stopped()) {
+            let mut state = partition.state.lock();
+            let step = self.step(partition, &mut state, snapshot.as_deref()).unwrap_or_else(|error| {
+                state.error = Some(format!("{error:#}"));
+                Step::Wait
+            });
+            let epoch_to_exceed = if let Step::ExceedEpoch(epoch) = step { epoch } else { -1 };
+            if (state.wanted != state.stored || epoch_to_exceed >= 0) && reports.len() < limits::REPORTS_PER_REQUEST {
+                reports.push(PartitionReport {
+                    topic_id: partition.topic.topic_id,
+                    leader_epoch: partition.epoch.0,
+                    epoch_to_exceed,
+                    partition: state.wanted.clone(),
+                    ..Default::default()
+                });
+            }
+            let lease = if let Step::Fetch(route) = step {
+                Some(Lease::grant(partition, &mut state, route, &self.link.changed))
+            } else {
+                None
+            };
+            let Some(route) = state.route else { continue };
+            drop(state);
+            let count = routed.entry(route.broker).or_default();
+            *count += 1;
+            if let Some(lease) = lease {
+                self.hand_over(lease, *count % limits::LANES_PER_BROKER);
+            }
+        }
+        self.fetchers
+            .retain(|(broker, ..), queue| routed.contains_key(broker) && !queue.is_closed());
+        reports
+    }
+
+    fn hand_over(&mut self, lease: Lease, lane: usize) {
+        let (broker, version_max) = (lease.route.broker, lease.route.fetch_version_max());
+        let queue = self.fetchers.entry((broker, lane, version_max)).or_insert_with(|| {
+            let (queue, leases) = mpsc::unbounded_channel();
+            self.link.spawn(|link| fetcher::run(link, broker, version_max, leases));
+            queue
+        });
+        // If the fetcher is gone, the lease is dropped and granted again.
+        let _ = queue.send(lease);
+    }
+
+    fn step(&mut self, partition: &Partition, state: &mut State, snapshot: Option<&Snapshot>) -> Result<Step> {
+        let log = match partition.log() {
+            Err(_) if partition.replica.has_resigned(partition.epoch) => return Ok(Step::ExceedEpoch(partition.epoch.0)),
+            log => log.map_err(local_error)?,
+        };
+        if partition.topic.state().is_stopping() {
+            return self.seal(partition, state).map(|()| Step::Wait);
+        }
+        state.progress.advance(log.high_watermark.0);
+        store_progress_if_due(partition, state);
+        ensure!(
+            !partition.has_own_records(state),
+            "the records that the source never got are being set aside"
+        );
+        let Some(snapshot) = snapshot.filter(|_| partition.is_copying(state)) else {
+            return Ok(Step::Wait);
+        };
+        let found = Route::find(&snapshot.metadata, &partition.key);
+        if let Some(current) = state.route {
+            // A broker's metadata may be stale, and the fetch itself fails if the leader or the topic is gone.
+            if !found
+                .as_ref()
+                .is_ok_and(|found| found.leader_epoch > current.leader_epoch || !partition.is_same_topic(*found))
+            {
+                return Ok(Step::Wait);
+            }
+            state.revoke();
+        } else if !self.is_due(state, snapshot) {
+            return Ok(Step::Wait);
+        }
+        // Unless a lease follows, the next attempt waits for newer metadata.
+        (state.changed_at, state.retries) = (Some(Instant::now()), state.retries.saturating_add(1));
+        let route = found?;
+        if !partition.is_same_topic(route) {
+            partition.fail(state, &Failure::Recreated);
+            return Ok(Step::Wait);
+        }
+        let (theirs, ours) = (route.leader_epoch, log.last_epoch.0);
+        ensure!(
+            theirs >= ours,
+            "the source is in leader epoch {theirs}, but copied records have {ours}: the topic may have been recreated"
+        );
+        Ok(if theirs >= partition.epoch.0 {
+            Step::ExceedEpoch(theirs)
+        } else {
+            Step::Fetch(route)
+        })
+    }
+
+    /// Whether a partition without a lease has waited for its back-off, and for metadata that are newer than its error.
+    fn is_due(&mut self, state: &State, snapshot: &Snapshot) -> bool {
+        let Some(since) = state.changed_at else { return true };
+        let due = since + limits::RETRY.delay_after(state.retries / 2);
+        if state.retries > 0 && Instant::now() < due {
+            self.next_pass = self.next_pass.min(due);
+            return false;
+        }
+        if snapshot.asked_at < since {
+            self.link.needs_snapshot.notify_one();
+        }
+        snapshot.asked_at >= since
+    }
+
+    /// Stores where the copied records end and which transactions are open; then aborts those; then reports that the markers are committed.
+    /// A new leader can begin again at any point.
+    fn seal(&mut self, partition: &Partition, state: &mut State) -> Result<()> {
+        if state.wanted.is_sealed {
+            return Ok(());
+        }
+        let (replica, last_epoch) = (&partition.replica, LeaderEpoch(state.stored.stop_epoch - 1));
+        let end = replica
+            .end_offset_for_epoch(partition.epoch, last_epoch)
+            .map_err(local_error)?
+            .end_offset;
+        state.progress.advance(end.0);
+        state.note_progress();
+        state.wanted.end_offset = end.0;
+        let aborted = &mut state.wanted.aborted_producers;
+        replica.inspect(|log| aborted.extend(log.producers().open_transactions().map(|txn| txn.producer_id.0)));
+        aborted.sort_unstable();
+        aborted.dedup();
+        if state.wanted.aborted_producers != state.stored.aborted_producers {
+            return Ok(());
+        }
+        // Only before a failover can a follower have copied more than this leader.
+        let is_replicated = self
+            .image
+            .partition(&replica.topic, replica.partition)
+            .is_some_and(|it| it.replicas.len() > 1);
+        let needs_record = is_replicated && partition.topic.state() == TopicState::FailingOver && partition.position()?.end == end;
+        replica.seal_mirror(partition.epoch, needs_record).map_err(local_error)?;
+        state.wanted.is_sealed = partition.log().is_ok_and(|log| log.high_watermark == log.end);
+        state.error = None;
+        self.next_pass = Instant::now();
+        Ok(())
+    }
+}
+
+/// A new leader of a compacted partition has to know whether tombstones may have expired since the last one was in sync.
+fn store_progress_if_due(partition: &Partition, state: &mut State) {
+    let Some(synced_ms) = state.progress.synced_ms() else { return };
+    let age_ms = synced_ms - state.wanted.synced_ms.max(partition.topic.created_ms);
+    if age_ms >= limits::PROGRESS_REPORT_MS_MIN
+        && partition
+            .replica
+            .inspect(|log| log.config().compact && age_ms >= log.config().delete_retention_ms / 4)
+    {
+        state.note_progress();
+    }
+}
+
+/// The partition for the current epoch and state. It inherits the progress of the `old` one.
+fn renew(
+    old: Option<Arc<Partition>>,
+    replica: &Arc<LocalReplica>,
+    epoch: LeaderEpoch,
+    topic: &Arc<MirrorTopicRecord>,
+    stored: MirrorPartition,
+) -> Arc<Partition> {
+    let mut state = State::default();
+    state.behind_since_ms = clock::now_ms();
+    if let Some(old) = old {
+        let (is_same_log, mut before) = (Arc::ptr_eq(&old.replica, replica), old.state.lock());
+        if is_same_log && old.epoch == epoch && old.topic == *topic {
+            before.stored = stored;
+            return Arc::clone(&old);
+        }
+        before.revoke();
+        if is_same_log {
+            (state.progress, state.behind_since_ms) = (before.progress.clone(), before.behind_since_ms);
+        }
+    }
+    state.revoke();
+    (state.wanted, state.stored) = (stored.clone(), stored);
+    Arc::new(Partition {
+        key: (Arc::clone(&replica.topic), replica.partition.0),
+        replica: Arc::clone(replica),
+        epoch,
+        topic: Arc::clone(topic),
+        state: Mutex::new(state),
+    })
+}

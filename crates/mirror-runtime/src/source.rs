@@ -1,0 +1,296 @@
+//! Connections to a source cluster. They carry only requests that read, and only after the server has shown the expected cluster id.
+//!
+//! FindCoordinator and Metadata for named topics are not used, because both can create topics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail, ensure};
+use dohle_client_core::cluster_metadata::ClusterMetadata;
+use dohle_client_core::config::ClientConfig;
+use dohle_client_core::connection::Connection;
+use dohle_client_core::error::ClientError;
+use dohle_mirror::PartitionKey;
+use dohle_mirror::promotion::Offsets;
+use dohle_protocol::messages::describe_acls::DescribeAclsRequest;
+use dohle_protocol::messages::describe_configs::DescribeConfigsRequest;
+use dohle_protocol::messages::fetch::FetchRequest;
+use dohle_protocol::messages::list_groups::ListGroupsRequest;
+use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use dohle_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
+use dohle_protocol::messages::mirror::{MirrorRequest, MirrorStatus, is_supported};
+use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
+use dohle_protocol::{ApiKey, Request};
+use futures_util::FutureExt;
+use futures_util::future::{join_all, select_ok};
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use crate::limits::NEXT_ADDRESS_AFTER;
+
+/// The first version of Fetch that reports a divergence, and the last that names topics.
+pub(crate) const FETCH_BY_NAME: i16 = 12;
+
+/// A request that changes nothing at the source.
+pub(crate) trait ReadOnly: Request {}
+impl ReadOnly for DescribeAclsRequest {}
+impl ReadOnly for DescribeConfigsRequest {}
+impl ReadOnly for FetchRequest {}
+impl ReadOnly for ListGroupsRequest {}
+impl ReadOnly for OffsetFetchRequest {}
+
+/// Where a partition is fetched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Route {
+    pub(crate) broker: i32,
+    pub(crate) leader_epoch: i32,
+    pub(crate) topic_id: Uuid,
+}
+
+impl Route {
+    pub(crate) fn find(metadata: &ClusterMetadata, (name, index): &PartitionKey) -> Result<Route> {
+        let topic = metadata
+            .topic(name)
+            .context("the source does not list the topic: it was deleted, or the mirror may not describe it")?;
+        let partition = topic
+            .partitions
+            .get(*index as usize)
+            .filter(|it| it.index == *index && it.leader >= 0);
+        let partition = partition.context("the partition has no leader at the source")?;
+        Ok(Route {
+            broker: partition.leader,
+            leader_epoch: partition.leader_epoch,
+            topic_id: topic.id,
+        })
+    }
+
+    pub(crate) fn fetch_version_max(self) -> i16 {
+        if self.topic_id.is_nil() { FETCH_BY_NAME } else { i16::MAX }
+    }
+}
+
+/// The offset that ListOffsets looks up.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Lookup {
+    LogStart,
+    HighWatermark,
+    LastStable,
+    /// The result is -1 if no record is that late.
+    Time(i64),
+}
+
+pub(crate) struct SourceConnection(Connection);
+
+impl SourceConnection {
+    pub(crate) async fn call<R: ReadOnly>(&self, request: &R, version_max: i16) -> Result<R::Response> {
+        Ok(self.0.call_up_to(request, version_max).await?)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    pub(crate) fn fetch_version(&self) -> i16 {
+        self.0.version_of(ApiKey::Fetch).unwrap_or_default()
+    }
+
+    pub(crate) async fn all_topics(&self, include_topic_authorized_operations: bool) -> Result<MetadataResponse> {
+        let request = MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+            include_topic_authorized_operations,
+            ..Default::default()
+        };
+        Ok(self.0.call(&request).await?)
+    }
+
+    /// The source's own mirrors; none if it is Kafka.
+    pub(crate) async fn mirrors(&self, config: &ClientConfig) -> Result<Vec<MirrorStatus>, ClientError> {
+        if !is_supported(&self.0.versions().features) {
+            return Ok(Vec::new());
+        }
+        let response = self
+            .0
+            .start(&MirrorRequest::default(), 0, config.request_timeout)
+            .await?
+            .wait()
+            .await?;
+        ClientError::check(response.error_code, response.error_message)?;
+        Ok(response.mirrors)
+    }
+
+    /// Leaves out the partitions with an error.
+    pub(crate) async fn offsets(&self, partitions: &[(PartitionKey, Route)], lookup: Lookup) -> Result<Offsets> {
+        let timestamp = match lookup {
+            Lookup::LogStart => -2,
+            Lookup::HighWatermark | Lookup::LastStable => -1,
+            Lookup::Time(time_ms) => time_ms,
+        };
+        let mut topics = BTreeMap::<&str, Vec<_>>::new();
+        for ((name, index), route) in partitions {
+            topics.entry(name).or_default().push(ListOffsetsPartition {
+                partition_index: *index,
+                current_leader_epoch: route.leader_epoch,
+                timestamp,
+                ..Default::default()
+            });
+        }
+        let request = ListOffsetsRequest {
+            replica_id: -1,
+            isolation_level: matches!(lookup, Lookup::LastStable).into(),
+            topics: topics
+                .into_iter()
+                .map(|(name, partitions)| ListOffsetsTopic {
+                    name: name.to_owned(),
+                    partitions,
+                    ..Default::default()
+                })
+                .collect(),
+            ..Default::default()
+        };
+        let mut offsets = Offsets::new();
+        // Later versions only add other lookups, and a timeout for them.
+        for topic in self.0.call_up_to(&request, 7).await?.topics {
+            let name = Arc::<str>::from(topic.name);
+            let found = topic
+                .partitions
+                .iter()
+                .filter(|it| it.error_code == 0 && (it.offset >= 0 || timestamp >= 0));
+            offsets.extend(found.map(|it| ((Arc::clone(&name), it.partition_index), it.offset)));
+        }
+        Ok(offsets)
+    }
+}
+
+pub(crate) struct Source {
+    pub(crate) config: ClientConfig,
+    /// Empty until the first connection of a new mirror.
+    cluster_id: Mutex<String>,
+    /// The brokers' addresses in the latest metadata.
+    addresses: Mutex<BTreeMap<i32, String>>,
+    /// For all requests but the fetchers', by address.
+    shared: Mutex<BTreeMap<String, Arc<SourceConnection>>>,
+    /// Counts the calls of [`Source::any`], so that one broker with stale metadata is not asked forever.
+    turn: Mutex<usize>,
+}
+
+impl Source {
+    pub(crate) fn new(config: ClientConfig, cluster_id: String) -> Source {
+        Source {
+            config,
+            cluster_id: Mutex::new(cluster_id),
+            addresses: Mutex::default(),
+            shared: Mutex::default(),
+            turn: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn cluster_id(&self) -> String {
+        self.cluster_id.lock().clone()
+    }
+
+    async fn connect(&self, address: &str) -> Result<SourceConnection> {
+        let connection = SourceConnection(Box::pin(Connection::open(address, &self.config)).await?);
+        ensure!(
+            connection.fetch_version() >= FETCH_BY_NAME,
+            "{address} is too old: a source needs Kafka 2.8 or later"
+        );
+        let request = MetadataRequest {
+            topics: Some(Vec::new()),
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
+        let found = connection.0.call(&request).await?.cluster_id.filter(|id| !id.is_empty());
+        let found = found.with_context(|| format!("{address} has no cluster id"))?;
+        let mut expected = self.cluster_id.lock();
+        if expected.is_empty() {
+            *expected = found;
+        } else if *expected != found {
+            bail!("another cluster is at {address}: its id is {found}, and the source's is {expected}");
+        }
+        Ok(connection)
+    }
+
+    fn address(&self, broker: i32) -> Result<String> {
+        self.addresses
+            .lock()
+            .get(&broker)
+            .cloned()
+            .with_context(|| format!("the source does not list its broker {broker}"))
+    }
+
+    /// A connection that nobody else uses.
+    pub(crate) async fn dedicated(&self, broker: i32) -> Result<SourceConnection> {
+        self.connect(&self.address(broker)?).await
+    }
+
+    pub(crate) async fn broker(&self, broker: i32) -> Result<Arc<SourceConnection>> {
+        self.shared(self.address(broker)?).await
+    }
+
+    async fn shared(&self, address: String) -> Result<Arc<SourceConnection>> {
+        if let Some(open) = self.shared.lock().get(&address).filter(|it| !it.is_closed()) {
+            return Ok(Arc::clone(open));
+        }
+        let opened = Arc::new(self.connect(&address).await?);
+        let mut shared = self.shared.lock();
+        shared.retain(|_, connection| !connection.is_closed());
+        Ok(Arc::clone(shared.entry(address).or_insert(opened)))
+    }
+
+    pub(crate) async fn any(&self) -> Result<Arc<SourceConnection>> {
+        let mut addresses = Vec::from_iter(self.addresses.lock().values().cloned());
+        {
+            let mut turn = self.turn.lock();
+            *turn = (*turn + 1) % addresses.len().max(1);
+            addresses.rotate_left(*turn);
+        }
+        addresses.extend(self.config.bootstrap_servers.iter().cloned());
+        let attempts = Vec::from_iter((0..).zip(addresses).map(|(position, address)| {
+            let attempt = async move {
+                tokio::time::sleep(NEXT_ADDRESS_AFTER * position).await;
+                self.shared(address).await
+            };
+            attempt.boxed()
+        }));
+        Ok(select_ok(attempts).await?.0)
+    }
+
+    pub(crate) async fn metadata(&self) -> Result<ClusterMetadata> {
+        let metadata = ClusterMetadata::empty().updated(self.any().await?.all_topics(false).await?);
+        ensure!(!metadata.brokers.is_empty(), "the source lists no broker");
+        *self.addresses.lock() = metadata.brokers.values().map(|broker| (broker.id, broker.address())).collect();
+        Ok(metadata)
+    }
+
+    /// Asks the leaders. Returns the offsets that were found, and an error if any is missing.
+    pub(crate) async fn some_offsets(
+        &self,
+        metadata: &ClusterMetadata,
+        partitions: &[PartitionKey],
+        lookup: Lookup,
+    ) -> (Offsets, Result<()>) {
+        let mut by_broker = BTreeMap::<i32, Vec<_>>::new();
+        for key in partitions {
+            if let Ok(route) = Route::find(metadata, key) {
+                by_broker.entry(route.broker).or_default().push((key.clone(), route));
+            }
+        }
+        let requests = by_broker
+            .into_iter()
+            .map(|(broker, led)| async move { self.broker(broker).await?.offsets(&led, lookup).await });
+        let (mut offsets, mut result) = (Offsets::new(), Ok(()));
+        for response in join_all(Vec::from_iter(requests)).await {
+            result = result.and(response.map(|found| offsets.extend(found)));
+        }
+        if let Some((topic, index)) = partitions.iter().find(|key| !offsets.contains_key(*key)) {
+            result = result.and(Err(anyhow::anyhow!("{topic}-{index} is not available at the source")));
+        }
+        (offsets, result)
+    }
+
+    pub(crate) async fn offsets(&self, metadata: &ClusterMetadata, partitions: &[PartitionKey], lookup: Lookup) -> Result<Offsets> {
+        let (offsets, result) = self.some_offsets(metadata, partitions, lookup).await;
+        result.map(|()| offsets)
+    }
+}

@@ -1,0 +1,233 @@
+//! Reads a partition here and at the source, and feeds both to a [`Comparison`].
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use dohle_client_core::cluster_metadata::ClusterMetadata;
+use dohle_client_core::error::ClientError;
+use dohle_mirror::copy::Failure;
+use dohle_mirror::{Comparison, Difference};
+use dohle_protocol::batch::{self, BatchError, RecordBatch};
+use dohle_protocol::id::Offset;
+use dohle_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use dohle_protocol::messages::mirror::{MirrorStatus, PartitionStatus};
+use dohle_service::system;
+use dohle_storage::ReadRequest;
+use futures_util::{FutureExt, StreamExt, stream};
+
+use crate::link::Link;
+use crate::operations::millis;
+use crate::partition::{Partition, local_error};
+use crate::source::{Lookup, Route, Source};
+use crate::{limits, status};
+
+/// Fetches in a row that may return nothing below the high watermark, as while a tiered segment is downloaded.
+const EMPTY_FETCHES_MAX: usize = 120;
+
+/// This broker's status, with the results for the partitions that it leads.
+pub(crate) async fn verify(link: &Link, topics: Option<&[String]>) -> Result<MirrorStatus> {
+    let source = link.source().await?;
+    let metadata = source.metadata().await?;
+    let (mut status, partitions, mut comparisons) = (status::local(link, topics), link.partitions(), Vec::new());
+    for topic in &mut status.topics {
+        for result in &mut topic.partitions {
+            if let Some(partition) = partitions.get(&(Arc::from(&*topic.name), result.stored.index)) {
+                comparisons.push(verify_partition(source, &metadata, partition, result).boxed());
+            }
+        }
+    }
+    stream::iter(comparisons)
+        .buffer_unordered(limits::COMPARISONS_IN_FLIGHT)
+        .collect::<()>()
+        .await;
+    Ok(status)
+}
+
+async fn verify_partition(source: &Source, metadata: &ClusterMetadata, partition: &Partition, result: &mut PartitionStatus) {
+    if let Some(failure) = &result.stored.failure {
+        // After a hole the two sides may have no offset in common, which is not equality.
+        result.difference = Some(failure.clone());
+        return;
+    }
+    match compare(
+        source,
+        metadata,
+        partition,
+        partition.replica.inspect(|log| log.config().compact || log.cleaned_to().is_some()),
+    )
+    .await
+    {
+        Ok(equal) => (result.verified_records, result.checksum) = (equal.records, equal.checksum.cast_signed()),
+        Err(error) if error.downcast_ref().is_some_and(|it: &Difference| *it != Difference::TooManyKeys) || error.is::<Failure>() => {
+            result.difference = Some(error.to_string())
+        }
+        Err(error) => result.error = Some(format!("{error:#}")),
+    }
+}
+
+/// Fails the partition if it holds a key that the source has deleted.
+pub(crate) async fn look_for_lost_tombstones(link: &Link, partition: &Partition) -> Result<()> {
+    let (source, late_gaps) = (link.source().await?, partition.state.lock().late_gaps);
+    let compared = compare(source, &source.metadata().await?, partition, true).await;
+    let mut state = partition.state.lock();
+    match compared.as_ref().map_err(|error| error.downcast_ref::<Difference>()) {
+        Ok(_) => state.wanted.needs_comparison = state.late_gaps != late_gaps,
+        Err(Some(Difference::OnlyMirror(offset))) => partition.fail(&mut state, &Failure::TombstoneExpired(*offset)),
+        Err(Some(Difference::Changed(offset) | Difference::OnlySource(offset))) => partition.fail(&mut state, &Failure::Diverged(*offset)),
+        Err(_) => return compared.map(drop).context("cannot check for expired tombstones"),
+    }
+    Ok(())
+}
+
+/// Compares the offsets that both sides hold. A [`Difference`] is among the errors.
+async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partition, is_compacted: bool) -> Result<Comparison> {
+    let (log, route) = (partition.log().map_err(local_error)?, Route::find(metadata, &partition.key)?);
+    ensure!(partition.is_same_topic(route), Failure::Recreated);
+    let stored = partition.state.lock().stored.clone();
+    let end = if stored.is_sealed {
+        Offset(stored.end_offset)
+    } else {
+        log.high_watermark
+    };
+    let keys = std::slice::from_ref(&partition.key);
+    let lookup = |lookup| async move { anyhow::Ok(Offset(source.offsets(metadata, keys, lookup).await?[&keys[0]])) };
+    let start = lookup(Lookup::LogStart).await?.max(log.start);
+    let reader = |source, end| Reader {
+        partition,
+        source,
+        next: start,
+        end,
+        batches: VecDeque::new(),
+    };
+    let (mut ours, mut theirs) = (
+        reader(None, end),
+        reader(Some((source, route)), lookup(Lookup::HighWatermark).await?),
+    );
+    let mut comparison = Comparison::new(is_compacted);
+    while let Some(last) = [ours.peek().await?, theirs.peek().await?]
+        .into_iter()
+        .flatten()
+        .min()
+        .filter(|last| *last < end)
+    {
+        comparison.compare(ours.take(last).as_ref(), theirs.take(last).as_ref())?;
+        tokio::task::consume_budget().await;
+    }
+    if comparison.has_unmatched() {
+        // A successor may have been written since the comparison began, or here after a stop.
+        (ours.end, theirs.end) = (
+            partition.log().map_err(local_error)?.high_watermark,
+            lookup(Lookup::HighWatermark).await?,
+        );
+        ours.skip_rest(&mut comparison).await?;
+        theirs.skip_rest(&mut comparison).await?;
+    }
+    comparison.finish()?;
+    Ok(comparison)
+}
+
+/// The batches of one side.
+struct Reader<'a> {
+    partition: &'a Partition,
+    /// `None` reads the local log.
+    source: Option<(&'a Source, Route)>,
+    next: Offset,
+    end: Offset,
+    batches: VecDeque<RecordBatch>,
+}
+
+impl Reader<'_> {
+    /// The last offset of the next batch.
+    async fn peek(&mut self) -> Result<Option<Offset>> {
+        let mut reads = 0;
+        while self.batches.is_empty() && self.next < self.end {
+            reads += 1;
+            ensure!(reads <= EMPTY_FETCHES_MAX, "no records arrive at offset {}", self.next);
+            let records = match self.source {
+                Some((source, route)) => self.fetch(source, route).await.context("cannot read the source")?,
+                None => self.read().await.context("cannot read the local log")?,
+            };
+            for batch in batch::batches(records).take_while(|batch| !matches!(batch, Err(BatchError::Cut { .. }))) {
+                let batch = batch?;
+                if batch.header.last_offset() >= self.next {
+                    self.next = batch.header.next_offset();
+                    self.batches.push_back(batch);
+                }
+            }
+        }
+        Ok(self.batches.front().map(|batch| batch.header.last_offset()))
+    }
+
+    async fn skip_rest(&mut self, comparison: &mut Comparison) -> Result<()> {
+        while comparison.has_unmatched()
+            && let Some(batch) = self.peek().await?.and_then(|last| self.take(last))
+        {
+            comparison.skip(&batch)?;
+            tokio::task::consume_budget().await;
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, last: Offset) -> Option<RecordBatch> {
+        self.batches.pop_front_if(|batch| batch.header.last_offset() == last)
+    }
+
+    async fn read(&mut self) -> Result<Bytes> {
+        let request = ReadRequest {
+            offset: self.next,
+            upper_bound: self.end,
+            max_bytes: limits::READ_BYTES,
+            min_one_batch: true,
+        };
+        let (replica, view) = (
+            &self.partition.replica,
+            self.partition.replica.view(self.partition.epoch).map_err(local_error)?,
+        );
+        let (records, next) = if (view.log_start_offset..view.log.log_start_offset()).contains(&self.next) {
+            let read = replica.read_tiered(request).await.map_err(local_error)?;
+            read.map_or((Bytes::new(), self.next), |read| (read.records, read.next_offset))
+        } else {
+            (system::spawn_blocking(move || view.log.read(request)).await??.records, self.end)
+        };
+        if records.is_empty() {
+            self.next = next;
+        }
+        Ok(records)
+    }
+
+    async fn fetch(&self, source: &Source, route: Route) -> Result<Bytes> {
+        let ((topic, index), max_bytes) = (&self.partition.key, limits::READ_BYTES as i32);
+        let partitions = vec![FetchPartition {
+            partition: *index,
+            current_leader_epoch: route.leader_epoch,
+            fetch_offset: self.next.0,
+            partition_max_bytes: max_bytes,
+            ..Default::default()
+        }];
+        let topics = vec![FetchTopic {
+            topic: topic.to_string(),
+            topic_id: route.topic_id,
+            partitions,
+            ..Default::default()
+        }];
+        let request = FetchRequest {
+            max_wait_ms: limits::FETCH_WAIT_MS,
+            min_bytes: 1,
+            max_bytes,
+            topics,
+            ..Default::default()
+        };
+        let mut response = source.broker(route.broker).await?.call(&request, route.fetch_version_max()).await?;
+        ClientError::check(response.error_code, None)?;
+        tokio::time::sleep(millis(response.throttle_time_ms).min(limits::SOURCE_THROTTLE_MAX)).await;
+        let data = response
+            .responses
+            .pop()
+            .and_then(|mut topic| topic.partitions.pop())
+            .unwrap_or_default();
+        ClientError::check(data.error_code, None)?;
+        Ok(data.records.unwrap_or_default())
+    }
+}

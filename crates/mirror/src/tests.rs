@@ -1,0 +1,269 @@
+//! The decisions of a mirror, by value.
+
+use bytes::Bytes;
+use dohle_protocol::ErrorCode;
+use dohle_protocol::batch::{self, RecordBatch};
+use dohle_protocol::builder::RecordBatchBuilder;
+use dohle_protocol::control_record::EndTxnMarker;
+use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use dohle_protocol::messages::fetch::{FetchPartition, FetchResponse, PartitionData};
+use dohle_protocol::messages::mirror::{PartitionStatus, TopicStatus};
+use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
+use uuid::Uuid;
+
+use crate::copy::{Failure, Position, Rejection, on_gap, on_last_batch, on_out_of_range, on_records};
+use crate::promotion::{Offsets, check_source, pending};
+use crate::summary::Summary;
+use crate::{Comparison, Difference, FetchSession, Progress};
+
+const AT_10: Position = Position {
+    start: Offset(0),
+    end: Offset(10),
+    last_epoch: LeaderEpoch(3),
+    leader_epoch: LeaderEpoch(13),
+};
+
+/// Each word is a record: `key=value`, or a tombstone.
+fn build(builder: RecordBatchBuilder, offset: i64, records: &str) -> RecordBatch {
+    let mut builder = builder.base_offset(Offset(offset));
+    for record in records.split(' ') {
+        let mut parts = record.split('=').map(str::as_bytes);
+        builder.append(1, parts.next(), parts.next(), &[]);
+    }
+    RecordBatch::parse(&builder.build()).unwrap()
+}
+
+fn in_epoch(epoch: i32, offset: i64, records: &str) -> RecordBatch {
+    build(RecordBatchBuilder::new().leader_epoch(LeaderEpoch(epoch)), offset, records)
+}
+
+fn at(offset: i64, records: &str) -> RecordBatch {
+    in_epoch(3, offset, records)
+}
+
+fn response(parts: &[&[u8]]) -> PartitionData {
+    PartitionData {
+        high_watermark: 100,
+        records: Some(parts.concat().into()),
+        ..Default::default()
+    }
+}
+
+fn failed<T>(failure: Failure) -> Result<T, Rejection> {
+    Err(Rejection::Fail(failure))
+}
+
+#[test]
+fn whole_batches_are_appended_unchanged_and_a_gap_is_noted() {
+    let (first, second) = (at(10, "a=1 b=2").bytes, at(20, "c=3").bytes);
+    let append = on_records(AT_10, &response(&[&first, &second, &first[..30]])).unwrap();
+    assert_eq!(append.pieces, [(Offset(10), Bytes::from([first, second].concat()))]);
+    assert_eq!(append.gap, Some(Offset(12)));
+}
+
+#[test]
+fn another_history_at_the_same_offsets_fails_the_partition() {
+    let mut diverging = response(&[&at(10, "a=1").bytes]);
+    diverging.diverging_epoch.end_offset = 7;
+    assert_eq!(on_records(AT_10, &diverging), failed(Failure::Diverged(Offset(7))));
+    for batch in [at(9, "a=1 b=2"), in_epoch(2, 10, "a=1")] {
+        assert_eq!(on_records(AT_10, &response(&[&batch.bytes])), failed(Failure::Diverged(Offset(9))));
+    }
+    assert_eq!(
+        on_out_of_range(AT_10, Offset(0), Offset(4), true),
+        failed(Failure::Diverged(Offset(4)))
+    );
+}
+
+#[test]
+fn a_replaced_last_batch_is_noticed_without_a_new_epoch() {
+    let ours = at(9, "a=1");
+    let check = |theirs: &[u8]| on_last_batch(AT_10, &ours.header, &response(&[theirs]));
+    assert_eq!(check(&at(9, "a=2").bytes), failed(Failure::Diverged(Offset(9))));
+    assert_eq!(
+        [check(&ours.bytes), check(&at(15, "a=3").bytes), check(&[])],
+        [Ok(true), Ok(true), Ok(false)]
+    );
+}
+
+#[test]
+fn a_batch_waits_for_a_local_epoch_above_its_own() {
+    assert!(matches!(
+        on_records(AT_10, &response(&[&in_epoch(13, 10, "a=1").bytes])),
+        Err(Rejection::Retry(_))
+    ));
+}
+
+#[test]
+fn old_message_formats_fail_the_partition_after_the_batches_before_them() {
+    for magic in [0, 1] {
+        let mut old = [0; 30];
+        old[16] = magic as u8;
+        assert_eq!(on_records(AT_10, &response(&[&at(10, "a=1").bytes, &old])).unwrap().pieces.len(), 1);
+        assert_eq!(
+            on_records(AT_10, &response(&[&old])),
+            failed(Failure::OldFormat { magic, offset: Offset(10) })
+        );
+    }
+}
+
+#[test]
+fn only_a_new_log_or_the_operator_skips_a_hole() {
+    let emptied = Position {
+        start: Offset(10),
+        ..AT_10
+    };
+    let new = Position {
+        last_epoch: LeaderEpoch::NONE,
+        ..emptied
+    };
+    let skip = |position, is_accepted| on_out_of_range(position, Offset(25), Offset(30), is_accepted);
+    for position in [AT_10, emptied] {
+        assert_eq!(
+            skip(position, false),
+            failed(Failure::Hole {
+                first: Offset(10),
+                last: Offset(24)
+            })
+        );
+    }
+    assert_eq!([skip(new, false), skip(AT_10, true)], [Ok(Offset(25)), Ok(Offset(25))]);
+}
+
+#[test]
+fn a_gap_after_the_delete_retention_needs_a_comparison_and_fails_an_open_transaction() {
+    assert_eq!(on_gap(Offset(5), 999, 1000, true), Ok(false));
+    assert_eq!(on_gap(Offset(5), 1000, 1000, false), Ok(true));
+    assert_eq!(on_gap(Offset(5), 1000, 1000, true), Err(Failure::MarkerExpired(Offset(5))));
+}
+
+fn compare(is_compacted: bool, ours: &[&RecordBatch], theirs: &[&RecordBatch]) -> Result<i64, Difference> {
+    let mut comparison = Comparison::new(is_compacted);
+    for offset in (0..10).map(Offset) {
+        let ends_here = |batch: &&RecordBatch| batch.header.last_offset() == offset;
+        comparison.compare(ours.iter().copied().find(ends_here), theirs.iter().copied().find(ends_here))?;
+    }
+    comparison.finish().map(|()| comparison.records)
+}
+
+#[test]
+fn compaction_on_one_side_is_no_difference_but_a_missed_tombstone_is() {
+    let (old, new, tombstone, other) = (&at(0, "a=1"), &at(1, "a=2"), &at(2, "a"), &at(3, "b=1"));
+    assert_eq!(compare(true, &[old, new, other], &[new, other]), Ok(2));
+    assert_eq!(compare(true, &[other], &[old, new, tombstone, other]), Ok(1));
+    assert_eq!(compare(true, &[old, new, other], &[other]), Err(Difference::OnlyMirror(Offset(1))));
+    assert_eq!(compare(false, &[new], &[old, new]), Err(Difference::OnlySource(Offset(0))));
+    for is_compacted in [false, true] {
+        assert_eq!(compare(is_compacted, &[old], &[&at(0, "a=9")]), Err(Difference::Changed(Offset(0))));
+    }
+}
+
+#[test]
+fn only_an_aborted_record_may_be_compacted_away_without_a_successor() {
+    let data = build(
+        RecordBatchBuilder::new()
+            .producer(ProducerId(7), ProducerEpoch(0), 0)
+            .transactional(),
+        0,
+        "a=1",
+    );
+    for committed in [false, true] {
+        let mut marker = Vec::from(
+            EndTxnMarker {
+                committed,
+                coordinator_epoch: 0,
+            }
+            .to_batch(1, ProducerId(7), ProducerEpoch(0), LeaderEpoch(3)),
+        );
+        batch::patch_base_offset(&mut marker, Offset(1));
+        let marker = RecordBatch::parse(&marker.into()).unwrap();
+        assert_eq!(compare(true, &[&data, &marker], &[&marker]).is_err(), committed);
+    }
+}
+
+#[test]
+fn a_silent_source_never_shows_as_lag_0() {
+    let mut progress = Progress::default();
+    assert_eq!(progress.lag(0, 0), None);
+    progress.observe(10, 1000, 5000);
+    assert_eq!(
+        [progress.lag(10, 6000), progress.lag(10, 6001), progress.lag(11, 1000)],
+        [Some(0), None, None]
+    );
+    progress.lose_contact();
+    assert_eq!(progress.lag(10, 1000), None);
+    assert_eq!(Summary::of_topic(&topic(&[0, -1])).lag, None);
+}
+
+#[test]
+fn the_time_of_the_last_sync_is_never_too_late() {
+    let mut progress = Progress::default();
+    (1..=1000).for_each(|step| progress.observe(step, step, 5000));
+    progress.advance(500);
+    assert!((450..=500).contains(&progress.synced_ms().unwrap()), "{progress:?}");
+}
+
+fn topic(lags: &[i64]) -> TopicStatus {
+    TopicStatus {
+        name: "t".to_owned(),
+        partitions: lags
+            .iter()
+            .map(|&lag| PartitionStatus {
+                lag,
+                high_watermark: 5,
+                ..Default::default()
+            })
+            .collect(),
+        ..Default::default()
+    }
+}
+
+#[test]
+fn a_promote_needs_a_still_source_and_every_record() {
+    let ends = |ends: &[i64]| Offsets::from_iter((0..).zip(ends).map(|(index, end)| (("t".into(), index), *end)));
+    assert_eq!(check_source(&ends(&[5]), &ends(&[5]), &ends(&[5])), Ok(()));
+    for (now, stable) in [(ends(&[6]), ends(&[6])), (ends(&[5]), ends(&[4])), (ends(&[5, 0]), ends(&[5, 0]))] {
+        assert!(check_source(&ends(&[5]), &now, &stable).is_err());
+    }
+    assert_eq!(pending(&[topic(&[0])], &ends(&[5])), Ok(None));
+    for (lag, source) in [(-1, ends(&[5])), (0, ends(&[6])), (0, ends(&[5, 0]))] {
+        assert!(pending(&[topic(&[lag])], &source).unwrap().is_some());
+    }
+}
+
+#[test]
+fn an_idle_session_names_no_partition_until_the_source_forgets_it() {
+    let mut session = FetchSession::default();
+    session.set(&("t".into(), 0), Uuid::nil(), FetchPartition::default());
+    let mut exchange = |error: ErrorCode| {
+        let topics = session.next_request().topics.len();
+        (
+            topics,
+            session.accept(&FetchResponse {
+                session_id: 9,
+                error_code: error.code(),
+                ..Default::default()
+            }),
+        )
+    };
+    assert_eq!(exchange(ErrorCode::None), (1, Ok(true)));
+    assert_eq!(exchange(ErrorCode::FetchSessionIdNotFound), (0, Ok(false)));
+    assert_eq!(exchange(ErrorCode::None), (1, Ok(true)));
+}
+
+proptest! {
+    #[test]
+    fn a_damaged_response_yields_an_error_or_a_prefix_that_continues_the_log(
+        changes in prop::collection::vec((0..140usize, any::<u8>()), 0..6),
+        length in 0..200usize,
+    ) {
+        let mut bytes = [at(10, "a=1 b=2").bytes, at(12, "c=3").bytes].concat();
+        changes.into_iter().for_each(|(position, byte)| bytes[position] = byte);
+        bytes.truncate(length);
+        for (end, piece) in on_records(AT_10, &response(&[&bytes])).unwrap_or_default().pieces {
+            prop_assert_eq!(end, AT_10.end);
+            prop_assert!(bytes.starts_with(&piece));
+            prop_assert!(batch::batches(piece).all(|batch| batch.unwrap().header.base_offset >= end));
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! The console's endpoint for mirrors.
+
+use dohle_mirror::summary::to_json;
+use serde_json::Value;
+
+use crate::answer::{Answer, json};
+use crate::caller::Caller;
+
+pub(super) async fn list(caller: Caller) -> Answer {
+    let mirrors = caller.clients().admin().await?.describe_mirrors().await?;
+    Ok(json(&Value::from_iter(mirrors.iter().map(|mirror| to_json(mirror, false)))))
+}
