@@ -31,12 +31,15 @@ pub(crate) struct Shared {
     pub(crate) progress: RefCell<BTreeSet<Client>>,
     /// The broker that has acknowledged the latest record.
     pub(crate) leader: Cell<MachineId>,
+    /// New connections go to the second cluster.
+    pub(crate) uses_mirror: Cell<bool>,
 }
 
 impl Shared {
     pub(crate) fn new(plan: Plan) -> Rc<Shared> {
         Rc::new(Shared {
             leader: Cell::new(plan.nodes),
+            uses_mirror: Cell::new(false),
             plan,
             history: RefCell::default(),
             progress: RefCell::default(),
@@ -55,10 +58,18 @@ impl Shared {
         self.progress.borrow_mut().insert(client);
     }
 
+    pub(crate) fn servers(&self, of_mirror: bool) -> String {
+        let ids = if of_mirror {
+            self.plan.mirror_ids()
+        } else {
+            self.plan.broker_ids()
+        };
+        Vec::from_iter(ids.map(|id| format!("{}:{CLIENT_PORT}", host_name(id)))).join(",")
+    }
+
     fn properties(&self, settings: &[(&str, &str)]) -> Properties {
-        let servers = Vec::from_iter(self.plan.broker_ids().map(|id| format!("{}:{CLIENT_PORT}", host_name(id))));
         let mut properties = Properties::default();
-        properties.set("bootstrap.servers", servers.join(","));
+        properties.set("bootstrap.servers", self.servers(self.uses_mirror.get()));
         let common = [
             ("request.timeout.ms", "8000"),
             ("default.api.timeout.ms", "20000"),

@@ -6,6 +6,7 @@ mod audit;
 mod child;
 mod clients;
 mod history;
+mod mirror;
 mod node;
 mod operator;
 mod os;
@@ -46,6 +47,9 @@ struct Arguments {
     /// The virtual time during which each seed injects faults
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u32).range(..=86_400))]
     fault_seconds: u32,
+    /// Adds a second cluster, which mirrors the first and takes over
+    #[arg(long, conflicts_with = "plan")]
+    mirror: bool,
     /// The most runs spent on reducing the first failure of each kind
     #[arg(long, value_name = "RUNS", default_value_t = 60)]
     reduce: u32,
@@ -83,6 +87,7 @@ fn search(arguments: &Arguments) -> Result<bool> {
     for seed in first_seed..=u64::MAX {
         let plan = match &arguments.plan {
             Some(path) => child::read_plan(path)?,
+            None if arguments.mirror => mirror::draw(seed, arguments.fault_seconds),
             None => Plan::draw(seed, arguments.fault_seconds),
         };
         if arguments.trace > 0 {

@@ -40,7 +40,6 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 const TIERED_SETTINGS: &[(&str, &str)] = &[
-    ("remote.log.storage.url", "s3://bucket"),
     ("remote.log.storage.access.key.id", "simulated"),
     ("remote.log.storage.secret.access.key", "simulated"),
     ("remote.log.roll.ms", "10000"),
@@ -49,26 +48,34 @@ const TIERED_SETTINGS: &[(&str, &str)] = &[
 ];
 
 pub(crate) fn config(plan: &Plan, id: MachineId, data_dir: &str) -> NodeConfig {
+    let is_mirror = plan.mirror_ids().contains(&id);
+    let (brokers, controllers) = if is_mirror {
+        (plan.mirror_ids(), plan.mirror_ids())
+    } else {
+        (plan.broker_ids(), 1..=plan.controllers)
+    };
     let roles = [
-        plan.broker_ids().contains(&id).then_some(("broker", "PLAINTEXT", CLIENT_PORT)),
-        (id <= plan.controllers).then_some(("controller", "CONTROLLER", CONTROLLER_PORT)),
+        brokers.contains(&id).then_some(("broker", "PLAINTEXT", CLIENT_PORT)),
+        controllers.contains(&id).then_some(("controller", "CONTROLLER", CONTROLLER_PORT)),
     ];
     let roles = roles
         .into_iter()
         .flatten()
         .map(|(role, name, port)| (role, format!("{name}://{}:{port}", host_name(id))));
     let (roles, listeners): (Vec<_>, Vec<_>) = roles.unzip();
-    let voters = Vec::from_iter((1..=plan.controllers).map(|id| format!("{id}@{}:{CONTROLLER_PORT}", host_name(id))));
+    let voters = Vec::from_iter(controllers.map(|id| format!("{id}@{}:{CONTROLLER_PORT}", host_name(id))));
     let mut set = vec![
         ("node.id", id.to_string()),
         ("log.dirs", data_dir.to_owned()),
         ("process.roles", roles.join(",")),
         ("listeners", listeners.join(",")),
         ("controller.quorum.voters", voters.join(",")),
-        ("min.insync.replicas", plan.brokers.min(2).to_string()),
+        ("min.insync.replicas", brokers.count().min(2).to_string()),
     ];
     set.extend(plan.flush_policy.clone().map(|policy| ("log.flush.policy", policy)));
     set.extend(plan.tiered.then(|| ("remote.log.storage.endpoint", store::endpoint())));
+    let url = if is_mirror { "s3://bucket/mirror" } else { "s3://bucket" };
+    set.extend(plan.tiered.then(|| ("remote.log.storage.url", url.to_owned())));
     let fixed = SETTINGS.iter().chain(if plan.tiered { TIERED_SETTINGS } else { &[] });
     set.extend(fixed.map(|(key, value)| (*key, (*value).to_owned())));
     let set = set.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();

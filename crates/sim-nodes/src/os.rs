@@ -15,7 +15,7 @@ use dohle_sim_core::random::Random;
 
 pub(crate) use c_library::now;
 pub(crate) use disk_steps::DiskSteps;
-pub(crate) use machines::{CLIENTS, MachineId, STORE, Slowdown, host_name};
+pub(crate) use machines::{CLIENTS, LAST, MachineId, STORE, Slowdown, host_name};
 pub(crate) use scheduler::{Pid, run};
 
 /// Everything outside the processes.

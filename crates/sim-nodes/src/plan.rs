@@ -7,7 +7,8 @@ use std::ops::RangeInclusive;
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::os::{MachineId, STORE};
+use crate::mirror::MirrorPlan;
+use crate::os::{LAST, MachineId, STORE};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -22,6 +23,7 @@ pub(crate) struct Plan {
     /// `log.flush.policy`.
     pub(crate) flush_policy: Option<String>,
     pub(crate) latency_ms: u64,
+    pub(crate) mirror: Option<MirrorPlan>,
     #[serde(default)]
     pub(crate) tiered: bool,
     /// This long after the faults, all disks are lost and the cluster is restored from its store.
@@ -104,6 +106,11 @@ impl Plan {
         self.nodes - self.brokers + 1..=self.nodes
     }
 
+    /// The nodes of the second cluster, each a broker and a controller.
+    pub(crate) fn mirror_ids(&self) -> RangeInclusive<MachineId> {
+        STORE + 1..=STORE + self.mirror.map_or(0, |mirror| mirror.nodes)
+    }
+
     pub(crate) fn replication_factor(&self) -> usize {
         self.brokers.min(3)
     }
@@ -117,15 +124,20 @@ impl Plan {
             "controllers and brokers must each be 1 to {}, and every node must have a role",
             self.nodes
         );
+        ensure!(
+            self.mirror.is_none_or(|it| (1..=LAST - STORE).contains(&it.nodes)),
+            "a mirror has 1 to {} nodes",
+            LAST - STORE
+        );
         ensure!(self.clients.contains(&Client::Producer), "clients must include a Producer");
         ensure!(self.tiered || self.restore_after_ms.is_none(), "restore_after_ms needs tiered");
         ensure!(self.steps.is_sorted_by_key(|step| step.at_ms), "steps must be sorted by at_ms");
         for Step { action, .. } in &self.steps {
             let exists = match *action {
-                Action::Node(id, _) => nodes.contains(&id),
+                Action::Node(id, _) => nodes.contains(&id) || self.mirror_ids().contains(&id),
                 Action::SwapAddresses(one, other) => nodes.contains(&one) && nodes.contains(&other),
-                Action::Cut(from, to) => from.max(to) <= STORE,
-                Action::Isolate(id) | Action::SlowNetwork(id, _) | Action::ResetConnections(id) | Action::SkewClock(id, _) => id <= STORE,
+                Action::Cut(from, to) => from.max(to) <= LAST,
+                Action::Isolate(id) | Action::SlowNetwork(id, _) | Action::ResetConnections(id) | Action::SkewClock(id, _) => id <= LAST,
                 _ => true,
             };
             ensure!(

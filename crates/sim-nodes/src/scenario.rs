@@ -30,6 +30,10 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
     world
         .wait_for("the cluster to form", async || operator::set_up(&shared).await)
         .await;
+    if let Some(mirror) = plan.mirror {
+        Box::pin(crate::mirror::run(world, &shared, mirror)).await;
+        trace::finish();
+    }
     world.start_clients();
     wait_for_progress(world, &shared).await;
     inject_faults(world, plan).await;
@@ -73,7 +77,7 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
     trace::finish()
 }
 
-async fn inject_faults(world: &mut World, plan: &Plan) {
+pub(crate) async fn inject_faults(world: &mut World, plan: &Plan) {
     let (start, mut end) = (now(), now());
     for step in &plan.steps {
         world.run_until(start + Duration::from_millis(step.at_ms)).await;
@@ -86,7 +90,7 @@ async fn inject_faults(world: &mut World, plan: &Plan) {
     trace::line(format_args!("the faults are over"));
 }
 
-async fn wait_for_progress(world: &mut World, shared: &Shared) {
+pub(crate) async fn wait_for_progress(world: &mut World, shared: &Shared) {
     shared.progress.borrow_mut().clear();
     let all_work = async || {
         let stuck = Vec::from_iter(
@@ -102,7 +106,7 @@ async fn wait_for_progress(world: &mut World, shared: &Shared) {
     world.wait_for("progress of all clients", all_work).await;
 }
 
-async fn check_contents(world: &mut World, shared: &Shared, admin: &Admin) -> Logs {
+pub(crate) async fn check_contents(world: &mut World, shared: &Shared, admin: &Admin) -> Logs {
     let logs = world.wait_for("the logs", async || audit::logs(admin, shared).await).await;
     shared.check(|history| history.check_logs(&logs));
     if let Some(group) = world
@@ -114,7 +118,7 @@ async fn check_contents(world: &mut World, shared: &Shared, admin: &Admin) -> Lo
     logs
 }
 
-async fn check_groups(world: &mut World, shared: &Shared, admin: &Admin, logs: &Logs) {
+pub(crate) async fn check_groups(world: &mut World, shared: &Shared, admin: &Admin, logs: &Logs) {
     let has = |client| shared.plan.clients.contains(&client);
     if has(Client::ClassicMember) || has(Client::ConsumerMember) {
         world

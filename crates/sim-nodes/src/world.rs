@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::{self, Shared};
 use crate::node::{Node, RESTART_DELAY};
-use crate::os::{self, CLIENTS, MachineId, Pid, STORE, Slowdown, now};
+use crate::os::{self, CLIENTS, LAST, MachineId, Pid, STORE, Slowdown, now};
 use crate::plan::{Action, Client, NodeFault};
 use crate::store::Store;
 use crate::{operator, trace};
@@ -22,6 +22,7 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct World {
     pub(crate) shared: Rc<Shared>,
     pub(crate) nodes: Vec<Node>,
+    mirror_nodes: Vec<Node>,
     store: Store,
     applications: Vec<Application>,
     operators: Vec<Pid>,
@@ -40,6 +41,7 @@ impl World {
         os::with(|os| os.spawn("store".to_owned(), STORE, store.clone().serve()));
         let nodes = (1..=shared.plan.nodes).map(|id| Node::new(id, FaultyDisk::new())).collect();
         World {
+            mirror_nodes: shared.plan.mirror_ids().map(|id| Node::new(id, FaultyDisk::new())).collect(),
             shared,
             nodes,
             store,
@@ -70,7 +72,10 @@ impl World {
     }
 
     fn supervise(&mut self) {
-        self.nodes.iter_mut().for_each(|node| node.supervise(&self.shared.plan));
+        self.nodes
+            .iter_mut()
+            .chain(&mut self.mirror_nodes)
+            .for_each(|node| node.supervise(&self.shared.plan));
         for Application {
             client,
             index,
@@ -121,12 +126,13 @@ impl World {
         trace::line(format_args!("{action:?} for {duration:?}"));
         let until = now() + duration;
         match action {
+            Action::Node(id, fault) if id > STORE => self.mirror_nodes[id - STORE - 1].inject(fault, until),
             Action::Node(id, fault) => self.nodes[id - 1].inject(fault, until),
             Action::Leader(fault) => self.inject(Action::Node(self.shared.leader.get(), fault), duration),
             Action::AllNodes(fault) => self.nodes.iter_mut().for_each(|node| node.inject(fault, until)),
             Action::Cut(from, to) => cut(from, to, until),
             Action::Isolate(id) => {
-                for other in CLIENTS..=STORE {
+                for other in CLIENTS..=LAST {
                     cut(id, other, until);
                     cut(other, id, until);
                 }

@@ -12,7 +12,9 @@ use super::{Os, now, up_to};
 pub(crate) type MachineId = usize;
 pub(crate) const CLIENTS: MachineId = 0;
 pub(crate) const STORE: MachineId = 6;
-const COUNT: usize = STORE + 1;
+/// The nodes of a second cluster follow the store.
+pub(crate) const LAST: MachineId = STORE + 3;
+const COUNT: usize = LAST + 1;
 
 /// How long TCP may take to retransmit once a link works again.
 const RETRANSMISSION_MAX: Duration = Duration::from_secs(1);

@@ -34,6 +34,7 @@ impl Plan {
             flush_policy: random
                 .pick(&[None, None, Some("commit"), Some("commit"), Some("interval"), Some("os")])
                 .map(str::to_owned),
+            mirror: None,
             latency_ms: *random.pick(&[1, 1, 5, 40]),
             tiered,
             restore_after_ms: (tiered && random.chance(400)).then(|| *random.pick(&[0, 3_000, LOSS_WINDOW.as_millis() as u64])),
