@@ -2,11 +2,13 @@
 
 import pathlib
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from harness.kafka import Kafka
+from harness.mirror import Mirror
 from harness.node import Node, dohle
 from harness.server import make_server
 from jvm import WAIT_S, Application, Launch, wait_until
@@ -126,6 +128,21 @@ def test_a_replaced_instance_is_fenced_by_its_group(launch: Launch, server: Node
     resume_until_fenced(old, new)
     counter.assert_counts("both", old, new)
     assert counter.target.written().count(("k0", "zombie=3")) >= 2
+
+
+@LONG
+def test_stops_on_kafka_and_resumes_on_a_promoted_mirror(launch: Launch, kafka: Kafka, make_node: Callable[[], Node], topic: str) -> None:
+    counter = Counter(launch, kafka.address, topic, "4.3.1")
+    mirror = Mirror(kafka.address, make_node().start().address).create()
+    old = counter.start("old", SHORT_TIMEOUT)
+    counter.assert_counts("first second", old)
+    counter.stall(old, "aborted unprocessed")
+    old.kill()
+    wait_until("the transaction has timed out", lambda: not counter.target.has_open_transaction())
+    mirror.wait("a promote", lambda: mirror.text("promote", "--quiet-ms", 1000))
+    counter.source, counter.target = (Topic(mirror.destination, it.name, 1) for it in (counter.source, counter.target))
+    counter.assert_counts("moved", counter.start("new"))
+    assert counter.target.written().count(("k0", "aborted=3")) >= 2
 
 
 def resume_until_fenced(old: Application, new: Application) -> None:

@@ -30,6 +30,7 @@ pub(super) const SUITES: &[&str] = &[
     "agent",
     "keeper",
     "migration",
+    "mirror",
     "tiered",
     "console",
     "packages",
