@@ -63,6 +63,11 @@ class Page:
             "records are counted, 8 members accept records of 100 bytes from 4 partitions, with `share.acquire.mode=record_limit`. For "
             "Kafka's sake `fetch.max.bytes` just holds one poll, and `share.partition.max.record.locks` is 4,000.",
         )
+        self.mirror = Table(
+            "Mirrors",
+            "The source is a Dohle node, whose CPU does not count. Kafka stands for MirrorMaker 2 and its destination broker. Neither "
+            "destination syncs. The distant link is a proxy that keeps at most 4 MiB of each connection in flight, as Linux does.",
+        )
         self.keeper = Table(
             "Keeper and Apache ZooKeeper",
             "Both sync a write before they respond. ZooKeeper has a heap of 1 GiB and the serial collector, and is warmed up where "
