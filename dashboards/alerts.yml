@@ -106,6 +106,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Uploads of {{ $labels.topic }} make no progress, and its records fill the disks."
+      - alert: MirrorPartitionFailed
+        expr: dohle_mirror_partitions{state="failed"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} has stopped copying partitions. dohle mirror describe says why."
+      - alert: MirrorErrors
+        expr: dohle_mirror_errors > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} cannot reach its source, or cannot copy topics, ACLs or offsets."
+      - alert: MirrorLagging
+        expr: dohle_mirror_lag_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of {{ $labels.topic }} is more than five minutes behind, which a failover would lose."
+      - alert: MirrorSourceWritten
+        expr: dohle_mirror_stray_records > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.topic }} is written at the source after its promote. Those records are not copied."
       - alert: BackupOutdated
         expr: dohle_backup_age_seconds > 900
         labels: {severity: warning}

@@ -488,6 +488,50 @@ def start_ensemble(site: Site, page: Page, *settings: str) -> list[Process]:
     return members
 
 
+def start_two_sites(site: Site) -> Process:
+    """Two single nodes. The first, which is returned, has a record in `orders` that the group `g` has read."""
+    first = start_node(site)
+    site["two"].configure("server.properties", "listeners=PLAINTEXT://:9092", SMALL_INTERNAL_TOPICS)
+    site["two"].start(START).wait_for()
+    assert_resumes(site, "one", "first")
+    return first
+
+
+def assert_resumes(site: Site, host: str, value: str) -> None:
+    """The next record that the group reads at this host is the one written now."""
+    where = f"--bootstrap-server {host}.example:9092 --topic orders"
+    site[host].run(f"echo {value} | dohle console-producer {where}")
+    site[host].run(f"dohle console-consumer {where} --group g --from-beginning --max-messages 1", expect=f"^{value}$")
+
+
+@scenario("docs/operating/mirroring.md")
+def mirroring(page: Page, site: Site) -> None:
+    start_two_sites(site)
+    site["two"].run(page["mirror create"], expect="lag: 0 records")
+    site["two"].run(page["mirror verify"], expect="Promoted with all records")
+    assert_resumes(site, "two", "second")
+    site["two"].run(page["mirror delete"], expect="Deleted mirror")
+    assert_resumes(site, "two", "third")
+
+
+@scenario("docs/operating/disaster-recovery.md")
+def disaster_recovery(page: Page, site: Site) -> None:
+    main, two = start_two_sites(site), site["two"]
+    two.run(page["export MAIN"], expect="mirroring")
+    two.run("dohle consumer-groups --bootstrap-server $STANDBY --describe --group g", expect=r"orders +0 +1 ")
+    two.run("dohle mirror pause standby --bootstrap-server $STANDBY")
+    assert_resumes(site, "one", "lost")
+    main.stop(signal.SIGKILL)
+    two.run(page["mirror failover"], expect="accept writes")
+    assert_resumes(site, "two", "second")
+    site["one"].start(START).wait_for()
+    two.run(page["create back"], expect="Set aside from orders-0: offsets 1 to 1")
+    two.run(page["promote back"])
+    assert_resumes(site, "one", "third")
+    read = "dohle console-consumer --bootstrap-server $STANDBY --topic orders --from-beginning --max-messages 3"
+    two.run(read, expect="^first\nsecond\nthird$")
+
+
 @scenario("docs/operating/keeper/README.md")
 def keeper(page: Page, site: Site) -> None:
     one = site["one"]

@@ -30,7 +30,7 @@ def source(start: Callable[..., Node]) -> Node:
 
 @pytest.fixture
 def target(start: Callable[..., Node]) -> Node:
-    return start("target", transaction_hanging_check_interval_ms=100)
+    return start("target", transaction_abort_timed_out_transaction_cleanup_interval_ms=100)
 
 
 @pytest.fixture

@@ -53,7 +53,9 @@ fn steps() -> Result<Vec<Step>> {
         step("oracles/zookeeper", oracles::more_zookeeper_seeds),
         step("simulation/machines", simulate),
         step("simulation/nodes", || crate::simulate::run(&SIMULATED_NODES.map(String::from))),
-step("simulation/mirrors", || crate::simulate::run(&["--mirror", "--minutes", "5"].map(String::from))),
+        step("simulation/mirrors", || {
+            crate::simulate::run(&["--mirror", "--minutes", "5"].map(String::from))
+        }),
         step("properties", try_other_seeds),
         step("instructions", instructions::run),
     ];

@@ -41,7 +41,7 @@ const SERVICES: &[(&str, &[&str], &[&str])] = &[
             "tests/cluster/test_manual.py",
             "tests/cluster/test_schema_registry.py",
             "tests/cluster/test_tools.py",
-"tests/mirror/test_copying.py",
+            "tests/mirror/test_copying.py",
             "tests/agent/test_schemas.py",
             "tests/tiered/test_tools.py",
             "tests/upgrade/test_registry_upgrade.py",

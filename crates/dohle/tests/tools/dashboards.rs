@@ -69,6 +69,10 @@ fn of_a_busy_node() -> String {
     assert_eq!(get(registry, "/subjects"), "[]");
     line("topics --create --topic validated --config confluent.value.schema.validation=true").good();
     at_with_input(&node, &["console-producer", "--topic", "validated"], b"no schema id").failed();
+    let source = Node::start(&[]);
+    at(&source, &["topics", "--create", "--topic", "mirrored"]).quiet();
+    line(&format!("mirror create m --source {}", source.address())).good();
+    node.wait_until("the mirror fetches", |_| scrape(port).contains("dohle_mirror_copied_bytes_total{"));
     node.wait_until("the tiered topic has metrics", |_| scrape(port).contains("dohle_remote_bytes{"));
     let text = scrape(port);
     drop(stdin);
