@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable
 
 from applications import jvm
-from harness import franz_go, java, resident_tools
+from harness import franz_go, java, prometheus, resident_tools
 
 TESTS = pathlib.Path(__file__).resolve().parent
 APPLICATIONS = [
@@ -67,6 +67,7 @@ def main() -> int:
         ("ZooKeeper, Flume, OpenSearch, Flink and Kafka Streams", prepare_other_java, no_java),
         ("franz-go", franz_go.exchange, "" if franz_go.CAN_BE_BUILT else "Go 1.21 or later"),
         ("helm and docker-compose", prepare_deploy_tools, "" if shutil.which("micromamba") else "micromamba"),
+        ("Prometheus", prometheus.programs, "" if shutil.which("apt-get") else "apt-get"),
         ("MinIO", prepare_minio, "" if shutil.which("minio") or shutil.which("micromamba") else "minio or micromamba"),
     ]
     failed = False

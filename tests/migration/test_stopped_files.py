@@ -50,6 +50,7 @@ def test_reading_changes_nothing_and_the_adopted_node_shows_what_kafka_did(make:
     cluster.run(EXECUTE, *source(cluster))
     assert "adopted already" in cluster.run(EXECUTE, *source(cluster))
     assert (cluster.home() / "dohle.properties").stat().st_mode & 0o077 == 0
+    assert "metrics.kafka.names=jmx\n" in (cluster.home() / "dohle.properties").read_text()
     assert_serves(cluster, expected)
 
 

@@ -38,6 +38,7 @@ const SERVICES: &[(&str, &[&str], &[&str])] = &[
             "tests/clients/test_schema_tools.py",
             "tests/clients/test_schema_validation.py",
             "tests/clients/test_security_report.py",
+            "tests/cluster/test_monitoring.py",
             "tests/cluster/test_manual.py",
             "tests/cluster/test_schema_registry.py",
             "tests/cluster/test_tools.py",
