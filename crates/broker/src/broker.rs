@@ -252,8 +252,9 @@ impl Broker {
             shares: Arc::clone(&state.share_state.coordinator),
             schema_registry: Arc::clone(&state.schema_registry),
         };
+        let applied = Arc::clone(&subscription.start.image);
         applier.start(subscription.start).await;
-        self.background.spawn(|stop| applier.follow(subscription.changes, stop));
+        self.background.spawn(|stop| applier.follow(applied, subscription.changes, stop));
         // Listen before the broker is unfenced, so that no client that learns of it is refused.
         clients.iter().try_for_each(BoundListener::listen)?;
         if let Some(member) = &member {

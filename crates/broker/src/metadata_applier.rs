@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use dohle_controller_client::ControllerClient;
 use dohle_coordinator_runtime::{GroupCoordinator, ShareCoordinator, TransactionCoordinator};
+use dohle_metadata::controller::replica_reports::Standing;
 use dohle_metadata::delta::PartitionDelta;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
@@ -18,8 +19,10 @@ use dohle_replica::ReplicaNode;
 use dohle_server::{Authorizer, Quotas};
 use dohle_service::system;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::limits::OFFLINE_LOG_RETRY_INTERVAL;
 use crate::metrics::kafka::KafkaCounters;
 use assignments::Assignments;
 
@@ -64,10 +67,23 @@ impl MetadataApplier {
         self.controller.applied_offset.advance_to(start.offset);
     }
 
-    /// Applies every later change, until `stop`.
-    pub(crate) async fn follow(self, mut changes: mpsc::Receiver<MetadataChange>, stop: CancellationToken) {
+    /// Applies every change after `applied`, until `stop`.
+    pub(crate) async fn follow(self, mut applied: Arc<ClusterImage>, mut changes: mpsc::Receiver<MetadataChange>, stop: CancellationToken) {
         let mut before = self.node.quorum.image();
-        while let Some(Some(change)) = stop.run_until_cancelled(changes.recv()).await {
+        let mut retry_at = Instant::now() + OFFLINE_LOG_RETRY_INTERVAL;
+        loop {
+            let change = tokio::select! {
+                biased;
+                () = stop.cancelled() => None,
+                change = changes.recv() => change,
+                () = tokio::time::sleep_until(retry_at), if self.node.replicas.has_logs_to_retry() => {
+                    self.retry_offline_logs(&applied).await;
+                    retry_at = Instant::now() + OFFLINE_LOG_RETRY_INTERVAL;
+                    continue;
+                }
+            };
+            let Some(change) = change else { return };
+            applied = Arc::clone(&change.version.image);
             let offset = change.version.offset;
             if !change.delta.is_empty() {
                 let (image, delta) = (Arc::clone(&change.version.image), Arc::clone(&change.delta));
@@ -92,6 +108,27 @@ impl MetadataApplier {
             self.controller.applied_offset.advance_to(offset);
         }
     }
+
+    async fn retry_offline_logs(&self, image: &Arc<ClusterImage>) {
+        let applied = Arc::clone(image);
+        blocking(&self.node, move |node| retry_offline(node, &applied)).await;
+        self.node.fetch_sessions.lock().on_metadata_update();
+        self.groups.shards.update_leadership(image);
+        self.transactions.shards.update_leadership(image);
+        self.shares.shards.update_leadership(image);
+    }
+}
+
+/// A log may turn out to have lost records. It stays offline until the controller has stopped counting on it, as it does once it is told.
+fn retry_offline(node: &ReplicaNode, image: &ClusterImage) {
+    let (me, assignments) = (node.services.me, Assignments::new(image, &node.config));
+    let may_open = |partition: &PartitionImage| partition.is_in_doubt() || Standing::of(image, partition, me) != Standing::CountedOn;
+    node.replicas.retry_offline(|id, indexes| {
+        let topic = image.topic_by_id(id)?;
+        let partitions = indexes.iter().filter_map(|index| Some((*index, topic.partitions.get(index)?)));
+        Some(assignments.of_partitions(topic, partitions.filter(|(_, partition)| may_open(partition))))
+    });
+    node.services.replica_reports.on_metadata_update(image, me);
 }
 
 /// Clients that are about to learn of new leaders must still find the fenced brokers in the metadata.

@@ -2,6 +2,7 @@
 
 mod copies;
 mod moves;
+mod offline;
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -29,6 +30,7 @@ use crate::stray_logs;
 use crate::topic_settings::TopicSettings;
 
 use moves::Moves;
+use offline::{OpenFailure, Retries};
 
 /// A topic as the metadata describe it, as far as this broker holds partitions of it.
 #[derive(Debug, Clone)]
@@ -88,8 +90,9 @@ pub struct ReplicaTable {
     storage: OnceLock<Storage>,
     /// Logs that were found at the start and are not open yet.
     found: Mutex<HashMap<(Arc<str>, PartitionIndex), LogOnDisk>>,
-    /// Logs that could not be opened. Their checkpoint entries are kept for the next start.
+    /// Logs that could not be opened. Their checkpoint entries are kept for the next attempt.
     unopened: Mutex<Vec<LogOnDisk>>,
+    retries: Retries,
     /// Further logs of partitions of which one is in `found`.
     copies: Mutex<Vec<LogOnDisk>>,
     moves: Moves,
@@ -132,6 +135,7 @@ impl ReplicaTable {
             storage: OnceLock::new(),
             found: Mutex::default(),
             unopened: Mutex::default(),
+            retries: Retries::default(),
             copies: Mutex::default(),
             moves: Moves::default(),
             topics: RwLock::default(),
@@ -237,7 +241,10 @@ impl ReplicaTable {
             }
         }
         self.warn_of_never_created(assignments);
+        // Nobody waits for an acknowledgement yet, and after a crash each log has something to sync.
+        let holds: Vec<_> = self.directories().iter().map(|directory| directory.committer().hold()).collect();
         self.open_all(assignments, true);
+        drop(holds);
         self.update_created(|created| created.reset(assignments.iter().flat_map(TopicAssignment::partition_ids)));
         let (found, futures) = (self.found.lock(), self.moves.found.lock());
         let is_unknown = |(log, _): &&LogOnDisk| self.topic(&log.identity.topic).is_none();
@@ -341,16 +348,10 @@ impl ReplicaTable {
             topics.by_name.remove(&topic.name);
             topic
         };
-        for (_, directory) in self
-            .unopened
-            .lock()
-            .extract_if(.., |(found, _)| found.identity.topic == removed.name)
-        {
-            directory.checkpoint_is_wrong();
-        }
         for directory in self.directories() {
             directory.files().journal().prepare_deletion(&removed.name);
         }
+        self.remove_offline(&removed.name, id, |_| true);
         for replica in removed.replicas() {
             self.delete(replica, ErrorCode::UnknownTopicOrPartition);
         }
@@ -374,12 +375,7 @@ impl ReplicaTable {
             topics.insert(name.clone(), id, slots);
             name
         };
-        let mut unopened = self.unopened.lock();
-        let is_removed = |found: &FoundLog| found.identity.topic == name && partitions.contains(&found.identity.partition);
-        for (_, directory) in unopened.extract_if(.., |(found, _)| is_removed(found)) {
-            directory.checkpoint_is_wrong();
-        }
-        drop(unopened);
+        self.remove_offline(&name, id, |index| partitions.contains(&index));
         for replica in removed {
             self.delete(&replica, ErrorCode::NotLeaderOrFollower);
         }
@@ -398,6 +394,7 @@ impl ReplicaTable {
             }
             Err(error) if directory.report(&error) => {
                 tracing::error!("the log of a deleted partition is removed at the next start: {error}");
+                self.discard_log(replica.inspect(|log| log.dir().to_owned()), Arc::clone(&directory), delay);
             }
             Err(_) => {}
         }
@@ -527,9 +524,6 @@ impl ReplicaTable {
                 slot.get_or_init(|| self.open_slot(topic, *partition, assigned, at_start));
             }
         };
-        // Nobody waits for an acknowledgement yet, and after a crash each log has something to sync.
-        let held = self.directories().iter().filter(|_| at_start);
-        let holds: Vec<_> = held.map(|directory| directory.committer().hold()).collect();
         let threads = (wanted.len() / limits::LOGS_PER_OPEN_THREAD_MIN).min(limits::OPEN_THREADS_MAX);
         let threads = if dohle_service::system::is_simulated() { 1 } else { threads };
         std::thread::scope(|scope| {
@@ -538,7 +532,6 @@ impl ReplicaTable {
             (1..threads).for_each(|_| drop(spawn()));
             work();
         });
-        drop(holds);
         if !at_start {
             self.update_created(|created| created.add(assignments.iter().flat_map(TopicAssignment::partition_ids)));
         }
@@ -577,25 +570,33 @@ impl ReplicaTable {
                 if assigned.replicas.len() == 1 {
                     replica.say_what_is_lost();
                 }
+                self.on_opened(topic, partition);
                 Slot::Online(replica)
             }
-            Err(reason) => {
-                tracing::error!(topic = %topic.name, partition = partition.0, "the partition is offline: {reason}");
-                self.services.replica_reports.add_offline(topic.id, partition);
+            Err(failure) => {
+                self.on_open_failure(topic, partition, at_start, failure);
                 Slot::Offline
             }
         }
     }
 
-    fn open(&self, assignment: &TopicAssignment, partition: PartitionIndex, at_start: bool) -> Result<Arc<LocalReplica>, String> {
+    fn open(&self, assignment: &TopicAssignment, partition: PartitionIndex, at_start: bool) -> Result<Arc<LocalReplica>, OpenFailure> {
         let identity = LogIdentity {
             topic: Arc::clone(&assignment.name),
             partition,
             topic_id: assignment.id,
         };
-        let Some((found, directory)) = self.take_found(assignment, partition, at_start)? else {
+        let retried = self.log_to_retry(assignment, partition);
+        let is_retry = retried.is_some();
+        let Some((found, directory)) = retried.or(self.take_found(assignment, partition, at_start)?) else {
             let (dir, directory) = self.new_log_path(assignment, partition, at_start)?;
-            let replica = self.open_in((dir, directory), identity, (OpenState::default(), Offset::ZERO), assignment)?;
+            let created = self.open_in(
+                (dir.clone(), Arc::clone(&directory)),
+                identity,
+                (OpenState::default(), Offset::ZERO),
+                assignment,
+            );
+            let replica = created.inspect_err(|_| self.discard_log(dir, directory, Duration::ZERO))?;
             if at_start {
                 replica.report_missing_log(self.was_created((assignment.id, partition)));
                 self.resume_move(&replica, None);
@@ -628,6 +629,7 @@ impl ReplicaTable {
                 }
                 self.resume_move(replica, Some(&found.open_state));
             }
+            Err(_) if is_retry => {}
             Err(_) => self.unopened.lock().push((found, directory)),
         }
         opened
@@ -639,19 +641,21 @@ impl ReplicaTable {
         assignment: &TopicAssignment,
         partition: PartitionIndex,
         at_start: bool,
-    ) -> Result<(PathBuf, Arc<LogDirectory>), String> {
+    ) -> Result<(PathBuf, Arc<LogDirectory>), OpenFailure> {
         if let (true, Some(missing)) = (at_start, self.missing_directories().first()) {
-            return Err(format!(
+            return Err(OpenFailure::permanent(format!(
                 "its log is in no online log directory, and may be in the offline log directory {}",
                 missing.display()
-            ));
+            )));
         }
         let wanted = self.moves.take_preferred(&assignment.name, partition);
-        let directory = wanted.or_else(|| self.least_loaded()).ok_or("all log directories are offline")?;
+        let directory = wanted.or_else(|| self.least_loaded());
+        let directory = directory.ok_or_else(|| OpenFailure::permanent("all log directories are offline".to_owned()))?;
         let dir = directory.files().partition_dir(&assignment.name, partition);
+        self.discard_leftover(&dir)?;
         // Not a log, or it would have been found: a FIFO, say, or a symbolic link that leads nowhere.
         if !matches!(directory.disk().len(&dir), Ok(None)) {
-            return Err(format!("{} exists and is not a log", dir.display()));
+            return Err(OpenFailure::permanent(format!("{} exists and is not a log", dir.display())));
         }
         Ok((dir, directory))
     }
@@ -662,10 +666,11 @@ impl ReplicaTable {
         identity: LogIdentity,
         (state, high_watermark): (OpenState, Offset),
         assignment: &TopicAssignment,
-    ) -> Result<Arc<LocalReplica>, String> {
+    ) -> Result<Arc<LocalReplica>, OpenFailure> {
         let disk: Arc<dyn Disk> = Arc::clone(directory.disk()) as _;
         let config = Arc::clone(&assignment.settings.log);
-        let log = PartitionLog::open(disk, dir, identity, config, state, clock::now_ms()).map_err(|error| error.to_string())?;
+        let log = PartitionLog::open(disk, dir, identity, config, state, clock::now_ms())
+            .map_err(|error| OpenFailure::of_io(error.to_string(), &error.source, &directory))?;
         if log.recovery_point() < state.recovery_point {
             directory.checkpoint_is_wrong();
         }
@@ -675,7 +680,12 @@ impl ReplicaTable {
 
     /// The log that was found for a partition at startup. A log with another topic id is set aside; so is one without a topic id if the
     /// partition is new, since that cannot have a log yet.
-    fn take_found(&self, assignment: &TopicAssignment, partition: PartitionIndex, at_start: bool) -> Result<Option<LogOnDisk>, String> {
+    fn take_found(
+        &self,
+        assignment: &TopicAssignment,
+        partition: PartitionIndex,
+        at_start: bool,
+    ) -> Result<Option<LogOnDisk>, OpenFailure> {
         let Some((found, directory)) = self.found.lock().remove(&(Arc::clone(&assignment.name), partition)) else {
             return Ok(None);
         };
@@ -684,10 +694,12 @@ impl ReplicaTable {
         if found_id == assignment.id || (at_start && found_id.is_zero()) {
             return Ok(Some((found, directory)));
         }
-        let aside = directory
-            .files()
-            .set_aside(&found.dir)
-            .map_err(|error| format!("{}: {error}", found.dir.display()))?;
+        let aside = directory.files().set_aside(&found.dir).map_err(|error| {
+            self.found
+                .lock()
+                .insert((Arc::clone(&assignment.name), partition), (found.clone(), Arc::clone(&directory)));
+            OpenFailure::of_io(format!("{}: {error}", found.dir.display()), &error, &directory)
+        })?;
         directory.checkpoint_is_wrong();
         tracing::warn!(dir = %found.dir.display(), aside = %aside.display(), "set aside a stray log that has the same topic name but another topic id");
         Ok(None)

@@ -50,6 +50,12 @@ fn all_features_and_a_restore_replay_exactly() {
 }
 
 #[test]
+fn logs_that_failed_to_open_on_a_full_disk_come_online_without_a_restart() {
+    let trace = simulate("--plan tests/plans/start-on-a-full-disk.json --trace", 0);
+    assert!(trace.contains("opened the log of an offline partition"), "{trace}");
+}
+
+#[test]
 fn the_first_seeds_pass() {
     for seed in 1..=2 {
         simulate(&format!("--seed {seed} --reduce 0"), 0);
