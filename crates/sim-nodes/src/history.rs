@@ -218,7 +218,7 @@ impl History {
         for (id, record) in self.records.iter().enumerate() {
             let Some(offset) = record
                 .offset
-                .filter(|_| *record.partition.topic == *EVENTS && !restored.contains(&id))
+                .filter(|_| *record.partition.topic == *EVENTS && !record.is_gone && !restored.contains(&id))
             else {
                 continue;
             };
@@ -239,11 +239,10 @@ impl History {
                 ),
             }
         }
-        // Deletions and acknowledgements since the last backup are undone.
-        self.records
-            .iter_mut()
-            .enumerate()
-            .for_each(|(id, record)| record.is_gone = !restored.contains(&id));
+        // Deletions and acknowledgements since the last backup are undone, but what an earlier restore has lost stays lost.
+        for (id, record) in self.records.iter_mut().enumerate() {
+            record.is_gone = !restored.contains(&id) || (record.is_gone && *record.partition.topic == *EVENTS);
+        }
         self.archive_start_min = 0;
         self.check_logs(logs)
     }

@@ -28,6 +28,9 @@ pub(crate) struct Plan {
     pub(crate) tiered: bool,
     /// This long after the faults, all disks are lost and the cluster is restored from its store.
     pub(crate) restore_after_ms: Option<u64>,
+    /// How long each restored cluster runs before it is lost and restored too.
+    #[serde(default)]
+    pub(crate) restore_again_after_ms: Vec<u64>,
     pub(crate) clients: Vec<Client>,
     pub(crate) steps: Vec<Step>,
 }

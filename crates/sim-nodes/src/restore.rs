@@ -60,6 +60,7 @@ async fn restored_nodes(plan: &Plan) -> Result<Vec<Node>> {
         let (real_dir, disk, dir) = (format!("restored-{id}"), FaultyDisk::new(), Path::new(DATA_DIR));
         Box::pin(dohle_restore::restore(&["--execute", &flag], node::config(plan, id, &real_dir))).await?;
         copy(Path::new(&real_dir), &disk, dir)?;
+        fs::remove_dir_all(&real_dir)?;
         disk.sync_file_system(dir)?;
         flag = format!(
             "--cluster-id={}",

@@ -38,7 +38,11 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
     wait_for_progress(world, &shared).await;
     inject_faults(world, plan).await;
     match plan.restore_after_ms {
-        Some(delay_ms) => restore::run(world, &shared, Duration::from_millis(delay_ms)).await,
+        Some(first) => {
+            for delay_ms in std::iter::once(&first).chain(&plan.restore_again_after_ms) {
+                restore::run(world, &shared, Duration::from_millis(*delay_ms)).await;
+            }
+        }
         None => world.run_until(now() + DRAIN_TIME).await,
     }
     world

@@ -38,6 +38,7 @@ impl Plan {
             latency_ms: *random.pick(&[1, 1, 5, 40]),
             tiered,
             restore_after_ms: (tiered && random.chance(400)).then(|| *random.pick(&[0, 3_000, LOSS_WINDOW.as_millis() as u64])),
+            restore_again_after_ms: Vec::new(),
             clients: clients(random),
             steps: Vec::new(),
         };
@@ -56,6 +57,10 @@ impl Plan {
             // Some faults strike while the previous one is being handled.
             let gap_max_ms = if random.chance(300) { 100 } else { gap_max_ms };
             at_ms += random.below(gap_max_ms) as u64;
+        }
+        while plan.restore_after_ms.is_some() && plan.restore_again_after_ms.len() < 2 && random.chance(500) {
+            plan.restore_again_after_ms
+                .push(*random.pick(&[0, 7_000, 20_000, LOSS_WINDOW.as_millis() as u64]));
         }
         plan
     }
