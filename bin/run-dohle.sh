@@ -15,7 +15,7 @@ if [ -n "${DOHLE_BINARY:-}" ]; then
 fi
 
 target=${CARGO_TARGET_DIR:-$top/target}
-for dohle in "$here/dohle" "$target/release/dohle" "$(command -v dohle)" "$target/debug/dohle"; do
+for dohle in "$here/dohle" "$target/release/dohle" "$target/quick/dohle" "$(command -v dohle)" "$target/debug/dohle"; do
     [ -f "$dohle" ] && [ -x "$dohle" ] && exec "$dohle" "$@"
 done
 

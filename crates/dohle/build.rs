@@ -1,5 +1,5 @@
 //! Sets the compile-time variable `DOHLE_COMMIT` for `main.rs`: to the variable of that name in the build's environment, or else to the
-//! checked-out commit. It is empty if there is neither.
+//! checked-out commit. It is empty if there is neither. `DOHLE_QUICK_BUILD` is set under the profile `quick`.
 
 #[path = "src/git_head.rs"]
 mod git_head;
@@ -11,6 +11,10 @@ use std::path::PathBuf;
 const COMMIT_LENGTH_MAX: usize = 64;
 
 fn main() {
+    // Cargo names only the profile that `quick` inherits from.
+    if env::var("PROFILE").as_deref() == Ok("release") && env::var("OPT_LEVEL").as_deref() == Ok("0") {
+        println!("cargo::rustc-env=DOHLE_QUICK_BUILD=true");
+    }
     println!("cargo::rerun-if-env-changed=DOHLE_COMMIT");
     let commit = match env::var_os("DOHLE_COMMIT").filter(|commit| !commit.is_empty()) {
         Some(commit) => commit.to_string_lossy().into_owned(),

@@ -211,7 +211,7 @@ class Machine:
             time.sleep(RETRY_PAUSE_S)
 
     def _with_default_ports(self, command: str) -> str:
-        command = command.replace("cargo run --release --", "dohle")
+        command = command.replace("cargo quick", "dohle")
         if command.startswith("dohle dev"):
             flags = {"--port": 9092, "--console-port": 9480, "--metrics-port": 9404, "--schema-registry-port": 8081}
             if "--rest" in command:

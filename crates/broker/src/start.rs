@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
@@ -126,15 +127,22 @@ enum MainError {
 }
 
 /// A service that is embedded in the broker's process. It starts after the client listeners, and stops before them.
+///
+/// Used as a trait object: with a type parameter, most of the node would be compiled in the caller's crate.
 pub trait Companion {
     /// `bootstrap` is this node's address. On an error the node exits.
-    fn start(&mut self, broker: &Broker, config: &NodeConfig, bootstrap: &str) -> impl Future<Output = Result<(), String>>;
+    fn start<'a>(
+        &'a mut self,
+        broker: &'a Broker,
+        config: &'a NodeConfig,
+        bootstrap: &'a str,
+    ) -> Pin<Box<dyn Future<Output = Result<(), String>> + 'a>>;
 
-    fn shutdown(self) -> impl Future<Output = ()>;
+    fn shutdown(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
 /// Runs a node until it is told to stop; `arguments` are those after the name of the command.
-pub fn main_start(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion) -> ExitCode {
+pub fn main_start(arguments: Vec<OsString>, companion: Box<dyn Companion>) -> ExitCode {
     let began = Instant::now();
     match run(arguments, companion, began) {
         Ok(()) => ExitCode::SUCCESS,
@@ -146,7 +154,7 @@ pub fn main_start(arguments: impl IntoIterator<Item = OsString>, companion: impl
     }
 }
 
-fn run(arguments: impl IntoIterator<Item = OsString>, companion: impl Companion, began: Instant) -> Result<(), MainError> {
+fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) -> Result<(), MainError> {
     let mut arguments = parse(arguments)?;
     if arguments.help {
         print!("{USAGE}");
@@ -278,7 +286,7 @@ fn lock_holder(error: &MainError) -> String {
 
 async fn serve(
     config: NodeConfig,
-    mut companion: impl Companion,
+    mut companion: Box<dyn Companion>,
     mut stop: Signals,
     began: Instant,
     secured: Option<Arc<Secured>>,

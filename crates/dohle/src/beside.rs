@@ -2,6 +2,7 @@
 //! proxy (`rest.listeners`), the console (`console.listener`), and an agent (`agent.config`).
 
 use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use dohle_agent::AgentBeside;
@@ -20,6 +21,25 @@ pub(crate) struct Beside {
     agent: Option<AgentBeside>,
 }
 
+impl Companion for Beside {
+    fn start<'a>(
+        &'a mut self,
+        broker: &'a Broker,
+        config: &'a NodeConfig,
+        bootstrap: &'a str,
+    ) -> Pin<Box<dyn Future<Output = Result<(), String>> + 'a>> {
+        // Set by `build.rs`.
+        if option_env!("DOHLE_QUICK_BUILD").is_some() {
+            tracing::warn!("this build optimises only the broker's data path. For production and benchmarks, use `cargo build --release`");
+        }
+        Box::pin(self.start_all(broker, config, bootstrap))
+    }
+
+    fn shutdown(self: Box<Self>) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(self.shut_down_all())
+    }
+}
+
 impl Beside {
     /// The proxy and the console use this node's registry, unless they are told of another.
     fn with_registry(&self, config: Result<RestConfig, RestConfigError>) -> Result<RestConfig, RestConfigError> {
@@ -29,10 +49,8 @@ impl Beside {
         }
         Ok(config)
     }
-}
 
-impl Companion for Beside {
-    async fn start(&mut self, broker: &Broker, config: &NodeConfig, bootstrap: &str) -> Result<(), String> {
+    async fn start_all(&mut self, broker: &Broker, config: &NodeConfig, bootstrap: &str) -> Result<(), String> {
         if let Some(settings) = config.schema_registry() {
             let mut properties = Properties::default();
             properties.set("bootstrap.servers", bootstrap);
@@ -67,7 +85,7 @@ impl Companion for Beside {
         Ok(())
     }
 
-    async fn shutdown(self) {
+    async fn shut_down_all(self) {
         if let Some(agent) = self.agent {
             agent.shutdown().await;
         }

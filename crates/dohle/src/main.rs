@@ -72,7 +72,7 @@ fn start(server: Server, arguments: &[OsString]) -> ExitCode {
     let options = ScriptOptions::take(server, arguments);
     match server {
         _ if options.is_daemon => options.start_in_background(),
-        Server::Node => dohle_broker::main_start(options.arguments, Beside::default()),
+        Server::Node => dohle_broker::main_start(options.arguments, Box::<Beside>::default()),
         Server::Keeper => dohle_keeper_server::main_start(options.arguments),
     }
 }

@@ -80,10 +80,13 @@ fn a_link_to_a_script_says_what_to_do_before_a_build_and_finds_the_binary_after_
         code == 127 && said.contains("cargo build --release") && said.contains("a checkout"),
         "{said}"
     );
-    fs::create_dir_all(checkout.join("target/release")).unwrap();
-    symlink(BINARY, checkout.join("target/release/dohle")).unwrap();
-    let (code, said) = help(&[]);
-    assert!(code == 0 && said.contains("--replication-factor"), "{said}");
+    for built in ["target/quick", "target/release"].map(|profile| checkout.join(profile)) {
+        fs::create_dir_all(&built).unwrap();
+        symlink(BINARY, built.join("dohle")).unwrap();
+        let (code, said) = help(&[]);
+        assert!(code == 0 && said.contains("--replication-factor"), "{said}");
+        fs::remove_dir_all(built).unwrap();
+    }
     let (code, said) = help(&[("DOHLE_BINARY", "/no/dohle")]);
     assert!(code == 127 && said.contains("DOHLE_BINARY is /no/dohle"), "{said}");
 }
