@@ -77,8 +77,9 @@ impl MetadataApplier {
                 () = stop.cancelled() => None,
                 change = changes.recv() => change,
                 () = tokio::time::sleep_until(retry_at), if self.node.replicas.has_logs_to_retry() => {
-                    self.retry_offline_logs(&applied).await;
-                    retry_at = Instant::now() + OFFLINE_LOG_RETRY_INTERVAL;
+                    if !self.retry_offline_logs(&applied).await {
+                        retry_at = Instant::now() + OFFLINE_LOG_RETRY_INTERVAL;
+                    }
                     continue;
                 }
             };
@@ -109,26 +110,33 @@ impl MetadataApplier {
         }
     }
 
-    async fn retry_offline_logs(&self, image: &Arc<ClusterImage>) {
-        let applied = Arc::clone(image);
-        blocking(&self.node, move |node| retry_offline(node, &applied)).await;
+    /// Returns whether any was due.
+    async fn retry_offline_logs(&self, image: &Arc<ClusterImage>) -> bool {
+        let (node, applied) = (Arc::clone(&self.node), Arc::clone(image));
+        if !system::spawn_blocking(move || retry_offline(&node, &applied))
+            .await
+            .unwrap_or(false)
+        {
+            return false;
+        }
+        self.node.services.replica_reports.on_metadata_update(image, self.node.services.me);
         self.node.fetch_sessions.lock().on_metadata_update();
         self.groups.shards.update_leadership(image);
         self.transactions.shards.update_leadership(image);
         self.shares.shards.update_leadership(image);
+        true
     }
 }
 
 /// A log may turn out to have lost records. It stays offline until the controller has stopped counting on it, as it does once it is told.
-fn retry_offline(node: &ReplicaNode, image: &ClusterImage) {
+fn retry_offline(node: &ReplicaNode, image: &ClusterImage) -> bool {
     let (me, assignments) = (node.services.me, Assignments::new(image, &node.config));
     let may_open = |partition: &PartitionImage| partition.is_in_doubt() || Standing::of(image, partition, me) != Standing::CountedOn;
-    node.replicas.retry_offline(|id, indexes| {
+    node.replicas.retry_offline(|(id, index)| {
         let topic = image.topic_by_id(id)?;
-        let partitions = indexes.iter().filter_map(|index| Some((*index, topic.partitions.get(index)?)));
-        Some(assignments.of_partitions(topic, partitions.filter(|(_, partition)| may_open(partition))))
-    });
-    node.services.replica_reports.on_metadata_update(image, me);
+        let partition = topic.partitions.get(&index).filter(|partition| may_open(partition))?;
+        Some(assignments.of_partitions(topic, std::iter::once((index, partition)))).filter(|mine| !mine.partitions.is_empty())
+    })
 }
 
 /// Clients that are about to learn of new leaders must still find the fenced brokers in the metadata.

@@ -41,6 +41,11 @@ pub const RESPONSE_MEMORY_BYTES_MIN: usize = 64 << 10;
 /// Threads that open logs, when there are many to be opened.
 pub(crate) const OPEN_THREADS_MAX: usize = 4;
 
+/// Offline logs that are opened in one turn. Metadata changes wait meanwhile.
+pub(crate) const OFFLINE_RETRY_LOGS_MAX: usize = 8;
+/// The longest wait between two attempts to open a log in a directory that accepts writes.
+pub(crate) const OFFLINE_RETRY_BACKOFF_MAX: Duration = Duration::from_secs(60);
+
 /// Minimum number of logs for each of those threads.
 pub(crate) const LOGS_PER_OPEN_THREAD_MIN: usize = 64;
 

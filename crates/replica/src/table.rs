@@ -248,7 +248,8 @@ impl ReplicaTable {
         self.update_created(|created| created.reset(assignments.iter().flat_map(TopicAssignment::partition_ids)));
         let (found, futures) = (self.found.lock(), self.moves.found.lock());
         let is_unknown = |(log, _): &&LogOnDisk| self.topic(&log.identity.topic).is_none();
-        for (log, _) in found.values().chain(futures.iter().filter(is_unknown)) {
+        let is_unused = |(log, _): &&LogOnDisk| !self.awaits_retry((log.identity.topic_id, log.identity.partition));
+        for (log, _) in found.values().filter(is_unused).chain(futures.iter().filter(is_unknown)) {
             tracing::warn!(
                 dir = %log.dir.display(),
                 "stray log: the metadata do not have this partition, and do not show that it was deleted; its log is kept. Remove the \
@@ -588,7 +589,7 @@ impl ReplicaTable {
         };
         let retried = self.log_to_retry(assignment, partition);
         let is_retry = retried.is_some();
-        let Some((found, directory)) = retried.or(self.take_found(assignment, partition, at_start)?) else {
+        let Some((mut found, directory)) = retried.or(self.take_found(assignment, partition, at_start)?) else {
             let (dir, directory) = self.new_log_path(assignment, partition, at_start)?;
             let created = self.open_in(
                 (dir.clone(), Arc::clone(&directory)),
@@ -627,10 +628,17 @@ impl ReplicaTable {
                 } else if end < had_ended {
                     replica.report_cut_short(format!("its log ends at {end}, below the recovery point {had_ended}"));
                 }
+                if is_retry && end < had_ended {
+                    self.lower_recovery_point(&found.dir, end);
+                }
                 self.resume_move(replica, Some(&found.open_state));
             }
             Err(_) if is_retry => {}
-            Err(_) => self.unopened.lock().push((found, directory)),
+            Err(failure) => {
+                // The attempt may have stopped halfway through rebuilding an index.
+                found.open_state.clean_shutdown &= !failure.is_transient();
+                self.unopened.lock().push((found, directory));
+            }
         }
         opened
     }
@@ -686,6 +694,7 @@ impl ReplicaTable {
         partition: PartitionIndex,
         at_start: bool,
     ) -> Result<Option<LogOnDisk>, OpenFailure> {
+        self.check_copies(assignment, partition)?;
         let Some((found, directory)) = self.found.lock().remove(&(Arc::clone(&assignment.name), partition)) else {
             return Ok(None);
         };

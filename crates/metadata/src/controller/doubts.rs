@@ -13,7 +13,7 @@ use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use super::Controller;
 use super::draft::Draft;
 use super::partition_change::PartitionChange;
-use super::replica_reports::{CUT_SHORT, INTACT};
+use super::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
 use super::soft::Soft;
 use crate::image::ClusterImage;
 use crate::image::topics::PartitionImage;
@@ -119,7 +119,7 @@ impl Doubt {
         };
         // Whoever was unregistered does not come back.
         let replicas = partition.replicas.iter().copied().filter(|id| brokers.get(*id).is_some());
-        let missing = replicas.clone().any(|id| shown(id).is_none());
+        let missing = replicas.clone().any(|id| shown(id).is_none_or(|log| log.end == NOT_OPEN_YET));
         let last = partition.isr[0];
         self.since_ms = if brokers.is_active(last) {
             self.since_ms.or(Some(now_ms))

@@ -3,14 +3,32 @@
 
 use std::sync::Arc;
 
+use dohle_protocol::id::PartitionIndex;
 use dohle_service::clock;
 use dohle_storage::{Disk, LogIdentity, PartitionLog};
 use tokio::time::Instant;
 
+use super::offline::OpenFailure;
 use super::{LogOnDisk, ReplicaTable, TopicAssignment, moves};
 use crate::schedule::Task;
 
 impl ReplicaTable {
+    /// Fails while one of a partition's duplicate logs cannot be opened for a transient reason: it may be the better one.
+    pub(super) fn check_copies(&self, assignment: &TopicAssignment, partition: PartitionIndex) -> Result<(), OpenFailure> {
+        let is_copy = |(log, _): &&mut LogOnDisk| log.identity.topic_id == assignment.id && log.identity.partition == partition;
+        let (mut found, mut copies) = (self.found.lock(), self.copies.lock());
+        if !copies.iter_mut().any(|log| is_copy(&log)) {
+            return Ok(());
+        }
+        for log in copies.iter_mut().chain(found.values_mut()).filter(is_copy) {
+            if let Some(failure) = open(assignment, log).err().filter(OpenFailure::is_transient) {
+                log.0.open_state.clean_shutdown = false;
+                return Err(failure);
+            }
+        }
+        Ok(())
+    }
+
     /// The best of the logs that were found for this partition. The others are deleted if it contains all their records.
     pub(super) fn best_copy(&self, assignment: &TopicAssignment, found: LogOnDisk) -> LogOnDisk {
         let partition = found.0.identity.partition;
@@ -75,7 +93,7 @@ impl ReplicaTable {
     }
 }
 
-fn open(assignment: &TopicAssignment, (found, directory): &LogOnDisk) -> Result<PartitionLog, ()> {
+fn open(assignment: &TopicAssignment, (found, directory): &LogOnDisk) -> Result<PartitionLog, OpenFailure> {
     let disk: Arc<dyn Disk> = Arc::clone(directory.disk()) as _;
     let identity = LogIdentity {
         topic_id: assignment.id,
@@ -83,5 +101,6 @@ fn open(assignment: &TopicAssignment, (found, directory): &LogOnDisk) -> Result<
     };
     let config = Arc::clone(&assignment.settings.log);
     PartitionLog::open(disk, found.dir.clone(), identity, config, found.open_state, clock::now_ms())
-        .map_err(|error| tracing::error!("{error}"))
+        .inspect_err(|error| tracing::error!("{error}"))
+        .map_err(|error| OpenFailure::of_io(error.to_string(), &error.source, directory))
 }

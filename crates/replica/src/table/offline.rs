@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_protocol::id::{PartitionIndex, TopicId};
+use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_replication::PartitionId;
 use dohle_storage::Trouble;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{LogOnDisk, ReplicaTable, TopicAssignment};
+use crate::limits::{OFFLINE_RETRY_BACKOFF_MAX, OFFLINE_RETRY_LOGS_MAX};
 use crate::log_directory::LogDirectory;
 use crate::schedule::Task;
 
@@ -28,6 +29,8 @@ struct Retry {
     directory: Arc<LogDirectory>,
     /// Whether the partition was already assigned at startup. A missing log then means lost records.
     at_start: bool,
+    backoff: Duration,
+    due: Instant,
 }
 
 /// Why a partition is offline.
@@ -43,6 +46,10 @@ impl OpenFailure {
         OpenFailure { reason, waits_for: None }
     }
 
+    pub(super) fn is_transient(&self) -> bool {
+        self.waits_for.is_some()
+    }
+
     pub(super) fn of_io(reason: String, error: &io::Error, directory: &Arc<LogDirectory>) -> OpenFailure {
         let waits_for = Trouble::of(error).map(|_| Arc::clone(directory));
         OpenFailure { reason, waits_for }
@@ -50,29 +57,53 @@ impl OpenFailure {
 }
 
 impl ReplicaTable {
-    /// Whether a partition is offline for a transient reason.
+    /// Whether [`ReplicaTable::retry_offline`] has work left.
     pub fn has_logs_to_retry(&self) -> bool {
-        !self.retries.partitions.lock().is_empty()
+        !self.retries.partitions.lock().is_empty() || !self.retries.leftovers.lock().is_empty()
     }
 
-    /// Tries again to open the logs whose directories accept writes. `assigned` gives the current assignments of those partitions
-    /// that may open now. Must not run concurrently with a metadata change. Blocks.
-    pub fn retry_offline(&self, assigned: impl Fn(TopicId, &[PartitionIndex]) -> Option<TopicAssignment>) {
-        let mut due: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for ((topic, index), retry) in self.retries.partitions.lock().iter() {
-            if retry.directory.takes_records() {
-                due.entry((*topic, retry.at_start)).or_default().push(*index);
-            }
+    pub(crate) fn awaits_retry(&self, partition: PartitionId) -> bool {
+        self.retries.partitions.lock().contains_key(&partition)
+    }
+
+    /// Tries again to open a few of the logs whose directories accept writes, and returns whether there were any. `assigned` gives a
+    /// partition's current assignment, if it may open now. Must not run concurrently with a metadata change. Blocks.
+    pub fn retry_offline(&self, assigned: impl Fn(PartitionId) -> Option<TopicAssignment>) -> bool {
+        let leftovers = std::mem::take(&mut *self.retries.leftovers.lock());
+        for (dir, directory) in leftovers {
+            self.discard_log(dir, directory, Duration::ZERO);
         }
-        for ((topic, at_start), partitions) in due {
-            self.open_all(assigned(topic, &partitions).as_slice(), at_start);
-            // Only now, so that no checkpoint lacks their entries.
-            let is_open = |(found, _): &mut LogOnDisk| self.replica(&found.identity.topic, found.identity.partition.0).is_ok();
-            for (_, directory) in self.unopened.lock().extract_if(.., is_open) {
-                directory.checkpoint_is_wrong();
-            }
-            self.correct_checkpoints();
+        let (now, partitions) = (Instant::now(), self.retries.partitions.lock());
+        let due = partitions
+            .iter()
+            .filter(|(_, retry)| retry.due <= now && retry.directory.takes_records());
+        let due = Vec::from_iter(
+            due.filter_map(|(id, retry)| Some((assigned(*id)?, retry.at_start)))
+                .take(OFFLINE_RETRY_LOGS_MAX),
+        );
+        drop(partitions);
+        if due.is_empty() {
+            return false;
         }
+        for (assignment, at_start) in due {
+            self.open_all(&[assignment], at_start);
+        }
+        // Only now, so that no checkpoint lacks their entries.
+        let is_open = |(found, _): &mut LogOnDisk| self.replica(&found.identity.topic, found.identity.partition.0).is_ok();
+        for (_, directory) in self.unopened.lock().extract_if(.., is_open) {
+            directory.checkpoint_is_wrong();
+        }
+        self.correct_checkpoints();
+        true
+    }
+
+    /// Checkpoints that a log ends below its recovery point, before those offsets are reused.
+    pub(super) fn lower_recovery_point(&self, dir: &Path, end: Offset) {
+        for (found, directory) in self.unopened.lock().iter_mut().filter(|(found, _)| found.dir == dir) {
+            found.open_state.recovery_point = end;
+            directory.checkpoint_is_wrong();
+        }
+        self.correct_checkpoints();
     }
 
     pub(super) fn on_opened(&self, topic: &TopicAssignment, partition: PartitionIndex) {
@@ -82,11 +113,25 @@ impl ReplicaTable {
     }
 
     pub(super) fn on_open_failure(&self, topic: &TopicAssignment, partition: PartitionIndex, at_start: bool, failure: OpenFailure) {
-        let (id, is_permanent) = ((topic.id, partition), failure.waits_for.is_none());
-        let earlier = match failure.waits_for {
-            Some(directory) => self.retries.partitions.lock().insert(id, Retry { directory, at_start }),
-            None => self.retries.partitions.lock().remove(&id),
-        };
+        let (id, is_permanent) = ((topic.id, partition), !failure.is_transient());
+        let mut partitions = self.retries.partitions.lock();
+        let earlier = partitions.remove(&id);
+        if let Some(directory) = failure.waits_for {
+            let backoff = earlier
+                .as_ref()
+                .map_or(Duration::from_secs(1), |retry| OFFLINE_RETRY_BACKOFF_MAX.min(2 * retry.backoff));
+            let due = Instant::now() + backoff;
+            partitions.insert(
+                id,
+                Retry {
+                    directory,
+                    at_start,
+                    backoff,
+                    due,
+                },
+            );
+        }
+        drop(partitions);
         if earlier.is_none() || is_permanent {
             tracing::error!(topic = %topic.name, partition = partition.0, "the partition is offline: {}", failure.reason);
         }
@@ -95,16 +140,14 @@ impl ReplicaTable {
         }
     }
 
-    /// The log that an earlier attempt failed to open. That attempt may have changed it, so it needs recovery.
+    /// The log that an earlier attempt failed to open.
     pub(super) fn log_to_retry(&self, topic: &TopicAssignment, partition: PartitionIndex) -> Option<LogOnDisk> {
         self.retries.partitions.lock().get(&(topic.id, partition))?;
         let is_meant = |(found, _): &&LogOnDisk| found.identity.partition == partition && found.identity.topic == topic.name;
-        let mut log = self.unopened.lock().iter().find(is_meant)?.clone();
-        log.0.open_state.clean_shutdown = false;
-        Some(log)
+        self.unopened.lock().iter().find(is_meant).cloned()
     }
 
-    /// Deletes the logs of offline partitions that are no longer assigned here.
+    /// Deletes the logs of offline partitions that are no longer assigned here. They have no readers to wait for.
     pub(super) fn remove_offline(&self, name: &str, id: TopicId, is_removed: impl Fn(PartitionIndex) -> bool) {
         self.retries
             .partitions

@@ -6,7 +6,7 @@ use super::damage::{beat_with_report, stop};
 use super::elections::elect_one;
 use super::restarts::kill;
 use super::*;
-use crate::controller::replica_reports::{CUT_SHORT, INTACT};
+use crate::controller::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
 
 /// A heartbeat that shows a log whose last record is of this epoch, and its end.
 fn show(cluster: &mut Cluster, id: i32, condition: i8, (last_epoch, log_end): (i32, i64)) {
@@ -31,6 +31,17 @@ fn all_crashed() -> Cluster {
     }
     assert_eq!((cluster.led("t"), cluster.partition("t").is_in_doubt()), ((-1, vec![3]), true));
     cluster
+}
+
+#[test]
+fn no_shorter_log_is_elected_while_the_last_in_sync_replica_waits_for_disk_space() {
+    let mut cluster = all_crashed();
+    show(&mut cluster, 1, INTACT, (4, 10));
+    show(&mut cluster, 2, INTACT, (4, 11));
+    show(&mut cluster, 3, CUT_SHORT, (-1, NOT_OPEN_YET));
+    assert_eq!(cluster.led("t").0, -1);
+    show(&mut cluster, 3, INTACT, (4, 12));
+    assert_eq!(cluster.led("t").0, 3);
 }
 
 #[test]
