@@ -14,12 +14,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+import requests
 from confluent_kafka import Producer
 
 from harness.certificates import Authority
 from harness.load import QUIET
 from harness.manual import TIMEOUT_S, Machine, Page, Process, Site, blocks_of, check_stays_in_test, wait_until
 from harness.node import ROOT
+from harness.polling import poll
 
 FOLDERS = ("docs/getting-started", "docs/operating")
 PAGES = ["README.md", *sorted(str(path.relative_to(ROOT)) for folder in FOLDERS for path in (ROOT / folder).rglob("*.md"))]
@@ -123,8 +125,38 @@ def wait_until_healthy(site: Site) -> None:
 
 @scenario("README.md")
 def readme(page: Page, site: Site) -> None:
-    site["one"].start(page["cargo run"]).wait_for()
-    site["one"].start(page["kafka-topics.sh"], stdin="a typed line\n").wait_for("a typed line")
+    one = site["one"]
+    node = one.start(page["cargo quick start"]).wait_for()
+    one.start(page["kafka-topics.sh"], stdin="a typed line\n").wait_for("a typed line").stop(signal.SIGKILL)
+    node.stop()
+    consumed = 0
+    # The second run finds the topic, the schema and the group of the first.
+    for _ in range(2):
+        cluster = one.start(page["--sample-traffic"]).wait_for("Sample traffic: ")
+        try:
+            consumed = check_demo(one, cluster.output(), consumed)
+        finally:
+            cluster.stop()
+        assert cluster.wait() == 0
+
+
+def check_demo(machine: Machine, output: str, consumed_before: int) -> int:
+    """Follows the sample traffic through the services that `dohle dev` has announced. Returns how many records its group has consumed."""
+    urls = dict(re.findall(r"(?m)^(Console|REST proxy|Schema registry): (http://localhost:\d+)", output))
+
+    def get(service: str, path: str, accept: str = "*/*") -> requests.Response:
+        return requests.get(urls[service] + path, headers={"Accept": accept}, timeout=TIMEOUT_S)
+
+    def consumed() -> int:
+        table = machine.run("dohle consumer-groups --bootstrap-server localhost:9092 --describe --group sample-billing")
+        return sum(map(int, re.findall(r"sample-orders +\d+ +(\d+)", table)))
+
+    poll("the group commits new records", lambda: consumed() > consumed_before, TIMEOUT_S, pause_s=1)
+    assert "<title>Dohle" in get("Console", "/").text
+    assert get("Schema registry", "/subjects/sample-orders-value/versions").json() == [1]
+    records = "/topics/sample-orders/partitions/0/records?offset=0&key_format=string"
+    wait_until("the proxy decodes an order", lambda: '"product"' in get("REST proxy", records, "application/vnd.kafka.avro.v2+json").text)
+    return consumed()
 
 
 @scenario("docs/getting-started/quickstart.md")
