@@ -42,6 +42,9 @@ impl NewCluster {
                 | MetadataRecord::RegisterBroker(_)
                 | MetadataRecord::BrokerChange(_)
                 | MetadataRecord::UnregisterBroker(_)
+                | MetadataRecord::BrokerMarks(_)
+                | MetadataRecord::BalancerMove(_)
+                | MetadataRecord::BalancerJob(_)
                 | MetadataRecord::TierPointer(_)
                 | MetadataRecord::TierOwner(_) => {}
                 MetadataRecord::ProducerIds(ids) => next_producer_id = ids.next_producer_id,

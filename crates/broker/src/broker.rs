@@ -35,6 +35,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::http;
 use crate::limits;
+use crate::load_reporter;
 use crate::log_directories::{self, Footprint, LockedDirectories, LogDirectories, keep_metadata_private};
 use crate::membership::{Member, RegistrationError, RegistrationInfo};
 use crate::metadata_applier::MetadataApplier;
@@ -230,7 +231,9 @@ impl Broker {
         }
         let member = if state.config.roles.broker {
             let (node, controller) = (Arc::clone(&state.replica_node), Arc::clone(&state.controller));
-            Some(Member::join(node, controller, RegistrationInfo::new(clients), ended_epoch).await?)
+            let member = Member::join(node.clone(), controller.clone(), RegistrationInfo::new(clients), ended_epoch).await?;
+            self.background.spawn(|stop| load_reporter::run(node, controller, stop));
+            Some(member)
         } else {
             None
         };

@@ -1,6 +1,7 @@
 //! The metrics port: serves `/metrics`, `/health` and `/ready` over HTTP if `metrics.listener` is set.
 
 mod auth;
+mod can_stop;
 mod connections;
 mod health;
 mod readiness;
@@ -64,6 +65,10 @@ pub(crate) async fn serve(parts: NodeParts, listener: TcpListener, stop: Cancell
         parts,
     };
     let router = Router::new()
+        .route(
+            "/can-stop",
+            get(can_stop::get).layer(Extension(Arc::new(can_stop::LastCheck::default()))),
+        )
         .route("/metrics", get(metrics))
         .route("/ready", get(ready))
         .route("/health", get(health))

@@ -12,6 +12,7 @@ mod endpoints;
 mod handlers;
 mod http;
 mod limits;
+mod load_reporter;
 mod log_directories;
 mod logging;
 mod membership;

@@ -285,8 +285,10 @@ impl Task {
     fn disks(&self) -> Disks {
         let directories = self.node.replicas.directories();
         Disks {
-            has_failed: directories.iter().any(|directory| directory.is_offline()),
-            refuses_records: directories.iter().any(|directory| directory.refuses_replicated()),
+            has_failed: directories.first().is_some_and(|directory| directory.is_offline()),
+            refuses_records: directories
+                .iter()
+                .any(|directory| !directory.is_offline() && directory.refuses_replicated()),
         }
     }
 

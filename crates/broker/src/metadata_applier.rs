@@ -11,7 +11,7 @@ use dohle_metadata::controller::replica_reports::Standing;
 use dohle_metadata::delta::PartitionDelta;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
-use dohle_node::config::{Settings, altered};
+use dohle_node::config::{Settings, altered, cordon};
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_quorum::{MetadataChange, MetadataVersion};
 use dohle_registry_runtime::SchemaRegistry;
@@ -45,6 +45,7 @@ impl MetadataApplier {
         self.authorizer.load(&start.image);
         self.quotas.load(&start.image);
         altered::warn_about_ignored(&self.node.config, &start.image);
+        cordon_directories(&self.node, &start.image);
         let topics = start.image.topics().iter().map(|topic| &topic.name);
         self.schema_registry.validators.update(&start.image, topics);
         self.node.services.tier.applied.store(Arc::new(start.image.tiers().clone()));
@@ -163,6 +164,7 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
     if settings_changed {
         node.settings.store(Arc::new(Settings::of(image, me, &node.config.values)));
         node.settings_changed.notify_one();
+        cordon_directories(node, image);
         node.configure_io_budgets();
         altered::warn_about_lowered_min_isr(&node.config, image);
     }
@@ -190,6 +192,13 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
         if !is_created {
             change_partitions(node, image, &assignments, partitions);
         }
+    }
+}
+
+fn cordon_directories(node: &ReplicaNode, image: &ClusterImage) {
+    cordon::warn_about_unknown(&node.config, image);
+    for directory in node.replicas.directories() {
+        directory.set_cordoned(cordon::is_cordoned(&node.config, image, directory.path()));
     }
 }
 
@@ -246,6 +255,17 @@ fn change_partitions(node: &ReplicaNode, image: &ClusterImage, assignments: &Ass
     }
     if !removed.is_empty() {
         node.replicas.remove_partitions(topic.id, &removed);
+    }
+    for partition in &added {
+        if let Some(path) = image
+            .balancer()
+            .moves
+            .get(&(topic.id, partition.index))
+            .and_then(|it| it.directory.as_ref())
+        {
+            // The replica does not exist yet, so this fails, and remembers the directory for it.
+            let _ = node.replicas.move_replica(&topic.name, partition.index.0, path);
+        }
     }
     if !added.is_empty() {
         node.replicas.add(&of(&added));

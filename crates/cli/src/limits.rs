@@ -109,6 +109,9 @@ pub(crate) const MOVES_SAID_EVERY: Duration = Duration::from_secs(5);
 /// A move that the controller has taken, and that so many looks in a row do not show, was taken back by somebody.
 pub(crate) const MOVE_LOOKS_UNSEEN_MAX: u32 = 60;
 
+/// The default of `--max-moves` in a cluster without a balancer.
+pub(crate) const MOVES_MAX: usize = 50;
+
 /// A broker that is to be unregistered, and does not answer within this time, counts as gone.
 pub(crate) const SIGN_OF_LIFE_TIMEOUT: Duration = Duration::from_secs(10);
 

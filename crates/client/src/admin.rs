@@ -13,6 +13,7 @@ use crate::error::ClientError;
 pub mod acls;
 pub mod any_groups;
 pub mod availability;
+mod balancer;
 pub mod cluster_info;
 pub mod config_preview;
 pub mod configs;

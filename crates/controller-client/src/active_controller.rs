@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::client::ControllerClient;
-use crate::{delegation_tokens, leaderless, liveness_probe};
+use crate::{balancer, delegation_tokens, leaderless, liveness_probe};
 
 /// Runs until `stop`. Does nothing while another node leads, and only removes expired delegation tokens while this node is the only broker.
 pub async fn run(controller: Arc<ControllerClient>, stop: CancellationToken) {
@@ -35,6 +35,7 @@ async fn run_while_active(controller: &ControllerClient) {
         let deposed = async { until.wait_for(|leader| !leads(leader)).await.is_ok() };
         tokio::select! {
             () = lead(controller, former) => return,
+            () = Box::pin(balancer::run(controller)) => return,
             () = delegation_tokens::remove_expired(controller) => return,
             is_deposed = deposed => if !is_deposed { return },
         }

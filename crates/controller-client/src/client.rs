@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::applied_offset::AppliedOffset;
 use crate::audit_log::AuditDetails;
+use crate::balancer::Balancer;
 use crate::controller_api;
 use crate::controller_api::{ControllerApi, ControllerError};
 use crate::controller_file::ControllerFile;
@@ -38,6 +39,7 @@ pub struct ControllerClient {
     pub applied_offset: AppliedOffset,
     pub liveness_log: LivenessLog,
     pub controller_file: ControllerFile,
+    pub(crate) balancer: Balancer,
     /// Authorizes the requests that other nodes forward.
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) quotas: Arc<Quotas>,
@@ -69,6 +71,7 @@ impl ControllerClient {
             applied_offset: AppliedOffset::default(),
             liveness_log: LivenessLog::default(),
             controller_file: ControllerFile::default(),
+            balancer: Balancer::default(),
             authorizer,
             quotas,
             auto_creations: Arc::new(Semaphore::new(limits::AUTO_CREATIONS_MAX)),
@@ -154,6 +157,9 @@ impl ControllerClient {
     ) -> Result<ControllerReply, ControllerError> {
         self.registration_hold.check(self, &request)?;
         self.liveness_log.record_reason(&self.quorum.image(), &request);
+        if let ControllerRequest::AlterPartitionReassignments(request) = &request {
+            self.balancer.note_reassignments(&self.quorum.image(), request);
+        }
         let asked = AuditDetails::from_request(&request);
         let mutations = client.and_then(|client| Mutations::admit(self, client, &mut request));
         let mut outcome = self.quorum.submit(request).await;

@@ -8,9 +8,14 @@ use parking_lot::Mutex;
 type Values = BTreeMap<String, String>;
 
 /// The settings that the controller reports.
-pub const REPORTED_KEYS: [&str; 11] = [
+pub const REPORTED_KEYS: [&str; 16] = [
     "auto.leader.rebalance.enable",
     "broker.session.timeout.ms",
+    "cluster.balancer.interval.ms",
+    "cluster.balancer.max.disk.percent",
+    "cluster.balancer.max.moves",
+    "cluster.balancer.mode",
+    "cluster.balancer.node.timeout.ms",
     "default.replication.factor",
     "delegation.token.expiry.check.interval.ms",
     "delegation.token.expiry.time.ms",
@@ -33,7 +38,7 @@ impl ControllerFile {
         if let Some(reported) = reported.as_ref().filter(|_| *known != reported) {
             for (key, own) in REPORTED_KEYS.into_iter().filter_map(|key| Some((key, file.get(key)?.trim()))) {
                 let default = broker_key(key).and_then(|key| key.default);
-                let theirs = reported.get(key).map(String::as_str).or(default).unwrap_or_default();
+                let theirs = reported.get(key).map(String::as_str).or(default).unwrap_or("no value");
                 if !own.eq_ignore_ascii_case(theirs) {
                     let effect = effect_on_broker(key, own).unwrap_or("has no effect");
                     tracing::warn!("{key}={own} {effect}: the active controller has {theirs}. Set it on the controllers too");

@@ -9,6 +9,8 @@ mod applied_offset;
 mod audit_log;
 pub mod auto_create;
 pub mod auto_join;
+pub mod balancer;
+pub mod can_stop;
 mod client;
 mod controller_api;
 pub mod controller_file;

@@ -16,6 +16,14 @@ pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const MAJORITY_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const MAJORITY_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
+/// How long the balancer waits for the brokers' load reports, and how long it holds back the response to one.
+pub(crate) const LOAD_REPORTS_TIMEOUT: Duration = Duration::from_secs(10);
+pub const LOAD_REPORT_HOLD: Duration = Duration::from_secs(30);
+
+/// The balancer's shortest pause between two rounds, and what each replica of the largest broker adds to its interval.
+pub(crate) const BALANCER_PAUSE_MIN: Duration = Duration::from_millis(100);
+pub(crate) const BALANCER_INTERVAL_PER_REPLICA: Duration = Duration::from_micros(200);
+
 /// Retry back-off while there is no active controller.
 pub const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

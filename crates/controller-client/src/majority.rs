@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_protocol::id::Offset;
 use dohle_protocol::messages::describe_quorum::{DescribeQuorumRequest, PartitionData, RequestPartitionData, RequestTopicData};
 use dohle_quorum::METADATA_TOPIC;
 use tokio::time::{Instant, sleep, timeout};
@@ -57,6 +58,13 @@ pub async fn reaches_majority(controller: &ControllerClient) -> bool {
 
 /// The high watermark of the metadata log on the active controller. `None` unless that is reachable and has a majority.
 pub async fn leader_high_watermark(controller: &ControllerClient) -> Option<i64> {
+    let limit = majority_timeout(controller.config.quorum_request_timeout());
+    let (quorum, _) = ask_leader(controller, limit).await?;
+    has_majority(&quorum, limit).then_some(quorum.high_watermark)
+}
+
+/// The quorum as its leader sees it, and the leader's metadata offset.
+pub(crate) async fn ask_leader(controller: &ControllerClient, limit: Duration) -> Option<(PartitionData, Offset)> {
     let metadata = RequestTopicData {
         topic_name: METADATA_TOPIC.to_owned(),
         partitions: vec![RequestPartitionData::default()],
@@ -66,16 +74,8 @@ pub async fn leader_high_watermark(controller: &ControllerClient) -> Option<i64>
         topics: vec![metadata],
         ..Default::default()
     };
-    let limit = majority_timeout(controller.config.quorum_request_timeout());
-    let Ok(Ok((response, _))) = timeout(limit, Box::pin(controller.ask(request, limit))).await else {
-        return None;
-    };
-    response
-        .topics
-        .iter()
-        .flat_map(|topic| &topic.partitions)
-        .find(|quorum| has_majority(quorum, limit))
-        .map(|quorum| quorum.high_watermark)
+    let (mut response, offset) = timeout(limit, Box::pin(controller.ask(request, limit))).await.ok()?.ok()?;
+    Some((response.topics.pop()?.partitions.pop()?, offset))
 }
 
 /// All times are of the leader's clock.

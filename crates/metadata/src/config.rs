@@ -2,6 +2,7 @@
 //!
 //! A broker's own keys are registered where they are acted on, in terms of [`key::ConfigKey`].
 
+pub mod balancer;
 pub mod broker;
 pub mod client_metrics;
 pub mod connections;

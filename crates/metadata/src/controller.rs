@@ -5,6 +5,7 @@
 
 pub mod acls;
 mod alter_partition;
+pub mod balancer;
 pub mod broker_files;
 pub mod brokers;
 mod configs;
@@ -42,6 +43,7 @@ use dohle_protocol::messages::alter_mirror::{AlterMirrorRequest, AlterMirrorResp
 use dohle_protocol::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use dohle_protocol::messages::alter_partition_reassignments::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use dohle_protocol::messages::alter_user_scram_credentials::AlterUserScramCredentialsResponse;
+use dohle_protocol::messages::balancer::BalancerRequest;
 use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_acls::{CreateAclsRequest, CreateAclsResponse};
@@ -80,6 +82,9 @@ pub const SECURITY_LEVEL: i16 = 2;
 
 /// The first level with records of delegation tokens, which nodes of 0.2.0 do not know.
 pub const DELEGATION_TOKEN_LEVEL: i16 = 3;
+
+/// The first level with the balancer's records.
+pub const BALANCER_LEVEL: i16 = 4;
 
 /// Kafka's feature whose level says how clients speak of their transactions: from level 2 on, each has an epoch of its own (KIP-890).
 pub const TRANSACTION_FEATURE: &str = "transaction.version";
@@ -154,6 +159,8 @@ pub enum ControllerRequest {
     ElectLeaders(ElectLeadersRequest),
     /// To be asked every `leader.imbalance.check.interval.seconds`.
     BalanceLeaders,
+    BalancerRound(balancer::Round),
+    InstructBalancer(BalancerRequest),
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest),
     ListPartitionReassignments(ListPartitionReassignmentsRequest),
     UpdateFeatures(UpdateFeaturesRequest),
@@ -194,6 +201,9 @@ pub enum ControllerReply {
     BalanceLeaders {
         moved: usize,
     },
+    /// The steps that were carried out.
+    BalancerRound(Vec<balancer::Step>),
+    InstructBalancer(Result<(), Refusal>),
     AlterPartitionReassignments(AlterPartitionReassignmentsResponse),
     ListPartitionReassignments(ListPartitionReassignmentsResponse),
     UpdateFeatures(UpdateFeaturesResponse),
@@ -229,7 +239,7 @@ impl Controller {
     /// The same arguments make the same decision; ids and placement are drawn from the seed.
     pub fn decide(&self, image: &ClusterImage, soft: &mut Soft, now_ms: i64, seed: u128, request: ControllerRequest) -> Decision {
         soft.observe(now_ms, self.session_timeout_ms);
-        let mut draft = Draft::new(image);
+        let mut draft = Draft::new(image, soft.avoided.clone());
         let reply = self.reply(&mut draft, soft, now_ms, seed, request);
         soft.doubts.note(draft.image(), draft.records());
         Decision {
@@ -270,6 +280,8 @@ impl Controller {
             Request::BalanceLeaders => Reply::BalanceLeaders {
                 moved: self.balance_leaders(draft),
             },
+            Request::BalancerRound(round) => Reply::BalancerRound(self.run_balancer_round(draft, soft, round)),
+            Request::InstructBalancer(request) => Reply::InstructBalancer(self.instruct_balancer(draft, &request)),
             Request::AlterPartitionReassignments(request) => Reply::AlterPartitionReassignments(self.alter_reassignments(draft, &request)),
             Request::ListPartitionReassignments(request) => {
                 Reply::ListPartitionReassignments(reassignments::list_reassignments(draft.image(), &request))
@@ -294,6 +306,7 @@ impl Controller {
         }
         draft.push(ClusterRecord {
             cluster_id: cluster_id.clone(),
+            heals_by_default: true,
             ..Default::default()
         });
         for &(name, _, level) in features::SUPPORTED {

@@ -3,6 +3,7 @@
 //! An image changes only by applying a record. A copy costs nothing (see [`shared_map`]), so every version of it can be handed out.
 
 pub mod acls;
+pub mod balancer;
 pub mod brokers;
 pub mod configs;
 pub mod delegation_tokens;
@@ -24,6 +25,7 @@ use dohle_protocol::scram_mechanism::ScramMechanism;
 use crate::config::tiering::is_tiered;
 use crate::record::{ClusterRecord, MetadataRecord};
 use acls::AclsImage;
+use balancer::BalancerImage;
 use brokers::{BrokerImage, BrokersImage};
 use configs::ConfigsImage;
 use delegation_tokens::DelegationTokensImage;
@@ -41,6 +43,7 @@ pub struct ClusterImage {
     features: FeaturesImage,
     topics: TopicsImage,
     brokers: BrokersImage,
+    balancer: BalancerImage,
     configs: ConfigsImage,
     producer_ids: ProducerIdsImage,
     scram: ScramImage,
@@ -65,13 +68,20 @@ impl ClusterImage {
     /// If the record speaks of a topic, partition or broker that does not exist: the controller never writes such a record.
     pub fn apply(&mut self, record: &MetadataRecord) {
         match record {
-            MetadataRecord::Cluster(record) => self.cluster_id = Some(record.cluster_id.as_str().into()),
+            MetadataRecord::Cluster(record) => {
+                self.cluster_id = Some(record.cluster_id.as_str().into());
+                self.balancer.heals_by_default = record.heals_by_default;
+            }
             MetadataRecord::FeatureLevel(record) => self.features.set(record),
             MetadataRecord::Topic(record) => self.topics.create(record),
             MetadataRecord::Partition(record) => self.topics.create_partition(record),
-            MetadataRecord::PartitionChange(record) => self.topics.change_partition(record),
+            MetadataRecord::PartitionChange(record) => {
+                self.topics.change_partition(record);
+                self.balancer.on_partition_change(record);
+            }
             MetadataRecord::RemoveTopic(record) => {
                 let topic = self.topics.remove(record);
+                self.balancer.remove_topic(topic.id);
                 self.tiers.remove_topic(&topic, is_tiered(self.configs.topic(&topic.name)));
                 self.configs.remove_topic(&topic.name);
                 self.mirrors.remove_topic(&topic);
@@ -80,6 +90,9 @@ impl ClusterImage {
             MetadataRecord::RegisterBroker(record) => self.brokers.register(record),
             MetadataRecord::BrokerChange(record) => self.brokers.change(record),
             MetadataRecord::UnregisterBroker(record) => self.brokers.unregister(record),
+            MetadataRecord::BrokerMarks(record) => self.brokers.mark(record),
+            MetadataRecord::BalancerMove(record) => self.balancer.set_move(record),
+            MetadataRecord::BalancerJob(record) => self.balancer.job = record.clone(),
             MetadataRecord::ProducerIds(record) => self.producer_ids.set(record),
             MetadataRecord::ScramCredential(record) => self.scram.set(record),
             MetadataRecord::RemoveScramCredential(record) => self.scram.remove(record),
@@ -105,6 +118,7 @@ impl ClusterImage {
         records.extend(self.cluster_id().map(|id| {
             ClusterRecord {
                 cluster_id: id.to_owned(),
+                heals_by_default: self.balancer.heals_by_default,
                 ..Default::default()
             }
             .into()
@@ -112,6 +126,7 @@ impl ClusterImage {
         self.features.write(&mut records);
         self.brokers.write(&mut records);
         self.topics.write(&mut records);
+        self.balancer.write(&mut records);
         self.configs.write(&mut records);
         self.producer_ids.write(&mut records);
         self.scram.write(&mut records);
@@ -137,6 +152,10 @@ impl ClusterImage {
 
     pub fn brokers(&self) -> &BrokersImage {
         &self.brokers
+    }
+
+    pub fn balancer(&self) -> &BalancerImage {
+        &self.balancer
     }
 
     pub fn configs(&self) -> &ConfigsImage {

@@ -4,6 +4,7 @@
 //! this program does not know was written by a newer one, and stops the replay: skipping a fact would make another cluster of it.
 
 mod acl;
+mod balancer;
 mod broker;
 mod cluster;
 mod config;
@@ -19,6 +20,7 @@ use dohle_protocol::Message;
 use dohle_protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 
 pub use acl::AclRecord;
+pub use balancer::{BalancerJobRecord, BalancerMoveRecord, BrokerMarksRecord};
 pub use broker::{BrokerChangeRecord, BrokerEndpoint, RegisterBrokerRecord, UnregisterBrokerRecord};
 pub use cluster::{ClusterRecord, FeatureLevelRecord, NoOpRecord, ProducerIdsRecord};
 pub use config::ConfigRecord;
@@ -109,6 +111,9 @@ metadata_records! {
     TierRemoval(TierRemovalRecord) = 20;
     TierOwner(TierOwnerRecord) = 21;
     /// Since level 4 of the metadata, as all that follow.
+    BrokerMarks(BrokerMarksRecord) = 22;
+    BalancerMove(BalancerMoveRecord) = 23;
+    BalancerJob(BalancerJobRecord) = 24;
     Mirror(MirrorRecord) = 27;
     RemoveMirror(RemoveMirrorRecord) = 28;
     MirrorTopic(MirrorTopicRecord) = 29;

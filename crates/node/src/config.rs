@@ -4,6 +4,7 @@ pub mod advertised;
 pub mod altered;
 pub(crate) mod connection_limits;
 mod console;
+pub mod cordon;
 mod directories;
 pub(crate) mod docs;
 pub mod dynamic_stores;
@@ -52,9 +53,12 @@ use crate::limits::LEADER_BALANCE_INTERVAL_MAX;
 use dohle_auth::DelegationKey;
 use dohle_client_core::config_providers::ConfigProviderError;
 use dohle_keeper_client::Ensemble;
+use dohle_metadata::config::balancer::BalancerConfig;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::key::ConfigError as ValueError;
 use dohle_metadata::config::key::ConfigKey;
+use dohle_metadata::image::ClusterImage;
+use dohle_protocol::id::BrokerId;
 use dohle_storage::LogDirError;
 use dohle_text::properties::PropertiesError;
 use known_keys::KeySupport;
@@ -250,6 +254,14 @@ impl NodeConfig {
             file: self.values.as_map(),
         };
         advertised::allow(self, registry::apply_differences(view, alterable_keys()))
+    }
+
+    /// The balancer's settings, with this node's file as the weakest layer.
+    pub fn balancer(&self, image: &ClusterImage) -> BalancerConfig {
+        BalancerConfig::of(
+            image.balancer(),
+            BrokerView::of(image, BrokerId(self.node_id), self.values.as_map()),
+        )
     }
 
     /// How long a dead node stays registered in ZooKeeper.

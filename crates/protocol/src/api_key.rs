@@ -146,6 +146,8 @@ api_keys! {
     LookForClients = 20002, 0..=0, flexible from 0;
     LookUpTransactions = 20003, 0..=0, flexible from 0;
     SchemaLog = 20004, 0..=0, flexible from 0;
+    ReportLoad = 20005, 0..=0, flexible from 0;
+    Balancer = 20006, 0..=0, flexible from 0;
     Mirror = 20010, 0..=0, flexible from 0;
     AlterMirror = 20011, 0..=0, flexible from 0;
 }

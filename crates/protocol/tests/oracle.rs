@@ -130,6 +130,8 @@ fn round_trip<M: Message + PartialEq + std::fmt::Debug>() {
 fn messages_that_are_not_kafkas_read_the_same_when_they_are_written_again() {
     check_own::<dohle_protocol::messages::peer_rpc::PeerRpcRequest>();
     check_own::<dohle_protocol::messages::forward_to_controller::ForwardToControllerRequest>();
+    check_own::<dohle_protocol::messages::report_load::ReportLoadRequest>();
+    check_own::<dohle_protocol::messages::balancer::BalancerRequest>();
     check_own::<dohle_protocol::messages::look_for_clients::LookForClientsRequest>();
     check_own::<dohle_protocol::messages::look_up_transactions::LookUpTransactionsRequest>();
     check_own::<dohle_protocol::messages::mirror::MirrorRequest>();

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::fetcher_queues::LeaderQueue;
 use crate::limits;
 use crate::local_replica::{LocalReplica, NextFetch};
+use crate::move_throttle::MoveThrottle;
 use crate::replica_node::ReplicaNode;
 use crate::throttle;
 use crate::throttle::Throttle;
@@ -72,6 +73,7 @@ struct Fetcher {
     leader: BrokerId,
     queue: Arc<LeaderQueue>,
     throttle: Arc<Throttle>,
+    move_throttle: MoveThrottle,
     connection_config: ConnectionConfig,
     connection: Option<Connection>,
     /// The fetch positions that were sent, or will be with the next request.
@@ -104,6 +106,7 @@ impl Fetcher {
             leader,
             queue,
             throttle: Arc::clone(throttle),
+            move_throttle: broker.move_throttle.clone(),
             connection_config: request::connection_config(broker),
             connection: None,
             session: FollowerSession::new(limits::REPLICA_FETCH_PARTITION_BYTES_MAX),
@@ -189,8 +192,12 @@ impl Fetcher {
             }
             let now = Instant::now();
             let due: Vec<_> = self.paused.extract_if(.., |(due, _)| *due <= now).collect();
+            self.move_throttle.update(&self.broker.quorum.image(), &self.broker.config);
             for (_, replica) in due {
-                match self.throttled_until(&replica, 0, now) {
+                match self
+                    .throttled_until(&replica, 0, now)
+                    .max(self.move_throttle.exceeded_until(key(&replica), now))
+                {
                     Some(later) => self.paused.push((later, replica)),
                     // A newer replica of the partition may be queued already.
                     None => {
@@ -364,8 +371,15 @@ impl Fetcher {
         let throttled = (!records.is_empty())
             .then(|| self.throttled_until(&replica, records.len(), now))
             .flatten();
-        let paced = self.paced_until(&replica, question.position.offset, result, records.len());
+        let bytes = records.len();
+        let mut paced = self.paced_until(&replica, question.position.offset, result, bytes);
         let step = replica.on_fetch_response(question.position.token, result, records, now);
+        if let FetchResult::Records { high_watermark, .. } = result
+            && self.move_throttle.applies_to(key(&replica))
+        {
+            let fetched = question.position.offset.0..replica.inspect(|log| log.log_end_offset().0);
+            paced = paced.max(self.move_throttle.record(key(&replica), fetched, bytes, high_watermark.0, now));
+        }
         if let (FetcherStep::AwaitSync, Some(due)) = (step, paced) {
             self.paused_after_sync.insert(key(&replica), due);
         }

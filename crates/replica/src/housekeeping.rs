@@ -69,6 +69,7 @@ fn run_blocking(broker: &Arc<ReplicaNode>, task: Task) {
             if let Err(error) = directory.disk().remove_dir(&dir) {
                 tracing::warn!(dir = %dir.display(), %error, "cannot remove the log of a partition that was deleted or moved");
             }
+            directory.deleting.lock().remove(&dir);
         }
         Task::RemoveLeft(left) => broker.replicas.remove_left(left),
         Task::Retention => {

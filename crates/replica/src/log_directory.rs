@@ -1,7 +1,8 @@
 //! One log directory of this broker: its files, group committer, checkpoints and online state.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -29,6 +30,9 @@ pub struct LogDirectory {
     writing_checkpoints: Mutex<()>,
     recovery_check_scheduled: AtomicBool,
     fullness_probe: FullnessProbe,
+    is_cordoned: AtomicBool,
+    /// The sizes of the logs that wait for their removal, by folder.
+    pub(crate) deleting: Mutex<BTreeMap<PathBuf, u64>>,
     /// When a write to a replicated partition was last rejected.
     refused_replicated: Mutex<Option<Instant>>,
     futures: Mutex<Vec<FoundLog>>,
@@ -60,6 +64,8 @@ impl LogDirectory {
             writing_checkpoints: Mutex::default(),
             recovery_check_scheduled: AtomicBool::new(false),
             fullness_probe: FullnessProbe::default(),
+            is_cordoned: AtomicBool::new(false),
+            deleting: Mutex::default(),
             refused_replicated: Mutex::default(),
             futures,
         };
@@ -155,6 +161,15 @@ impl LogDirectory {
             return Fullness::Full;
         }
         self.fullness_probe.fullness(self.path())
+    }
+
+    /// A cordoned directory gets a new replica only if the broker has no other.
+    pub fn is_cordoned(&self) -> bool {
+        self.is_cordoned.load(Ordering::Relaxed)
+    }
+
+    pub fn set_cordoned(&self, is_cordoned: bool) {
+        self.is_cordoned.store(is_cordoned, Ordering::Relaxed);
     }
 
     pub(crate) fn partitions(&self) -> usize {

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::fetch_watch::FetchWatch;
+use crate::move_throttle::MoveThrottle;
 use crate::services::ReplicaServices;
 use crate::table::ReplicaTable;
 use crate::throttle::Throttle;
@@ -32,6 +33,7 @@ pub struct ReplicaNode {
     pub services: Arc<ReplicaServices>,
     pub fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,
     pub(crate) leader_throttle: Arc<Throttle>,
+    pub(crate) move_throttle: MoveThrottle,
 }
 
 impl ReplicaNode {
@@ -67,6 +69,7 @@ impl ReplicaNode {
             replicas: Arc::new(ReplicaTable::new(Arc::clone(&services))),
             services,
             leader_throttle: Arc::default(),
+            move_throttle: MoveThrottle::default(),
         }
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Weak;
 
-use dohle_metadata::controller::replica_reports::{CUT_SHORT, NOT_OPEN_YET, Standing};
+use dohle_metadata::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, NOT_OPEN_YET, Standing};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
@@ -102,6 +102,7 @@ impl ReplicaReports {
         offline.retain(|key| replica(key).is_none());
         let counted_on = offline.iter().filter(|key| standing(**key) == Some(Standing::CountedOn));
         reports.extend(counted_on.map(|key| without_log(*key, partition(*key), replicas)));
+        reports.extend(in_failed_directories(replicas, |key| standing(key) == Some(Standing::CountedOn)));
         let mut outgrown = self.outgrown.lock();
         outgrown.retain(|replica| {
             let request = replica.upgrade().and_then(|replica| replica.request_for_later_epoch());
@@ -119,6 +120,28 @@ impl ReplicaReports {
 }
 
 type Key = (TopicId, PartitionIndex);
+
+/// Such a replica counts as damaged, so it leaves the ISR if another has its records. The broker's other directories keep working.
+fn in_failed_directories(replicas: &ReplicaTable, is_counted_on: impl Fn(Key) -> bool) -> Vec<ReplicaReport> {
+    // The first directory fences the whole broker.
+    if !replicas.directories().iter().skip(1).any(|directory| directory.is_offline()) {
+        return Vec::new();
+    }
+    let topics = replicas.topics();
+    let failed = topics
+        .iter()
+        .flat_map(|topic| topic.replicas())
+        .filter(|replica| replica.directory().is_offline());
+    let reports = failed
+        .filter(|replica| is_counted_on((replica.topic_id, replica.partition)))
+        .map(|replica| replica.report());
+    reports
+        .map(|report| ReplicaReport {
+            condition: report.condition.max(DAMAGED_WITHIN),
+            ..report
+        })
+        .collect()
+}
 
 /// The report for a replica without a readable log.
 fn without_log((topic, index): Key, partition: Option<&PartitionImage>, replicas: &ReplicaTable) -> ReplicaReport {

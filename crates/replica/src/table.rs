@@ -384,12 +384,13 @@ impl ReplicaTable {
     }
 
     fn delete(&self, replica: &Arc<LocalReplica>, reason: ErrorCode) {
-        let delay = replica.inspect(moves::delete_delay);
+        let (delay, bytes) = replica.inspect(|log| (moves::delete_delay(log), log.size_in_bytes()));
         let deleted = replica.delete(reason);
         // From here on the log no longer moves.
         let directory = replica.directory();
         match deleted {
             Ok(dir) => {
+                directory.deleting.lock().insert(dir.clone(), bytes);
                 let task = Task::RemoveLog(Arc::clone(&directory), dir, None);
                 self.services.schedule.add(Instant::now() + delay, task);
             }
@@ -719,7 +720,13 @@ impl ReplicaTable {
         let working = self.directories().iter().filter(|directory| !directory.is_offline());
         let has_choice = self.directories().len() > 1;
         working
-            .min_by_key(|directory| (has_choice.then(|| directory.fullness()), directory.partitions()))
+            .min_by_key(|directory| {
+                (
+                    directory.is_cordoned(),
+                    has_choice.then(|| directory.fullness()),
+                    directory.partitions(),
+                )
+            })
             .cloned()
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::limits;
 
 /// The file system that holds a directory.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct Volume {
     pub total_bytes: u64,
     /// Left for this process.
@@ -94,6 +94,13 @@ impl Volumes {
     pub async fn of(&self, path: &Path) -> Option<Volume> {
         let own = path.to_owned();
         self.ask(path, limits::DISK_SPACE_TIMEOUT, move || Volume::of(&own)).await
+    }
+
+    /// Like [`Self::of`], but a file system that responds with an error has the size 0, like one that reports none.
+    pub(crate) async fn of_responding(&self, path: &Path) -> Option<Volume> {
+        let own = path.to_owned();
+        self.ask(path, limits::DISK_SPACE_TIMEOUT, move || Some(Volume::of(&own).unwrap_or_default()))
+            .await
     }
 
     async fn ask<T: Send + 'static>(&self, path: &Path, wait: Duration, read: impl FnOnce() -> Option<T> + Send + 'static) -> Option<T> {

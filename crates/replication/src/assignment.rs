@@ -14,6 +14,8 @@ pub struct Assignment {
     pub partition_epoch: i32,
     pub replicas: Vec<BrokerId>,
     pub isr: Vec<BrokerId>,
+    /// The balancer is replacing the only replica. The new one does not raise the ISR that writes need, or the move would block them.
+    pub is_moving_sole_replica: bool,
 }
 
 impl Assignment {
@@ -25,6 +27,7 @@ impl Assignment {
             partition_epoch: leader_epoch.0,
             replicas: vec![leader],
             isr: vec![leader],
+            is_moving_sole_replica: false,
         }
     }
 }

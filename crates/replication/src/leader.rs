@@ -24,6 +24,7 @@ pub struct Leader {
     log: LogEnd,
     isr: Isr,
     remotes: Vec<Remote>,
+    is_moving_sole_replica: bool,
     /// End offset and size of each append above the high watermark, so that it is known how many bytes become readable.
     unread: VecDeque<(Offset, u64)>,
     /// The latest time that was told.
@@ -42,6 +43,7 @@ impl Leader {
             log,
             isr: Isr::new(assignment),
             remotes: Vec::new(),
+            is_moving_sole_replica: false,
             unread: VecDeque::new(),
             now_ms,
             // Nobody has led before the first epoch.
@@ -98,7 +100,7 @@ impl Leader {
     /// Whether so few replicas are in sync that nothing is committed.
     pub fn is_under_min_isr(&self) -> bool {
         let min = self.rules.min_insync_replicas.min(self.remotes.len() + 1);
-        self.isr.committed().len() < min && !mutant_is(Mutant::CommitBelowMinIsr)
+        self.isr.committed().len() < min && !self.is_moving_sole_replica && !mutant_is(Mutant::CommitBelowMinIsr)
     }
 
     /// Whether records may be appended for a producer with `acks`.
@@ -292,6 +294,7 @@ impl Leader {
     }
 
     fn set_replicas(&mut self, assignment: &Assignment) {
+        self.is_moving_sole_replica = assignment.is_moving_sole_replica;
         let others = assignment.replicas.iter().filter(|id| **id != self.me);
         let known = std::mem::take(&mut self.remotes);
         let mut known: Vec<Remote> = known

@@ -1,6 +1,7 @@
 // Brokers, the quorum and the disks; and the configuration of one broker.
 
 import { call, live, liveTable, loadCluster } from "./api.js";
+import { balancerView } from "./balancer.js";
 import { configs } from "./configs.js";
 import { badge, bar, figures, h, heading, href, muted, replace, section } from "./dom.js";
 import { count, duration, size, visible } from "./format.js";
@@ -100,6 +101,7 @@ export const nodes = (_, signal) => [
   section("Brokers", liveTable(signal, 5000, brokerTable(), () => loadBrokers(signal))),
   section("Quorum", quorumView(signal)),
   section("Disks", diskView(signal)),
+  balancerView(signal),
   uploadView(signal),
 ];
 

@@ -17,6 +17,7 @@ use crate::caller;
 use crate::error::RestError;
 use crate::proxy::Proxy;
 
+mod balancer;
 mod cluster;
 mod decoding;
 mod field_filter;
@@ -52,6 +53,7 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/cluster", get(cluster::brokers))
         .route("/api/health", get(cluster::health))
         .route("/api/quorum", get(cluster::quorum))
+        .route("/api/balancer", get(balancer::get))
         .route("/api/disks", get(cluster::disks))
         .route("/api/outages", get(outages::get))
         .route("/api/topics", get(topics::list))

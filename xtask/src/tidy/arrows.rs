@@ -31,6 +31,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-adopt-logs", &["dohle-protocol", "dohle-storage"]),
     ("dohle-metadata", &["dohle-protocol", "dohle-regex", "dohle-text", "dohle-tier"]),
     ("dohle-adopt-plan", &["dohle-metadata", "dohle-protocol"]),
+    ("dohle-balancer", &["dohle-metadata", "dohle-protocol"]),
     ("dohle-replication", &["dohle-protocol"]),
     ("dohle-mirror", &["dohle-protocol", "dohle-regex"]),
     (
@@ -212,6 +213,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-controller-client",
         &[
+            "dohle-balancer",
             "dohle-auth",
             "dohle-client-core",
             "dohle-metadata",
@@ -357,6 +359,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-cli",
         &[
+            "dohle-balancer",
             "dohle-mirror",
             "dohle-registry-client",
             "dohle-schema",

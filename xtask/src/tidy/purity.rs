@@ -13,6 +13,7 @@ const PURE: &[&str] = &[
     "crates/client-core/src/assignors",
     "crates/metadata/src",
     "crates/adopt-plan/src",
+    "crates/balancer/src",
     "crates/replication/src",
     "crates/mirror/src",
     "crates/coordinator/src",

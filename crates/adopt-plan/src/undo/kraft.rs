@@ -124,6 +124,8 @@ impl Values {
                 self.lose("delegation-tokens", &format!("A delegation token of {}", record.owner));
             }
             MetadataRecord::DelegationToken(record) => self.token(record),
+            // Kafka has no balancer, and completes its moves as ordinary reassignments.
+            MetadataRecord::BrokerMarks(_) | MetadataRecord::BalancerMove(_) | MetadataRecord::BalancerJob(_) => {}
             // Kafka keeps its own features and registrations; configurations are merged with its old ones.
             MetadataRecord::Cluster(_)
             | MetadataRecord::FeatureLevel(_)

@@ -104,6 +104,7 @@ async fn describe(broker: &BrokerState, directory: &LogDirectory, topics: Vec<De
         topics,
         total_bytes,
         usable_bytes,
+        is_cordoned: directory.is_cordoned(),
         ..DescribeLogDirsResult::default()
     }
 }

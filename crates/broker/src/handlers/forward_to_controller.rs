@@ -10,6 +10,7 @@ use dohle_controller_client::{ControllerClient, ForwardedRequest, handle_forward
 use dohle_metadata::controller::Refusal;
 use dohle_protocol::messages::add_raft_voter::AddRaftVoterRequest;
 use dohle_protocol::messages::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
+use dohle_protocol::messages::balancer::BalancerRequest;
 use dohle_protocol::messages::create_delegation_token::CreateDelegationTokenRequest;
 use dohle_protocol::messages::describe_quorum::DescribeQuorumRequest;
 use dohle_protocol::messages::expire_delegation_token::ExpireDelegationTokenRequest;
@@ -64,6 +65,7 @@ async fn decide(controller: &ControllerClient, request: ForwardToControllerReque
         // Requests that are decided outside `dohle_metadata`, or need preparation for it.
         ApiKey::AddRaftVoter => handle_forwarded_as::<AddRaftVoterRequest>(controller, forwarded).await,
         ApiKey::RemoveRaftVoter => handle_forwarded_as::<RemoveRaftVoterRequest>(controller, forwarded).await,
+        ApiKey::Balancer => handle_forwarded_as::<BalancerRequest>(controller, forwarded).await,
         ApiKey::DescribeQuorum => handle_forwarded_as::<DescribeQuorumRequest>(controller, forwarded).await,
         ApiKey::AlterUserScramCredentials => handle_forwarded_as::<AlterUserScramCredentialsRequest>(controller, forwarded).await,
         ApiKey::UpdateFeatures => handle_forwarded_as::<UpdateFeaturesRequest>(controller, forwarded).await,

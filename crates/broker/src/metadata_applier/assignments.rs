@@ -68,6 +68,7 @@ impl<'a> Assignments<'a> {
                 partition_epoch: partition.partition_epoch,
                 replicas: partition.replicas.clone(),
                 isr: partition.isr.clone(),
+                is_moving_sole_replica: partition.replicas.len() == 2 && self.image.balancer().moves.contains_key(&(topic.id, index)),
             };
             (index, assignment)
         });

@@ -15,6 +15,7 @@ use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use dohle_protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
 use dohle_protocol::messages::alter_user_scram_credentials::{AlterUserScramCredentialsRequest, ScramCredentialDeletion};
+use dohle_protocol::messages::balancer::{BalancerRequest, operation::CANCEL_REBALANCE};
 use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::consumer_group_describe::ConsumerGroupDescribeRequest;
@@ -64,6 +65,7 @@ use dohle_protocol::messages::offset_for_leader_epoch::{OffsetForLeaderEpochRequ
 use dohle_protocol::messages::peer_rpc::PeerRpcRequest;
 use dohle_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use dohle_protocol::messages::remove_raft_voter::RemoveRaftVoterRequest;
+use dohle_protocol::messages::report_load::ReportLoadRequest;
 use dohle_protocol::messages::schema_log::SchemaLogRequest;
 use dohle_protocol::messages::streams_group_describe::StreamsGroupDescribeRequest;
 use dohle_protocol::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
@@ -160,6 +162,8 @@ pub(crate) fn at_brokers() -> Vec<Row> {
     };
     rows! {
         IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(AlterConfigs)];
+        BalancerRequest {} in .. => |it| it.error_code, [cluster(Describe)];
+        BalancerRequest { operation: CANCEL_REBALANCE } in .. => |it| it.error_code, [cluster(Alter)];
         LookForClientsRequest { clients: vec!["gone".into()] } in .. => |it| as_code(it.are_connected[0]), [cluster(ClusterAction)];
         MirrorRequest {} in .. => |it| it.error_code, [cluster(Describe)];
         MirrorRequest { operation: mirror::FAILOVER } in .. => |it| it.error_code, [cluster(Alter)];
@@ -174,6 +178,7 @@ pub(crate) fn at_controllers() -> Vec<Row> {
         IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(ClusterAction)];
         DescribeClusterRequest { endpoint_type: 2 } in 1.. => |it| it.error_code, [cluster(Alter)];
         ForwardToControllerRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
+        ReportLoadRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
         PeerRpcRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
     }
 }

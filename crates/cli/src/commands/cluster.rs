@@ -16,8 +16,11 @@ use crate::output::stdout;
 
 mod balance;
 mod flush;
+mod follow;
 mod layout;
+mod maintenance;
 mod mover;
+mod proposal;
 mod retire;
 mod survey;
 
@@ -74,6 +77,49 @@ enum Action {
         #[command(flatten)]
         pace: Pace,
     },
+    /// Have the controller move all replicas off a broker, and place no new ones there
+    Drain {
+        #[command(flatten)]
+        server: Server,
+        /// The id of the broker
+        #[arg(long, short, value_name = "ID")]
+        id: i32,
+        /// Wait until the broker has no replicas, and fail after this time
+        #[arg(long, value_name = "MS")]
+        wait_ms: Option<u32>,
+        /// End the drain, so that the broker takes replicas again
+        #[arg(long, conflicts_with_all = ["wait_ms", "throttle", "max_moves"])]
+        cancel: bool,
+        #[command(flatten)]
+        pace: Pace,
+    },
+    /// Move leadership off a broker, and keep its replicas in place however long it is down
+    Maintenance {
+        #[command(flatten)]
+        server: Server,
+        /// The id of the broker
+        #[arg(long, short, value_name = "ID")]
+        id: i32,
+        /// Enter maintenance mode, which outlasts restarts
+        #[arg(long, required_unless_present = "disable")]
+        enable: bool,
+        /// Leave maintenance mode
+        #[arg(long, conflicts_with = "enable")]
+        disable: bool,
+    },
+    /// Check that a node can stop without blocking writes; exits with 0 if so, 1 if not, and 2 if the check failed
+    CanStop {
+        #[command(flatten)]
+        server: Server,
+        /// The id of the broker or controller
+        #[arg(long, short, value_name = "ID")]
+        id: i32,
+        /// Repeat the check for this long, unless waiting cannot help
+        #[arg(long, value_name = "MS", default_value_t = 0)]
+        wait_ms: u32,
+        #[command(flatten)]
+        listing: FormatFlag,
+    },
     /// Upload all records of tiered topics and make a backup, for a planned move with `dohle restore`
     Flush {
         #[command(flatten)]
@@ -82,13 +128,16 @@ enum Action {
         #[arg(long, value_name = "MS", default_value_t = 3_600_000)]
         timeout_ms: u32,
     },
-    /// Propose reassignments that spread replicas and leaders evenly across the brokers
+    /// Propose reassignments that even out racks, disks, replicas and leaders
     Balance {
         #[command(flatten)]
         server: Server,
         /// Execute the reassignments; safe to interrupt and run again
         #[arg(long)]
         execute: bool,
+        /// Stop the moves that --execute has started
+        #[arg(long, conflicts_with_all = ["execute", "format", "throttle", "max_moves"])]
+        cancel: bool,
         #[command(flatten)]
         pace: Pace,
         /// Output format of the proposed reassignments
@@ -111,7 +160,13 @@ struct Server {
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
-    run_tool(arguments, cluster)
+    run_tool(arguments, |args: &ClusterArgs| match cluster(args) {
+        Err(error) if matches!(args.action, Action::CanStop { .. }) => {
+            eprintln!("Cannot check whether the node can stop: {error:#}");
+            Ok(ExitCode::from(maintenance::UNKNOWN))
+        }
+        ended => ended,
+    })
 }
 
 fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
@@ -119,9 +174,16 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
     | Action::ListEndpoints { server, .. }
     | Action::Unregister { server, .. }
     | Action::Decommission { server, .. }
+    | Action::Drain { server, .. }
+    | Action::Maintenance { server, .. }
+    | Action::CanStop { server, .. }
     | Action::Flush { server, .. }
     | Action::Balance { server, .. }) = &args.action;
-    if server.bootstrap_controller.is_some() && matches!(args.action, Action::Decommission { .. } | Action::Balance { .. }) {
+    let needs_brokers = matches!(
+        args.action,
+        Action::Decommission { .. } | Action::Balance { .. } | Action::Drain { .. } | Action::Maintenance { .. } | Action::CanStop { .. }
+    );
+    if server.bootstrap_controller.is_some() && needs_brokers {
         return usage("Replica assignments are only available from brokers: use --bootstrap-server");
     }
     if server.bootstrap_controller.is_some() && matches!(args.action, Action::Flush { .. }) {
@@ -158,12 +220,23 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
                 retire::unregister(&admin, *id).await?;
             }
             Action::Decommission { id, dry_run, pace, .. } => retire::decommission(&admin, *id, pace, *dry_run).await?,
-            Action::Flush { timeout_ms, .. } => flush::flush(&admin, Duration::from_millis((*timeout_ms).into()), &mut out).await?,
+            Action::Drain { id, cancel: true, .. } => retire::cancel_drain(&admin, *id).await?,
+            Action::Drain { id, wait_ms, pace, .. } => retire::drain(&admin, *id, pace, wait_ms.map(millis)).await?,
+            Action::Maintenance { id, enable, .. } => maintenance::set(&admin, *id, *enable).await?,
+            Action::CanStop { id, wait_ms, listing, .. } => {
+                return maintenance::can_stop(&admin, *id, millis(*wait_ms), listing.format).await;
+            }
+            Action::Balance { cancel: true, .. } => balance::cancel(&admin).await?,
+            Action::Flush { timeout_ms, .. } => flush::flush(&admin, millis(*timeout_ms), &mut out).await?,
             Action::Balance { execute, pace, format, .. } => balance::balance(&admin, pace, *execute, *format).await?,
         }
         out.flush()?;
         Ok(ExitCode::SUCCESS)
     })
+}
+
+fn millis(ms: u32) -> Duration {
+    Duration::from_millis(ms.into())
 }
 
 fn write_endpoints(out: &mut impl Write, brokers: &[DescribedBroker]) -> io::Result<()> {

@@ -16,6 +16,7 @@ use crate::connect::{ServerArgs, block_on, properties_of};
 use crate::listing::Format;
 use crate::output::{is_broken_pipe, raw_stdout, stdout};
 
+mod balancer;
 mod collect;
 mod facts;
 mod findings;

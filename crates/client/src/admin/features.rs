@@ -38,14 +38,17 @@ pub enum FeatureChange {
     UnsafeDowngrade = 3,
 }
 
+pub(super) fn request() -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: "dohle".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
+    }
+}
+
 impl Admin {
     pub async fn features(&self) -> Result<Features, ClientError> {
-        let request = ApiVersionsRequest {
-            client_software_name: "dohle".to_owned(),
-            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-            ..Default::default()
-        };
-        let response = self.cluster.call_any(&request).await?;
+        let response = self.cluster.call_any(&request()).await?;
         ClientError::check(response.error_code, None)?;
         let levels = response.finalized_features.iter();
         let levels: BTreeMap<&str, i16> = levels.map(|feature| (&*feature.name, feature.max_version_level)).collect();

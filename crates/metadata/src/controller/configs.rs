@@ -11,6 +11,7 @@ use super::draft::Draft;
 use super::features::require_level;
 use super::refusal::{Refusal, wire_error};
 use super::{Controller, GROUP_PROTOCOLS_LEVEL, tiers};
+use crate::config::balancer::MODE;
 use crate::config::client_metrics::{CLIENT_METRICS_KEYS, ClientMetricsSubscription};
 use crate::config::group::group_key;
 use crate::config::group_config::ResolvedGroupConfig;
@@ -261,6 +262,9 @@ impl Controller {
             ConfigResource::Broker(id) => {
                 let mut new = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
                 new.try_for_each(|(name, value)| self.check_broker_value(id.is_some(), name, value))?;
+                if after.get(MODE.name).is_some_and(|mode| mode != "off") {
+                    super::balancer::require_level(image)?;
+                }
                 if after.len() > before.len().max(BROKER_CONFIGS_MAX) {
                     let message = format!("A broker has at most {BROKER_CONFIGS_MAX} dynamic settings; delete some first.");
                     return Err(Refusal::new(ErrorCode::PolicyViolation, message));

@@ -2,19 +2,23 @@
 //!
 //! Each part of a request is decided on what the parts before it have done.
 
+use super::balancer::AvoidedBrokers;
 use crate::image::ClusterImage;
 use crate::record::MetadataRecord;
 
 pub(super) struct Draft {
     image: ClusterImage,
     records: Vec<MetadataRecord>,
+    /// The brokers whose disks should get no new partitions.
+    pub(super) avoided: AvoidedBrokers,
 }
 
 impl Draft {
-    pub(super) fn new(image: &ClusterImage) -> Draft {
+    pub(super) fn new(image: &ClusterImage, avoided: AvoidedBrokers) -> Draft {
         Draft {
             image: image.clone(),
             records: Vec::new(),
+            avoided,
         }
     }
 

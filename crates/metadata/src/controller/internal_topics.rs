@@ -35,13 +35,13 @@ impl Controller {
         let schemas = self.is_protected(draft.image(), schemas.0).then_some(schemas);
         for (name, key) in GROWING.into_iter().chain(schemas) {
             let configured = file.get(key).and_then(|value| value.trim().parse().ok());
-            let records = self.growth(draft.image(), name, configured.unwrap_or(INTERNAL_REPLICATION_FACTOR));
+            let records = self.growth(draft, name, configured.unwrap_or(INTERNAL_REPLICATION_FACTOR));
             draft.extend(records);
         }
     }
 
-    fn growth(&self, image: &ClusterImage, name: &str, replication_factor: usize) -> Vec<MetadataRecord> {
-        let brokers = image.brokers();
+    fn growth(&self, draft: &Draft, name: &str, replication_factor: usize) -> Vec<MetadataRecord> {
+        let (image, brokers) = (draft.image(), draft.image().brokers());
         let active = brokers.iter().filter(|broker| broker.is_active()).count();
         let wanted = replication_factor.min(active);
         let Some(topic) = image.topic(name).filter(|topic| topic.replication_factor() < wanted) else {
@@ -49,7 +49,7 @@ impl Controller {
         };
         // The same brokers lead to the same places, whoever decides.
         let mut random = Random::new(topic.id.0.as_u128());
-        let Ok(targets) = place(brokers, topic.partitions.len(), wanted, &mut random) else {
+        let Ok(targets) = place(draft, topic.partitions.len(), wanted, &mut random) else {
             return Vec::new();
         };
         let rules = self.rules(image, name);

@@ -80,12 +80,13 @@ impl Controller {
         draft.extend(records);
     }
 
-    pub(super) fn rules(&self, image: &ClusterImage, topic: &str) -> TopicRules {
+    pub(super) fn rules<'a>(&self, image: &'a ClusterImage, topic: &str) -> TopicRules<'a> {
         let value_of = |name: &str| match image.topic_config(topic).get(name) {
             Some(value) => value.clone(),
             None => topic_key(name).map_or_else(String::new, |key| self.view(image).topic_default(key)),
         };
         TopicRules {
+            brokers: image.brokers(),
             min_insync_replicas: value_of("min.insync.replicas").trim().parse().unwrap_or(1),
             unclean_election: value_of("unclean.leader.election.enable").trim().eq_ignore_ascii_case("true"),
         }

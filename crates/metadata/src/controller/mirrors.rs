@@ -144,7 +144,7 @@ impl Controller {
 
 /// Keeps the records of `change` only if it succeeds.
 fn atomically<T>(draft: &mut Draft, change: impl FnOnce(&mut Draft) -> Result<T, Refusal>) -> Result<T, Refusal> {
-    let mut attempt = Draft::new(draft.image());
+    let mut attempt = Draft::new(draft.image(), draft.avoided.clone());
     let result = change(&mut attempt)?;
     draft.extend(attempt.into_records());
     Ok(result)

@@ -6,12 +6,15 @@
 
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 
+use crate::image::brokers::BrokersImage;
 use crate::image::topics::{PartitionImage, raw_ids};
 use crate::record::{NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord};
 
 /// What is configured for the partitions of a topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct TopicRules {
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TopicRules<'a> {
+    /// For their maintenance marks.
+    pub(super) brokers: &'a BrokersImage,
     pub(super) min_insync_replicas: usize,
     pub(super) unclean_election: bool,
 }
@@ -29,6 +32,7 @@ pub(super) enum Election {
 
 pub(super) struct PartitionChange<'a> {
     before: &'a PartitionImage,
+    brokers: &'a BrokersImage,
     /// What the partition becomes. The leader and the eligible replicas follow from the rest.
     pub(super) after: PartitionImage,
     pub(super) election: Election,
@@ -44,9 +48,10 @@ pub(super) struct PartitionChange<'a> {
 }
 
 impl PartitionChange<'_> {
-    pub(super) fn new(before: &PartitionImage, rules: TopicRules) -> PartitionChange<'_> {
+    pub(super) fn new<'a>(before: &'a PartitionImage, rules: TopicRules<'a>) -> PartitionChange<'a> {
         PartitionChange {
             before,
+            brokers: rules.brokers,
             after: before.clone(),
             election: if rules.unclean_election {
                 Election::Unclean
@@ -136,7 +141,10 @@ impl PartitionChange<'_> {
         let may_lead = |id: &BrokerId| self.after.isr.contains(id) && can_lead(*id);
         let preferred = self.after.replicas.first().filter(|_| self.election == Election::Preferred);
         let candidates = preferred.into_iter().chain([&self.before.leader]).chain(&self.after.replicas);
-        candidates.copied().find(may_lead)
+        candidates
+            .copied()
+            .filter(may_lead)
+            .min_by_key(|id| self.brokers.marks(*id).in_maintenance)
     }
 
     fn eligible_leader(&mut self, can_lead: &dyn Fn(BrokerId) -> bool) -> Option<BrokerId> {

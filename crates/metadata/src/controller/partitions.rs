@@ -60,7 +60,7 @@ pub(super) fn grow_topic(draft: &mut Draft, random: &mut Random, request: &Creat
     check_room(draft.len(), additional)?;
     let first_index = topic.partitions.len() as i32;
     let assignments = match &request.assignments {
-        None => place(draft.image().brokers(), additional, topic.replication_factor(), random)?,
+        None => place(draft, additional, topic.replication_factor(), random)?,
         Some(assignments) if assignments.len() == additional => {
             let chosen = (first_index..).zip(assignments);
             let check = |(index, assignment): (i32, &CreatePartitionsAssignment)| {
@@ -164,7 +164,7 @@ pub(super) fn new_partition(brokers: &BrokersImage, replicas: Vec<BrokerId>) -> 
     let isr: Vec<BrokerId> = replicas.iter().copied().filter(|id| brokers.is_active(*id)).collect();
     assert!(!isr.is_empty(), "a new partition has an active replica");
     PartitionImage {
-        leader: isr[0],
+        leader: isr.iter().copied().find(|id| !brokers.marks(*id).in_maintenance).unwrap_or(isr[0]),
         replicas,
         isr,
         leader_epoch: LeaderEpoch(0),

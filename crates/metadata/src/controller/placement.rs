@@ -2,9 +2,13 @@
 
 mod racks;
 
+use std::collections::BTreeSet;
+
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
 
+use super::balancer::Avoidance;
+use super::draft::Draft;
 use super::random::Random;
 use super::refusal::Refusal;
 use crate::image::brokers::BrokersImage;
@@ -13,11 +17,12 @@ use racks::Racks;
 /// Replicas for `partitions` new partitions, in the order of preference. The first is active; replicas on brokers that are not come last,
 /// at least within a rack.
 pub(super) fn place(
-    brokers: &BrokersImage,
+    draft: &Draft,
     partitions: usize,
     replication_factor: usize,
     random: &mut Random,
 ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+    let brokers = draft.image().brokers();
     let impossible = |reason: String| {
         let message = format!("Unable to replicate the partition {replication_factor} time(s): {reason}");
         Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message))
@@ -31,12 +36,47 @@ pub(super) fn place(
             "The target replication factor of {replication_factor} cannot be reached because only {registered} broker(s) are registered."
         ));
     }
+    let Some(brokers) = &candidates(draft, replication_factor) else {
+        return impossible("Too many brokers have all their log directories cordoned.".to_owned());
+    };
     let first_rack = brokers.iter().next().map(|broker| &broker.rack);
     if brokers.iter().all(|broker| Some(&broker.rack) == first_rack) {
         return Ok(place_without_racks(brokers, partitions, replication_factor, random));
     }
     let mut racks = Racks::new(brokers, random);
     Ok((0..partitions).map(|_| racks.place_one(replication_factor, random)).collect())
+}
+
+/// Leaves out the brokers that are to be avoided, as far as the replication factor and the racks allow. Cordoned ones are never used.
+fn candidates(draft: &Draft, replication_factor: usize) -> Option<BrokersImage> {
+    let all = draft.image().brokers();
+    let without = |level: Avoidance| {
+        let marked = all.marked().map(|(id, marks)| {
+            (
+                id,
+                if marks.is_draining {
+                    Avoidance::Draining
+                } else {
+                    Avoidance::Maintenance
+                },
+            )
+        });
+        let avoided = draft.avoided.iter().map(|(id, why)| (*id, *why)).chain(marked);
+        all.without(avoided.filter(|(_, why)| *why >= level).map(|(id, _)| id))
+    };
+    // How many replicas of a partition can be placed, on active brokers, and in different racks.
+    let reach = |brokers: &BrokersImage| {
+        let active = brokers.iter().filter(|broker| broker.is_active()).count();
+        let racks = BTreeSet::from_iter(brokers.iter().map(|broker| &broker.rack)).len();
+        [brokers.len(), active, racks].map(|count| count.min(replication_factor))
+    };
+    let best = reach(&without(Avoidance::Full));
+    let preferred = [Avoidance::Filling, Avoidance::Maintenance, Avoidance::Full]
+        .into_iter()
+        .map(without);
+    let last_resorts = [Avoidance::Draining, Avoidance::Cordoned].into_iter().map(without);
+    let mut choices = preferred.filter(|brokers| reach(brokers) == best).chain(last_resorts);
+    choices.find(|brokers| brokers.len() >= replication_factor && brokers.iter().any(|broker| broker.is_active()))
 }
 
 fn place_without_racks(brokers: &BrokersImage, partitions: usize, replication_factor: usize, random: &mut Random) -> Vec<Vec<BrokerId>> {

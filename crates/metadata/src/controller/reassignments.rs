@@ -17,6 +17,7 @@ use super::partitions::check_replicas;
 use super::refusal::{Refusal, wire_error};
 use crate::image::ClusterImage;
 use crate::image::topics::{PartitionImage, TopicImage, raw_ids};
+use crate::record::BalancerMoveRecord;
 
 impl Controller {
     pub(super) fn alter_reassignments(
@@ -88,7 +89,13 @@ impl Controller {
             }
         }
         let record = change.record(topic.id, index, &|id| image.brokers().is_active(id));
-        draft.extend(record.map(Into::into));
+        // An operator who asks for what the balancer is doing takes that move over.
+        let takeover = (record.is_none() && image.balancer().moves.contains_key(&(topic.id, index))).then(|| BalancerMoveRecord {
+            topic_id: topic.id.0,
+            partition_index: index.0,
+            ..Default::default()
+        });
+        draft.extend(record.map(Into::into).or(takeover.map(Into::into)));
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use dohle_protocol::id::{BrokerId, Offset};
 
+use super::balancer::AvoidedBrokers;
 use super::doubts::Doubts;
 
 /// Starts empty with each leadership: then every broker has a session's time to be heard of. Silence is measured by a clock of its own, which goes
@@ -20,6 +21,8 @@ pub struct Soft {
     /// Where the metadata log ends that the decision is based on; 0 if nobody says.
     metadata_end: i64,
     pub(super) doubts: Doubts,
+    /// From the balancer's last round.
+    pub(super) avoided: AvoidedBrokers,
     /// What brokers have reported from their files.
     pub(super) min_insync_replicas: BTreeMap<BrokerId, i32>,
 }

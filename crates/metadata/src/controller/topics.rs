@@ -65,7 +65,7 @@ impl Controller {
         self.complete_for_schemas(draft.image(), &topic.name, &mut configs)?;
         self.check_for_tiering(draft.image(), &topic.name, &BTreeMap::new(), &configs)?;
         let assignments = if topic.assignments.is_empty() {
-            self.place_topic(draft.image(), random, topic, *created)?
+            self.place_topic(draft, random, topic, *created)?
         } else {
             assigned_replicas(draft.image(), topic, *created)?
         };
@@ -98,11 +98,12 @@ impl Controller {
 
     fn place_topic(
         &self,
-        image: &ClusterImage,
+        draft: &Draft,
         random: &mut Random,
         topic: &CreatableTopic,
         created: usize,
     ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
+        let image = draft.image();
         let replication_factor = match topic.replication_factor {
             -1 => self.default_number(image, "default.replication.factor"),
             factor if factor > 0 => factor as usize,
@@ -121,7 +122,7 @@ impl Controller {
             }
         };
         check_room(created, partitions)?;
-        place(image.brokers(), partitions, replication_factor, random)
+        place(draft, partitions, replication_factor, random)
     }
 
     fn check_deletion_enabled(&self) -> Result<(), Refusal> {

@@ -6,13 +6,35 @@ use dohle_protocol::id::BrokerId;
 use uuid::Uuid;
 
 use super::shared_map::SharedMap;
-use crate::record::{BrokerChangeRecord, BrokerEndpoint, MetadataRecord, RegisterBrokerRecord, UnregisterBrokerRecord};
+use crate::record::{BrokerChangeRecord, BrokerEndpoint, BrokerMarksRecord, MetadataRecord, RegisterBrokerRecord, UnregisterBrokerRecord};
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct BrokersImage {
     by_id: SharedMap<BrokerId, Arc<BrokerImage>>,
     /// The last epochs of those that were unregistered: whoever has such an id next is not to be taken for an earlier process.
     unregistered: SharedMap<BrokerId, i64>,
+    /// A dead broker can be drained after it was unregistered, so these are not part of the registration.
+    marks: SharedMap<BrokerId, Marks>,
+}
+
+/// What an operator has decided about a broker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Marks {
+    /// The balancer moves its replicas to other brokers.
+    pub is_draining: bool,
+    /// It leads only where no other replica can, and its replicas are not replaced while it is down.
+    pub in_maintenance: bool,
+}
+
+impl Marks {
+    pub(crate) fn to_record(self, id: BrokerId) -> BrokerMarksRecord {
+        BrokerMarksRecord {
+            broker_id: id.0,
+            is_draining: self.is_draining,
+            in_maintenance: self.in_maintenance,
+            ..Default::default()
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -69,6 +91,37 @@ impl BrokersImage {
         self.by_id.values()
     }
 
+    pub fn marks(&self, id: BrokerId) -> Marks {
+        self.marks.get(&id).copied().unwrap_or_default()
+    }
+
+    /// The brokers that have a mark.
+    pub fn marked(&self) -> impl Iterator<Item = (BrokerId, Marks)> {
+        self.marks.iter().map(|(id, marks)| (*id, *marks))
+    }
+
+    pub(super) fn mark(&mut self, record: &BrokerMarksRecord) {
+        let (id, is_draining, in_maintenance) = (BrokerId(record.broker_id), record.is_draining, record.in_maintenance);
+        if is_draining || in_maintenance {
+            self.marks.insert(
+                id,
+                Marks {
+                    is_draining,
+                    in_maintenance,
+                },
+            );
+        } else {
+            self.marks.remove(&id);
+        }
+    }
+
+    /// A copy without these registrations.
+    pub(crate) fn without(&self, ids: impl Iterator<Item = BrokerId>) -> BrokersImage {
+        let mut rest = self.clone();
+        ids.for_each(|id| drop(rest.by_id.remove(&id)));
+        rest
+    }
+
     pub(crate) fn by_id(&self) -> &SharedMap<BrokerId, Arc<BrokerImage>> {
         &self.by_id
     }
@@ -114,6 +167,7 @@ impl BrokersImage {
             "broker {} was registered again",
             record.broker_id
         );
+        self.marks.remove(&broker.id);
         self.unregistered.insert(BrokerId(record.broker_id), record.broker_epoch);
     }
 
@@ -146,5 +200,6 @@ impl BrokersImage {
             };
             records.extend([come.into(), gone.into()]);
         }
+        records.extend(self.marked().map(|(id, marks)| marks.to_record(id).into()));
     }
 }

@@ -8,6 +8,9 @@ use dohle_protocol::wire::TaggedFields;
 #[message(versions = "0-0", flexible = "0+")]
 pub struct ClusterRecord {
     pub cluster_id: String,
+    /// The cluster was formed with a balancer, whose mode therefore defaults to `heal`.
+    #[field(versions = "0+", tag = 0)]
+    pub heals_by_default: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 

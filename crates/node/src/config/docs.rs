@@ -11,6 +11,7 @@ use super::registry::BROKER_KEYS;
 use super::schema_registry::SCHEMA_REGISTRY_KEYS;
 use super::security_keys::SECURITY_KEYS;
 use super::tiered_storage::TIERED_STORAGE_KEYS;
+use dohle_metadata::config::balancer::BALANCER_KEYS;
 use dohle_metadata::config::client_metrics::CLIENT_METRICS_KEYS;
 use dohle_metadata::config::group::group_keys;
 use dohle_metadata::config::key::{ConfigKey, Dynamic};
@@ -42,6 +43,8 @@ pub fn render_docs() -> String {
     page.push_str("\n## Brokers\n\n| key | default | values | change takes effect |\n|---|---|---|---|\n");
     let mut keys: Vec<&ConfigKey> = BROKER_KEYS
         .iter()
+        .chain(BALANCER_KEYS)
+        .chain([&super::cordon::KEY])
         .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
         .chain(METRICS_KEYS)

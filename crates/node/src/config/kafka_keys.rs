@@ -38,7 +38,6 @@ pub(super) const KAFKA_KEYS: &[ConfigKey] = &[
     key("controller.quorum.fetch.snapshot.max.bytes", int_from(1), ReadOnly),
     key("controller.quorum.retry.backoff.ms", int_from(0), ReadOnly),
     key("controller.socket.timeout.ms", ConfigKind::ANY_INT, ReadOnly),
-    key("cordoned.log.dirs", List, PerBroker),
     key("create.topic.policy.class.name", Text, ReadOnly),
     key("delete.records.purgatory.purge.interval.requests", ConfigKind::ANY_INT, ReadOnly),
     key("early.start.listeners", List, ReadOnly),

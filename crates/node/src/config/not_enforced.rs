@@ -90,11 +90,6 @@ const RESTRICTIONS: &[Restriction] = &[
         unless: Unless::Never,
         consequence: "only the quotas that are set with `dohle configs` throttle clients",
     },
-    Restriction {
-        keys: &["cordoned.log.dirs"],
-        unless: Unless::Never,
-        consequence: "new partitions may go to every directory of log.dirs",
-    },
 ];
 
 /// Values that restrict nobody.

@@ -1,6 +1,7 @@
 //! The registry of supported broker keys. Topic defaults are in `dohle_metadata::config::topic`.
 
 use dohle_coordinator::differences::{self, Difference};
+use dohle_metadata::config::balancer::BALANCER_KEYS;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::group;
 use dohle_metadata::config::key::ConfigKind::{Boolean, Int, List, String as Text};
@@ -737,6 +738,8 @@ fn own_keys() -> impl Iterator<Item = ConfigKey> {
     let listed = BROKER_KEYS
         .iter()
         .chain(SECURITY_KEYS)
+        .chain(BALANCER_KEYS)
+        .chain([&super::cordon::KEY])
         .chain(QUORUM_KEYS)
         .chain(GROUP_KEYS)
         .chain(METRICS_KEYS)

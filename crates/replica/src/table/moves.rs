@@ -74,6 +74,9 @@ impl ReplicaTable {
         if directory.is_offline() {
             return Err(ErrorCode::KafkaStorageError);
         }
+        if directory.is_cordoned() {
+            return Err(ErrorCode::InvalidReplicaAssignment);
+        }
         let replica = self.replica(topic, partition).inspect_err(|error| {
             if *error == ErrorCode::UnknownTopicOrPartition {
                 self.moves.set_preferred(topic, partition, Arc::clone(&directory));
@@ -190,8 +193,10 @@ impl ReplicaTable {
         let directory = Arc::clone(&left.directory);
         directory.partition_removed();
         directory.checkpoint_is_wrong();
+        let bytes = left.log.size_in_bytes();
         match left.log.mark_deleted() {
             Ok(dir) => {
+                directory.deleting.lock().insert(dir.clone(), bytes);
                 let due = Instant::now() + delete_delay(&left.log);
                 let task = Task::RemoveLog(Arc::clone(&directory), dir, Some(left));
                 self.services.schedule.add(due, task);

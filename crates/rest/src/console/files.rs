@@ -39,6 +39,7 @@ const MODULES: &[(&str, &str)] = modules![
     "traffic",
     "transactions",
     "uploads",
+    "balancer",
     "configs",
     "groups",
     "rebalances",

@@ -10,6 +10,7 @@ use dohle_protocol::messages::alter_partition_reassignments::{AlterPartitionReas
 use dohle_protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
 };
+use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse};
 use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use dohle_protocol::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use dohle_protocol::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
@@ -31,6 +32,7 @@ use dohle_protocol::messages::look_up_transactions::{LookUpTransactionsRequest, 
 use dohle_protocol::messages::mirror::{self, MirrorRequest, MirrorResponse};
 use dohle_protocol::messages::peer_rpc::{PeerRpcRequest, PeerRpcResponse};
 use dohle_protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use dohle_protocol::messages::report_load::{ReportLoadRequest, ReportLoadResponse};
 use dohle_protocol::messages::schema_log::{SchemaLogRequest, SchemaLogResponse};
 use dohle_protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use dohle_protocol::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
@@ -75,6 +77,18 @@ impl Authorize for DescribeLogDirsRequest {
     }
 }
 
+impl Authorize for BalancerRequest {
+    fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<BalancerResponse> {
+        if authorizer.may_cluster(if self.is_read_only() { Describe } else { Alter }) {
+            return AuthorizationOutcome::Allowed;
+        }
+        AuthorizationOutcome::Refused(BalancerResponse {
+            error_code: REFUSED.code(),
+            ..BalancerResponse::default()
+        })
+    }
+}
+
 /// A broker that collects controller reports for a client needs only a node's permission.
 impl Authorize for DescribeQuorumRequest {
     fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<DescribeQuorumResponse> {
@@ -109,6 +123,7 @@ whole! {
     ClusterAction: BrokerRegistrationRequest => BrokerRegistrationResponse {};
     ClusterAction: ForwardToControllerRequest => ForwardToControllerResponse { error_message };
     ClusterAction: PeerRpcRequest => PeerRpcResponse {};
+    ClusterAction: ReportLoadRequest => ReportLoadResponse {};
 }
 
 /// Everybody may know where the brokers are. Controllers tell only those who may alter the cluster (KIP-919).

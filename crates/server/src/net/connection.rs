@@ -393,7 +393,12 @@ impl<S: Service> Connection<S> {
             self.is_shutting_down = true;
             self.ending.get_or_insert(CloseReason::Shutdown);
             // PeerRpc may long-poll for updates that will not come. DescribeLogDirs waits only to watch producers.
-            let may_wait = |api| matches!(api, ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::PeerRpc | ApiKey::DescribeLogDirs);
+            let may_wait = |api| {
+                matches!(
+                    api,
+                    ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::PeerRpc | ApiKey::ReportLoad | ApiKey::DescribeLogDirs
+                )
+            };
             let is_long_poll = |request: &InFlight| may_wait(request.api) && matches!(request.state, State::Working(_));
             if let Some(first) = self.in_flight.iter().position(is_long_poll) {
                 self.in_flight.truncate(first);

@@ -35,6 +35,7 @@ impl World {
             partition_epoch: known.partition_epoch,
             replicas: known.replicas.clone(),
             isr: known.isr.clone(),
+            is_moving_sole_replica: false,
         };
         let has_new_leader = known.leader_epoch > replica.role().leader_epoch() && known.leader != id && !known.leader.is_none();
         if mutant == Some(Mutant::TruncateToHighWatermark) && has_new_leader && replica.high_watermark() < log.end() {

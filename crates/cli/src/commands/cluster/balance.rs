@@ -1,12 +1,14 @@
-//! `dohle cluster balance`: spreads replicas and preferred leaders evenly across the brokers.
+//! `dohle cluster balance`: evens out racks, disks, replicas and preferred leaders once.
 
 use anyhow::ensure;
 use dohle_client::Admin;
+use dohle_protocol::messages::balancer::{BalancerRequest, operation};
 
+use super::follow;
 use super::mover::{Mover, Pace, look};
+use super::proposal::Proposal;
 use super::survey::Survey;
 use crate::commands::reassign_partitions::join;
-use crate::commands::reassign_partitions::plan::Plan;
 use crate::listing::{Format, Listing, row};
 
 pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: Option<Format>) -> anyhow::Result<()> {
@@ -16,19 +18,35 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: 
         away.is_empty(),
         "These brokers have replicas but are down: {away}. Start them, or move their replicas with `dohle cluster decommission --id ID`."
     );
-    let plan: &Plan = &before.begun().into_iter().chain(before.layout.balanced()).collect();
+    let has_balancer = admin.describe_balancer().await?.is_some();
+    let proposal = Proposal::new(admin, before, has_balancer, None).await?;
+    let plan = &proposal.targets;
     if let Some(format) = format {
         let moves = plan.iter();
         let rows = moves.map(|(tp, to)| row![*tp.topic, tp.partition, before.layout.replicas.get(tp), to]);
         return Listing::new(["topic", "partition", "from", "to"], rows).print(format);
     }
     let mover = Mover { admin, before, plan };
+    if !executes {
+        proposal.print_moves()?;
+    }
     mover.show().await?;
+    follow::print_notes(&proposal.planned);
     if !executes && !plan.is_empty() {
         println!("Nothing was changed; --execute moves them.");
         return Ok(());
     }
-    if executes {
+    if executes && has_balancer && !plan.is_empty() {
+        admin.balancer(pace.request(operation::REBALANCE, -1)).await?;
+        println!("The controller moves them, even if this command is interrupted; --cancel stops it.");
+        let state = follow::until(admin, |state| !state.is_rebalancing).await?;
+        let rest = admin.balancer(BalancerRequest::new(operation::PLAN_REBALANCE, -1)).await?;
+        ensure!(
+            state.moves.is_empty() && rest.moves.iter().all(|planned| planned.bytes == 0),
+            "The rebalance was cancelled, or the cluster has changed. Run this again for a new plan."
+        );
+    } else if executes && !has_balancer {
+        proposal.choose_directories(admin).await?;
         let is_whole = plan.is_empty() || mover.carry_out(pace).await?;
         pace.remove_throttles(admin, &look(admin).await?).await?;
         ensure!(
@@ -36,6 +54,19 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: 
             "Some partitions changed in the meantime and were not moved. Run this again for a new plan."
         );
     }
-    println!("The cluster is balanced.");
+    println!(
+        "{}",
+        if proposal.planned.problems.is_empty() {
+            "The cluster is balanced."
+        } else {
+            "Nothing else can move."
+        }
+    );
+    Ok(())
+}
+
+pub(super) async fn cancel(admin: &Admin) -> anyhow::Result<()> {
+    let state = admin.balancer(BalancerRequest::new(operation::CANCEL_REBALANCE, -1)).await?;
+    println!("No rebalance is requested any more. cluster.balancer.mode is {}.", state.mode);
     Ok(())
 }

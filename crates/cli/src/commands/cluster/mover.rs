@@ -1,4 +1,4 @@
-//! Executes reassignments a few partitions at a time and reports progress. The cluster holds all state, so the tool can be interrupted.
+//! Shows a plan, and executes it a few partitions at a time in a cluster that has no balancer. The tool can be interrupted and run again.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -8,21 +8,22 @@ use clap::Args;
 use dohle_client::admin::elections::Election;
 use dohle_client::{Admin, TopicPartition};
 use dohle_protocol::ErrorCode;
+use dohle_protocol::messages::balancer::BalancerRequest;
 use indicatif::{HumanBytes, HumanDuration};
 
 use super::survey::Survey;
 use crate::commands::reassign_partitions::plan::Plan;
 use crate::commands::reassign_partitions::{join, throttles};
-use crate::limits::{MOVE_LOOKS_UNSEEN_MAX, MOVES_LOOK_PAUSE, MOVES_SAID_EVERY};
+use crate::limits::{MOVE_LOOKS_UNSEEN_MAX, MOVES_LOOK_PAUSE, MOVES_MAX, MOVES_SAID_EVERY};
 
 #[derive(Debug, Args)]
 pub(super) struct Pace {
-    /// Replication throttle in bytes per second per broker; all reassignment throttles are removed at the end
+    /// Replication throttle in bytes per second per broker [default: cluster.balancer.throttled.rate, or none without a balancer]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(i64).range(1..))]
     throttle: Option<i64>,
-    /// Maximum number of partitions to reassign at the same time
-    #[arg(long, value_name = "COUNT", default_value = "50")]
-    max_moves: NonZeroUsize,
+    /// Maximum number of partitions to reassign at the same time [default: cluster.balancer.max.moves, or 50 without a balancer]
+    #[arg(long, value_name = "COUNT")]
+    max_moves: Option<NonZeroUsize>,
 }
 
 /// A plan, and the cluster as it was when that was made.
@@ -72,7 +73,10 @@ impl Mover<'_> {
             self.drop_arrived(&now, &mut started)?;
             // Those that move already take no further room.
             let mut next: Plan = waiting.extract_if(.., |tp, _| now.moving.contains_key(tp)).collect();
-            let room = pace.max_moves.get().saturating_sub(started.len() + next.len());
+            let room = pace
+                .max_moves
+                .map_or(MOVES_MAX, NonZeroUsize::get)
+                .saturating_sub(started.len() + next.len());
             next.extend(std::iter::from_fn(|| waiting.pop_first()).take(room));
             if next.is_empty() && started.is_empty() {
                 break;
@@ -157,6 +161,14 @@ impl Mover<'_> {
 }
 
 impl Pace {
+    pub(super) fn request(&self, operation: i8, id: i32) -> BalancerRequest {
+        BalancerRequest {
+            bytes_per_second: self.throttle.unwrap_or(0),
+            moves_max: self.max_moves.map_or(0, |count| i32::try_from(count.get()).unwrap_or(i32::MAX)),
+            ..BalancerRequest::new(operation, id)
+        }
+    }
+
     /// Of all topics: an earlier run may have slowed down others than this one.
     pub(super) async fn remove_throttles(&self, admin: &Admin, now: &Survey) -> anyhow::Result<()> {
         match self.throttle {
@@ -185,7 +197,7 @@ fn in_service(survey: &Survey, plan: &Plan) -> Plan {
     plan
 }
 
-fn estimate(copied: u64, left: u64, took: Duration) -> String {
+pub(super) fn estimate(copied: u64, left: u64, took: Duration) -> String {
     match Duration::try_from_secs_f64(took.as_secs_f64() * left as f64 / copied as f64) {
         Ok(time) => format!("about {} left", HumanDuration(time)),
         Err(_) => "no estimate yet".to_owned(),

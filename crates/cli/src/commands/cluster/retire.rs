@@ -1,69 +1,122 @@
-//! `dohle cluster decommission` and `unregister`: remove a broker from its cluster.
+//! `dohle cluster drain`, `decommission` and `unregister`: empty a broker, and remove it from its cluster.
+
+use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use dohle_client::{Admin, ClientError};
+use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse, operation};
 
+use super::follow;
 use super::mover::{Mover, Pace, look};
+use super::proposal::Proposal;
 use super::survey::Survey;
 use crate::commands::reassign_partitions::join;
-use crate::commands::reassign_partitions::plan::Plan;
 use crate::limits::{MOVES_LOOK_PAUSE, SIGN_OF_LIFE_TIMEOUT};
+
+pub(super) async fn drain(admin: &Admin, id: i32, pace: &Pace, wait: Option<Duration>) -> anyhow::Result<()> {
+    admin.balancer(pace.request(operation::DRAIN, id)).await?;
+    println!("Broker {id} is draining until it is unregistered, or until `dohle cluster drain --id {id} --cancel`.");
+    if let Some(wait) = wait {
+        let emptied = tokio::time::timeout(wait, until_drained(admin, id)).await;
+        emptied.map_err(|_| anyhow!("Broker {id} is not empty after {} ms. The drain continues.", wait.as_millis()))??;
+        println!("Broker {id} has no replicas.");
+    }
+    Ok(())
+}
+
+pub(super) async fn cancel_drain(admin: &Admin, id: i32) -> anyhow::Result<()> {
+    admin.balancer(BalancerRequest::new(operation::CANCEL_DRAIN, id)).await?;
+    println!("Broker {id} is not draining.");
+    Ok(())
+}
+
+async fn until_drained(admin: &Admin, id: i32) -> anyhow::Result<()> {
+    let left = |state: &BalancerResponse| {
+        state
+            .marked_brokers
+            .iter()
+            .find(|it| it.id == id && it.is_draining)
+            .map(|it| it.replicas)
+    };
+    let state = follow::until(admin, |state| left(state).is_none_or(|replicas| replicas == 0)).await?;
+    ensure!(left(&state).is_some(), "The drain of broker {id} was cancelled by another client.");
+    Ok(())
+}
 
 /// Moves all replicas away from a broker, and unregisters it when it has stopped: one that runs would register again. Until then new topics may
 /// get replicas there, which are moved, too.
 pub(super) async fn decommission(admin: &Admin, id: i32, pace: &Pace, is_dry_run: bool) -> anyhow::Result<()> {
     let registered: Vec<i32> = admin.describe_cluster(true).await?.brokers.iter().map(|it| it.broker.id).collect();
-    let (mut now, mut is_said) = (Survey::take(admin).await?, false);
+    let (before, has_balancer) = (&Survey::take(admin).await?, admin.describe_balancer().await?.is_some());
     ensure!(
-        registered.contains(&id) || !plan(&now, id)?.is_empty(),
+        has_balancer || registered.contains(&id) || before.held_by(id) > 0,
         "Unknown broker {id}; registered brokers: {}",
         join(&registered)
     );
-    loop {
-        let (before, plan) = (&now, &plan(&now, id)?);
-        let mover = Mover { admin, before, plan };
+    if is_dry_run || has_balancer {
+        let proposal = Proposal::new(admin, before, has_balancer, Some(id)).await?;
+        let mover = Mover {
+            admin,
+            before,
+            plan: &proposal.targets,
+        };
         if is_dry_run {
+            proposal.print_moves()?;
+            follow::print_notes(&proposal.planned);
             return mover.show().await;
-        } else if !plan.is_empty() {
-            mover.show().await?;
-            mover.carry_out(pace).await?;
-            is_said = false;
+        }
+        mover.show().await?;
+        drain(admin, id, pace, None).await?;
+    }
+    let mut is_said = false;
+    loop {
+        let runs = if has_balancer {
+            until_drained(admin, id).await?;
+            look(admin).await?.layout.brokers.contains_key(&id)
         } else {
-            let runs = now.layout.brokers.contains_key(&id);
-            if !std::mem::replace(&mut is_said, true) {
-                pace.remove_throttles(admin, &now).await?;
-                must_hide_nothing(admin, id, &now).await?;
-                say_next_steps(admin, id, runs).await?;
-            }
-            if !runs {
-                break;
-            }
+            drain_from_here(admin, id, pace, &mut is_said).await?
+        };
+        if !std::mem::replace(&mut is_said, true) {
+            say_next_steps(admin, id, runs).await?;
+        }
+        if !runs {
+            break;
         }
         tokio::time::sleep(MOVES_LOOK_PAUSE).await;
-        now = look(admin).await?;
     }
     if registered.contains(&id) {
         unregister(admin, id).await?;
+    } else if has_balancer {
+        admin.balancer(BalancerRequest::new(operation::CANCEL_DRAIN, id)).await?;
     }
     Ok(())
 }
 
-fn plan(now: &Survey, id: i32) -> anyhow::Result<Plan> {
-    let mut plan = now.begun();
-    plan.retain(|tp, _| now.moving[tp].replicas.contains(&id));
-    plan.extend(now.layout.without(id).map_err(|topics| {
-        let topics = join(topics);
-        anyhow!(
-            "Without broker {id}, too few brokers are in service for the replication factor of these topics: {topics}. Start another \
-             broker first."
-        )
-    })?);
-    let stuck = join(plan.keys().filter(|tp| now.leaderless.contains(tp)));
-    ensure!(
-        stuck.is_empty(),
-        "These partitions have no leader to replicate from: {stuck}. Run `dohle status` to see what to do."
-    );
-    Ok(plan)
+/// Empties the broker in a cluster without a balancer, and returns whether it runs. Clears `was_empty` if there was something to move.
+async fn drain_from_here(admin: &Admin, id: i32, pace: &Pace, was_empty: &mut bool) -> anyhow::Result<bool> {
+    let mut now = look(admin).await?;
+    while now.held_by(id) > 0 {
+        *was_empty = false;
+        let proposal = Proposal::new(admin, &now, false, Some(id)).await?;
+        follow::print_notes(&proposal.planned);
+        if !proposal.targets.is_empty() {
+            let mover = Mover {
+                admin,
+                before: &now,
+                plan: &proposal.targets,
+            };
+            mover.show().await?;
+            proposal.choose_directories(admin).await?;
+            mover.carry_out(pace).await?;
+        }
+        tokio::time::sleep(MOVES_LOOK_PAUSE).await;
+        now = look(admin).await?;
+    }
+    if !*was_empty {
+        pace.remove_throttles(admin, &now).await?;
+        must_hide_nothing(admin, id, &now).await?;
+    }
+    Ok(now.layout.brokers.contains_key(&id))
 }
 
 /// Metadata leave out the topics that a user may not describe. The log directories of the broker do not.
@@ -97,7 +150,7 @@ async fn say_next_steps(admin: &Admin, id: i32, runs: bool) -> anyhow::Result<()
 /// held up.
 pub(super) async fn must_be_unused(admin: &Admin, id: i32) -> anyhow::Result<()> {
     let Ok(now) = Survey::take(admin).await else { return Ok(()) };
-    let count = now.layout.replicas_on(id) + now.moving.values().filter(|one| one.removing.contains(&id)).count();
+    let count = now.held_by(id);
     let advice = format!("`dohle cluster decommission --id {id}` moves them to other brokers");
     if count > 0 {
         // One that has just died may not be fenced yet.

@@ -11,19 +11,19 @@ use crate::commands::reassign_partitions::throttles::Reassignments;
 pub(super) struct Survey {
     pub(super) layout: Layout,
     pub(super) moving: Reassignments,
-    /// Nothing can be copied from these.
-    pub(super) leaderless: BTreeSet<TopicPartition>,
+    /// The ISR of each partition that has a leader.
+    pub(super) in_sync: BTreeMap<TopicPartition, Vec<i32>>,
 }
 
 impl Survey {
     pub(super) async fn take(admin: &Admin) -> Result<Survey, ClientError> {
         // First: of a move that ends meanwhile, old and new replicas must not both seem to stay.
         let moving = admin.list_reassignments(None).await?;
-        let (mut layout, mut leaderless) = (Layout::default(), BTreeSet::new());
+        let (mut layout, mut in_sync) = (Layout::default(), BTreeMap::new());
         for topic in admin.list_topics().await? {
             for partition in topic.partitions {
                 let tp = TopicPartition::new(topic.name.clone(), partition.index);
-                leaderless.extend((partition.leader < 0).then(|| tp.clone()));
+                in_sync.extend((partition.leader >= 0).then(|| (tp.clone(), partition.in_sync)));
                 layout.replicas.insert(tp, partition.replicas);
             }
         }
@@ -33,11 +33,12 @@ impl Survey {
         }
         let brokers = admin.describe_cluster(false).await?.brokers.into_iter();
         layout.brokers = brokers.map(|it| (it.broker.id, it.broker.rack)).collect();
-        Ok(Survey {
-            layout,
-            moving,
-            leaderless,
-        })
+        Ok(Survey { layout, moving, in_sync })
+    }
+
+    /// The number of replicas on a broker, including those that are leaving it.
+    pub(super) fn held_by(&self, id: i32) -> usize {
+        self.layout.replicas_on(id) + self.moving.values().filter(|one| one.removing.contains(&id)).count()
     }
 
     /// Where those partitions are going that move already.

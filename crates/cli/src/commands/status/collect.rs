@@ -72,6 +72,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
         reports: BTreeMap::new(),
         min_in_sync: BTreeMap::new(),
         adding: BTreeMap::new(),
+        balancer: None,
         groups: Vec::new(),
         mirrors: Vec::new(),
         ends: BTreeMap::new(),
@@ -99,7 +100,16 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
     ask_for_mirrors(admin, wait_max, &mut facts).await;
     ask_for_ends(admin, wait_max, &mut facts).await;
     ask_controllers(admin, wait_max, &mut facts).await;
+    ask_balancer(admin, wait_max, &mut facts).await;
     Ok(facts)
+}
+
+/// It needs the same permission as the quorum, and the same controller.
+async fn ask_balancer(admin: &Admin, wait_max: Duration, facts: &mut Facts) {
+    if facts.quorum.is_some() && !facts.lacks_controller() {
+        let described = within(wait_max, "the controller", "Balancer", Box::pin(admin.describe_balancer())).await;
+        facts.balancer = facts.unanswered.take(None, "the balancer", described).flatten();
+    }
 }
 
 async fn within<T>(wait_max: Duration, whom: &str, api: &'static str, asked: Asked<'_, T>) -> Result<T, ClientError> {

@@ -9,6 +9,7 @@ use dohle_client::admin::quorum::QuorumDescription;
 use dohle_client::admin::transactions::TransactionDescription;
 use dohle_client::cluster_metadata::Broker;
 use dohle_client::{ClientError, ClusterMetadata, TopicPartition};
+use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::mirror::MirrorStatus;
 use dohle_protocol::node_report::NodeReport;
 
@@ -28,6 +29,7 @@ pub(super) struct Facts {
     pub(super) min_in_sync: BTreeMap<String, usize>,
     /// Replicas that a partition does not have yet, because they are on their way.
     pub(super) adding: BTreeMap<TopicPartition, Vec<i32>>,
+    pub(super) balancer: Option<BalancerResponse>,
     pub(super) groups: Vec<Group>,
     pub(super) mirrors: Vec<MirrorStatus>,
     /// The end of each partition that a group has committed for.

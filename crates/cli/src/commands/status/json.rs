@@ -17,6 +17,7 @@ pub(super) fn to_json(report: &Report, server: &str) -> Value {
         "cluster_id": report.cluster_id,
         "nodes": report.nodes.iter().map(node).collect::<Vec<_>>(),
         "quorum": report.quorum.as_ref().map(quorum),
+        "balancer": report.balancer.as_ref().map(super::balancer::to_json),
         "topics": report.topics,
         "partitions": report.partitions,
         "unwritable_partitions": report.unwritable_partitions,

@@ -33,6 +33,7 @@ pub(super) fn judge(facts: &Facts) -> Report {
         cluster_id: facts.metadata.cluster_id.clone(),
         nodes,
         quorum,
+        balancer: facts.balancer.clone(),
         topics: topics.len(),
         partitions: topics.values().map(|topic| topic.partitions.len()).sum(),
         unwritable_partitions,

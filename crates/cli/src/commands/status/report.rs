@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::mirror::MirrorStatus;
 
 use super::findings::Finding;
@@ -11,6 +12,8 @@ pub(super) struct Report {
     pub(super) nodes: Vec<Node>,
     /// `None`: nobody tells.
     pub(super) quorum: Option<Quorum>,
+    /// `None` if the cluster has none, or it did not respond.
+    pub(super) balancer: Option<BalancerResponse>,
     pub(super) topics: usize,
     pub(super) partitions: usize,
     /// Those on which a write with `acks=all` fails.

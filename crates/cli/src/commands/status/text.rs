@@ -28,6 +28,7 @@ pub(super) fn to_text(report: &Report, server: &str, with_colours: bool) -> Stri
     lines.push(String::new());
     lines.push(summary(report));
     lines.extend(report.quorum.as_ref().map(quorum));
+    lines.extend(report.balancer.iter().flat_map(super::balancer::to_lines));
     lines.extend(report.mirrors.iter().map(crate::commands::mirror::headline));
     lines.extend(report.tiering.as_ref().map(|tiering| {
         let (stored, waiting) = (HumanBytes(tiering.remote_bytes), HumanBytes(tiering.upload_lag_bytes));
@@ -245,6 +246,7 @@ pub(super) mod tests {
             reason: "without node 2".into(),
         };
         Report {
+            balancer: None,
             cluster_id: Some("id".into()),
             nodes: vec![Node {
                 id: 1,

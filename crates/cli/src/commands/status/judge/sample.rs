@@ -54,6 +54,7 @@ pub(super) fn facts(brokers: &[i32], partitions: Vec<Partition>) -> Facts {
         log_dirs: [].into(),
         reports: [].into(),
         min_in_sync: [].into(),
+        balancer: None,
         adding: [].into(),
         groups: vec![],
         mirrors: vec![],

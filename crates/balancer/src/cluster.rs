@@ -1,0 +1,226 @@
+//! The planner's input: the cluster as it will be once the running moves are complete.
+
+use std::sync::Arc;
+
+use crate::limits::{DISK_HYSTERESIS, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_DIVISOR, DISK_SHARE_MAX};
+
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    /// Sorted by id. Elsewhere in the model, a broker is an index into this list.
+    pub brokers: Vec<Broker>,
+    /// Those of a topic are adjacent.
+    pub partitions: Vec<Partition>,
+    /// The used share above which a disk is too full.
+    pub disk_limit: f64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Broker {
+    pub id: i32,
+    pub rack: Option<String>,
+    pub state: BrokerState,
+    pub is_draining: bool,
+    pub disks: Vec<Disk>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum BrokerState {
+    /// In service, with a current report.
+    Ready,
+    /// Takes no replicas for now, but is expected back.
+    #[default]
+    Away,
+    /// Down for longer than the node timeout.
+    Lost,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Disk {
+    pub path: String,
+    /// 0 if the file system reports no size; such a disk never counts as full.
+    pub total_bytes: i64,
+    /// In use once all copies have arrived, and before anything is deleted.
+    pub peak_bytes: i64,
+    /// In use once the replicas that leave are deleted, too.
+    pub final_bytes: i64,
+    pub replicas: usize,
+    pub is_cordoned: bool,
+    pub needs_relief: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Partition {
+    pub topic: Arc<str>,
+    pub index: i32,
+    /// The preferred leader first.
+    pub replicas: Vec<Replica>,
+    /// `None` if no in-sync replica has reported its size. Such a partition does not move.
+    pub bytes: Option<i64>,
+    pub kib_per_second: i64,
+    pub has_leader: bool,
+    /// Somebody else is moving it, so it does not move.
+    pub is_pinned: bool,
+    /// It moves only for urgent reasons, for example because an operator has just placed it.
+    pub is_held: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Replica {
+    pub broker: usize,
+    pub disk: Option<usize>,
+    pub state: ReplicaState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicaState {
+    InSync,
+    /// The target of a running or planned move.
+    Arriving,
+    Behind,
+    /// Its disk has failed.
+    Offline,
+    /// Its disk or broker has been down for longer than the node timeout.
+    Lost,
+}
+
+/// A log that a broker has reported.
+#[derive(Debug, Clone, Copy)]
+pub struct StoredLog {
+    pub broker: usize,
+    pub disk: usize,
+    pub bytes: i64,
+    /// It is being copied there from another disk of the broker.
+    pub is_future: bool,
+}
+
+impl Cluster {
+    pub fn new(brokers: Vec<Broker>) -> Cluster {
+        assert!(brokers.is_sorted_by_key(|broker| broker.id));
+        Cluster {
+            brokers,
+            partitions: Vec::new(),
+            disk_limit: DISK_SHARE_MAX,
+        }
+    }
+
+    pub fn index_of(&self, id: i32) -> Option<usize> {
+        self.brokers.binary_search_by_key(&id, |broker| broker.id).ok()
+    }
+
+    /// The used share to which a disk is relieved, and up to which it takes replicas freely.
+    pub(crate) fn disk_goal(&self) -> f64 {
+        self.disk_limit - DISK_HYSTERESIS
+    }
+
+    /// Adds a partition, and counts on each disk what is still to be copied there or deleted.
+    pub fn add(&mut self, mut partition: Partition, logs: &[StoredLog]) {
+        partition.is_pinned |= logs.iter().any(|log| log.is_future);
+        for log in logs {
+            self.brokers[log.broker].disks[log.disk].final_bytes -= log.bytes;
+        }
+        for replica in &mut partition.replicas {
+            let disks = &mut self.brokers[replica.broker].disks;
+            if disks.is_empty() || matches!(replica.state, ReplicaState::Offline | ReplicaState::Lost) {
+                continue;
+            }
+            let log = logs
+                .iter()
+                .filter(|log| log.broker == replica.broker)
+                .max_by_key(|log| log.is_future);
+            let stored = log.map_or(0, |log| log.bytes);
+            let is_complete = replica.state == ReplicaState::InSync && log.is_some_and(|log| !log.is_future);
+            let missing = if is_complete {
+                0
+            } else {
+                (partition.bytes.unwrap_or(0) - stored).max(0)
+            };
+            let at = log.map(|log| log.disk).or(replica.disk).unwrap_or(0);
+            replica.disk = Some(at);
+            disks[at].final_bytes += stored;
+            disks[at].receive(missing);
+        }
+        self.partitions.push(partition);
+    }
+
+    /// Asks for the relief of every disk that is above the limit.
+    pub fn flag_full_disks(&mut self) {
+        for disk in self.brokers.iter_mut().flat_map(|broker| &mut broker.disks) {
+            disk.needs_relief |= disk.share_with(0) > self.disk_limit;
+        }
+    }
+}
+
+impl Broker {
+    pub(crate) fn is_available(&self) -> bool {
+        self.state == BrokerState::Ready && !self.is_draining
+    }
+
+    /// The emptiest disk with room for a replica, and its used share with it.
+    pub(crate) fn disk_for(&self, bytes: i64) -> Option<(usize, f64)> {
+        let fitting = self
+            .disks
+            .iter()
+            .enumerate()
+            .filter(|(_, disk)| !disk.is_cordoned && disk.has_room(bytes));
+        let (at, disk) = fitting.min_by_key(|(_, disk)| (percent(disk.share_with(bytes)), disk.replicas))?;
+        Some((at, disk.share_with(bytes)))
+    }
+}
+
+pub(crate) fn percent(share: f64) -> i64 {
+    (share * 100.0).ceil() as i64
+}
+
+impl Disk {
+    pub fn new(path: String, total_bytes: i64, free_bytes: i64) -> Disk {
+        let total_bytes = total_bytes.max(0);
+        let used = total_bytes - free_bytes.clamp(0, total_bytes);
+        Disk {
+            path,
+            total_bytes,
+            peak_bytes: used,
+            final_bytes: used,
+            ..Disk::default()
+        }
+    }
+
+    /// The final used share with `bytes` more.
+    pub fn share_with(&self, bytes: i64) -> f64 {
+        match self.total_bytes {
+            0 => 0.0,
+            total => (self.final_bytes + bytes) as f64 / total as f64,
+        }
+    }
+
+    pub(crate) fn reserve(&self) -> i64 {
+        (self.total_bytes / DISK_RESERVE_DIVISOR).min(DISK_RESERVE_BYTES_MAX)
+    }
+
+    pub(crate) fn has_room(&self, bytes: i64) -> bool {
+        self.total_bytes == 0 || self.peak_bytes + bytes <= self.total_bytes - self.reserve()
+    }
+
+    pub(crate) fn receive(&mut self, bytes: i64) {
+        self.peak_bytes += bytes;
+        self.final_bytes += bytes;
+        self.replicas += 1;
+    }
+}
+
+impl Partition {
+    pub(crate) fn replica_on(&self, broker: usize) -> Option<&Replica> {
+        self.replicas.iter().find(|replica| replica.broker == broker)
+    }
+
+    /// The bytes to copy, if the partition can move at all.
+    pub(crate) fn movable_bytes(&self) -> Option<i64> {
+        self.bytes.filter(|_| self.has_leader && !self.is_pinned)
+    }
+
+    /// Like [`Self::movable_bytes`], for moves that can wait until the partition is healthy.
+    pub(crate) fn balanceable_bytes(&self) -> Option<i64> {
+        let is_healthy = |replica: &Replica| matches!(replica.state, ReplicaState::InSync | ReplicaState::Arriving);
+        self.movable_bytes()
+            .filter(|_| !self.is_held && self.replicas.iter().all(is_healthy))
+    }
+}

@@ -1,0 +1,224 @@
+//! Tracks the brokers from round to round: their latest reports, how long they have been down, and the traffic of partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dohle_metadata::controller::balancer::Avoidance;
+use dohle_metadata::image::balancer::{PartitionKey, Reason};
+use dohle_metadata::image::brokers::Marks;
+use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
+use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
+
+use super::Situation;
+use crate::cluster::{BrokerState, Disk, percent};
+use crate::limits::{OUTAGE_DIVISOR, TRAFFIC_WINDOW_MS};
+
+#[derive(Default)]
+pub(super) struct Monitor {
+    /// The brokers that are registered or have replicas.
+    pub(super) brokers: BTreeMap<BrokerId, Observed>,
+    /// Describes the failure of many brokers, during which none counts as lost.
+    pub(super) outage: Option<String>,
+    pub(super) last_join_ms: i64,
+    /// Bytes by partition, and the time in which they were counted. Both decay at the same rate.
+    traffic: BTreeMap<PartitionKey, f64>,
+    traffic_ms: f64,
+    observed_ms: Option<i64>,
+}
+
+#[derive(Default)]
+pub(super) struct Observed {
+    epoch: Option<i64>,
+    has_replicas: bool,
+    pub(super) state: BrokerState,
+    pub(super) directories: Vec<DirectoryLoad>,
+    /// Since when it is fenced and silent. A broker that is fenced for a full disk, or loads its logs, still reports.
+    down_since_ms: Option<i64>,
+    /// Since when each of its offline replicas is so.
+    pub(super) offline: BTreeMap<PartitionKey, i64>,
+}
+
+pub(super) fn key_of(replica: &ReplicaLoad) -> PartitionKey {
+    (TopicId(replica.topic_id), PartitionIndex(replica.partition))
+}
+
+pub(super) fn disk_of(directory: &DirectoryLoad) -> Disk {
+    let mut disk = Disk::new(directory.path.clone(), directory.total_bytes, directory.free_bytes);
+    disk.final_bytes -= directory.deleting_bytes;
+    // An unknown amount of free space is not room.
+    disk.is_cordoned = directory.is_cordoned || directory.total_bytes < 0;
+    disk
+}
+
+pub(super) fn seconds_left(now: Situation<'_>, since_ms: i64) -> i64 {
+    (now.config.node_timeout_ms - (now.now_ms - since_ms)) / 1000
+}
+
+impl Monitor {
+    pub(super) fn observe(&mut self, now: Situation<'_>, reports: Vec<(ReportLoadRequest, bool)>) {
+        self.count_traffic(now.now_ms, &reports);
+        let mut reports = BTreeMap::from_iter(reports.into_iter().map(|report| (BrokerId(report.0.broker_id), report)));
+        let (registered, mut holders) = (now.image.brokers(), BTreeSet::new());
+        for partition in now.image.topics().iter().flat_map(|topic| topic.partitions.values()) {
+            holders.extend(partition.replicas.iter().copied());
+        }
+        let mut before = std::mem::take(&mut self.brokers);
+        for id in BTreeSet::from_iter(registered.iter().map(|broker| broker.id).chain(holders.iter().copied())) {
+            let (epoch, in_maintenance) = (registered.last_epoch(id), registered.marks(id).in_maintenance);
+            let mut observed = before.remove(&id).unwrap_or_default();
+            if std::mem::replace(&mut observed.epoch, epoch) != epoch {
+                (observed.state, observed.down_since_ms) = (BrokerState::Away, None);
+                observed.directories.clear();
+            }
+            let report = reports.remove(&id).filter(|(report, _)| Some(report.broker_epoch) == epoch);
+            let is_down = report.is_none() && !registered.is_active(id) && !in_maintenance;
+            let is_current = report.as_ref().is_some_and(|(report, is_current)| report.is_loaded && *is_current);
+            let is_ready = is_current && registered.is_active(id) && !in_maintenance;
+            if is_ready && observed.state != BrokerState::Ready {
+                self.last_join_ms = now.now_ms;
+            }
+            observed.state = if is_ready { BrokerState::Ready } else { BrokerState::Away };
+            observed.has_replicas = holders.contains(&id);
+            observed.down_since_ms = is_down.then(|| observed.down_since_ms.unwrap_or(now.now_ms));
+            if let Some((report, _)) = report.filter(|(report, _)| report.is_loaded) {
+                let since_ms = |key| {
+                    observed
+                        .offline
+                        .get(&key)
+                        .copied()
+                        .filter(|_| !in_maintenance)
+                        .unwrap_or(now.now_ms)
+                };
+                observed.offline = report.offline.iter().map(key_of).map(|key| (key, since_ms(key))).collect();
+                observed.directories = report.directories;
+            }
+            self.brokers.insert(id, observed);
+        }
+        self.declare_lost(now);
+    }
+
+    fn declare_lost(&mut self, now: Situation<'_>) {
+        self.outage = self.find_outage(now);
+        for observed in self.brokers.values_mut() {
+            match &mut observed.down_since_ms {
+                // Brokers return from an outage one by one, and the last must not be lost at once.
+                Some(since_ms) if self.outage.is_some() => *since_ms = now.now_ms,
+                Some(since_ms) if now.has_timed_out(*since_ms) => {
+                    observed.state = BrokerState::Lost;
+                    observed.directories.clear();
+                    observed.offline.clear();
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn find_outage(&self, now: Situation<'_>) -> Option<String> {
+        // The brokers that are down, and all brokers, by rack. Those that were given up do not count.
+        let mut racks = BTreeMap::<Option<&str>, (usize, usize)>::new();
+        for (id, observed) in &self.brokers {
+            let is_down = observed.down_since_ms.is_some();
+            let is_expected = observed.has_replicas && now.image.brokers().marks(*id) == Marks::default();
+            if let Some(broker) = now.image.broker(*id).filter(|_| !is_down || is_expected) {
+                let (down, all) = racks.entry(broker.rack.as_deref()).or_default();
+                (*down, *all) = (*down + usize::from(is_down), *all + 1);
+            }
+        }
+        let (down, all) = racks.values().fold((0, 0), |sum, rack| (sum.0 + rack.0, sum.1 + rack.1));
+        match racks
+            .iter()
+            .find_map(|(name, (down, all))| name.filter(|_| *down > 1 && down == all))
+        {
+            Some(rack) => Some(format!("all brokers of rack {rack} are down")),
+            None => (down > 1 && down * OUTAGE_DIVISOR > all).then(|| format!("{down} of {all} brokers are down")),
+        }
+    }
+
+    fn count_traffic(&mut self, now_ms: i64, reports: &[(ReportLoadRequest, bool)]) {
+        let Some(before_ms) = self.observed_ms.replace(now_ms) else {
+            return;
+        };
+        let passed_ms = (now_ms - before_ms).max(0) as f64;
+        let decay = (-passed_ms / TRAFFIC_WINDOW_MS).exp();
+        self.traffic_ms = self.traffic_ms * decay + passed_ms;
+        self.traffic.retain(|_, bytes| {
+            *bytes *= decay;
+            *bytes >= 1.0
+        });
+        let directories = reports.iter().flat_map(|(report, _)| &report.directories);
+        for replica in directories
+            .flat_map(|directory| &directory.replicas)
+            .filter(|replica| replica.traffic_bytes > 0)
+        {
+            *self.traffic.entry(key_of(replica)).or_default() += replica.traffic_bytes as f64;
+        }
+    }
+
+    pub(super) fn kib_per_second(&self, partition: PartitionKey) -> i64 {
+        let seconds = (self.traffic_ms / 1000.0).max(1.0);
+        self.traffic.get(&partition).map_or(0, |bytes| (bytes / 1024.0 / seconds) as i64)
+    }
+
+    /// Whether the broker's replica of the partition has been unavailable for the node timeout.
+    pub(super) fn is_lost(&self, now: Situation<'_>, broker: BrokerId, partition: PartitionKey) -> bool {
+        let observed = &self.brokers[&broker];
+        observed.state == BrokerState::Lost
+            || observed
+                .offline
+                .get(&partition)
+                .is_some_and(|since_ms| now.has_timed_out(*since_ms))
+    }
+
+    /// A broker with replicas that is expected back.
+    pub(super) fn absent(&self, now: Situation<'_>) -> Option<BrokerId> {
+        let away = self
+            .brokers
+            .iter()
+            .filter(|(_, observed)| observed.has_replicas && observed.state == BrokerState::Away);
+        away.map(|(id, _)| *id).find(|id| !now.image.brokers().marks(*id).is_draining)
+    }
+
+    pub(super) fn is_draining(&self, now: Situation<'_>) -> bool {
+        self.brokers
+            .iter()
+            .any(|(id, observed)| observed.has_replicas && now.image.brokers().marks(*id).is_draining)
+    }
+
+    /// Whether there is nothing to drain or heal, which spares building the model.
+    pub(super) fn is_quiet(&self, now: Situation<'_>) -> bool {
+        let is_well = |observed: &Observed| {
+            let mut shares = observed
+                .directories
+                .iter()
+                .map(|directory| percent(disk_of(directory).share_with(0)));
+            observed.down_since_ms.is_none() && observed.offline.is_empty() && shares.all(|share| share <= now.config.disk_percent_max)
+        };
+        !self.is_draining(now) && (!now.wants(Reason::Lost) || self.brokers.values().filter(|it| it.has_replicas).all(is_well))
+    }
+
+    /// Says when the replicas that are unavailable now will be replaced.
+    pub(super) fn countdowns(&self, now: Situation<'_>) -> Vec<String> {
+        let countdown = |(id, observed): (&BrokerId, &Observed)| {
+            let (since_ms, what) = match observed.down_since_ms {
+                Some(since_ms) => (since_ms, "is down. Its replicas"),
+                None => (*observed.offline.values().max()?, "has offline replicas. They"),
+            };
+            let is_pending = observed.has_replicas && now.image.brokers().marks(*id) == Marks::default() && !now.has_timed_out(since_ms);
+            is_pending.then(|| format!("Broker {id} {what} are replaced in {} s.", seconds_left(now, since_ms)))
+        };
+        let heals = now.wants(Reason::Lost) && self.outage.is_none();
+        self.brokers.iter().filter(|_| heals).filter_map(countdown).collect()
+    }
+
+    /// The brokers that have no good disk for new partitions.
+    pub(super) fn avoided(&self, now: Situation<'_>) -> BTreeMap<BrokerId, Avoidance> {
+        let avoidance = |directory: &DirectoryLoad| match disk_of(directory) {
+            _ if directory.is_cordoned => Some(Avoidance::Cordoned),
+            disk if !disk.has_room(0) => Some(Avoidance::Full),
+            disk => (percent(disk.share_with(0)) > now.config.disk_percent_max).then_some(Avoidance::Filling),
+        };
+        let brokers = self.brokers.iter();
+        brokers
+            .filter_map(|(id, observed)| Some((*id, observed.directories.iter().map(avoidance).min()??)))
+            .collect()
+    }
+}

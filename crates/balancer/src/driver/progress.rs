@@ -1,0 +1,149 @@
+//! Measures the progress of the running moves, and describes the balancer's state.
+
+use std::collections::BTreeMap;
+
+use dohle_metadata::config::balancer::BalancerConfig;
+use dohle_metadata::controller::balancer::{Action, Step};
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::image::balancer::{PartitionKey, Reason, ReplicaMove};
+use dohle_protocol::id::BrokerId;
+use dohle_protocol::messages::balancer::{BalancerResponse, MarkedBroker, MoveDescription, ProblemDescription};
+
+use super::model::Model;
+use super::{Situation, steps};
+use crate::Move;
+use crate::moves::describe;
+
+#[derive(Debug, Clone, Default)]
+pub struct Progress {
+    /// By partition and receiving broker.
+    transfers: BTreeMap<(PartitionKey, BrokerId), Transfer>,
+    local_moves: Vec<(PartitionKey, BrokerId)>,
+    queued_moves: usize,
+    queued_bytes: i64,
+    pub(super) waiting: Vec<String>,
+    pub problems: Vec<ProblemDescription>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Transfer {
+    bytes: i64,
+    copied_bytes: i64,
+    /// When the transfer was first seen, and the bytes that were missing then.
+    first: (i64, i64),
+    remaining_ms: i64,
+}
+
+impl Progress {
+    pub(super) fn update(&mut self, now: Situation<'_>, model: &Model, steps: &[Step], queued: &[&Move]) {
+        let starting = steps.iter().filter_map(|step| match &step.action {
+            Action::Start(change) => Some((step.partition, change.to)),
+            Action::Drop(_) => None,
+        });
+        let running = now.image.balancer().moves.iter().map(|(key, change)| (*key, change.to));
+        let transfers = Vec::from_iter(running.chain(starting).chain(model.local_moves.iter().copied()));
+        let mut sharing = BTreeMap::<BrokerId, i32>::new();
+        transfers.iter().for_each(|(_, to)| *sharing.entry(*to).or_default() += 1);
+        let measure = |(key, to): (PartitionKey, BrokerId)| {
+            let bytes = model.size(key, steps::partition(now.image, key)?)?;
+            let copied_bytes = model.copy_on(key, to).map_or(0, |(copied, _)| copied.min(bytes));
+            let missing = bytes - copied_bytes;
+            let first = self.transfers.get(&(key, to)).map_or((now.now_ms, missing), |known| known.first);
+            // The first fetch is not throttled, so the measured speed alone would promise too much.
+            let allowed = now.config.bytes_per_second as f64 / 1000.0 / f64::from(sharing[&to]);
+            let bytes_per_ms = match now.now_ms - first.0 {
+                passed_ms if passed_ms < now.config.interval_ms => allowed,
+                passed_ms => allowed.min((first.1 - missing) as f64 / passed_ms as f64),
+            };
+            let remaining_ms = if bytes_per_ms > 0.0 {
+                (missing as f64 / bytes_per_ms) as i64
+            } else {
+                -1
+            };
+            Some((
+                (key, to),
+                Transfer {
+                    bytes,
+                    copied_bytes,
+                    first,
+                    remaining_ms,
+                },
+            ))
+        };
+        self.transfers = transfers.into_iter().filter_map(measure).collect();
+        self.local_moves.clone_from(&model.local_moves);
+        (self.queued_moves, self.queued_bytes) = (queued.len(), queued.iter().map(|planned| planned.bytes).sum());
+    }
+
+    /// Marks and moves are those of `image`, which may be newer than the measurements.
+    pub fn describe(&self, image: &ClusterImage, config: BalancerConfig) -> BalancerResponse {
+        let running = image.balancer().moves.iter().map(|(key, change)| (*key, change.clone()));
+        let local = self.local_moves.iter().map(|&(key, to)| {
+            (
+                key,
+                ReplicaMove {
+                    reason: Reason::Disk,
+                    from: to,
+                    to,
+                    directory: None,
+                },
+            )
+        });
+        BalancerResponse {
+            mode: config.mode.name().to_owned(),
+            bytes_per_second: config.bytes_per_second,
+            is_rebalancing: image.balancer().job.is_rebalancing,
+            marked_brokers: marked_brokers(image),
+            moves: running
+                .chain(local)
+                .filter_map(|(key, change)| self.describe_move(image, key, &change))
+                .collect(),
+            queued_moves: self.queued_moves as i32,
+            queued_bytes: self.queued_bytes,
+            waiting: self.waiting.clone(),
+            problems: self.problems.clone(),
+            ..BalancerResponse::default()
+        }
+    }
+
+    fn describe_move(&self, image: &ClusterImage, key: PartitionKey, change: &ReplicaMove) -> Option<MoveDescription> {
+        let mut described = describe(&image.topic_by_id(key.0)?.name, key.1.0, change);
+        described.blocked_by = steps::blocker(image, steps::partition(image, key)?, change).filter(|_| change.from != change.to);
+        if let Some(transfer) = self.transfers.get(&(key, change.to)) {
+            (described.bytes, described.copied_bytes) = (transfer.bytes, transfer.copied_bytes);
+            described.remaining_ms = if described.blocked_by.is_some() {
+                -1
+            } else {
+                transfer.remaining_ms
+            };
+        }
+        Some(described)
+    }
+}
+
+fn marked_brokers(image: &ClusterImage) -> Vec<MarkedBroker> {
+    let mut marked = BTreeMap::from_iter(image.brokers().marked().map(|(id, marks)| {
+        let (is_draining, in_maintenance) = (marks.is_draining, marks.in_maintenance);
+        (
+            id,
+            MarkedBroker {
+                id: id.0,
+                is_draining,
+                in_maintenance,
+                ..MarkedBroker::default()
+            },
+        )
+    }));
+    if marked.is_empty() {
+        return Vec::new();
+    }
+    for partition in image.topics().iter().flat_map(|topic| topic.partitions.values()) {
+        for id in &partition.replicas {
+            if let Some(broker) = marked.get_mut(id) {
+                broker.replicas += 1;
+                broker.leaders += i32::from(partition.leader == *id);
+            }
+        }
+    }
+    marked.into_values().collect()
+}

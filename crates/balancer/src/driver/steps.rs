@@ -1,0 +1,135 @@
+//! Decides which running moves end early, and which planned ones start now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dohle_metadata::controller::balancer::{Action, Step};
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::image::balancer::{PartitionKey, Reason, ReplicaMove};
+use dohle_metadata::image::topics::PartitionImage;
+use dohle_protocol::id::{BrokerId, PartitionIndex};
+
+use super::model::Model;
+use super::monitor::Monitor;
+use super::{Orders, Situation};
+use crate::limits::{LARGE_COPIES_PER_LEADER_MAX, LARGE_COPY_BYTES, STEPS_PER_ROUND_MAX};
+use crate::{Move, Plan};
+
+pub(super) fn partition(image: &ClusterImage, (topic, index): PartitionKey) -> Option<&PartitionImage> {
+    image.topic_by_id(topic)?.partitions.get(&index)
+}
+
+fn running(image: &ClusterImage) -> impl Iterator<Item = (PartitionKey, &PartitionImage, &ReplicaMove)> {
+    image
+        .balancer()
+        .moves
+        .iter()
+        .filter_map(|(key, change)| Some((*key, partition(image, *key)?, change)))
+}
+
+fn step(partition: PartitionKey, assigned: &PartitionImage, action: Action) -> Step {
+    Step {
+        partition,
+        partition_epoch: assigned.partition_epoch,
+        action,
+    }
+}
+
+/// Why a running move is not copying. It takes no slot then.
+pub(super) fn blocker(image: &ClusterImage, assigned: &PartitionImage, change: &ReplicaMove) -> Option<String> {
+    if !image.brokers().is_active(assigned.leader) {
+        Some("the partition has no leader".to_owned())
+    } else if !image.brokers().is_active(change.to) {
+        Some(format!("broker {} is not in service", change.to))
+    } else {
+        let behind = assigned.replicas.iter().find(|id| !assigned.isr.contains(id))?;
+        assigned
+            .isr
+            .contains(&change.to)
+            .then(|| format!("the replica on broker {behind} is out of sync"))
+    }
+}
+
+pub(super) fn endings(now: Situation<'_>, model: &Model, monitor: &Monitor) -> Vec<Step> {
+    let is_draining = |id: BrokerId| now.image.brokers().marks(id).is_draining;
+    let ending = |(key, assigned, change): (PartitionKey, &PartitionImage, &ReplicaMove)| {
+        let is_given_up = |id: BrokerId| is_draining(id) || monitor.is_lost(now, id, key);
+        let dropped = if assigned.isr.contains(&change.to) {
+            // A reassignment completes only when all its replicas are in sync, which a second lost one never is.
+            let mut behind = assigned.replicas.iter().rev().copied().filter(|id| !assigned.isr.contains(id));
+            behind.find(|id| *id == change.from || is_draining(*id) || is_given_up(*id) && now.wants(Reason::Lost))?
+        } else {
+            let is_wanted = match change.reason {
+                _ if is_draining(change.from) => true,
+                Reason::Drain => false,
+                Reason::Lost if assigned.isr.contains(&change.from) => false,
+                reason => now.wants(reason),
+            };
+            let is_overfull = model
+                .copy_on(key, change.to)
+                .is_some_and(|(_, disk)| !disk.has_room(-disk.reserve() / 2));
+            let is_unregistered = now.image.broker(change.to).is_none();
+            (!is_wanted || is_overfull || is_unregistered || is_given_up(change.to)).then_some(change.to)?
+        };
+        Some(step(key, assigned, Action::Drop(dropped)))
+    };
+    let led = running(now.image).filter(|(_, assigned, _)| now.image.brokers().is_active(assigned.leader));
+    led.filter_map(ending).take(STEPS_PER_ROUND_MAX).collect()
+}
+
+/// The copies in progress.
+#[derive(Default)]
+struct Slots {
+    all: usize,
+    lost: usize,
+    /// Of lost and drained replicas.
+    urgent: usize,
+    /// By leader, and by whether they replace lost replicas.
+    large: BTreeMap<(BrokerId, bool), usize>,
+}
+
+impl Slots {
+    fn take(&mut self, reason: Reason, leader: BrokerId, bytes: i64) {
+        self.all += usize::from(reason != Reason::Leader);
+        self.lost += usize::from(reason == Reason::Lost);
+        self.urgent += usize::from(reason <= Reason::Drain);
+        *self.large.entry((leader, reason == Reason::Lost)).or_default() += usize::from(bytes >= LARGE_COPY_BYTES);
+    }
+
+    fn is_free(&self, reason: Reason, leader: BrokerId, bytes: i64, moves_max: usize) -> bool {
+        let large = self.large.get(&(leader, reason == Reason::Lost)).copied().unwrap_or(0);
+        let has_slot = match reason {
+            Reason::Lost => self.lost < moves_max,
+            Reason::Drain | Reason::Disk => self.all < moves_max,
+            Reason::Rack | Reason::Replicas => self.all < moves_max && self.urgent == 0,
+            // Leaders are planned for the final layout.
+            Reason::Leader => self.all == 0,
+        };
+        has_slot && (bytes < LARGE_COPY_BYTES || large < LARGE_COPIES_PER_LEADER_MAX)
+    }
+}
+
+/// Adds the moves that can start now to `orders`, and returns the others.
+pub(super) fn start<'a>(now: Situation<'_>, model: &Model, plan: &'a Plan, orders: &mut Orders) -> Vec<&'a Move> {
+    let mut slots = Slots::default();
+    for (key, assigned, change) in running(now.image).filter(|(_, assigned, change)| blocker(now.image, assigned, change).is_none()) {
+        slots.take(change.reason, assigned.leader, model.size(key, assigned).unwrap_or(0));
+    }
+    let mut copying_locally = BTreeSet::from_iter(model.local_moves.iter().map(|(_, broker)| *broker));
+    let (mut seen, mut queued) = (BTreeSet::new(), Vec::new());
+    for planned in &plan.moves {
+        let Some(topic) = now.image.topic(&planned.topic) else { continue };
+        let (key, change) = ((topic.id, PartitionIndex(planned.partition)), &planned.change);
+        let Some(assigned) = topic.partitions.get(&key.1) else { continue };
+        let is_next = seen.insert(key) && !assigned.is_reassigning() && orders.round.steps.len() < STEPS_PER_ROUND_MAX;
+        let is_local = change.from == change.to;
+        if is_next && is_local && copying_locally.insert(change.to) {
+            orders.directory_moves.push(planned.clone());
+        } else if is_next && !is_local && slots.is_free(change.reason, assigned.leader, planned.bytes, now.config.moves_max) {
+            slots.take(change.reason, assigned.leader, planned.bytes);
+            orders.round.steps.push(step(key, assigned, Action::Start(change.clone())));
+        } else {
+            queued.push(planned);
+        }
+    }
+    queued
+}

@@ -1,0 +1,356 @@
+//! The balancer and the controller together, under failures.
+
+mod world;
+
+use dohle_metadata::controller::balancer::Action;
+use dohle_metadata::controller::{ControllerReply, ControllerRequest, METADATA_FEATURE};
+use dohle_metadata::record::{ClusterRecord, FeatureLevelRecord, RemoveTopicRecord};
+use dohle_protocol::messages::balancer::BalancerRequest;
+use dohle_protocol::messages::balancer::operation::{CANCEL_DRAIN, DISABLE_MAINTENANCE, DRAIN, ENABLE_MAINTENANCE, REBALANCE};
+
+use super::*;
+use crate::can_stop::blockers;
+use crate::limits::STEPS_PER_ROUND_MAX;
+use world::{PERCENT, TIMEOUT, TOPIC, World};
+
+fn started(world: &World, reason: Reason) -> usize {
+    world
+        .steps
+        .iter()
+        .filter(|step| matches!(&step.action, Action::Start(change) if change.reason == reason))
+        .count()
+}
+
+/// Each broker leads one partition of three replicas.
+fn balanced(racks: &str) -> World {
+    let (mut world, count) = (World::new("continuous", racks), racks.len() as i32);
+    (0..count).for_each(|at| world.add(1, &[at, at + 1, at + 2].map(|id| id % count + 1), 1));
+    world
+}
+
+/// The lost replica on broker 1 is half copied to broker 4.
+fn healing() -> World {
+    let mut world = World::new("heal", "---------");
+    world.set("max.moves", "1");
+    world.add(1, &[1, 2, 3], 10);
+    world.set_up(1, false);
+    world.stall(TIMEOUT + 2);
+    assert_eq!(world.replicas(), [[4, 2, 3, 1]]);
+    world
+}
+
+#[test]
+fn running_moves_and_undeleted_logs_are_counted_so_that_nothing_overshoots() {
+    let mut world = World::new("continuous", "----");
+    world.add(12, &[1, 2, 3], 1);
+    world.stall(10);
+    world.run(20);
+    assert_eq!((world.counts(), started(&world, Reason::Replicas)), (vec![9; 4], 9));
+
+    let mut world = World::new("heal", "---");
+    world.add(17, &[1], 5);
+    world.stall(2 * TIMEOUT);
+    world.run(2 * TIMEOUT);
+    assert_eq!((world.counts()[0], world.steps.len()), (14, 3));
+}
+
+#[test]
+fn a_disk_that_hovers_at_the_limit_is_relieved_once() {
+    let mut world = World::new("continuous", "--");
+    [1, 2].into_iter().for_each(|id| world.add(10, &[id], 4));
+    for foreign_percent in [39, 41, 39, 41, 39, 41, 39] {
+        world.machine(1).foreign_percent = foreign_percent;
+        world.run(5);
+        world.delete_strays();
+    }
+    assert_eq!((world.counts(), world.steps.len()), (vec![7, 13], 3));
+}
+
+#[test]
+fn a_rolling_restart_moves_nothing_however_long_the_logs_take_to_load() {
+    let mut world = balanced("-----");
+    for id in 1..=5 {
+        world.set_up(id, false);
+        world.run(TIMEOUT - 1);
+        world.machine(id).is_down = false;
+        world.machine(id).is_loading = true;
+        world.run(2 * TIMEOUT);
+        world.machine(id).is_loading = false;
+        world.set_up(id, true);
+        world.run(5);
+    }
+    assert_eq!(world.steps, []);
+}
+
+#[test]
+fn a_partition_of_unknown_size_does_not_move() {
+    let mut world = World::new("off", "--");
+    world.add(1, &[1], 1);
+    world.machine(1).logs.clear();
+    world.instruct(DRAIN, 1);
+    world.run(3);
+    assert_eq!(world.steps, []);
+    assert_eq!(
+        world.problems(),
+        ["Cannot move t-0 off broker 1: the size has not been reported yet."]
+    );
+}
+
+#[test]
+fn a_new_controller_restarts_the_timeout_and_continues_the_drain() {
+    let mut world = World::new("continuous", "-----");
+    world.add(4, &[1, 2], 1);
+    world.add(4, &[3, 2], 1);
+    world.instruct(DRAIN, 1);
+    world.set_up(3, false);
+    world.stall(TIMEOUT - 1);
+    world.fail_over();
+    (1..=5).for_each(|id| world.machine(id).is_down = true);
+    world.stall(1);
+    [1, 2, 4, 5].into_iter().for_each(|id| world.machine(id).is_down = false);
+    world.run(TIMEOUT - 2);
+    assert_eq!((world.counts(), world.steps.len()), (vec![0, 8, 4, 2, 2], 4));
+    world.run(10);
+    assert_eq!([world.counts()[0], world.counts()[2]], [0, 0]);
+}
+
+#[test]
+fn healing_pauses_and_says_so_when_a_rack_or_many_brokers_vanish() {
+    for (racks, why) in [
+        ("-----", "2 of 5 brokers are down"),
+        ("abcadebcde", "all brokers of rack a are down"),
+    ] {
+        let mut world = balanced(racks);
+        [1, 4].into_iter().for_each(|id| world.set_up(id, false));
+        world.run(3 * TIMEOUT);
+        assert!(world.problems()[0].starts_with(&format!("Healing is paused, because {why}")));
+        world.set_up(1, true);
+        world.run(TIMEOUT - 1);
+        assert_eq!(world.steps, []);
+        world.run(2);
+        assert_eq!(started(&world, Reason::Lost), 3);
+    }
+}
+
+#[test]
+fn with_one_of_three_brokers_dead_two_replicas_heal_and_three_are_reported() {
+    let mut world = World::new("heal", "---");
+    world.add(1, &[1, 2, 3], 1);
+    world.add(1, &[3, 1], 1);
+    world.set_up(3, false);
+    world.run(2);
+    assert_eq!(world.status().waiting, ["Broker 3 is down. Its replicas are replaced in 55 s."]);
+    world.run(TIMEOUT);
+    assert_eq!(world.replicas(), [vec![1, 2, 3], vec![2, 1]]);
+    let expected = "Cannot replace the lost replicas of t-0 on broker 3: too few brokers are in service for the replication factor.";
+    assert_eq!(world.problems(), [expected]);
+}
+
+#[test]
+fn a_lost_only_replica_is_reported_once_and_never_replaced_by_an_empty_one() {
+    let mut world = World::new("continuous", "---");
+    world.add(5, &[3], 1);
+    world.set_up(3, false);
+    world.run(3 * TIMEOUT);
+    assert_eq!((world.plan().round.steps, world.counts()), (vec![], vec![0, 0, 5]));
+    let expected = "Cannot replace the lost replicas of t-0, t-1, t-2 and 2 more on broker 3: there is no leader to replicate from.";
+    assert_eq!(world.problems(), [expected]);
+}
+
+#[test]
+fn healing_needs_no_report_of_the_dead_broker_and_shows_its_progress() {
+    let mut world = healing();
+    let shown = world.status().moves.remove(0);
+    assert_eq!((&*shown.reason, shown.from, shown.to), ("lost", 1, 4));
+    assert_eq!(
+        (shown.bytes, shown.copied_bytes, shown.remaining_ms / 1000),
+        (10 * PERCENT, 5 * PERCENT, 102)
+    );
+    world.run(1);
+    assert_eq!((world.replicas(), world.status().moves), (vec![vec![4, 2, 3]], vec![]));
+}
+
+#[test]
+fn a_move_that_is_cut_short_keeps_the_replication_factor_and_frees_its_slot() {
+    let outcome = |event: fn(&mut World)| {
+        let mut world = healing();
+        event(&mut world);
+        world.stall(1);
+        world.run(TIMEOUT + 3);
+        assert!(world.image.balancer().moves.is_empty());
+        world.replicas().remove(0)
+    };
+    assert_eq!(outcome(|world| world.set("mode", "off")), [1, 2, 3]);
+    assert_eq!(outcome(|world| world.set_up(4, false)), [5, 2, 3]);
+    assert_eq!(outcome(|world| world.instruct(DRAIN, 4)), [5, 2, 3]);
+    assert_eq!(outcome(|world| world.machine(4).foreign_percent = 90), [5, 2, 3]);
+    assert_eq!(outcome(|world| world.set_up(3, false)), [4, 2, 5]);
+    let returns = |world: &mut World| {
+        world.set_up(1, true);
+        world.set_isr(0, vec![2, 3, 1]);
+    };
+    assert_eq!(outcome(returns), [1, 2, 3]);
+
+    let mut world = healing();
+    world.image.apply(
+        &RemoveTopicRecord {
+            topic_id: TOPIC,
+            ..Default::default()
+        }
+        .into(),
+    );
+    assert!(world.image.balancer().moves.is_empty() && world.plan().round.steps.is_empty());
+}
+
+#[test]
+fn a_cancelled_drain_takes_its_moves_back() {
+    let mut world = World::new("off", "---");
+    world.add(1, &[1, 2], 1);
+    world.instruct(DRAIN, 1);
+    world.stall(1);
+    world.instruct(CANCEL_DRAIN, 1);
+    world.stall(1);
+    assert_eq!((world.replicas(), world.steps.len()), (vec![vec![1, 2]], 2));
+}
+
+#[test]
+fn an_operators_reassignment_is_left_alone() {
+    let mut world = healing();
+    world.reassign(0, &[4, 2, 3]);
+    world.instruct(DRAIN, 4);
+    world.stall(2 * TIMEOUT);
+    assert_eq!((world.replicas(), world.steps.len()), (vec![vec![4, 2, 3, 1]], 1));
+
+    let mut world = World::new("continuous", "--");
+    world.add(2, &[1], 1);
+    world.stall(2);
+    let stale = world.plan();
+    assert_eq!(stale.round.steps.len(), 1);
+    [0, 1].into_iter().for_each(|index| world.reassign(index, &[2]));
+    world.submit(stale);
+    world.run(TIMEOUT - 1);
+    assert_eq!((world.counts(), world.steps.len()), (vec![0, 2], 0));
+}
+
+#[test]
+fn only_the_replicas_of_a_failed_disk_move() {
+    let mut world = World::new("heal", "---");
+    world.add(2, &[1, 2], 1);
+    world.machine(2).offline.insert(1);
+    world.run(TIMEOUT);
+    assert_eq!(world.steps, []);
+    world.run(2);
+    assert_eq!(world.replicas(), [[1, 2], [1, 3]]);
+}
+
+#[test]
+fn a_full_disk_is_relieved_into_the_brokers_other_disk() {
+    let mut world = World::new("continuous", "-");
+    world.add(17, &[1], 5);
+    world.machine(1).has_empty_disk = true;
+    let moves = world.plan().directory_moves;
+    assert_eq!(
+        (moves.len(), moves[0].change.directory.as_deref(), world.status().queued_moves),
+        (1, Some("/two"), 2)
+    );
+}
+
+#[test]
+fn the_controller_gets_a_bounded_change_however_many_partitions_move() {
+    let mut world = World::new("off", "---");
+    world.add(100_000, &[1], 0);
+    world.set("max.moves", "1000000");
+    world.instruct(DRAIN, 1);
+    assert_eq!(
+        (world.plan().round.steps.len(), world.status().queued_moves),
+        (STEPS_PER_ROUND_MAX, 99_000)
+    );
+}
+
+#[test]
+fn a_requested_rebalance_outlasts_a_failover_and_leaves_no_throttle() {
+    let mut world = World::new("off", "----");
+    world.add(12, &[1, 2, 3], 1);
+    world.run(5);
+    world.ask(ControllerRequest::InstructBalancer(BalancerRequest {
+        bytes_per_second: 7,
+        moves_max: 2,
+        ..BalancerRequest::new(REBALANCE, -1)
+    }));
+    world.stall(3);
+    world.fail_over();
+    assert_eq!((world.steps.len(), world.status().bytes_per_second), (2, 7));
+    world.run(10);
+    assert_eq!(
+        (world.counts(), &world.image.balancer().job),
+        (vec![9; 4], &BalancerJobRecord::default())
+    );
+}
+
+#[test]
+fn only_a_new_cluster_heals_by_default_and_an_older_level_is_refused() {
+    let mut world = World::new("off", "-");
+    world.file.clear();
+    assert_eq!(world.config().mode, Mode::Heal);
+    world.image.apply(&ClusterRecord::default().into());
+    assert_eq!(world.config().mode, Mode::Off);
+    world.image.apply(
+        &FeatureLevelRecord {
+            name: METADATA_FEATURE.to_owned(),
+            level: 3,
+            ..Default::default()
+        }
+        .into(),
+    );
+    let reply = world.ask(ControllerRequest::InstructBalancer(BalancerRequest::new(DRAIN, 1)));
+    assert!(matches!(reply, ControllerReply::InstructBalancer(Err(refusal)) if refusal.message.ends_with("dohle.metadata=4")));
+}
+
+#[test]
+fn new_partitions_avoid_full_draining_and_cordoned_brokers() {
+    let mut world = World::new("off", "------");
+    world.machine(2).foreign_percent = 85;
+    world.instruct(ENABLE_MAINTENANCE, 3);
+    world.machine(4).foreign_percent = 99;
+    world.instruct(DRAIN, 5);
+    world.machine(6).is_cordoned = true;
+    world.run(1);
+    for factor in 1..=5 {
+        assert_eq!(world.placement(factor), Vec::from_iter(1..=i32::from(factor)));
+    }
+    assert!(world.placement(6).is_empty());
+
+    let mut world = World::new("off", "aab");
+    world.instruct(ENABLE_MAINTENANCE, 3);
+    assert_eq!(world.placement(2), [1, 2, 3], "a rack counts more");
+}
+
+#[test]
+fn a_broker_in_maintenance_leads_only_where_it_must_and_keeps_its_replicas() {
+    let mut world = World::new("continuous", "---");
+    world.add(1, &[1, 2], 1);
+    world.add(1, &[1], 1);
+    let leaders = |world: &World| [0, 1].map(|index| world.partition(index).leader.0);
+    world.instruct(ENABLE_MAINTENANCE, 1);
+    assert_eq!(leaders(&world), [2, 1]);
+    for is_up in [false, true] {
+        world.set_up(1, is_up);
+        world.run(2 * TIMEOUT);
+    }
+    world.ask(ControllerRequest::BalanceLeaders);
+    assert_eq!((leaders(&world), world.steps.len()), ([2, 1], 0));
+    world.instruct(DISABLE_MAINTENANCE, 1);
+    assert_eq!(leaders(&world), [1, 1]);
+}
+
+#[test]
+fn a_broker_can_stop_only_if_enough_other_replicas_are_in_sync() {
+    let mut world = World::new("off", "----");
+    world.file.insert("min.insync.replicas".to_owned(), "2".to_owned());
+    world.add(1, &[1, 2, 3], 1);
+    world.add(1, &[4], 1);
+    let may_wait = |world: &World| [1, 3, 4].map(|id| blockers(&world.image, world.config(), BrokerId(id)).pop().map(|it| it.is_transient));
+    assert_eq!(may_wait(&world), [None, None, Some(false)]);
+    world.set_isr(0, vec![1, 2]);
+    assert_eq!(may_wait(&world), [Some(true), None, Some(false)]);
+}

@@ -1,0 +1,202 @@
+//! Pursues the goals in the order of their urgency. Each move changes the model at once, and no goal undoes an earlier one.
+
+mod disks;
+mod leaders;
+mod replace;
+mod spread;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use dohle_metadata::image::balancer::{Reason, ReplicaMove};
+use dohle_protocol::id::BrokerId;
+
+use crate::cluster::{Cluster, Replica, ReplicaState, percent};
+use crate::limits::CANDIDATES_PER_RACK;
+use crate::moves::{Move, Plan};
+
+/// Plans the moves for `goals`, and leaves `cluster` as it will be after them.
+pub fn plan(cluster: &mut Cluster, goals: &[Reason]) -> Plan {
+    let mut planner = Planner::new(cluster);
+    for goal in Reason::ALL.into_iter().filter(|goal| goals.contains(goal)) {
+        match goal {
+            Reason::Lost | Reason::Drain => planner.replace(goal),
+            Reason::Rack => planner.repair_racks(),
+            Reason::Disk => planner.relieve_disks(),
+            Reason::Replicas => planner.spread_replicas(),
+            Reason::Leader => planner.spread_leaders(),
+        }
+    }
+    planner.plan
+}
+
+struct Planner<'a> {
+    cluster: &'a mut Cluster,
+    /// Brokers without a rack form one rack.
+    racks: Vec<Rack>,
+    /// By broker.
+    rack_of: Vec<usize>,
+    /// The number of replicas, by broker.
+    totals: Vec<usize>,
+    topics: Vec<Topic>,
+    /// By partition.
+    topic_of: Vec<usize>,
+    plan: Plan,
+}
+
+#[derive(Clone, Default)]
+struct Rack {
+    brokers: Vec<usize>,
+    /// The brokers that take replicas, each after its total.
+    targets: BTreeSet<(usize, usize)>,
+}
+
+struct Topic {
+    partitions: Range<usize>,
+    /// The number of replicas, by broker.
+    counts: BTreeMap<usize, usize>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Target {
+    broker: usize,
+    disk: usize,
+}
+
+impl Planner<'_> {
+    fn new(cluster: &mut Cluster) -> Planner<'_> {
+        let (mut totals, mut topics, mut topic_of) = (vec![0; cluster.brokers.len()], Vec::new(), Vec::new());
+        for of_topic in cluster.partitions.chunk_by(|one, other| one.topic == other.topic) {
+            let mut counts = BTreeMap::new();
+            for replica in of_topic.iter().flat_map(|partition| &partition.replicas) {
+                *counts.entry(replica.broker).or_default() += 1;
+                totals[replica.broker] += 1;
+            }
+            let partitions = topic_of.len()..topic_of.len() + of_topic.len();
+            topic_of.resize(partitions.end, topics.len());
+            topics.push(Topic { partitions, counts });
+        }
+        let names = Vec::from_iter(BTreeSet::from_iter(cluster.brokers.iter().map(|broker| &broker.rack)));
+        let rack_of = Vec::from_iter(
+            cluster
+                .brokers
+                .iter()
+                .map(|broker| names.partition_point(|name| **name < broker.rack)),
+        );
+        let mut racks = vec![Rack::default(); names.len()];
+        for (at, broker) in cluster.brokers.iter().enumerate() {
+            racks[rack_of[at]].brokers.push(at);
+            if broker.is_available() && broker.disk_for(0).is_some() {
+                racks[rack_of[at]].targets.insert((totals[at], at));
+            }
+        }
+        Planner {
+            cluster,
+            racks,
+            rack_of,
+            totals,
+            topics,
+            topic_of,
+            plan: Plan::default(),
+        }
+    }
+
+    fn count(&self, topic: usize, broker: usize) -> usize {
+        self.topics[topic].counts.get(&broker).copied().unwrap_or(0)
+    }
+
+    /// How many replicas of the partition stay in `rack`, apart from the one on `from`.
+    fn crowding(&self, partition: usize, from: usize, rack: usize) -> usize {
+        let stays = |replica: &&Replica| replica.state != ReplicaState::Lost && !self.cluster.brokers[replica.broker].is_draining;
+        let replicas = self.cluster.partitions[partition].replicas.iter();
+        replicas
+            .filter(|replica| replica.broker != from && self.rack_of[replica.broker] == rack)
+            .filter(stays)
+            .count()
+    }
+
+    fn own_crowding(&self, partition: usize, from: usize) -> usize {
+        self.crowding(partition, from, self.rack_of[from])
+    }
+
+    /// The best other broker for a replica: by racks, then by disk space if that is short, then by counts. `share_max` bounds the
+    /// target disk's used share with the replica.
+    fn best_target(&self, partition: usize, from: usize, crowding_max: usize, share_max: f64) -> Option<Target> {
+        let (moved, goal) = (&self.cluster.partitions[partition], self.cluster.disk_goal());
+        let bytes = moved.movable_bytes()?;
+        let mut candidates = Vec::new();
+        for (at, rack) in self.racks.iter().enumerate() {
+            let (crowding, mut roomy) = (self.crowding(partition, from, at), 0);
+            for &(total, broker) in rack.targets.iter().filter(|(_, broker)| moved.replica_on(*broker).is_none()) {
+                if crowding > crowding_max || roomy == CANDIDATES_PER_RACK {
+                    break;
+                }
+                if let Some((disk, share)) = self.cluster.brokers[broker]
+                    .disk_for(bytes)
+                    .filter(|(_, share)| *share <= share_max)
+                {
+                    roomy += usize::from(share <= goal);
+                    let fullness = if share <= goal { 0 } else { percent(share) };
+                    candidates.push((
+                        crowding,
+                        fullness,
+                        total,
+                        self.count(self.topic_of[partition], broker),
+                        broker,
+                        disk,
+                    ));
+                }
+            }
+        }
+        candidates.into_iter().min().map(|(.., broker, disk)| Target { broker, disk })
+    }
+
+    fn move_replica(&mut self, partition: usize, from: usize, to: Target, reason: Reason) {
+        let Cluster { brokers, partitions, .. } = &mut *self.cluster;
+        let bytes = partitions[partition].bytes.expect("only a partition of known size moves");
+        let mut replicas = partitions[partition].replicas.iter_mut();
+        let replica = replicas.find(|replica| replica.broker == from).expect("the source has a replica");
+        if let Some(disk) = replica.disk.and_then(|disk| brokers[from].disks.get_mut(disk)) {
+            disk.final_bytes -= bytes;
+            disk.replicas = disk.replicas.saturating_sub(1);
+        }
+        *replica = Replica {
+            broker: to.broker,
+            disk: Some(to.disk),
+            state: ReplicaState::Arriving,
+        };
+        let disks = &mut brokers[to.broker].disks;
+        disks[to.disk].receive(bytes);
+        let directory = (disks.len() > 1).then(|| disks[to.disk].path.clone());
+        for (broker, change) in [(from, -1), (to.broker, 1)] {
+            let count = self.topics[self.topic_of[partition]].counts.entry(broker).or_default();
+            *count = count.saturating_add_signed(change);
+            let (before, targets) = (self.totals[broker], &mut self.racks[self.rack_of[broker]].targets);
+            self.totals[broker] = before.saturating_add_signed(change);
+            if targets.remove(&(before, broker)) {
+                targets.insert((self.totals[broker], broker));
+            }
+        }
+        self.record(partition, [from, to.broker], reason, directory, bytes);
+    }
+
+    fn record(&mut self, partition: usize, ends: [usize; 2], reason: Reason, directory: Option<String>, bytes: i64) {
+        let (partition, brokers) = (&self.cluster.partitions[partition], &self.cluster.brokers);
+        let [from, to] = ends.map(|broker| BrokerId(brokers[broker].id));
+        self.plan.moves.push(Move {
+            topic: partition.topic.clone(),
+            partition: partition.index,
+            change: ReplicaMove {
+                reason,
+                from,
+                to,
+                directory,
+            },
+            bytes,
+            replicas: partition.replicas.iter().map(|replica| brokers[replica.broker].id).collect(),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;

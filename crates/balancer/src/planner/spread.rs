@@ -1,0 +1,166 @@
+//! Evens out the numbers of replicas: first topic by topic, then in all. The smallest replicas move first.
+//!
+//! Each move lowers the sum of the squared counts per topic, or keeps it and lowers that of the totals. So balancing ends.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::{Planner, Target};
+use crate::Reason;
+use crate::cluster::ReplicaState;
+use crate::limits::DISK_TOLERANCE;
+
+/// The count that is being evened out, the broker's total, and the broker.
+type Rank = (usize, usize, usize);
+
+/// One pass over a topic, or over all replicas.
+struct Pass {
+    topic: Option<usize>,
+    /// The mean total of the brokers that take replicas.
+    mean: f64,
+    /// A broker with a higher count gives replicas up whatever its total. Others do so only if that evens out the totals too.
+    count_max: usize,
+    /// By rack.
+    targets: Vec<BTreeSet<Rank>>,
+    /// Pairs of a broker and a rack that none of its replicas may enter.
+    closed: BTreeSet<(usize, usize)>,
+}
+
+impl Planner<'_> {
+    pub(super) fn spread_replicas(&mut self) {
+        let totals = Vec::from_iter(self.racks.iter().flat_map(|rack| &rack.targets).map(|(total, _)| *total));
+        if totals.is_empty() {
+            return;
+        }
+        let mean = totals.iter().sum::<usize>() as f64 / totals.len() as f64;
+        let pass = |topic, count_max| Pass {
+            topic,
+            mean,
+            count_max,
+            targets: Vec::new(),
+            closed: BTreeSet::new(),
+        };
+        for at in 0..self.topics.len() {
+            let topic = &self.topics[at];
+            let replicas: usize = topic.counts.values().sum();
+            // Placement overlaps partitions by up to their replication factor, which is not worth a move.
+            let count_max = replicas * 3 / 2 / totals.len() + replicas.div_ceil(topic.partitions.len());
+            self.even_out(pass(Some(at), count_max));
+        }
+        self.even_out(pass(None, 0));
+    }
+
+    fn rank(&self, pass: &Pass, broker: usize) -> Rank {
+        let total = self.totals[broker];
+        (pass.topic.map_or(total, |topic| self.count(topic, broker)), total, broker)
+    }
+
+    /// Moves replicas from the highest rank to the lowest.
+    fn even_out(&mut self, mut pass: Pass) {
+        let mut holdings = self.holdings(&pass);
+        if holdings.is_empty() {
+            return;
+        }
+        pass.targets = self.ranked_targets(&pass, holdings.values().map(VecDeque::len).sum());
+        let mut sources = BTreeSet::from_iter(holdings.keys().map(|broker| self.rank(&pass, *broker)));
+        while let Some(&(_, _, from)) = sources.last() {
+            let replicas = holdings.entry(from).or_default();
+            let Some((position, to)) = self.next_move(&mut pass, from, replicas) else {
+                sources.pop_last();
+                continue;
+            };
+            let (_, partition) = replicas.remove(position).expect("it was just found");
+            let ranks = [from, to.broker].map(|broker| self.rank(&pass, broker));
+            self.move_replica(partition, from, to, Reason::Replicas);
+            for before in ranks {
+                let after = self.rank(&pass, before.2);
+                for ranked in [&mut sources, &mut pass.targets[self.rack_of[before.2]]] {
+                    if ranked.remove(&before) {
+                        ranked.insert(after);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The sizes and partitions of the replicas that may move, by broker and smallest first.
+    fn holdings(&self, pass: &Pass) -> BTreeMap<usize, VecDeque<(i64, usize)>> {
+        let lowest = self
+            .racks
+            .iter()
+            .filter_map(|rack| rack.targets.first())
+            .min()
+            .map_or(0, |(total, _)| *total);
+        let may_give = |broker: usize| {
+            let (count, total, _) = self.rank(pass, broker);
+            let is_skewed = pass.topic.is_some() && count > pass.count_max;
+            count > 1 && (is_skewed || total > lowest + 1) && self.cluster.brokers[broker].is_available()
+        };
+        let mut holdings = BTreeMap::<usize, VecDeque<_>>::new();
+        for at in pass
+            .topic
+            .map_or(0..self.topic_of.len(), |topic| self.topics[topic].partitions.clone())
+        {
+            let partition = &self.cluster.partitions[at];
+            let Some(bytes) = partition.balanceable_bytes() else { continue };
+            for replica in &partition.replicas {
+                if replica.state == ReplicaState::InSync && may_give(replica.broker) {
+                    holdings.entry(replica.broker).or_default().push_back((bytes, at));
+                }
+            }
+        }
+        holdings
+            .values_mut()
+            .for_each(|replicas| replicas.make_contiguous().sort_unstable());
+        holdings
+    }
+
+    /// For a topic, only as many of the emptiest brokers as can matter, so that its pass takes time in proportion to its size.
+    fn ranked_targets(&self, pass: &Pass, movable: usize) -> Vec<BTreeSet<Rank>> {
+        let enough = pass.topic.map_or(usize::MAX, |topic| self.topics[topic].counts.len() + movable);
+        let racks = self.racks.iter().map(|rack| rack.targets.iter().take(enough));
+        racks
+            .map(|targets| targets.map(|(_, broker)| self.rank(pass, *broker)).collect())
+            .collect()
+    }
+
+    /// The position in `replicas` of the next one to move, and its target.
+    fn next_move(&self, pass: &mut Pass, from: usize, replicas: &VecDeque<(i64, usize)>) -> Option<(usize, Target)> {
+        let (count, total, _) = self.rank(pass, from);
+        let is_skewed = count > pass.count_max;
+        if !is_skewed && total as f64 <= pass.mean {
+            return None;
+        }
+        let mut racks = Vec::from_iter((0..self.racks.len()).filter(|rack| !pass.closed.contains(&(from, *rack))));
+        racks.sort_by_key(|rack| pass.targets[*rack].first());
+        for rack in racks {
+            let may_enter = |partition: usize| self.crowding(partition, from, rack) <= self.own_crowding(partition, from);
+            if !replicas.iter().any(|(_, partition)| may_enter(*partition)) {
+                pass.closed.insert((from, rack));
+                continue;
+            }
+            let lower = pass.targets[rack].iter().take_while(|(other, ..)| other + 1 < count);
+            for &(_, _, to) in lower.filter(|(_, other, _)| is_skewed || (other + 1 < total && (*other as f64) < pass.mean)) {
+                let position = replicas.iter().position(|&(_, partition)| {
+                    let topic = self.topic_of[partition];
+                    let is_new = self.cluster.partitions[partition].replica_on(to).is_none();
+                    is_new && self.count(topic, to) < self.count(topic, from) && may_enter(partition)
+                });
+                if let Some(position) = position
+                    && let Some(disk) = self.spare_disk(replicas[position], from, to)
+                {
+                    return Some((position, Target { broker: to, disk }));
+                }
+            }
+        }
+        None
+    }
+
+    /// A disk of `to` that stays within the goal or, if the source is above that too, gets no fuller than the source is.
+    fn spare_disk(&self, (bytes, partition): (i64, usize), from: usize, to: usize) -> Option<usize> {
+        let (brokers, goal) = (&self.cluster.brokers, self.cluster.disk_goal());
+        let (disk, share) = brokers[to].disk_for(bytes)?;
+        let source = self.cluster.partitions[partition].replica_on(from)?.disk;
+        let source = source.map_or(0.0, |disk| brokers[from].disks[disk].share_with(0));
+        (share <= goal || source > goal && share <= source + DISK_TOLERANCE).then_some(disk)
+    }
+}

@@ -1,0 +1,79 @@
+//! Sends this broker's load reports to the balancer, and starts the moves between log directories that it orders.
+
+use std::sync::Arc;
+
+use dohle_controller_client::limits::{LOAD_REPORT_HOLD, PEER_CONNECT_TIMEOUT};
+use dohle_controller_client::{ControllerClient, NodeConnections, balancer, wait_for_change};
+use dohle_protocol::id::Offset;
+use dohle_protocol::messages::report_load::{DirectoryMove, ReportLoadRequest, ReportLoadResponse};
+use dohle_replica::ReplicaNode;
+use dohle_replica::load_meter::LoadMeter;
+use dohle_service::system;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// Runs from the broker's registration until `stop`.
+pub(crate) async fn run(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>, stop: CancellationToken) {
+    stop.run_until_cancelled(Box::pin(report(&node, &controller))).await;
+}
+
+async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
+    // Not the connection for heartbeats, which would queue behind the long poll.
+    let link = NodeConnections::new(node.config.node_id, node.config.outgoing.to_controllers.clone());
+    let (mut meter, mut round, mut leader) = (LoadMeter::default(), Uuid::nil(), node.quorum.watch_leader());
+    let backoff = node.config.broker_heartbeat_interval();
+    while balancer::until_needed(controller).await.is_some() {
+        let mut request = ReportLoadRequest {
+            broker_id: node.config.node_id,
+            broker_epoch: node.epoch.get(),
+            round,
+            is_loaded: controller.applied_offset.offset() != Offset::NONE,
+            ..ReportLoadRequest::default()
+        };
+        if request.is_loaded {
+            // A log that is being removed is listed neither as a replica nor as deleted.
+            let _ = timeout(backoff, controller.applied_offset.reaches(node.quorum.version().offset)).await;
+            meter.measure(node, &mut request).await;
+        }
+        leader.mark_unchanged();
+        let response = tokio::select! {
+            response = send(&link, controller, request) => response,
+            Ok(()) = leader.changed() => None,
+        };
+        let Some(response) = response.filter(|response| response.error_code == 0) else {
+            // The abandoned request may still be held, and the next would wait behind it.
+            link.keep_only("");
+            wait_for_change(&mut leader, Instant::now() + backoff).await;
+            continue;
+        };
+        round = response.round;
+        for ordered in response.directory_moves {
+            let node = Arc::clone(node);
+            let _ = system::spawn_blocking(move || start_move(&node, &ordered)).await;
+        }
+    }
+}
+
+async fn send(link: &NodeConnections, controller: &ControllerClient, request: ReportLoadRequest) -> Option<ReportLoadResponse> {
+    let Some(leader) = controller.other_leader() else {
+        return Some(balancer::handle_report(controller, request).await);
+    };
+    let (expected, limit) = (controller.expected(leader.node_id), LOAD_REPORT_HOLD + PEER_CONNECT_TIMEOUT);
+    let response = link.call(&leader.address, expected, &request, 0, limit).await;
+    response
+        .inspect_err(|error| tracing::debug!("the load report failed: {error}"))
+        .ok()
+}
+
+fn start_move(
+    node: &ReplicaNode,
+    DirectoryMove {
+        topic, partition, path, ..
+    }: &DirectoryMove,
+) {
+    match node.replicas.move_replica(topic, *partition, path) {
+        Ok(()) => tracing::info!("balancer: moving {topic}-{partition} to {path}, reason: disk"),
+        Err(error) => tracing::warn!("balancer: cannot move {topic}-{partition} to {path}: {error}"),
+    }
+}

@@ -1,0 +1,110 @@
+//! The balancer's configuration keys, and their values in force.
+
+use super::broker::BrokerView;
+use super::key::{ConfigKey, ConfigKind, Dynamic};
+use super::topic::topic_key;
+use crate::image::ClusterImage;
+use crate::image::balancer::BalancerImage;
+
+const MIN_ISR: &str = "min.insync.replicas";
+
+const fn key(name: &'static str, kind: ConfigKind, default: Option<&'static str>, doc: &'static str) -> ConfigKey {
+    ConfigKey::new(name, kind, default, doc).dynamic(Dynamic::ClusterWide)
+}
+
+pub const MODE: ConfigKey = key(
+    "cluster.balancer.mode",
+    ConfigKind::Enum(&["off", "heal", "continuous"]),
+    None,
+    "What the balancer does unasked. heal replaces lost replicas and relieves full disks; continuous also evens out racks, replicas and \
+     leaders. If it is not set, new clusters heal, and upgraded, adopted and restored ones are off.",
+);
+pub const NODE_TIMEOUT: ConfigKey = key(
+    "cluster.balancer.node.timeout.ms",
+    ConfigKind::long_from(1),
+    Some("900000"),
+    "How long a broker or disk must be down before the balancer replaces its replicas.",
+);
+pub const INTERVAL: ConfigKey = key(
+    "cluster.balancer.interval.ms",
+    ConfigKind::int_from(100),
+    Some("5000"),
+    "How often the balancer checks the cluster. Brokers with many replicas are checked less often.",
+);
+pub const DISK_PERCENT: ConfigKey = key(
+    "cluster.balancer.max.disk.percent",
+    ConfigKind::Int { min: 20, max: 95 },
+    Some("80"),
+    "New partitions avoid a disk that is fuller than this, and the balancer moves replicas off it until it is 10 points below.",
+);
+pub const MOVES_MAX: ConfigKey = key(
+    "cluster.balancer.max.moves",
+    ConfigKind::int_from(1),
+    Some("50"),
+    "Maximum number of replicas that the balancer copies at a time. Replacements of lost replicas do not wait for other moves.",
+);
+pub const RATE: ConfigKey = key(
+    "cluster.balancer.throttled.rate",
+    ConfigKind::long_from(1),
+    Some("52428800"),
+    "Maximum bytes per second that a broker fetches for the balancer's moves, on top of what is being written to those partitions.",
+);
+
+pub const BALANCER_KEYS: &[ConfigKey] = &[INTERVAL, DISK_PERCENT, MOVES_MAX, MODE, NODE_TIMEOUT, RATE];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    Off,
+    Heal,
+    Continuous,
+}
+
+impl Mode {
+    pub fn name(self) -> &'static str {
+        match self {
+            Mode::Off => "off",
+            Mode::Heal => "heal",
+            Mode::Continuous => "continuous",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BalancerConfig {
+    pub mode: Mode,
+    pub node_timeout_ms: i64,
+    pub interval_ms: i64,
+    pub disk_percent_max: i64,
+    pub moves_max: usize,
+    pub bytes_per_second: i64,
+    /// `auto.leader.rebalance.enable`.
+    pub moves_leaders: bool,
+    default_min_isr: usize,
+}
+
+impl BalancerConfig {
+    pub fn of(stored: &BalancerImage, view: BrokerView<'_>) -> BalancerConfig {
+        let number = |key: &ConfigKey| view.value(key).and_then(|value| value.as_long()).expect("it has a numeric default");
+        let overridden = |key: &ConfigKey, value: i64| if value > 0 { value } else { number(key) };
+        let is_set = |key: &str, value: &str| view.get(key).is_some_and(|set| set.eq_ignore_ascii_case(value));
+        let mode = [Mode::Off, Mode::Heal, Mode::Continuous]
+            .into_iter()
+            .find(|mode| is_set(MODE.name, mode.name()));
+        BalancerConfig {
+            mode: mode.unwrap_or(if stored.heals_by_default { Mode::Heal } else { Mode::Off }),
+            node_timeout_ms: number(&NODE_TIMEOUT),
+            interval_ms: number(&INTERVAL),
+            disk_percent_max: number(&DISK_PERCENT),
+            moves_max: overridden(&MOVES_MAX, stored.job.moves_max.into()) as usize,
+            bytes_per_second: overridden(&RATE, stored.job.bytes_per_second),
+            moves_leaders: !is_set("auto.leader.rebalance.enable", "false"),
+            default_min_isr: topic_key(MIN_ISR).and_then(|key| view.topic_default(key).parse().ok()).unwrap_or(1),
+        }
+    }
+
+    /// A topic's `min.insync.replicas`.
+    pub fn min_isr(&self, image: &ClusterImage, topic: &str) -> usize {
+        let own = image.topic_config(topic).get(MIN_ISR);
+        own.and_then(|value| value.trim().parse().ok()).unwrap_or(self.default_min_isr)
+    }
+}

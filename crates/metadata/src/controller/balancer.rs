@@ -1,0 +1,195 @@
+//! Carries out the balancer's steps, and stores an operator's instructions for it.
+//!
+//! Steps are planned outside the controller loop, on an older image. Each is checked again here, and skipped if it no longer fits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use dohle_protocol::ErrorCode;
+use dohle_protocol::id::BrokerId;
+use dohle_protocol::messages::balancer::{BalancerRequest, operation};
+
+use super::draft::Draft;
+use super::partition_change::{Election, PartitionChange};
+use super::reassignments::head_for;
+use super::{BALANCER_LEVEL, Controller, Refusal, Soft, features};
+use crate::image::ClusterImage;
+use crate::image::balancer::{PartitionKey, Reason, ReplicaMove};
+use crate::image::brokers::Marks;
+use crate::image::topics::PartitionImage;
+use crate::record::BalancerJobRecord;
+
+/// Why new partitions avoid a broker, the weakest reason first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Avoidance {
+    /// Its disks are above `cluster.balancer.max.disk.percent`.
+    Filling,
+    Maintenance,
+    Full,
+    Draining,
+    /// All its log directories are cordoned.
+    Cordoned,
+}
+
+pub type AvoidedBrokers = Arc<BTreeMap<BrokerId, Avoidance>>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    Start(ReplicaMove),
+    /// Ends the running move by dropping this replica, which is out of sync. Dropping the new replica cancels the move.
+    Drop(BrokerId),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Step {
+    pub partition: PartitionKey,
+    /// The step is valid only at this epoch.
+    pub partition_epoch: i32,
+    pub action: Action,
+}
+
+/// The outcome of one round of planning.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Round {
+    pub steps: Vec<Step>,
+    /// The brokers whose disks should get no new partitions.
+    pub avoided: AvoidedBrokers,
+    /// The job as it was planned for, and what is left of it.
+    pub job: Option<(BalancerJobRecord, BalancerJobRecord)>,
+}
+
+/// Refuses to use the balancer in a cluster that may have older nodes.
+pub fn require_level(image: &ClusterImage) -> Result<(), Refusal> {
+    features::require_level(image, BALANCER_LEVEL, "balancer operations")
+}
+
+/// Refuses an id that is neither registered nor has replicas or marks.
+pub fn require_broker(image: &ClusterImage, id: BrokerId) -> Result<(), Refusal> {
+    let mut partitions = image.topics().iter().flat_map(|topic| topic.partitions.values());
+    let is_marked = image.brokers().marks(id) != Marks::default();
+    if image.broker(id).is_some() || is_marked || partitions.any(|partition| partition.replicas.contains(&id)) {
+        return Ok(());
+    }
+    let registered = Vec::from_iter(image.brokers().iter().map(|broker| broker.id.to_string())).join(",");
+    let message = format!("Unknown broker {id}; registered brokers: {registered}");
+    Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message))
+}
+
+impl Controller {
+    /// Returns the steps that were carried out.
+    pub(super) fn run_balancer_round(&self, draft: &mut Draft, soft: &mut Soft, mut round: Round) -> Vec<Step> {
+        if require_level(draft.image()).is_err() {
+            return Vec::new();
+        }
+        soft.avoided = round.avoided;
+        if let Some((_, rest)) = round.job.filter(|(planned, _)| *planned == draft.image().balancer().job) {
+            draft.push(rest);
+        }
+        round.steps.retain(|step| self.take_step(draft, step).is_some());
+        round.steps
+    }
+
+    fn take_step(&self, draft: &mut Draft, step: &Step) -> Option<()> {
+        let (image, brokers) = (draft.image(), draft.image().brokers());
+        let topic = image.topic_by_id(step.partition.0)?;
+        let partition = topic.partitions.get(&step.partition.1)?;
+        if partition.partition_epoch != step.partition_epoch || !brokers.is_active(partition.leader) {
+            return None;
+        }
+        let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));
+        change.election = Election::Online;
+        let mut ownership = None;
+        match &step.action {
+            Action::Drop(id) => drop_replica(&mut change.after, image.balancer().moves.get(&step.partition)?, *id)?,
+            Action::Start(planned) if !can_start(image, partition, planned) => return None,
+            Action::Start(planned) if planned.reason == Reason::Leader => {
+                let position = partition.replicas.iter().position(|id| *id == planned.to)?;
+                change.after.replicas.swap(0, position);
+                change.election = Election::Preferred;
+            }
+            Action::Start(planned) => {
+                let replaced = |id: &BrokerId| if *id == planned.from { planned.to } else { *id };
+                head_for(&mut change.after, partition.replicas.iter().map(replaced).collect());
+                ownership = Some(planned.to_record(step.partition).into());
+            }
+        }
+        let record = change.record(topic.id, step.partition.1, &|id| brokers.is_active(id))?;
+        draft.push(record);
+        draft.extend(ownership);
+        Some(())
+    }
+
+    pub(super) fn instruct_balancer(&self, draft: &mut Draft, request: &BalancerRequest) -> Result<(), Refusal> {
+        require_level(draft.image())?;
+        let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        if request.bytes_per_second < 0 || request.moves_max < 0 {
+            return invalid("The rate and the number of moves must not be negative.".to_owned());
+        }
+        let id = BrokerId(request.node_id);
+        let (before, mut job) = (draft.image().brokers().marks(id), draft.image().balancer().job.clone());
+        let mut marks = before;
+        match request.operation {
+            operation::REBALANCE | operation::CANCEL_REBALANCE => job.is_rebalancing = request.operation == operation::REBALANCE,
+            operation::DRAIN | operation::CANCEL_DRAIN => marks.is_draining = request.operation == operation::DRAIN,
+            operation::ENABLE_MAINTENANCE | operation::DISABLE_MAINTENANCE => {
+                require_broker(draft.image(), id)?;
+                marks.in_maintenance = request.operation == operation::ENABLE_MAINTENANCE;
+            }
+            other => return invalid(format!("There is no balancer operation {other}.")),
+        }
+        if marks != before {
+            require_broker(draft.image(), id)?;
+            draft.push(marks.to_record(id));
+        }
+        if matches!(request.operation, operation::REBALANCE | operation::DRAIN) {
+            // A request without limits keeps those of the work in progress.
+            if request.bytes_per_second > 0 {
+                job.bytes_per_second = request.bytes_per_second;
+            }
+            if request.moves_max > 0 {
+                job.moves_max = request.moves_max;
+            }
+        }
+        if job != draft.image().balancer().job {
+            draft.push(job);
+        }
+        if marks.in_maintenance != before.in_maintenance {
+            self.elect_for_maintenance(draft, id);
+        }
+        Ok(())
+    }
+
+    /// Moves leadership off a broker that enters maintenance, or back to one that leaves it.
+    fn elect_for_maintenance(&self, draft: &mut Draft, id: BrokerId) {
+        let brokers = draft.image().brokers().clone();
+        let concerned = |partition: &PartitionImage| {
+            let may_change = brokers.marks(partition.leader).in_maintenance || partition.replicas[0] == id;
+            may_change && brokers.is_active(partition.leader)
+        };
+        let edit = |change: &mut PartitionChange| change.election = Election::Preferred;
+        self.change_partitions(draft, concerned, edit, &|id| brokers.is_active(id));
+    }
+}
+
+fn can_start(image: &ClusterImage, partition: &PartitionImage, planned: &ReplicaMove) -> bool {
+    let brokers = image.brokers();
+    let fits = match planned.reason {
+        Reason::Leader => partition.isr.contains(&planned.to),
+        Reason::Drain if !brokers.marks(planned.from).is_draining => false,
+        _ => partition.replicas.contains(&planned.from) && !partition.replicas.contains(&planned.to),
+    };
+    fits && !partition.is_reassigning() && brokers.is_active(planned.to) && brokers.marks(planned.to) == Marks::default()
+}
+
+/// Keeps the replication factor and the ISR. An old replica is dropped only if the new one is in sync.
+fn drop_replica(partition: &mut PartitionImage, running: &ReplicaMove, dropped: BrokerId) -> Option<()> {
+    if partition.isr.contains(&dropped) || dropped != running.to && !partition.isr.contains(&running.to) {
+        return None;
+    }
+    // The replica that was to leave is the last, and takes the position of the dropped one.
+    let position = partition.replicas.iter().position(|id| *id == dropped)?;
+    partition.replicas.swap_remove(position);
+    partition.adding_replicas.clear();
+    partition.removing_replicas.clear();
+    Some(())
+}

@@ -1,0 +1,42 @@
+//! Records of the balancer.
+
+use dohle_protocol::Message;
+use dohle_protocol::wire::TaggedFields;
+use uuid::Uuid;
+
+/// An operator's marks on a broker id. They outlast restarts, and end when the broker is unregistered.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct BrokerMarksRecord {
+    pub broker_id: i32,
+    pub is_draining: bool,
+    pub in_maintenance: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The partition's running reassignment is the balancer's, until its assignment changes again.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct BalancerMoveRecord {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    /// A [`Reason`](crate::image::balancer::Reason); 0 if an operator has taken the reassignment over.
+    pub reason: i8,
+    pub from: i32,
+    pub to: i32,
+    /// The log directory for the new replica, if its broker has several.
+    pub directory: Option<String>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// What an operator has asked of the balancer. It is reset when no rebalance or drain is left.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct BalancerJobRecord {
+    pub is_rebalancing: bool,
+    /// Overrides `cluster.balancer.throttled.rate`, unless it is 0.
+    pub bytes_per_second: i64,
+    /// Overrides `cluster.balancer.max.moves`, unless it is 0.
+    pub moves_max: i32,
+    pub unknown_tagged_fields: TaggedFields,
+}

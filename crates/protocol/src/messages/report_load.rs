@@ -1,0 +1,76 @@
+//! ReportLoad (key 20005, not Kafka's): a broker reports its disks and replicas to the active controller's balancer.
+//!
+//! It is a long poll: the controller responds when it wants the next report. So it gets fresh reports without connecting to brokers.
+
+use uuid::Uuid;
+
+use crate::wire::TaggedFields;
+use crate::{ApiKey, Message, Request};
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct ReportLoadRequest {
+    pub broker_id: i32,
+    pub broker_epoch: i64,
+    /// From the last response.
+    pub round: Uuid,
+    /// Until its logs are loaded, a broker reports only that it is alive.
+    pub is_loaded: bool,
+    /// The online log directories.
+    pub directories: Vec<DirectoryLoad>,
+    /// Replicas in a failed directory, or whose logs cannot be opened.
+    pub offline: Vec<ReplicaLoad>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct DirectoryLoad {
+    pub path: String,
+    /// 0 if the file system reports no size, and -1 if it has not responded.
+    pub total_bytes: i64,
+    pub free_bytes: i64,
+    /// In logs that wait for their deletion.
+    pub deleting_bytes: i64,
+    pub is_cordoned: bool,
+    pub replicas: Vec<ReplicaLoad>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ReplicaLoad {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    /// Local bytes, without those in tiered storage.
+    pub bytes: i64,
+    /// Written and read by clients since the last report.
+    pub traffic_bytes: i64,
+    /// The log is being copied here from another directory.
+    pub is_future: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl Request for ReportLoadRequest {
+    const KEY: ApiKey = ApiKey::ReportLoad;
+    type Response = ReportLoadResponse;
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct ReportLoadResponse {
+    pub error_code: i16,
+    pub round: Uuid,
+    /// The broker starts these before its next report.
+    pub directory_moves: Vec<DirectoryMove>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct DirectoryMove {
+    pub topic: String,
+    pub partition: i32,
+    pub path: String,
+    pub unknown_tagged_fields: TaggedFields,
+}

@@ -1,0 +1,94 @@
+//! Measures this broker's disks, and the sizes and traffic of its replicas, for the balancer.
+
+use std::collections::BTreeMap;
+use std::path::absolute;
+use std::sync::Arc;
+
+use dohle_protocol::ErrorCode;
+use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
+use dohle_replication::PartitionId;
+use dohle_service::bulk;
+use dohle_storage::PartitionLog;
+
+use crate::log_directory::LogDirectory;
+use crate::replica_node::ReplicaNode;
+
+#[derive(Default)]
+pub struct LoadMeter {
+    /// The bytes that clients had written and read at the last report, for the replicas that had any.
+    counted: BTreeMap<PartitionId, i64>,
+}
+
+impl LoadMeter {
+    /// Reads free space last. A log that is deleted meanwhile then makes the disk look emptier, which starts no move off it.
+    pub async fn measure(&mut self, node: &ReplicaNode, report: &mut ReportLoadRequest) {
+        let online = Vec::from_iter(
+            node.replicas
+                .directories()
+                .iter()
+                .filter(|directory| !directory.is_offline())
+                .cloned(),
+        );
+        report.directories = vec![DirectoryLoad::default(); online.len()];
+        let count = online.iter().map(|directory| directory.partitions()).sum();
+        bulk::run(count, || self.add_replicas(node, &online, report));
+        let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+        for (directory, load) in online.iter().zip(&mut report.directories) {
+            load.path = absolute(directory.path()).unwrap_or_default().display().to_string();
+            load.is_cordoned = directory.is_cordoned();
+            load.deleting_bytes = signed(directory.deleting.lock().values().sum());
+            let volume = node.volumes.of_responding(directory.path()).await;
+            (load.total_bytes, load.free_bytes) = volume.map_or((-1, 0), |it| (signed(it.total_bytes), signed(it.usable_bytes)));
+            // Without a size, only rejected writes show how much fits.
+            if load.total_bytes == 0 && directory.disk().refuses_records() {
+                load.total_bytes = load.replicas.iter().map(|replica| replica.bytes).sum();
+            }
+        }
+    }
+
+    fn add_replicas(&mut self, node: &ReplicaNode, online: &[Arc<LogDirectory>], report: &mut ReportLoadRequest) {
+        let position = |directory: &Arc<LogDirectory>| online.iter().position(|other| Arc::ptr_eq(other, directory));
+        let before = std::mem::take(&mut self.counted);
+        for topic in node.quorum.image().topics().iter() {
+            let Some(local) = node.replicas.topic_by_id(topic.id) else {
+                continue;
+            };
+            for index in topic.partitions.keys() {
+                let load = |bytes: u64| ReplicaLoad {
+                    topic_id: topic.id.0,
+                    partition: index.0,
+                    bytes: bytes as i64,
+                    ..ReplicaLoad::default()
+                };
+                let replica = match local.replica(index.0) {
+                    Ok(replica) => replica,
+                    Err(error) => {
+                        report.offline.extend((error == ErrorCode::KafkaStorageError).then(|| load(0)));
+                        continue;
+                    }
+                };
+                let (directory, future) = replica.places();
+                let Some(at) = position(&directory) else {
+                    report.offline.push(load(0));
+                    continue;
+                };
+                let usage = replica.usage();
+                let total = usage.written_bytes + usage.read_bytes;
+                self.counted.extend((total > 0).then_some(((topic.id, *index), total)));
+                let traffic_bytes = (total - before.get(&(topic.id, *index)).unwrap_or(&0)).max(0);
+                report.directories[at].replicas.push(ReplicaLoad {
+                    traffic_bytes,
+                    ..load(replica.inspect(PartitionLog::size_in_bytes))
+                });
+                if let Some(future) = future
+                    && let Some(at) = position(&future.directory)
+                {
+                    report.directories[at].replicas.push(ReplicaLoad {
+                        is_future: true,
+                        ..load(future.progress().size_in_bytes)
+                    });
+                }
+            }
+        }
+    }
+}

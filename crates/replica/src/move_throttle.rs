@@ -1,0 +1,99 @@
+//! Throttles the fetches for the balancer's moves, with one rate per broker and no lists of replicas.
+//!
+//! Only bytes that reduce a replica's lag are counted. So a partition that is written faster than the rate still arrives.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use dohle_metadata::image::ClusterImage;
+use dohle_node::config::NodeConfig;
+use dohle_replication::PartitionId;
+use tokio::time::Instant;
+
+use crate::throttle::Throttle;
+
+/// One fetcher's view. Clones share the broker's budget.
+#[derive(Clone, Default)]
+pub(crate) struct MoveThrottle {
+    budget: Arc<Throttle>,
+    bytes_per_second: u64,
+    /// The smallest lag so far, in offsets, of each replica that is arriving here.
+    least_lags: BTreeMap<PartitionId, i64>,
+}
+
+impl MoveThrottle {
+    /// Takes the current moves and their rate from the metadata.
+    pub(crate) fn update(&mut self, image: &ClusterImage, config: &NodeConfig) {
+        let arriving = image.balancer().moves.iter().filter(|(_, change)| change.to.0 == config.node_id);
+        self.least_lags = arriving
+            .map(|(key, _)| (*key, self.least_lags.get(key).copied().unwrap_or(i64::MAX)))
+            .collect();
+        if !self.least_lags.is_empty() {
+            self.bytes_per_second = config.balancer(image).bytes_per_second.unsigned_abs();
+        }
+    }
+
+    pub(crate) fn applies_to(&self, partition: PartitionId) -> bool {
+        self.least_lags.contains_key(&partition)
+    }
+
+    /// Counts a response with these offsets. Returns when to check again if the replica has to pause.
+    pub(crate) fn record(
+        &mut self,
+        partition: PartitionId,
+        fetched: Range<i64>,
+        bytes: usize,
+        high_watermark: i64,
+        now: Instant,
+    ) -> Option<Instant> {
+        let least = self.least_lags.get_mut(&partition)?;
+        let (before, after) = ((*least).min(high_watermark - fetched.start), (high_watermark - fetched.end).max(0));
+        if after >= before {
+            return None;
+        }
+        *least = after;
+        let share = (before - after) as f64 / (fetched.end - fetched.start) as f64;
+        self.budget.record((bytes as f64 * share) as usize, self.bytes_per_second, now);
+        self.exceeded_until(partition, now)
+    }
+
+    pub(crate) fn exceeded_until(&self, partition: PartitionId, now: Instant) -> Option<Instant> {
+        self.applies_to(partition)
+            .then(|| self.budget.exceeded_until(self.bytes_per_second, now))?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use dohle_protocol::id::{PartitionIndex, TopicId};
+
+    use super::*;
+
+    #[test]
+    fn the_backlog_is_copied_at_the_rate_however_fast_the_partition_is_written() {
+        for written_per_ms in [0, 1, 20] {
+            let (partition, begin) = ((TopicId::default(), PartitionIndex(0)), Instant::now());
+            let mut throttle = MoveThrottle {
+                bytes_per_second: 1_000,
+                least_lags: [(partition, i64::MAX)].into(),
+                ..MoveThrottle::default()
+            };
+            let (mut copied, mut is_paused) = (0, false);
+            let arrival_ms = (0..20_000).find(|ms| {
+                let (now, end) = (begin + Duration::from_millis(*ms as u64), 10_000 + ms * written_per_ms);
+                if !is_paused || throttle.exceeded_until(partition, now).is_none() {
+                    let count = (end - copied).min(100);
+                    is_paused = throttle
+                        .record(partition, copied..copied + count, count as usize, end, now)
+                        .is_some();
+                    copied += count;
+                }
+                copied == end
+            });
+            assert!(matches!(arrival_ms, Some(9_500..10_500)), "{written_per_ms}: {arrival_ms:?}");
+        }
+    }
+}
