@@ -3,6 +3,7 @@
 //! Start with [`scenario`]. [`os`] stands in for the operating system, [`plan`] is what a seed draws, and [`history`] is the checker.
 
 mod audit;
+mod balancing;
 mod child;
 mod clients;
 mod history;

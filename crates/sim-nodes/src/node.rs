@@ -72,6 +72,7 @@ pub(crate) fn config(plan: &Plan, id: MachineId, data_dir: &str) -> NodeConfig {
         ("controller.quorum.voters", voters.join(",")),
         ("min.insync.replicas", brokers.count().min(2).to_string()),
     ];
+    set.extend(plan.balancing.iter().flat_map(|balancing| balancing.settings()));
     set.extend(plan.flush_policy.clone().map(|policy| ("log.flush.policy", policy)));
     set.extend(plan.tiered.then(|| ("remote.log.storage.endpoint", store::endpoint())));
     let url = if is_mirror { "s3://bucket/mirror" } else { "s3://bucket" };

@@ -15,7 +15,7 @@ use dohle_protocol::ErrorCode;
 use crate::clients::{SHARE_GROUP, Shared};
 use crate::plan::{Operation, Plan};
 use crate::topics::{self, ARCHIVE, EVENTS, SCRATCH};
-use crate::{os, trace};
+use crate::{balancing, os, trace};
 
 const PARTITIONS_MAX: usize = 6;
 
@@ -53,7 +53,7 @@ async fn create(admin: &Admin, plan: &Plan, topic: &str) -> Result<()> {
     }
 }
 
-fn set(key: &str, value: &str) -> [ConfigChange; 1] {
+pub(crate) fn set(key: &str, value: &str) -> [ConfigChange; 1] {
     [ConfigChange::Set(key.to_owned(), value.to_owned())]
 }
 
@@ -62,6 +62,7 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
     match operation {
         Operation::Reassign => reassign(&admin, &shared.plan).await?,
         Operation::ElectLeaders => drop(admin.elect_leaders(Election::Preferred, None).await?),
+        Operation::InstructBalancer => balancing::instruct(&admin, &shared.plan).await?,
         Operation::AddPartition => {
             let count = partitions(&admin)
                 .await?

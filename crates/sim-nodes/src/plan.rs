@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
+use crate::balancing::Balancing;
 use crate::mirror::MirrorPlan;
 use crate::os::{LAST, MachineId, STORE};
 
@@ -22,6 +23,7 @@ pub(crate) struct Plan {
     pub(crate) brokers: usize,
     /// `log.flush.policy`.
     pub(crate) flush_policy: Option<String>,
+    pub(crate) balancing: Option<Balancing>,
     pub(crate) latency_ms: u64,
     pub(crate) mirror: Option<MirrorPlan>,
     #[serde(default)]
@@ -97,6 +99,8 @@ pub(crate) enum NodeFault {
 pub(crate) enum Operation {
     Reassign,
     ElectLeaders,
+    /// Starts or ends a drain, a maintenance or a rebalance.
+    InstructBalancer,
     AddPartition,
     RecreateTopic,
     DeleteRecords,

@@ -2,6 +2,13 @@
 
 /// The name of each, and a part of its message.
 pub(crate) const LOGGED: &[(&str, &str)] = &[
+    ("balancer: drained a replica", "reason: drain"),
+    ("balancer: ended a move early", "balancer: ended the move"),
+    ("balancer: evened out replicas", "reason: replicas"),
+    ("balancer: moved a leader", "reason: leader"),
+    ("balancer: paused healing", "Healing is paused"),
+    ("balancer: relieved a disk", "reason: disk"),
+    ("balancer: replaced a lost replica", "reason: lost"),
     ("cleaner: compacted a log", "cleaned a log"),
     ("cleaner: compacted tiered records", "cleaned the tiered records"),
     ("controller: fenced a broker", " is fenced: "),

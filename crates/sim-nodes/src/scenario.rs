@@ -12,7 +12,7 @@ use crate::os::{self, CLIENTS, now};
 use crate::plan::{Client, Plan};
 use crate::topics::{ARCHIVE, EVENTS, JOBS};
 use crate::world::World;
-use crate::{audit, operator, restore, trace};
+use crate::{audit, balancing, operator, restore, trace};
 
 /// Long enough for the most delayed packet to arrive.
 const DRAIN_TIME: Duration = Duration::from_secs(8);
@@ -49,6 +49,9 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
         .wait_for("the cluster to recover", async || operator::set_up(&shared).await)
         .await;
     let admin = world.wait_for("a connection", async || shared.admin().await).await;
+    if plan.balancing.is_some() {
+        balancing::settle(world, &admin, plan).await;
+    }
     world.wait_for("a healthy status", async || audit::health(&admin, plan).await).await;
     let next_id = shared.history.borrow().next_id();
     shared.history.borrow_mut().scratch_kept_from = next_id;

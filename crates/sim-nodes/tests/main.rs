@@ -35,6 +35,12 @@ fn records_survive_a_power_cut_of_the_leader_with_the_same_trace_in_two_processe
 }
 
 #[test]
+fn the_balancer_empties_a_dead_broker_refills_it_and_then_moves_nothing_under_steady_load() {
+    let trace = simulate("--plan tests/plans/balancer-heals.json --reduce 0 -tt", 0);
+    assert!(trace.contains("reason: lost") && trace.contains("to broker 3, reason: replicas"));
+}
+
+#[test]
 fn a_loss_is_found_and_reduced_to_its_cause() {
     let text = simulate("--plan tests/plans/unsynced-node-loses-power.json", 1);
     assert!(

@@ -3,6 +3,7 @@
 use dohle_sim_core::random::Random;
 
 use super::{Action, Client, NodeFault, Operation, Plan, Step};
+use crate::balancing::Balancing;
 use crate::os::{CLIENTS, MachineId, STORE};
 use crate::restore::LOSS_WINDOW;
 
@@ -31,6 +32,7 @@ impl Plan {
             nodes,
             controllers,
             brokers,
+            balancing: Balancing::draw(seed),
             flush_policy: random
                 .pick(&[None, None, Some("commit"), Some("commit"), Some("interval"), Some("os")])
                 .map(str::to_owned),
@@ -99,6 +101,9 @@ impl Plan {
         ];
         actions.extend(faults.map(|fault| Action::Node(node, fault)));
         actions.extend([Reassign, Reassign, ElectLeaders, AddPartition, RecreateTopic, DeleteRecords].map(Action::Operate));
+        if self.balancing.is_some() {
+            actions.extend([Action::Operate(Operation::InstructBalancer); 2]);
+        }
         if self.tiered {
             actions.extend([Action::FailStore(30), Action::FailStore(100)]);
             actions.extend([DisableTiering, EnableTiering].map(Action::Operate));
