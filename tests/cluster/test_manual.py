@@ -269,6 +269,13 @@ def nodes(page: Page, site: Site) -> None:
     assert consume(site, 1) == ["first"]
 
 
+@scenario("docs/operating/balancer.md")
+def balancer(page: Page, site: Site) -> None:
+    start_cluster(site)
+    site["one"].run(page["mode=continuous"])
+    site["one"].run(page["can-stop"], expect="Node 3 can stop now")
+
+
 @scenario("docs/operating/reassignment.md")
 def reassignment(page: Page, site: Site) -> None:
     start_cluster(site)

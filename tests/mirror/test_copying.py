@@ -45,7 +45,11 @@ def test_new_topics_partitions_and_settings_follow_and_are_read_only(start: Call
     configs = json.loads(dohle("configs", *here, "--describe", "--format", "json").stdout)
     assert {it["name"]: it["value"] for it in configs} == {"max.message.bytes": "6000", "retention.ms": "-1"}
 
-    for tool, *flags in (["console-producer"], ["topics", "--alter", "--partitions=3"], ["configs", "--alter", "--add-config=retention.ms=1"]):
+    for tool, *flags in (
+        ["console-producer"],
+        ["topics", "--alter", "--partitions=3"],
+        ["configs", "--alter", "--add-config=retention.ms=1"],
+    ):
         refused = dohle(tool, *here, *flags, stdin="x\n", check=False)
         assert "read-only while mirror m copies it" in refused.stdout + refused.stderr
     with pytest.raises(KafkaException, match="POLICY_VIOLATION"):
@@ -143,7 +147,9 @@ def test_a_tiered_backlog_is_copied_into_a_tiered_mirror(start: Callable[..., No
     topic, copy = Partition(source.address, "t").create(), Partition(target.address, "t")
     topic.write(range(25))
     topic.wait_until_tiered(20)
-    mirror = Mirror(source.address, target.address).create("--topic-config=remote.storage.enable=true", "--topic-config=local.retention.bytes=1")
+    mirror = Mirror(source.address, target.address).create(
+        "--topic-config=remote.storage.enable=true", "--topic-config=local.retention.bytes=1"
+    )
     mirror.wait_for("t-0", end_offset=25)
     copy.wait_until_tiered(10)
     assert mirror.partitions("verify")["t-0"]["verified_records"] == 25

@@ -31,7 +31,9 @@ def log_in(source: GuardedNode, password: str) -> str:
     return f"--source-config={path}"
 
 
-def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_text(guarded: GuardedNode, start: Callable[..., Node], tmp_path: Path) -> None:
+def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_text(
+    guarded: GuardedNode, start: Callable[..., Node], tmp_path: Path
+) -> None:
     store = tmp_path / "target/store"
     store.mkdir(parents=True)
     authorizer = {key: guarded.settings[key] for key in ("authorizer.class.name", "super.users")}

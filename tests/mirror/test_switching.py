@@ -48,7 +48,9 @@ def test_a_promote_refuses_a_written_topic_and_takes_a_still_one(source: Node, t
     mirror.wait_for("busy-0", state="mirroring", end_offset=Partition(source.address, "busy").offset(LATEST))
 
 
-def test_a_producer_with_the_id_of_a_mirrored_one_is_no_duplicate_even_in_a_chain(source: Node, target: Node, mirror: Mirror, start: Callable[..., Node]) -> None:
+def test_a_producer_with_the_id_of_a_mirrored_one_is_no_duplicate_even_in_a_chain(
+    source: Node, target: Node, mirror: Mirror, start: Callable[..., Node]
+) -> None:
     assert create_topic(source.address, "t").append(0, producer_id=0, sequence=0) == (0, 0)
     mirror.create().wait_for("t-0", end_offset=1)
     third = start("third")
@@ -77,7 +79,9 @@ def test_a_commit_beyond_the_copy_skips_nothing_after_a_failover(source: Node, t
         assert {message.value() for message in member.consume(2, TIMEOUT_S)} == {b"new0", b"new1"}
 
 
-def test_a_failover_aborts_the_half_of_a_transaction_without_a_marker_and_names_its_producer(source: Node, target: Node, mirror: Mirror) -> None:
+def test_a_failover_aborts_the_half_of_a_transaction_without_a_marker_and_names_its_producer(
+    source: Node, target: Node, mirror: Mirror
+) -> None:
     transaction = begin_transaction(source.address, "split")
     for name in ("early", "late"):
         create_topic(source.address, name)

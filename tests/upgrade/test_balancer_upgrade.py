@@ -1,0 +1,26 @@
+"""The tools move replicas themselves until the cluster has a balancer, which then starts switched off."""
+
+from harness.balancing import counts, state, tool
+from harness.cluster import DohleCluster
+from harness.node import BINARY, dohle
+
+
+def test_the_tools_work_below_level_4_and_the_balancer_starts_off(cluster: DohleCluster) -> None:
+    cluster.create("t", assignment=[[1, 2]] * 3, min_insync_replicas=1)
+    cluster.write("t", b"record")
+    tool(cluster, "balance", "--execute")
+    cluster.wait("all brokers have as many", lambda: counts(cluster, "t") == {1: 2, 2: 2, 3: 2})
+    for number, node in cluster.members.items():
+        # The check needs one upgraded broker.
+        tool(cluster, "can-stop", "--id", number, "--wait-ms", 60_000, status=2 if number == 1 else 0)
+        assert node.stop() == 0
+        node.command[0] = BINARY
+        cluster.recover()
+    assert "dohle.metadata=4" in tool(cluster, "drain", "--id", 3, status=1)
+    cluster.wait_in_sync("t")
+    assert cluster.members[3].stop() == 0
+    cluster.wait("broker 3 is fenced", lambda: "are down: 3" in tool(cluster, "balance", status=1))
+    assert "no longer registered" in tool(cluster, "decommission", "--id", 3)
+    cluster.recover()
+    dohle("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=4")
+    assert (state(cluster)["mode"], counts(cluster, "t")) == ("off", {1: 3, 2: 3})
