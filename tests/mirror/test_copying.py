@@ -9,14 +9,17 @@ import pytest
 from confluent_kafka import KafkaException, TopicPartition
 
 from harness import tiered
+from harness.cluster import DohleCluster
 from harness.mirror import (
     COMPACTED,
+    NODE,
     TIMEOUT_S,
     Mirror,
     begin_transaction,
     commit,
     consumer,
     create_topic,
+    log_bytes,
     read,
     send,
 )
@@ -79,6 +82,24 @@ def test_the_log_start_follows_into_a_batch_while_idle_and_across_a_restart(sour
     send(source.address, "t", "8")
     mirror.wait_for("t-0", end_offset=9)
     assert mirror.partitions("verify")["t-0"]["verified_records"] == 1
+
+
+def test_all_replicas_start_inside_a_batch_and_stop_without_their_leader(source: Node, tmp_path: Path) -> None:
+    topic, cluster = create_topic(source.address, "t"), DohleCluster(tmp_path / "cluster", **NODE)
+    send(source.address, "t", "0 1 2 3 4")
+    topic.delete_records(2)
+    try:
+        mirror = Mirror(source.address, cluster.start().address).create("--replication-factor=3")
+        mirror.wait_for("t-0", start_offset=2, end_offset=5)
+        assert {log_bytes(member.data, "t-0") for member in cluster.running} == {log_bytes(source.data, "t-0")}
+        cluster.leader("t").kill()
+        topic.delete_records(3)
+        mirror.wait_for("t-0", start_offset=3, lag=0)
+        mirror.text("failover")
+        send(cluster.address, "t", "new")
+        assert read(cluster.address, "t") == "3 4 new"
+    finally:
+        cluster.kill()
 
 
 def test_a_start_time_beyond_the_end_copies_only_new_records(source: Node, target: Node, mirror: Mirror) -> None:

@@ -47,9 +47,6 @@ def test_a_source_that_loses_and_rewrites_records_is_never_mixed_in(source: Node
     for word in replacement.split():
         send(source.address, "t", word)
     target.start()
-    if not replacement:
-        mirror.wait_for_problem("t-0: the source")
-        send(source.address, "t", "late")
     assert_fails_alone(mirror, "diverged")
     assert read(target.address, "t") == "a b c"
 

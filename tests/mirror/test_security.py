@@ -40,6 +40,7 @@ def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_tex
     target = start("target", **authorizer, remote_log_storage_url=f"file://{store}")
     mirror, config = Mirror(guarded.sasl, target.address), log_in(guarded, PASSWORDS[0])
     create_topic(guarded.address, "t")
+    assert "permission on topic t" in mirror.text("create", config, "--topics=t", "--no-acls", status=1)
     guarded.allow("mirror", "--operation=Describe", "--topic=t", "--group=*")
     for operation, resource in (("Read", "--topic=t"), ("DescribeConfigs", "--topic=t"), ("Describe", "--cluster")):
         assert f"needs {operation} permission" in mirror.text("create", config, status=1)

@@ -2,7 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dohle_metadata::record::{ClusterRecord, MetadataRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord};
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::record::{
+    ClusterRecord, MetadataRecord, MirrorPartitionRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
+};
+use dohle_protocol::id::TopicId;
 use uuid::Uuid;
 
 use crate::limits::{LEADER_EPOCHS_SKIPPED, PRODUCER_IDS_SKIPPED};
@@ -62,7 +66,33 @@ impl NewCluster {
             ..ProducerIdsRecord::default()
         };
         records.push(ids.into());
+        self.stop_mirrors(&mut records);
         records
+    }
+
+    /// A restore may abort transactions that the source of a mirror has committed, so a restored copy must not be continued unasked.
+    fn stop_mirrors(&self, records: &mut Vec<MetadataRecord>) {
+        if !records.iter().any(|record| matches!(record, MetadataRecord::Mirror(_))) {
+            return;
+        }
+        let image = ClusterImage::from_records(&*records);
+        for &(topic_id, index) in self.leader_epochs.keys() {
+            if image
+                .topic_by_id(TopicId(topic_id))
+                .is_some_and(|topic| image.mirrors().owner(&topic.name).is_some())
+            {
+                let mut partition = image.mirrors().partition(TopicId(topic_id), index);
+                partition.failure = Some("it was restored from a store: fail over, or delete the topic to copy it anew".to_owned());
+                records.push(
+                    MirrorPartitionRecord {
+                        topic_id,
+                        partition,
+                        ..Default::default()
+                    }
+                    .into(),
+                );
+            }
+        }
     }
 
     /// A reassignment counts as finished. If a replica's broker is not in the new cluster, the partition is placed anew, round robin.

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use dohle_client_core::cluster_metadata::ClusterMetadata;
 use dohle_client_core::error::ClientError;
+use dohle_metadata::config::resource::ConfigResource;
+use dohle_metadata::topic_name;
 use dohle_mirror::Selection;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::Operation;
-use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorLink, MirrorPartition, Setting, SourceTopic};
+use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorLink, MirrorPartition, MirrorSettings, Setting, SourceTopic};
+use dohle_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use dohle_protocol::messages::list_groups::ListGroupsRequest;
 use dohle_protocol::messages::mirror::{MirrorRequest, MirrorStatus, TopicState};
 use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
@@ -25,13 +28,7 @@ use crate::{credentials, failback, topics};
 /// Returns the warnings.
 pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<String>> {
     let (name, settings, image) = (&request.name, &request.settings, host.node.quorum.image());
-    ensure!(
-        SYNC_INTERVAL_MS.contains(&settings.sync_interval_ms),
-        "The sync interval must be from {} to {} ms.",
-        SYNC_INTERVAL_MS.start(),
-        SYNC_INTERVAL_MS.end()
-    );
-    ensure!(settings.throttle >= 0, "The throttle must not be negative.");
+    check_ranges(settings)?;
     let selection = Selection::new(settings).map_err(anyhow::Error::msg)?;
     if let Some(existing) = image.mirrors().get(name) {
         ensure!(
@@ -63,6 +60,7 @@ pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<S
     reverse.retain(|mirror| mirror.source_cluster_id == own_id);
     refuse_cycle(&reverse, &link, &selection)?;
     check_permissions(&source, &metadata, &selection).await?;
+    check_named_topics(&source, &metadata, &settings.topics).await?;
     let mut described = topics::describe(host, &source, &topics::selected(&metadata, &selection)).await?;
     topics::fail_with_first(&described.errors)?;
     if request.is_failback {
@@ -120,6 +118,17 @@ pub(crate) async fn reconfigure(link: &Link, request: &MirrorRequest) -> Result<
             .alter(alter_mirror::RECONFIGURE, &changed, AlterMirrorRequest::default())
             .await?;
     }
+    Ok(())
+}
+
+fn check_ranges(settings: &MirrorSettings) -> Result<()> {
+    ensure!(
+        SYNC_INTERVAL_MS.contains(&settings.sync_interval_ms),
+        "The sync interval must be from {} to {} ms.",
+        SYNC_INTERVAL_MS.start(),
+        SYNC_INTERVAL_MS.end()
+    );
+    ensure!(settings.throttle >= 0, "The throttle must not be negative.");
     Ok(())
 }
 
@@ -187,6 +196,30 @@ async fn check_permissions(source: &Source, metadata: &ClusterMetadata, selectio
         ensure!(
             !is_denied || topic.is_internal || !selection.has_topic(&name),
             "The mirror needs Read permission on topic {name} at the source."
+        );
+    }
+    Ok(())
+}
+
+/// The source does not list a topic that the mirror may not describe. If a pattern is a plain name, asking for it shows the missing permission.
+async fn check_named_topics(source: &Source, metadata: &ClusterMetadata, patterns: &[String]) -> Result<()> {
+    let unlisted = patterns
+        .iter()
+        .filter(|name| topic_name::validate(name).is_ok() && metadata.topic(name).is_none());
+    let resources = Vec::from_iter(unlisted.map(|name| DescribeConfigsResource {
+        resource_type: ConfigResource::TOPIC,
+        resource_name: name.clone(),
+        ..Default::default()
+    }));
+    let request = DescribeConfigsRequest {
+        resources,
+        ..Default::default()
+    };
+    for result in source.any().await?.call(&request, i16::MAX).await?.results {
+        ensure!(
+            result.error_code != ErrorCode::TopicAuthorizationFailed.code(),
+            "The mirror needs Read and DescribeConfigs permission on topic {} at the source.",
+            result.resource_name
         );
     }
     Ok(())

@@ -44,6 +44,8 @@ struct Fetched {
     position: Position,
     /// The last batch of the log, until the source has shown the same.
     unconfirmed: Option<BatchHeader>,
+    /// The source's high watermark is below that batch. Only a fetch from the end shows whether its log is that short too.
+    is_ahead: bool,
     /// In the latest response that had this partition.
     source_end: Option<i64>,
 }
@@ -138,6 +140,7 @@ impl Fetcher {
                         lease,
                         position,
                         unconfirmed,
+                        is_ahead: false,
                         source_end: None,
                     });
                 }
@@ -150,8 +153,8 @@ impl Fetcher {
     fn keep(&mut self, fetched: Fetched) {
         let (key, route) = (fetched.lease.partition.key.clone(), fetched.lease.route);
         let (offset, bytes) = match &fetched.unconfirmed {
-            Some(last) => (last.last_offset(), last.size_in_bytes()),
-            None => (fetched.position.end, *limits::FETCH_BYTES.end()),
+            Some(last) if !fetched.is_ahead => (last.last_offset(), last.size_in_bytes()),
+            _ => (fetched.position.end, *limits::FETCH_BYTES.end()),
         };
         let wanted = FetchPartition {
             partition: key.1,
@@ -330,15 +333,29 @@ impl Fetcher {
 }
 
 impl Fetched {
+    /// Returns whether the response shows that the partition has everything. One that is behind is healthy only after a fetch from its end.
+    fn confirm(&mut self, data: &PartitionData) -> Result<bool, Rejection> {
+        let Some(last) = self.unconfirmed.as_ref().filter(|_| !self.is_ahead) else {
+            copy::on_records(self.position, data)?;
+            return Err(retry("the source's high watermark was behind this copy"));
+        };
+        match copy::on_last_batch(self.position, last, data) {
+            Ok(is_confirmed) => self.unconfirmed.take_if(|_| is_confirmed),
+            Err(behind @ Rejection::Retry(_)) if data.error_code == 0 && data.high_watermark < self.position.end.0 => {
+                self.is_ahead = true;
+                reject(&self.lease, behind);
+                return Ok(false);
+            }
+            Err(rejection) => return Err(rejection),
+        };
+        Ok(self.unconfirmed.is_none() && data.error_code == 0 && data.high_watermark == self.position.end.0)
+    }
+
     /// Returns the bytes that were appended.
     async fn apply(&mut self, data: &PartitionData, asked_ms: i64, replication: &Arc<ProduceWait>) -> Result<usize, Rejection> {
         let (partition, mut pieces) = (Arc::clone(&self.lease.partition), Vec::new());
-        if let Some(last) = &self.unconfirmed {
-            if copy::on_last_batch(self.position, last, data)? {
-                self.unconfirmed = None;
-            }
-            // A partition that is behind counts as healthy only after a fetch from its end.
-            if self.unconfirmed.is_some() || data.error_code != 0 || data.high_watermark > self.position.end.0 {
+        if self.unconfirmed.is_some() {
+            if !self.confirm(data)? {
                 return Ok(0);
             }
         } else {

@@ -18,7 +18,7 @@ pub(super) fn of_two(leader: BrokerId, epoch: i32, isr: &[BrokerId]) -> Assignme
     }
 }
 
-fn batch(offset: i64, epoch: i32) -> Bytes {
+pub(super) fn batch(offset: i64, epoch: i32) -> Bytes {
     let mut batch = RecordBatchBuilder::new()
         .base_offset(Offset(offset))
         .leader_epoch(LeaderEpoch(epoch));

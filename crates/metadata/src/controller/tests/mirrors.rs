@@ -1,0 +1,136 @@
+//! The states of mirrors.
+
+use dohle_protocol::messages::alter_mirror::{self, MirrorLink, MirrorPartition, PartitionReport, SourceTopic};
+use dohle_protocol::messages::mirror::TopicState;
+
+use super::*;
+
+/// Also checks that the next controller would read the same state from a snapshot.
+fn alter(cluster: &mut Cluster, operation: i8, request: AlterMirrorRequest) -> Result<(), Refusal> {
+    let link = MirrorLink {
+        name: "m".to_owned(),
+        ..Default::default()
+    };
+    let request = Box::new(AlterMirrorRequest {
+        operation,
+        link,
+        ..request
+    });
+    let ControllerReply::AlterMirror(reply) = cluster.ask(ControllerRequest::AlterMirror(request)) else {
+        unreachable!()
+    };
+    let snapshot = Vec::from_iter(
+        cluster
+            .image
+            .to_records()
+            .iter()
+            .map(|it| MetadataRecord::decode(&it.encode().unwrap()).unwrap()),
+    );
+    assert_eq!(ClusterImage::from_records(&snapshot), cluster.image);
+    reply.map(drop)
+}
+
+/// Topics of two partitions in leader epoch 7.
+fn topics(names: &[&str]) -> AlterMirrorRequest {
+    let topic = |name: &&str| SourceTopic {
+        name: (*name).to_owned(),
+        replication_factor: 3,
+        leader_epochs: vec![7, 7],
+        ..Default::default()
+    };
+    AlterMirrorRequest {
+        topics: names.iter().map(topic).collect(),
+        ..Default::default()
+    }
+}
+
+fn set_state(cluster: &mut Cluster, state: TopicState) -> Result<(), Refusal> {
+    alter(
+        cluster,
+        alter_mirror::SET_STATE,
+        AlterMirrorRequest {
+            state: state as i8,
+            is_whole: true,
+            ..Default::default()
+        },
+    )
+}
+
+fn seal(cluster: &mut Cluster, index: i32, leader_epoch: i32) {
+    let (topic_id, partition) = (
+        cluster.image.topic("t").unwrap().id.0,
+        MirrorPartition {
+            index,
+            is_sealed: true,
+            ..Default::default()
+        },
+    );
+    let reports = vec![PartitionReport {
+        topic_id,
+        leader_epoch,
+        partition,
+        ..Default::default()
+    }];
+    alter(
+        cluster,
+        alter_mirror::REPORT,
+        AlterMirrorRequest {
+            reports,
+            ..Default::default()
+        },
+    )
+    .unwrap();
+}
+
+#[test]
+fn a_stop_can_be_repeated_and_opens_writes_only_after_every_current_leader_has_sealed() {
+    let cluster = &mut Cluster::of(2);
+    alter(cluster, alter_mirror::CREATE, topics(&["t"])).unwrap();
+    assert_eq!(cluster.partition("t").leader_epoch.0, 17);
+    assert!(
+        set_state(cluster, TopicState::Promoting).is_err(),
+        "the promote has not checked this topic"
+    );
+    for state in [TopicState::FailingOver, TopicState::FailingOver, TopicState::Mirroring] {
+        set_state(cluster, state).unwrap();
+    }
+    for (index, leader_epoch) in [(0, 1017), (1, 17), (1, 1017)] {
+        assert_eq!(cluster.image.mirrors().owner("t"), Some("m"));
+        seal(cluster, index, leader_epoch);
+    }
+    assert_eq!(cluster.image.mirrors().topic("t").unwrap().state(), TopicState::FailedOver);
+    alter(cluster, alter_mirror::SYNC, topics(&["late"])).unwrap();
+    alter(cluster, alter_mirror::DELETE, AlterMirrorRequest::default()).unwrap();
+    assert_eq!((cluster.image.topics().len(), cluster.image.mirrors().iter().count()), (1, 0));
+}
+
+#[test]
+fn a_local_topic_refuses_a_whole_creation_but_only_itself_later() {
+    let cluster = &mut Cluster::of(1);
+    cluster.topic("local", 1, 1);
+    let before = cluster.image.clone();
+    assert!(alter(cluster, alter_mirror::CREATE, topics(&["t", "local"])).is_err());
+    assert_eq!(cluster.image, before);
+    alter(cluster, alter_mirror::CREATE, topics(&[])).unwrap();
+    alter(cluster, alter_mirror::SYNC, topics(&["local", "t"])).unwrap();
+    assert_eq!(["local", "t"].map(|name| cluster.image.mirrors().owner(name)), [None, Some("m")]);
+}
+
+#[test]
+fn mirrors_need_level_4() {
+    let cluster = &mut Cluster::of(1);
+    cluster.image.apply(
+        &FeatureLevelRecord {
+            name: METADATA_FEATURE.to_owned(),
+            level: 3,
+            ..Default::default()
+        }
+        .into(),
+    );
+    assert!(
+        alter(cluster, alter_mirror::CREATE, topics(&[]))
+            .unwrap_err()
+            .message
+            .contains("dohle.metadata=4")
+    );
+}
