@@ -32,6 +32,9 @@ pub(crate) async fn run(node: &mut KafkaNode, arguments: &Arguments) -> Result<(
 
 async fn begin(node: &mut KafkaNode, arguments: &Arguments) -> Result<()> {
     let plan = state::read_plan(&state::plan_path(node))?;
+    for dir in node.dirs().into_iter().filter(|_| !node.is_running) {
+        journal::check(&*node.disk, &dir).with_context(|| dir.display().to_string())?;
+    }
     let (identity, surveys) = checks::survey(node, Depth::Quick)?;
     let mut report = Report::default();
     let back = find_plan(node, (identity.node_id, &surveys), &plan, arguments, &mut report).await?;

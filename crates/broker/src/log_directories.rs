@@ -78,7 +78,9 @@ pub(crate) fn activate<'a>(config: &NodeConfig, dirs: impl Iterator<Item = &'a L
             Err(error) if at == 0 => return Err(error),
             Err(error) => dir.disk().fail(&error),
             Ok(()) if config.values.text("log.journal.enable").eq_ignore_ascii_case("true") => {
-                dir.journal().enable(config.values.number("log.journal.bytes") as u64)
+                dir.journal()
+                    .limit_writes(config.values.number("log.journal.max.writes.per.second") as u32);
+                dir.journal().enable(config.values.number("log.journal.bytes") as u64);
             }
             Ok(()) => {}
         }

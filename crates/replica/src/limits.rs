@@ -6,6 +6,9 @@ use std::time::Duration;
 pub(crate) const NEARLY_FULL_FREE_PERCENT: u64 = 5;
 pub(crate) const NEARLY_FULL_FREE_BYTES: u64 = 10 << 30;
 
+/// A partition that stays locked for longer syncs its own files, so that it does not hold up the journal.
+pub(crate) const JOURNAL_LOCK_WAIT_MAX: Duration = Duration::from_millis(1);
+
 /// The first pass of the scrub begins no later than this after the start, and no pass sooner than this after the one before.
 pub(crate) const FIRST_SCRUB_DELAY_MAX: Duration = Duration::from_secs(3600);
 pub(crate) const SCRUB_INTERVAL_MIN: Duration = Duration::from_millis(100);

@@ -626,13 +626,14 @@ impl Syncable for LogLocation {
 
     fn fits_journal(&self) -> bool {
         let Some(local) = self.replica.upgrade() else { return false };
+        let fits = local.state.try_lock().map(|state| state.storage.log.fits_journal());
         // If in doubt, the journal's lane finds out.
-        local.state.try_lock().is_none_or(|state| state.storage.log.fits_journal())
+        fits.unwrap_or_else(|| self.directory.files().journal().is_open())
     }
 
     fn take_journal_target(&self) -> Option<SyncTarget> {
         let local = self.replica.upgrade()?;
-        let mut state = local.lock();
+        let mut state = Locked(local.state.try_lock_for(limits::JOURNAL_LOCK_WAIT_MAX)?);
         state.is_at(self).then(|| state.storage.log.take_journal_target())?
     }
 

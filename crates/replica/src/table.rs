@@ -492,6 +492,8 @@ impl ReplicaTable {
             }
             if !is_clean {
                 tracing::error!(dir = %directory.path().display(), "failed to close some logs; the next start runs log recovery");
+                // The segments can still be completed. After a failure, which is logged, the journal stays.
+                let _ = directory.files().journal().close();
                 continue;
             }
             positions.retain(|positions| !self.is_unchecked_stray(positions));

@@ -1,6 +1,6 @@
 //! Group commit: makes the logs of one directory durable, many appends and many logs with one sync.
 //!
-//! There is no artificial delay. While a log is being synced, whatever is appended to it waits for the next sync of that log, which begins
+//! By default there is no delay. While a log is being synced, whatever is appended to it waits for the next sync of that log, which begins
 //! as soon as the running one ends: the running sync is the batching window.
 //!
 //! A log waits in one of two lanes. One thread commits the small appends of all logs with one write to the [`crate::Journal`]. Other threads
@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread;
+use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
@@ -268,8 +269,18 @@ impl Shared {
     fn run(self: Arc<Self>, lane: Lane) {
         while let Some(logs) = self.next(lane) {
             let round = self.begin(lane, logs);
+            let started = Instant::now();
             let result = self.sync(&round);
+            if round.targets.iter().any(|(_, target)| target.is_awaited) {
+                self.disk.record_sync(started.elapsed());
+            }
+            let journal = round.targets.first().and_then(|(_, target)| target.journal.as_ref());
+            let interval = journal.and_then(|journal| journal.write_interval());
             self.finish(round, result);
+            if let Some(interval) = interval {
+                #[expect(clippy::disallowed_methods, reason = "a rate limit waits for a time")]
+                thread::sleep(interval.saturating_sub(started.elapsed()));
+            }
         }
     }
 
@@ -333,16 +344,18 @@ impl Shared {
     }
 
     /// Stages the appends of `logs` in the journal. Those that no longer fit it change lanes.
-    fn stage(self: &Arc<Self>, mut logs: Vec<Arc<dyn Syncable>>) -> Round {
-        let mut targets = Vec::with_capacity(logs.len());
-        logs.retain(|log| {
+    fn stage(self: &Arc<Self>, queued: Vec<Arc<dyn Syncable>>) -> Round {
+        let (mut logs, mut targets) = (Vec::with_capacity(queued.len()), Vec::with_capacity(queued.len()));
+        for log in queued {
             let Some(target) = log.take_journal_target() else {
-                self.push_to(Lane::Files, Arc::clone(log));
-                return false;
+                self.push_to(Lane::Files, log);
+                continue;
             };
-            targets.push((targets.len(), target));
-            true
-        });
+            if target.journal.is_some() {
+                targets.push((logs.len(), target));
+            }
+            logs.push(log);
+        }
         Round { logs, targets }
     }
 

@@ -305,6 +305,10 @@ impl Disk for DirDisk {
         self.disk.reserve(path, bytes)
     }
 
+    fn dirty_close_count(&self) -> u64 {
+        self.disk.dirty_close_count()
+    }
+
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
         self.disk.free_bytes(dir)
     }

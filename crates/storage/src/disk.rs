@@ -90,6 +90,12 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Makes a file without content take up `bytes` of the disk, no more and no less. After an error it may take up some of them.
     fn reserve(&self, path: &Path, bytes: u64) -> io::Result<()>;
 
+    /// How often a file with unsynced data was closed to save descriptors. Only [`Disk::sync_file_system`] is sure to report that such a
+    /// file could not be written.
+    fn dirty_close_count(&self) -> u64 {
+        0
+    }
+
     /// The space that this process can still use on the file system of `dir`.
     fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
         Err(io::ErrorKind::Unsupported.into())

@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use dohle_protocol::id::Offset;
 use parking_lot::Mutex;
@@ -41,7 +42,7 @@ use background::Job;
 use format::Entry;
 use ring::Ring;
 
-pub use recovery::{ReplayMode, Replayed, incomplete_segments, replay};
+pub use recovery::{ReplayMode, Replayed, check, incomplete_segments, replay};
 
 /// The journal's name in its log directory. A clean shutdown removes the file.
 pub const FILE_NAME: &str = "dohle.journal";
@@ -63,6 +64,7 @@ pub struct Journal {
 struct State {
     phase: Phase,
     file_bytes: u64,
+    write_interval: Option<Duration>,
     /// The encoded entries of the next frame.
     staged: Vec<u8>,
     /// The number of the next frame.
@@ -73,6 +75,8 @@ struct State {
     has_worker: bool,
     is_checkpointing: bool,
     has_logged_fallback: bool,
+    /// [`Disk::dirty_close_count`] before the last `syncfs`.
+    synced_dirty_closes: u64,
     /// Frames since [`Journal::take_write_count`].
     write_count: u64,
 }
@@ -115,6 +119,16 @@ impl Journal {
         let mut state = self.state.lock();
         assert_eq!(state.phase, Phase::Off, "a journal is enabled once");
         (state.phase, state.file_bytes) = (Phase::Unused(0), file_bytes);
+    }
+
+    /// Limits the rate of commits, so that more appends share each. 0 means no limit.
+    pub fn limit_writes(&self, per_second: u32) {
+        self.state.lock().write_interval = Duration::from_secs(1).checked_div(per_second);
+    }
+
+    /// The minimum time between the starts of two commits.
+    pub(crate) fn write_interval(&self) -> Option<Duration> {
+        self.state.lock().write_interval
     }
 
     /// Whether the journal accepts appends.
@@ -172,6 +186,7 @@ impl Journal {
         };
         if let Some(file) = &unsynced {
             self.sync_segment(&**file)?;
+            self.sync_closed_segments()?;
         }
         self.write_frame(Some(Entry::Revoke { log, through }))?;
         let mut state = self.state.lock();
@@ -184,7 +199,7 @@ impl Journal {
     }
 
     /// Syncs the file system, and removes the journal and its fence.
-    pub(crate) fn close(&self) -> io::Result<()> {
+    pub fn close(&self) -> io::Result<()> {
         let mut ring = self.ring.lock();
         self.state.lock().phase = Phase::Off;
         self.sync_file_system()?;
@@ -236,7 +251,19 @@ impl Journal {
     }
 
     fn sync_file_system(&self) -> io::Result<()> {
-        self.or_offline("syncing the file system", || self.disk.sync_file_system(&self.dir))
+        let dirty_closes = self.disk.dirty_close_count();
+        self.or_offline("syncing the file system", || self.disk.sync_file_system(&self.dir))?;
+        self.state.lock().synced_dirty_closes = dirty_closes;
+        Ok(())
+    }
+
+    /// Call it between syncing segments and dropping their entries: a reopened file may not report a failed write-back.
+    fn sync_closed_segments(&self) -> io::Result<()> {
+        let synced = self.state.lock().synced_dirty_closes;
+        if self.disk.dirty_close_count() == synced {
+            return Ok(());
+        }
+        self.sync_file_system()
     }
 
     /// Runs `action` unless the directory is offline, and takes it offline if that fails. The journal then stays as it is for the next start.

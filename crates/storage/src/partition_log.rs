@@ -271,6 +271,7 @@ impl PartitionLog {
         Some(SyncTarget {
             up_to: self.log_end,
             journal: None,
+            is_awaited: self.is_journaled(),
             pending: active.begin_sync().then(|| Arc::clone(active)),
             files,
             replacements: if durability.are_epochs_synced() {

@@ -56,6 +56,8 @@ pub struct SyncTarget {
     pub up_to: Offset,
     /// The journal in which the appends are staged. Such a target has no files.
     pub(crate) journal: Option<Arc<Journal>>,
+    /// Whether producers wait for this sync.
+    pub(crate) is_awaited: bool,
     /// The file whose appends have to be written first.
     pub(crate) pending: Option<Arc<LogFile>>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
@@ -70,10 +72,12 @@ pub struct SyncTarget {
 }
 
 impl SyncTarget {
-    pub(crate) fn in_journal(journal: Arc<Journal>, up_to: Offset, mark: SyncMark) -> SyncTarget {
+    /// Without a journal, there is nothing to do.
+    pub(crate) fn in_journal(journal: Option<Arc<Journal>>, up_to: Offset, mark: SyncMark) -> SyncTarget {
         SyncTarget {
             up_to,
-            journal: Some(journal),
+            journal,
+            is_awaited: true,
             pending: None,
             files: Vec::new(),
             replacements: Vec::new(),

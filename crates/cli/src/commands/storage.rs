@@ -46,7 +46,7 @@ enum Action {
     ReplayJournal {
         #[command(flatten)]
         directories: Directories,
-        /// Replay what is intact of a corrupt journal; acknowledged records may be lost
+        /// Replay what is intact of a corrupt journal, and skip unwritable segments; acknowledged records may be lost
         #[arg(long)]
         force: bool,
     },

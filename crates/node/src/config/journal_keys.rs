@@ -17,4 +17,10 @@ pub(super) const JOURNAL_KEYS: &[ConfigKey] = &[
         Some("true"),
         "Whether small appends under flush.policy=commit share one write to a journal. Otherwise each partition is synced separately.",
     ),
+    ConfigKey::new(
+        "log.journal.max.writes.per.second",
+        ConfigKind::int_from(0),
+        Some("0"),
+        "Maximum rate of commits to each journal, for volumes with an IOPS limit. 1000 adds up to 1 ms of latency. 0: no limit.",
+    ),
 ];

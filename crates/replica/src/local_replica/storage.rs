@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replication::{AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
-use dohle_service::clock;
+use dohle_service::{bulk, clock};
 use dohle_storage::{AppendContext, AppendError, AppendInfo, LogError, NewBatch, PartitionLog, ReadView, epoch_cache};
 use tokio::time::Instant;
 
@@ -309,14 +309,16 @@ impl ReplicaLog for ReplicaStorage {
         self.tail.clear();
         self.log_truncation(truncation);
         let end_before = self.log.log_end_offset();
-        let truncated = match truncation {
+        // Revoking journal entries waits for the disk, which must not hold up the worker's other tasks.
+        let may_block = self.location.directory.files().journal().is_open();
+        let truncated = bulk::run(if may_block { bulk::ITEMS_MIN } else { 0 }, || match truncation {
             Truncation::Diverged { offset, .. } => self.log.truncate_to(offset).map(drop),
             Truncation::BehindLogStart(offset) => match self.seed.take().filter(|seed| seed.end == offset) {
                 Some(seed) => self.restart_behind_tier(&seed),
                 None => self.log.truncate_fully_and_start_at(offset),
             },
             Truncation::Corrupt => self.log.truncate_fully_and_start_at(Offset::ZERO),
-        };
+        });
         if let Err(error) = &truncated
             && matches!(truncation, Truncation::Diverged { .. })
             && self.log.log_end_offset() != end_before

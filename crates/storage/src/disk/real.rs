@@ -220,6 +220,10 @@ impl Disk for RealDisk {
         Ok(rustix::fs::ftruncate(&fd, bytes)?)
     }
 
+    fn dirty_close_count(&self) -> u64 {
+        self.open_files.ring.lock().dirty_closes
+    }
+
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
         let found = rustix::fs::statvfs(dir)?;
         Ok(found.f_bavail.saturating_mul(found.f_frsize))
@@ -273,6 +277,7 @@ struct Ring {
     slots: Vec<Option<Weak<RealFile>>>,
     free_slots: Vec<usize>,
     hand: usize,
+    dirty_closes: u64,
 }
 
 /// Slot of a file that is not in the ring.
@@ -302,6 +307,7 @@ impl OpenFiles {
             {
                 state.open = None;
                 ring.remove(&candidate);
+                ring.dirty_closes += u64::from(is_dirty);
             }
             looked_at.push(candidate);
         }

@@ -130,7 +130,7 @@ impl Journal {
             Job::SyncSegment(file) => drop(self.sync_segment(&*file)),
             Job::SyncFileSystem => drop(self.sync_file_system()),
             Job::Complete(checkpoint) => {
-                let _ = self.complete(checkpoint);
+                let _ = self.sync_closed_segments().and_then(|()| self.complete(checkpoint));
                 self.state.lock().is_checkpointing = false;
             }
         }

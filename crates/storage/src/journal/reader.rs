@@ -25,20 +25,21 @@ pub(super) struct Reader {
     /// The LSNs of the frames that are safe to replay.
     replayable: Range<u64>,
     revocations: BTreeMap<String, Vec<(EntryId, Offset)>>,
-    /// The file position of the first invalid frame that valid ones follow.
+    /// The file position of an unreadable block, or of an invalid frame that valid ones follow.
     pub(super) corrupt_at: Option<u64>,
 }
 
 impl Reader {
     /// Fails with `InvalidData` if nothing of the file can be replayed.
     pub(super) fn open(file: Arc<dyn DiskFile>) -> io::Result<Reader> {
+        let found = file.len()?;
         let mut headers = Vec::new();
         for position in HEADER_POSITIONS {
-            headers.extend(Header::decode(&file.read_at(position, BLOCK_BYTES)?));
+            headers.extend(file.read_at(position, BLOCK_BYTES).ok().and_then(|block| Header::decode(&block)));
         }
         let header = headers.into_iter().max_by_key(|header| header.start);
-        let header = header.ok_or_else(|| invalid("its header is corrupt, or was written by a newer release".to_owned()))?;
-        let (found, expected) = (file.len()?, RING_POSITION + header.ring_bytes);
+        let header = header.ok_or_else(|| invalid("its header is corrupt or unreadable, or was written by a newer release".to_owned()))?;
+        let expected = RING_POSITION + header.ring_bytes;
         if found < expected {
             return Err(invalid(format!("it has {found} bytes instead of {expected}")));
         }
@@ -127,9 +128,9 @@ impl Reader {
     fn read(&mut self, lsn: u64, length: usize) -> io::Result<Bytes> {
         if lsn < self.chunk_lsn || lsn + length as u64 > self.chunk_lsn + self.chunk.len() as u64 {
             let (position, available) = self.header.locate(lsn, length.max(limits::SCAN_CHUNK_BYTES_MAX));
-            let mut chunk = self.file.read_at(position, available)?;
+            let mut chunk = self.read_blocks(position, available);
             if available < length {
-                chunk = [chunk, self.file.read_at(RING_POSITION, length - available)?].concat().into();
+                chunk = [chunk, self.read_blocks(RING_POSITION, length - available)].concat().into();
             }
             if chunk.len() < length {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -138,6 +139,21 @@ impl Reader {
         }
         let start = (lsn - self.chunk_lsn) as usize;
         Ok(self.chunk.slice(start..start + length))
+    }
+
+    /// Unreadable blocks are returned as zeros.
+    fn read_blocks(&mut self, position: u64, length: usize) -> Bytes {
+        match self.file.read_at(position, length) {
+            Ok(bytes) => bytes,
+            Err(_) if length > BLOCK_BYTES => {
+                let blocks = (position..position + length as u64).step_by(BLOCK_BYTES);
+                blocks.flat_map(|position| self.read_blocks(position, BLOCK_BYTES)).collect()
+            }
+            Err(_) => {
+                self.corrupt_at.get_or_insert(position);
+                vec![0; length].into()
+            }
+        }
     }
 
     fn decode<'a>(&self, frame: Frame, mut encoded: &'a [u8]) -> io::Result<Vec<(EntryId, Entry<'a>)>> {

@@ -17,8 +17,10 @@ use crate::meta_properties::{has_journal_fence, set_journal_fence};
 use crate::trouble::Trouble;
 use crate::{file_name, limits};
 
-/// A journal that was replayed by force is kept under this name.
-const KEPT_FILE_NAME: &str = "dohle.journal.corrupt";
+/// A journal that could not be replayed completely is kept under this name.
+const KEPT_FILE_NAME: &str = "dohle.journal.kept";
+/// Exists between the removal of the journal and that of the fence, so that a lost journal is noticed.
+const DONE_FILE_NAME: &str = "dohle.journal.done";
 
 /// What to do with a journal that cannot be trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,41 +44,35 @@ pub struct Replayed {
 
 /// Completes the segments of the log directory `dir`, which the caller has locked, and removes the journal. `None` if none was in use.
 pub fn replay(disk: &dyn Disk, dir: &Path, mode: ReplayMode) -> io::Result<Option<Replayed>> {
-    let path = dir.join(FILE_NAME);
-    let is_fenced = has_journal_fence(disk, dir)?;
-    let mut replayed = Replayed::default();
-    if disk.len(&path)?.is_none() {
-        remove(disk, dir)?;
-        let warning = "is missing. That is harmless if a shutdown or a replay was interrupted. If it was deleted after a power failure, \
-                       acknowledged records may be lost";
-        replayed.warnings.push(format!("{} {warning}", path.display()));
-        return Ok(is_fenced.then_some(replayed));
-    }
-    let (problem, reader) = match Reader::open(disk.file(path.clone())) {
-        Ok(reader) => (find_problem(&reader, is_fenced), Some(reader)),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => (Some(error.to_string()), None),
-        Err(error) => return Err(error),
-    };
-    if let (Some(problem), ReplayMode::Strict) = (&problem, mode) {
-        let message = format!(
-            "cannot replay {FILE_NAME}: {problem}. `dohle storage replay-journal --data-dir {} --force` replays what is intact, and may \
-             lose acknowledged records",
-            dir.display()
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
-    }
+    let (reader, mut problem) = open(disk, dir)?;
+    refuse(dir, problem.as_deref(), mode)?;
+    let mut replayed = problem.is_some().then(Replayed::default);
     if let Some(mut reader) = reader {
-        let applied = apply(disk, dir, &mut reader);
-        replayed = applied.map_err(|error| io::Error::new(error.kind(), format!("cannot replay {FILE_NAME}, which is kept: {error}")))?;
+        let applied = apply(disk, dir, &mut reader, mode);
+        let failed = |error: io::Error| io::Error::new(error.kind(), format!("cannot replay {FILE_NAME}, which is kept: {error}"));
+        replayed = Some(applied.map_err(failed)?);
+        // A block may have become unreadable since the scan.
+        problem = problem.or_else(|| corruption(&reader));
+        refuse(dir, problem.as_deref(), mode)?;
     }
-    if let Some(problem) = problem {
-        disk.rename(&path, &dir.join(KEPT_FILE_NAME))?;
-        let warning = format!("{problem}. Acknowledged records may be lost. The file is kept as {KEPT_FILE_NAME}");
-        replayed.warnings.push(format!("{}: {warning}", path.display()));
-        disk.sync_dir(dir)?;
+    if let Some(Replayed { warnings, .. }) = &mut replayed {
+        let (path, kept) = (dir.join(FILE_NAME), dir.join(KEPT_FILE_NAME));
+        warnings.extend(problem.map(|problem| format!("{}: {problem}. Acknowledged records may be lost", path.display())));
+        if !warnings.is_empty() && disk.len(&path)?.is_some() {
+            disk.create_file(&dir.join(DONE_FILE_NAME))?;
+            disk.sync_dir(dir)?;
+            disk.rename(&path, &kept)?;
+            warnings.push(format!("the journal is kept as {}. Remove it if it is not needed", kept.display()));
+        }
     }
     remove(disk, dir)?;
-    Ok(Some(replayed))
+    Ok(replayed)
+}
+
+/// Fails if [`replay`] would refuse the journal of a stopped node. Changes nothing.
+pub fn check(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    let (_, problem) = open(disk, dir)?;
+    refuse(dir, problem.as_deref(), ReplayMode::Strict)
 }
 
 /// Those of `segments`, which are paths below `dir`, that lack records until the journal is replayed. Changes nothing, and needs no lock.
@@ -98,27 +94,58 @@ pub fn incomplete_segments(disk: &dyn Disk, dir: &Path, segments: &[PathBuf]) ->
     Ok(incomplete)
 }
 
-/// Removes a journal whose segments are synced, and then the fence.
+/// Removes a journal whose segments are synced, and the fence.
 pub(super) fn remove(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
-    let mut needs_sync = has_journal_fence(disk, dir)?;
-    for path in [dir.join(NEW_FILE_NAME), dir.join(FILE_NAME)] {
-        if disk.len(&path)?.is_some() {
-            disk.remove_file(&path)?;
-            needs_sync = true;
-        }
+    let [new, path, done] = [NEW_FILE_NAME, FILE_NAME, DONE_FILE_NAME].map(|name| dir.join(name));
+    if disk.len(&new)?.is_some() {
+        disk.remove_file(&new)?;
     }
-    if needs_sync {
-        disk.sync_dir(dir)?;
+    if disk.len(&path)?.is_some() {
+        disk.rename(&path, &done)?;
     }
-    set_journal_fence(disk, dir, false)
+    if disk.len(&done)?.is_none() {
+        return set_journal_fence(disk, dir, false);
+    }
+    disk.sync_dir(dir)?;
+    // Frees space for the next step.
+    disk.write(&done, &[])?;
+    set_journal_fence(disk, dir, false)?;
+    disk.remove_file(&done)
 }
 
-fn find_problem(reader: &Reader, is_fenced: bool) -> Option<String> {
-    if !is_fenced && !reader.is_empty() {
-        let problem = "meta.properties no longer mentions it. If Kafka or an older release has run here since, delete the journal";
-        return Some(problem.to_owned());
+/// The journal, if any of it can be read, and the reason why it cannot be trusted.
+fn open(disk: &dyn Disk, dir: &Path) -> io::Result<(Option<Reader>, Option<String>)> {
+    let (path, is_fenced) = (dir.join(FILE_NAME), has_journal_fence(disk, dir)?);
+    if disk.len(&path)?.is_none() {
+        let is_lost = is_fenced && disk.len(&dir.join(DONE_FILE_NAME))?.is_none();
+        return Ok((None, is_lost.then(|| "it is missing".to_owned())));
     }
+    let reader = match Reader::open(disk.file(path)) {
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok((None, Some(error.to_string()))),
+        result => result.map_err(|error| io::Error::new(error.kind(), format!("cannot read {FILE_NAME}: {error}")))?,
+    };
+    let problem = if is_fenced || reader.is_empty() {
+        corruption(&reader)
+    } else {
+        Some("meta.properties no longer mentions it. If Kafka or an older release has run here since, delete the journal".to_owned())
+    };
+    Ok((Some(reader), problem))
+}
+
+fn corruption(reader: &Reader) -> Option<String> {
     reader.corrupt_at.map(|position| format!("it is corrupt at byte {position}"))
+}
+
+fn refuse(dir: &Path, problem: Option<&str>, mode: ReplayMode) -> io::Result<()> {
+    let (Some(problem), ReplayMode::Strict) = (problem, mode) else {
+        return Ok(());
+    };
+    let message = format!(
+        "cannot replay {FILE_NAME}: {problem}. `dohle storage replay-journal --data-dir {} --force` replays what is intact, and may lose \
+         acknowledged records",
+        dir.display()
+    );
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 fn segment_path(dir: &Path, log: &str, segment: Offset) -> PathBuf {
@@ -126,44 +153,54 @@ fn segment_path(dir: &Path, log: &str, segment: Offset) -> PathBuf {
 }
 
 /// Writes the appends to their segments, and syncs those.
-fn apply(disk: &dyn Disk, dir: &Path, reader: &mut Reader) -> io::Result<Replayed> {
+fn apply(disk: &dyn Disk, dir: &Path, reader: &mut Reader, mode: ReplayMode) -> io::Result<Replayed> {
     disk.watch_file_system(dir)?;
     let mut files: BTreeMap<PathBuf, (Arc<dyn DiskFile>, u64)> = BTreeMap::new();
-    let (mut skipped, mut restored_bytes) = (BTreeSet::new(), 0);
-    // Corrupt frames leave holes, which log recovery reports. They cannot explain one that is larger than the ring.
-    let hole_max = reader.ring_bytes();
-    reader.for_each_append(|log, segment, position, bytes| {
-        let path = segment_path(dir, log, segment);
-        if !files.contains_key(&path)
-            && let Some(length) = disk.len(&path)?
+    let (mut skipped, mut restored_bytes) = (BTreeMap::new(), 0);
+    // Only corrupt frames leave holes, which log recovery then reports.
+    let hole_max = reader.corrupt_at.map_or(0, |_| reader.ring_bytes());
+    let mut restore = |path: &Path, position: u64, bytes: &[u8]| {
+        if !files.contains_key(path)
+            && let Some(length) = disk.len(path)?
         {
-            files.insert(path.clone(), (disk.file(path.clone()), length));
+            files.insert(path.to_owned(), (disk.file(path.to_owned()), length));
         }
-        let Some((file, length)) = files.get_mut(&path).filter(|(_, length)| position <= *length + hole_max) else {
-            skipped.insert(path);
-            return Ok(());
+        let Some((file, length)) = files.get_mut(path).filter(|(_, length)| position <= *length + hole_max) else {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "it is missing or truncated"));
         };
-        if file.read_at(position, bytes.len())? != bytes {
+        if !file.read_at(position, bytes.len()).is_ok_and(|stored| stored == bytes) {
             restored_bytes += bytes.len() as u64;
         }
         *length = (*length).max(position + bytes.len() as u64);
         // Also if the bytes seem to be there: after a failed sync, the page cache may hold what the disk does not.
         write(disk, dir, &**file, position, bytes)
+    };
+    // A segment that somebody has removed or cut is a matter for its own partition, whose recovery reports the loss.
+    let mut skip_or_fail = |path: &Path, error: io::Error| {
+        let message = format!("{}: {error}", path.display());
+        if mode == ReplayMode::Strict && error.kind() != io::ErrorKind::NotFound {
+            return Err(io::Error::new(error.kind(), message));
+        }
+        skipped.insert(path.to_owned(), format!("{message}; skipped its records in the journal"));
+        Ok(())
+    };
+    reader.for_each_append(|log, segment, position, bytes| {
+        let path = segment_path(dir, log, segment);
+        restore(&path, position, bytes).or_else(|error| skip_or_fail(&path, error))
     })?;
-    let are_many = files.len() >= limits::SYNCFS_FROM_LOGS;
-    if are_many {
+    let syncs_all = files.len() >= limits::SYNCFS_FROM_LOGS && mode == ReplayMode::Strict;
+    if syncs_all {
         disk.sync_file_system(dir)?;
     }
     for (path, (file, _)) in &files {
-        if !are_many || path.parent().is_some_and(|log| disk.is_link(log)) {
-            file.sync_data()?;
+        if !syncs_all || path.parent().is_some_and(|log| disk.is_link(log)) {
+            file.sync_data().or_else(|error| skip_or_fail(path, error))?;
         }
     }
-    let warning = |path: &PathBuf| format!("{} is missing or truncated; skipped its records in the journal", path.display());
     Ok(Replayed {
         segments: files.len(),
         restored_bytes,
-        warnings: skipped.iter().map(warning).collect(),
+        warnings: skipped.into_values().collect(),
     })
 }
 

@@ -60,13 +60,24 @@ impl Ring {
         (self.end - self.header.start) * 100 / self.header.ring_bytes
     }
 
+    /// Whether the frame fits, and an empty one after it.
     pub(super) fn has_room(&self, entry_bytes: usize) -> bool {
-        self.end + Frame::size(entry_bytes) as u64 <= self.header.start + self.header.ring_bytes
+        self.end + Frame::size(entry_bytes) as u64 + BLOCK <= self.header.start + self.header.ring_bytes
     }
 
     /// Writes one frame durably. After an error nothing more may be written.
     pub(super) fn append(&mut self, entries: &[u8], has_revocation: bool) -> io::Result<()> {
         assert!(self.has_room(entries.len()), "a live frame is never overwritten");
+        self.write_frame(entries)?;
+        if has_revocation {
+            self.revocations_end = self.end;
+            // Corruption of the last frame passes for a torn write, so a revocation must never be in it.
+            self.write_frame(&[])?;
+        }
+        Ok(())
+    }
+
+    fn write_frame(&mut self, entries: &[u8]) -> io::Result<()> {
         let frame = Frame {
             id: self.header.id,
             lsn: self.end,
@@ -80,9 +91,6 @@ impl Ring {
             self.file.write_at(RING_POSITION, &bytes[length..])?;
         }
         self.end += bytes.len() as u64;
-        if has_revocation {
-            self.revocations_end = self.end;
-        }
         Ok(())
     }
 

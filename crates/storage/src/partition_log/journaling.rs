@@ -42,18 +42,26 @@ impl PartitionLog {
         self.restart_journal_tail();
     }
 
-    /// Whether the journal can replace the next sync.
+    /// Whether the journal can replace the next sync. That is likely if nothing is unsynced yet.
     pub fn fits_journal(&self) -> bool {
-        self.journal_tail().is_some_and(|(journaling, _)| journaling.journal.is_open())
+        let fits = self.is_journaled() && (self.journal_tail().is_some() || self.durability.is_complete(self.log_end));
+        fits && self.journaling.as_ref().is_some_and(|journaling| journaling.journal.is_open())
     }
 
-    /// Stages the unsynced appends in the journal. `None` if [`PartitionLog::take_sync_target`] is needed instead.
+    pub(super) fn is_journaled(&self) -> bool {
+        self.journaling.as_ref().is_some_and(|journaling| journaling.is_enabled)
+    }
+
+    /// Stages the unsynced appends, if any, in the journal. `None` if [`PartitionLog::take_sync_target`] is needed instead.
     pub fn take_journal_target(&mut self) -> Option<SyncTarget> {
+        if self.durability.is_complete(self.log_end) {
+            return Some(SyncTarget::in_journal(None, self.log_end, self.durability.mark()));
+        }
         let (Journaling { journal, name, .. }, tail) = self.journal_tail()?;
         if !journal.stage(name, self.segments.active(), tail) {
             return None;
         }
-        let target = SyncTarget::in_journal(Arc::clone(journal), self.log_end, self.durability.mark());
+        let target = SyncTarget::in_journal(Some(Arc::clone(journal)), self.log_end, self.durability.mark());
         self.segments.active().log().begin_sync();
         self.restart_journal_tail();
         Some(target)
@@ -82,7 +90,7 @@ impl PartitionLog {
         self.restart_journal_tail();
     }
 
-    /// Call it before any segment up to the one at `index` is truncated, replaced, renamed or deleted. May block for two writes.
+    /// Call it before any segment up to the one at `index` is truncated, replaced, renamed or deleted. May wait for the disk.
     pub(super) fn revoke_journaled(&self, index: usize) -> Result<(), LogError> {
         let Some(Journaling { journal, name, .. }) = &self.journaling else {
             return Ok(());
