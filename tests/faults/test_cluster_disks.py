@@ -5,6 +5,7 @@ import time
 import pytest
 
 from harness.cluster import DohleCluster
+from harness.journal import SMALL_JOURNAL_BYTES
 from harness.power import CAN_BE_CUT, PowerCutDisk
 from harness.stand import Stand, chance
 from harness.traced import Injected
@@ -33,7 +34,8 @@ def with_disks(tmp_path, own, numbers=(1, 2, 3), size=512 << 20, **settings):
 @pytest.mark.long
 def test_f10_one_disk_is_slow(tmp_path, own, rounds):
     """Half a second for each sync of one follower: it leaves the set in sync, and the others go on without it."""
-    cluster = own(DohleCluster(tmp_path, replica_lag_time_max_ms=2000)).start()
+    # A write to the journal is none of the delayed calls.
+    cluster = own(DohleCluster(tmp_path, replica_lag_time_max_ms=2000, log_journal_enable="false")).start()
     stand = Stand(cluster, flush_policy="commit")
     for _ in rounds:
         slow = cluster.members[next(number for number in cluster.members if number != cluster.controller())]
@@ -76,7 +78,7 @@ def test_f11_one_disk_is_full(tmp_path, own, rounds):
 )
 def test_f12_one_disk_is_broken(tmp_path, own, rounds, calls):
     """Its node gives its partitions up, or ends; nothing that it acknowledged is lost, and a restart on a whole disk heals all."""
-    cluster, _ = with_disks(tmp_path, own, numbers=[2])
+    cluster, _ = with_disks(tmp_path, own, numbers=[2], log_journal_enable="false")
     stand = Stand(cluster, flush_policy="commit")
     for _ in rounds:
         victim = cluster.members[2]
@@ -110,7 +112,7 @@ def test_f13_power_fails_on_one(tmp_path, own, rounds, request):
 
 def test_f13_power_fails_on_all_and_what_was_synced_is_there(tmp_path, own, rounds, request):
     """`flush.policy=commit`: every acknowledged record is on the disks of all that were in sync."""
-    cluster, disks = with_disks(tmp_path, own)
+    cluster, disks = with_disks(tmp_path, own, log_journal_bytes=SMALL_JOURNAL_BYTES)
     stand, dice = Stand(cluster, flush_policy="commit"), chance(request)
     for _ in range(2 * len(rounds)):
         time.sleep(dice.uniform(0.1, 0.5))

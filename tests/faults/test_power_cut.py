@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from harness.journal import SMALL_JOURNAL_BYTES
 from harness.load import QUICK_EOF
 from harness.power import CAN_BE_CUT, IMAGE_BYTES, PowerCutDisk
 
@@ -122,7 +123,7 @@ def create_topic(node, name, **config):
 @pytest.mark.timeout(1800)
 def test_nothing_acknowledged_is_lost(disk, make_node, request):
     random.seed(1)
-    node = make_node()
+    node = make_node(log_journal_bytes=SMALL_JOURNAL_BYTES)
     node.data = disk.mount_point / "data"
     node.start()
     create_topic(node, "synced", segment_bytes="1048576")

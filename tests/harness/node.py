@@ -43,9 +43,9 @@ class Node:
     def address(self):
         return f"127.0.0.1:{self.port}"
 
-    def start(self, wrapper=()):
+    def start(self, wrapper=(), binary=None):
         """Starts the process (behind `wrapper`, say strace) and waits until it answers."""
-        command = [*wrapper, BINARY, "start", "--data-dir", str(self.data), "--listen", self.address]
+        command = [*wrapper, binary or BINARY, "start", "--data-dir", str(self.data), "--listen", self.address]
         for key, value in (self.timings | self.settings).items():
             command += ["--set", f"{key.replace('_', '.')}={value}"]
         self.folder.mkdir(parents=True, exist_ok=True)

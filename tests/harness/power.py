@@ -14,16 +14,16 @@ IMAGE_BYTES = 512 << 20
 
 
 class PowerCutDisk:
-    """A mounted ext4 image in a folder of its own."""
+    """A mounted image in a folder of its own. XFS has the same ioctl as ext4."""
 
-    def __init__(self, folder, size=IMAGE_BYTES):
+    def __init__(self, folder, size=IMAGE_BYTES, file_system="ext4"):
         folder.mkdir(parents=True, exist_ok=True)
         self.image = folder / "image"
         self.mount_point = folder / "mnt"
         self.mount_point.mkdir()
         with open(self.image, "wb") as image:
             image.truncate(size)
-        subprocess.run(["mkfs.ext4", "-q", "-F", str(self.image)], check=True)
+        subprocess.run([f"mkfs.{file_system}", "-q", "-f" if file_system == "xfs" else "-F", str(self.image)], check=True)
 
     def mount(self):
         subprocess.run(["mount", "-o", "loop", str(self.image), str(self.mount_point)], check=True)

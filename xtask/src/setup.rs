@@ -21,6 +21,7 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("ip", "iproute2"),
     ("faketime", "faketime"),
     ("mkfs.ext4", "e2fsprogs"),
+    ("mkfs.xfs", "xfsprogs"),
     ("cc", "build-essential"),
     ("cmake", "cmake"),
     ("bash-static", "bash-static"),

@@ -9,6 +9,7 @@ mod damage;
 mod direct_writes;
 mod disk_faults;
 mod fixture;
+mod journal;
 mod log;
 mod missing_segments;
 mod model;

@@ -197,6 +197,33 @@ fn move_until(table: &ReplicaTable, step: usize) -> Offset {
 }
 
 #[test]
+fn a_log_that_moves_away_and_back_leaves_one_journal_and_joins_the_other() {
+    let disk = FaultyDisk::new();
+    let table = start(&disk);
+    table
+        .directories()
+        .iter()
+        .for_each(|directory| directory.files().journal().enable(256 << 10));
+    let replica = replica(&table);
+    for round in 0..3 {
+        let journal = Arc::clone(replica.directory().files().journal());
+        let is_journaled = |_| {
+            append(&replica, 1);
+            acknowledged(&replica);
+            journal.take_write_count() > 0
+        };
+        assert!((0..100_000).any(is_journaled));
+        check_after_crash(&disk.crash(round), acknowledged(&replica), &format!("round {round}"));
+        table.move_replica("t", 0, other(&replica)).unwrap();
+        assert!(matches!(copy(&replica, u64::MAX), Copied::Bytes { is_complete: true, .. }));
+        assert!(matches!(finish(&replica), Finish::Done));
+        acknowledged(&replica);
+        keep_house(&table);
+        assert_eq!(journal.take_write_count(), 1, "the revocation");
+    }
+}
+
+#[test]
 fn a_killed_process_loses_nothing_wherever_the_move_was() {
     for step in 0..7 {
         let disk = FaultyDisk::new();

@@ -1,0 +1,154 @@
+//! A log directory with a small journal, whose committer and checkpoints run step by step in the test's thread.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::{fmt, io};
+
+use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
+use dohle_storage::disk::Scheduler;
+use dohle_storage::{Committer, FaultyDisk, LogConfig, LogDir, LogDirError, OpenError, OpenState, PartitionLog};
+use dohle_storage::{SyncState, SyncTarget, Syncable, WriteBuffers};
+use parking_lot::Mutex;
+
+use crate::fixture::compaction::{entries, put};
+use crate::fixture::{NOW_MS, arc, identity};
+
+pub(super) const DATA: &str = "/data";
+pub(super) const JOURNAL: &str = "/data/dohle.journal";
+/// Two headers and 14 frames.
+const JOURNAL_BYTES: u64 = 64 << 10;
+
+type Step = Box<dyn FnOnce() + Send>;
+
+#[derive(Default)]
+pub(super) struct Steps(Mutex<Vec<Step>>);
+
+impl Steps {
+    /// Runs one of the waiting steps. False if there is none.
+    pub(super) fn run(&self, choice: usize) -> bool {
+        let mut steps = self.0.lock();
+        let step = choice.checked_rem(steps.len()).map(|at| steps.remove(at));
+        drop(steps);
+        step.map(|step| step()).is_some()
+    }
+}
+
+impl Scheduler for Steps {
+    fn defer(&self, step: Step) {
+        self.0.lock().push(step);
+    }
+
+    fn run_deferred(&self) {
+        while self.run(0) {}
+    }
+}
+
+impl fmt::Debug for Steps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Steps")
+    }
+}
+
+pub(super) struct Partition {
+    pub(super) log: Mutex<PartitionLog>,
+    state: SyncState,
+}
+
+impl Partition {
+    pub(super) fn values(&self) -> Vec<String> {
+        entries(&self.log).into_iter().filter_map(|(_, _, value)| value).collect()
+    }
+
+    pub(super) fn is_durable(&self) -> bool {
+        let log = self.log.lock();
+        log.recovery_point() == log.log_end_offset()
+    }
+}
+
+impl Syncable for Partition {
+    fn sync_state(&self) -> &SyncState {
+        &self.state
+    }
+
+    fn take_sync_target(&self) -> Option<SyncTarget> {
+        self.log.lock().take_sync_target()
+    }
+
+    fn fits_journal(&self) -> bool {
+        self.log.lock().fits_journal()
+    }
+
+    fn take_journal_target(&self) -> Option<SyncTarget> {
+        self.log.lock().take_journal_target()
+    }
+
+    fn on_synced(&self, target: &SyncTarget) {
+        self.log.lock().on_synced(target);
+    }
+
+    fn on_sync_failed(&self, _: &io::Error) {}
+}
+
+pub(super) struct Directory {
+    pub(super) disk: FaultyDisk,
+    pub(super) dir: LogDir,
+    pub(super) committer: Committer,
+    pub(super) steps: Arc<Steps>,
+}
+
+impl Directory {
+    /// Replays the journal, if the disk has one.
+    pub(super) fn start(disk: &FaultyDisk) -> Result<Directory, LogDirError> {
+        let steps = Arc::new(Steps::default());
+        disk.attach(steps.clone());
+        let dir = LogDir::open(arc(disk), Path::new(DATA), "cluster", BrokerId(1))?;
+        dir.journal().enable(JOURNAL_BYTES);
+        let failed = Arc::clone(dir.disk());
+        let committer = Committer::new(dir.disk().clone(), DATA.into(), move |error| failed.fail(error));
+        Ok(Directory {
+            disk: disk.clone(),
+            dir,
+            committer,
+            steps,
+        })
+    }
+
+    /// An empty journal, and partitions with the synced values "a" and "b".
+    pub(super) fn with_partitions(count: usize) -> (Directory, Vec<Arc<Partition>>) {
+        let directory = Directory::start(&FaultyDisk::new()).unwrap();
+        let partitions: Vec<_> = (0..count).map(|index| directory.open(index)).collect();
+        directory.commit(&partitions, "a");
+        directory.commit(&partitions, "b");
+        assert!(directory.dir.journal().is_open());
+        (directory, partitions)
+    }
+
+    pub(super) fn open(&self, index: usize) -> Arc<Partition> {
+        self.open_with(index, LogConfig::default(), Offset::ZERO).unwrap()
+    }
+
+    pub(super) fn open_with(&self, index: usize, config: LogConfig, recovery_point: Offset) -> Result<Arc<Partition>, OpenError> {
+        let path = self.dir.partition_dir("topic", PartitionIndex(index as i32));
+        let state = OpenState {
+            recovery_point,
+            ..OpenState::default()
+        };
+        let mut log = PartitionLog::open(self.dir.disk().clone(), path, identity(), Arc::new(config), state, NOW_MS)?;
+        log.attach_journal(self.dir.journal());
+        log.set_journaled(true);
+        log.defer_writes(Arc::new(WriteBuffers::new(2 << 20)));
+        Ok(Arc::new(Partition {
+            log: Mutex::new(log),
+            state: SyncState::default(),
+        }))
+    }
+
+    /// Appends `value` to each partition, and runs the syncs and whatever follows from them.
+    pub(super) fn commit(&self, partitions: &[Arc<Partition>], value: &str) {
+        for partition in partitions {
+            put(&partition.log, "key", value);
+            self.committer.enqueue(partition.clone());
+        }
+        self.committer.drain();
+    }
+}
