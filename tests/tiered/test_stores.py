@@ -163,7 +163,7 @@ def test_s3_with_a_virtual_host_and_versions_behind_a_proxy(make_node: MakeNode,
     with Tunnel(tls_store.port) as tunnel:
         monkeypatch.setenv("https_proxy", tunnel.address.replace("//", "//me:p%40ss@"))
         monkeypatch.setenv("no_proxy", "127.0.0.1")
-        options = {"url": f"s3://{BUCKET}/p", "endpoint": f"https://localhost:{tls_store.port}", "path.style.access": "false"}
+        options = {"url": f"s3://{BUCKET}/p", "endpoint": f"https://store.test:{tls_store.port}", "path.style.access": "false"}
         options |= {
             "access.key.id": tls_store.key,
             "secret.access.key": tls_store.secret,
@@ -171,7 +171,7 @@ def test_s3_with_a_virtual_host_and_versions_behind_a_proxy(make_node: MakeNode,
         }
         use(start(make_node, {OPTION + name: value for name, value in options.items()}), tls_store.sizes)
         seen = {(request.path, request.headers["Proxy-Authorization"]) for request in tunnel.requests}
-        assert seen == {(f"{BUCKET}.localhost:{tls_store.port}", f"Basic {base64.b64encode(b'me:p@ss').decode()}")}
+        assert seen == {(f"{BUCKET}.store.test:{tls_store.port}", f"Basic {base64.b64encode(b'me:p@ss').decode()}")}
 
 
 @pytest.fixture(scope="module")
@@ -181,8 +181,8 @@ def tls_store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     server = Store(tmp_path_factory.mktemp("store"), authority)
     try:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("MINIO_DOMAIN", "localhost")
-            patch.setattr(authority, "sign", functools.partial(authority.sign, hosts=f"DNS:{BUCKET}.localhost,IP:127.0.0.1"))
+            patch.setenv("MINIO_DOMAIN", "store.test")
+            patch.setattr(authority, "sign", functools.partial(authority.sign, hosts=f"DNS:{BUCKET}.store.test,IP:127.0.0.1"))
             server.start().enable_versioning()
         yield server
     finally:

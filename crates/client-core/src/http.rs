@@ -1,6 +1,10 @@
-//! A minimal HTTP client for OAuth endpoints and schema registries, with size-limited responses and clear errors.
+//! The HTTP client, and requests to OAuth endpoints with size-limited responses and clear errors.
 
-use std::net::IpAddr;
+mod client;
+mod connector;
+mod proxy;
+mod watched;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +15,20 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::http::request::Builder;
 use hyper::{Method, Request, Response, Uri, header};
-use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
 use crate::limits::{HTTP_ANSWER_BYTES_MAX, HTTP_REDIRECTS_MAX, HTTP_TIMEOUT};
 use crate::login_modules::LoginModules;
-use crate::stream::Stream;
+
+#[doc(hidden)]
+pub use {client::HttpClient, client::HttpError, proxy::ProxyRules};
 
 /// An `http` or `https` URL of an identity provider, with its TLS settings.
 #[derive(Debug)]
 pub struct Provider {
     url: String,
-    /// `None` for `http`.
-    tls: Option<Arc<ClientTls>>,
+    client: HttpClient,
     /// Said with the first question: a node has no log yet while it reads its settings.
     warnings: Mutex<Vec<String>>,
 }
@@ -61,7 +65,7 @@ impl Provider {
         }
         Ok(Provider {
             url: url.to_owned(),
-            tls,
+            client: HttpClient::new(tls, ProxyRules::from_environment(), HTTP_TIMEOUT, Duration::MAX),
             warnings: Mutex::new(warnings),
         })
     }
@@ -82,7 +86,7 @@ impl Provider {
             .header(header::AUTHORIZATION, authorization)
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
         self.exchange(Box::pin(async {
-            match ask(&self.url, self.tls.as_ref(), request, form.into()).await? {
+            match ask(&self.url, &self.client, request, form.into()).await? {
                 Reply::Body(body) => Ok(body),
                 Reply::Redirect(location) => Err(format!("it redirects to {location:?}, and credentials are not forwarded")),
             }
@@ -93,7 +97,7 @@ impl Provider {
     async fn follow_redirects(&self) -> Result<Bytes, String> {
         let mut url = self.url.clone();
         for _ in 0..=HTTP_REDIRECTS_MAX {
-            match ask(&url, self.tls.as_ref(), Request::builder(), Bytes::new()).await? {
+            match ask(&url, &self.client, Request::builder(), Bytes::new()).await? {
                 Reply::Body(body) => return Ok(body),
                 Reply::Redirect(location) => url = redirect_target(&url, &location)?,
             }
@@ -128,8 +132,7 @@ pub fn file_path(url: &str) -> Option<PathBuf> {
 
 fn is_on_this_machine(url: &str) -> bool {
     let uri = url.parse::<Uri>().unwrap_or_default();
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    proxy::is_loopback(uri.host().unwrap_or_default())
 }
 
 /// Resolves a `Location` header. As in Java the scheme must stay the same, so `https` never leads to `http`.
@@ -171,7 +174,7 @@ enum Reply {
     Redirect(String),
 }
 
-/// Sends one request on a connection of its own. The caller bounds the response's size, and the time after connecting.
+/// Sends one request to a node, on a direct connection of its own. The caller bounds the response's size, and the time after connecting.
 #[doc(hidden)]
 pub async fn send(
     url: &str,
@@ -180,27 +183,20 @@ pub async fn send(
     request: Builder,
     body: Bytes,
 ) -> Result<Response<Incoming>, String> {
-    let uri: Uri = url.parse().map_err(|error: hyper::http::uri::InvalidUri| error.to_string())?;
-    let port = if tls.is_some() { 443 } else { 80 };
-    let host = uri.host().ok_or("it has no host")?;
-    let address = format!("{host}:{}", uri.port_u16().unwrap_or(port));
-    let stream = Stream::dial(&address, connect_timeout, tls).await;
-    let stream = TokioIo::new(stream.map_err(|error| error.to_string())?);
-    let failed = |error: hyper::Error| error.to_string();
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await.map_err(failed)?;
-    tokio::spawn(connection);
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let request = request
-        .uri(path)
-        .header(header::HOST, uri.authority().map_or(host, |authority| authority.as_str()))
-        .header(header::ACCEPT, "application/json")
-        .body(Full::new(body))
-        .map_err(|error| error.to_string())?;
-    sender.send_request(request).await.map_err(failed)
+    let client = HttpClient::new(tls.cloned(), ProxyRules::default(), connect_timeout, Duration::MAX);
+    request_json(&client, url, request, body).await
 }
 
-async fn ask(url: &str, tls: Option<&Arc<ClientTls>>, request: Builder, body: Bytes) -> Result<Reply, String> {
-    let response = send(url, tls, HTTP_TIMEOUT, request, body).await?;
+/// Sends a request that accepts JSON.
+#[doc(hidden)]
+pub async fn request_json(client: &HttpClient, url: &str, request: Builder, body: Bytes) -> Result<Response<Incoming>, String> {
+    let request = request.uri(url).header(header::ACCEPT, "application/json").body(Full::new(body));
+    let request = request.map_err(|error| error.to_string())?;
+    client.send(request).await.map_err(|error| error.to_string())
+}
+
+async fn ask(url: &str, client: &HttpClient, request: Builder, body: Bytes) -> Result<Reply, String> {
+    let response = request_json(client, url, request, body).await?;
     let status = response.status();
     let location = response.headers().get(header::LOCATION).and_then(|location| location.to_str().ok());
     if let Some(location) = location.filter(|_| status.is_redirection()) {

@@ -25,6 +25,16 @@ pub const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const HTTP_REDIRECTS_MAX: usize = 20;
 pub const HTTP_ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
+/// Idle HTTP connections to one server. S3 closes them after about 20 s.
+pub(crate) const HTTP_IDLE_CONNECTIONS_MAX: usize = 128;
+pub(crate) const HTTP_IDLE_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// How many pooled connections one request may find closed.
+pub(crate) const HTTP_STALE_RETRIES_MAX: usize = 3;
+
+/// An upload sends this much, in about 0.1 ms, before it lets other tasks run.
+pub(crate) const HTTP_SEND_STEP_BYTES: usize = 256 * 1024;
+
 /// How long a topic that is not known is asked for again: it may have been created a moment ago, but most likely its name is wrong.
 pub const UNKNOWN_TOPIC_PATIENCE: Duration = Duration::from_secs(3);
 

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
+use dohle_client::http::{HttpClient, request_json};
 use dohle_schema::Schema;
 use dohle_schema::framing::SchemaId;
 use dohle_tls::ClientTls;
@@ -36,7 +38,7 @@ pub struct RegistryClient {
 
 pub(crate) struct Shared {
     settings: RegistrySettings,
-    tls: Option<Arc<ClientTls>>,
+    http: HttpClient,
     /// The index of the server that responded last.
     current: AtomicUsize,
     /// By user, id and subject.
@@ -56,8 +58,8 @@ pub fn path_segment(subject: &str) -> String {
 impl RegistryClient {
     pub(crate) fn new(settings: RegistrySettings, tls: Option<Arc<ClientTls>>) -> RegistryClient {
         let shared = Shared {
+            http: HttpClient::new(tls, settings.proxies.clone(), settings.connect_timeout, Duration::MAX),
             settings,
-            tls,
             current: AtomicUsize::new(0),
             schemas: Cache::new(),
             lookups: Cache::new(),
@@ -151,11 +153,8 @@ impl RegistryClient {
             request = request.header(*name, value);
         }
         let exchange = async {
-            let (url, tls) = (
-                format!("{}{path}", server.url),
-                self.shared.tls.as_ref().filter(|_| server.is_encrypted()),
-            );
-            let response = dohle_client::http::send(&url, tls, settings.connect_timeout, request, body.unwrap_or_default()).await;
+            let url = format!("{}{path}", server.url);
+            let response = request_json(&self.shared.http, &url, request, body.unwrap_or_default()).await;
             let (head, body) = response.map_err(unreachable)?.into_parts();
             match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
                 Ok(body) => Ok((head.status, body.to_bytes())),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_client::Properties;
+use dohle_client::http::ProxyRules;
 use dohle_tls::{ClientTls, TlsSettings};
 use hyper::header::HeaderValue;
 
@@ -30,6 +31,7 @@ pub struct RegistrySettings {
     pub(crate) headers: Vec<(&'static str, HeaderValue)>,
     pub(crate) connect_timeout: Duration,
     pub(crate) read_timeout: Duration,
+    pub(crate) proxies: ProxyRules,
     tls: TlsSettings,
 }
 
@@ -68,6 +70,7 @@ impl RegistrySettings {
             headers,
             connect_timeout: timeout(&own, CONNECT_TIMEOUT_KEY, CONNECT_TIMEOUT)?,
             read_timeout: timeout(&own, READ_TIMEOUT_KEY, READ_TIMEOUT)?,
+            proxies: ProxyRules::from_environment(),
             tls: tls.outside_of(of_cluster),
         })
     }
@@ -76,9 +79,10 @@ impl RegistrySettings {
         !self.servers.is_empty()
     }
 
-    /// Replaces `schema.registry.url`.
+    /// Replaces `schema.registry.url` with the node's own registry, which is reached without a proxy.
     pub fn set_url(&mut self, list: &str) -> Result<(), String> {
         self.servers = Server::parse_list(list)?;
+        self.proxies = ProxyRules::default();
         Ok(())
     }
 

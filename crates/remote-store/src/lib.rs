@@ -4,14 +4,12 @@
 //! must not know what the objects hold.
 
 mod backend;
-mod connection;
 mod credentials;
 mod directory;
 mod error;
 mod google_federation;
 mod limits;
 mod probe;
-mod proxy;
 mod s3_crypto;
 mod s3_profile;
 mod s3_signing;

@@ -13,9 +13,8 @@ const UPLOAD_BYTES_PER_SECOND_MIN: u64 = 256 * 1024;
 /// A larger upload is not hashed on a worker thread of the runtime.
 pub(crate) const HASHED_INLINE_BYTES_MAX: usize = 256 * 1024;
 
-/// An upload hashes and sends this much before it lets others run. Each takes about 0.1 ms.
+/// An upload hashes this much before it lets others run. That takes about 0.1 ms.
 pub(crate) const HASH_STEP_BYTES: usize = 32 * 1024;
-pub(crate) const SEND_STEP_BYTES: usize = 256 * 1024;
 
 /// Retries of one request. No further one begins after [`RETRY_TIME_MAX`].
 pub(crate) const RETRIES_MAX: usize = 3;
@@ -23,10 +22,6 @@ pub(crate) const RETRY_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Of an operation with all its requests, apart from the time of its payload.
 pub(crate) const OPERATION_TIMEOUT: Duration = Duration::from_secs(90);
-
-/// Idle connections to one server. S3 closes them after about 20 s.
-pub(crate) const IDLE_CONNECTIONS_MAX: usize = 128;
-pub(crate) const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// No write is still using a staging file that has not changed for so long.
 pub(crate) const STAGING_FILE_AGE_MIN: Duration = Duration::from_secs(3600);
@@ -39,9 +34,8 @@ pub(crate) const DOWNLOAD_RESERVED_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Names that are listed to find out whether an object that cannot be read exists.
 pub(crate) const NEIGHBOURS_LISTED_MAX: usize = 64;
 
-/// The size of a file or a response with credentials, and of a proxy's response to CONNECT.
+/// The size of a file or a response with credentials.
 pub(crate) const CREDENTIALS_BYTES_MAX: usize = 1024 * 1024;
-pub(crate) const PROXY_RESPONSE_BYTES_MAX: usize = 16 * 1024;
 
 /// How long the keys from a file are used before it is read again.
 pub(crate) const FILE_KEYS_VALIDITY: Duration = Duration::from_secs(1);

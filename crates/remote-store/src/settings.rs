@@ -160,17 +160,8 @@ pub(crate) fn is_name(text: &str) -> bool {
 }
 
 /// As in any URL, `%20` is a space. A `%` that no two hexadecimal digits follow stands for itself.
-pub(crate) fn percent_decoded(path: &str) -> Result<String, String> {
-    let (mut decoded, mut rest) = (Vec::new(), path.as_bytes());
-    while let Some((first, tail)) = rest.split_first() {
-        let digit = |at: usize| char::from(*tail.get(at)?).to_digit(16);
-        let (byte, length) = match (first, digit(0), digit(1)) {
-            (b'%', Some(high), Some(low)) => ((high * 16 + low) as u8, 3),
-            _ => (*first, 1),
-        };
-        decoded.push(byte);
-        rest = &rest[length..];
-    }
+fn percent_decoded(path: &str) -> Result<String, String> {
+    let decoded = percent_encoding::percent_decode_str(path).collect();
     String::from_utf8(decoded).map_err(|_| "the escapes in a directory's URL must be UTF-8; write a % itself as %25".to_owned())
 }
 

@@ -1,18 +1,14 @@
-//! An HTTP client that sends requests to one of several equivalent servers, over a persistent connection.
+//! Sends a sink's HTTP requests to one of several equivalent servers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use dohle_client::Stream;
-use dohle_tls::ClientTls;
+use dohle_client::http::{self, HttpError, ProxyRules};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, LOCATION};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use hyper::{Method, Request, StatusCode, Uri};
-use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::encryption::Encryption;
@@ -157,19 +153,13 @@ impl Answer {
 pub(super) struct HttpClient {
     servers: Vec<Server>,
     current: usize,
-    connection: Option<SendRequest<Full<Bytes>>>,
+    /// For `http` and for `https`.
+    pools: [Option<http::HttpClient>; 2],
     encryption: Encryption,
-    tls: Option<Arc<ClientTls>>,
     /// Of every request.
     pub(super) headers: HeaderMap,
     pub(super) connect_timeout: Duration,
     pub(super) answer_timeout: Duration,
-}
-
-enum Broken {
-    /// Closed by the server while nothing was asked.
-    Stale,
-    Reason(String),
 }
 
 impl HttpClient {
@@ -177,9 +167,8 @@ impl HttpClient {
         HttpClient {
             servers,
             current: 0,
-            connection: None,
+            pools: [None, None],
             encryption: Encryption::default(),
-            tls: None,
             headers: HeaderMap::new(),
             connect_timeout,
             answer_timeout,
@@ -232,108 +221,57 @@ impl HttpClient {
         &self.servers[self.current]
     }
 
-    /// The next request goes to another server, if there is one.
-    pub(super) fn take_next(&mut self) {
-        if self.servers.len() > 1 {
-            self.connection = None;
+    /// Sends a request that may arrive twice. After a failure, or a response of 5xx, the next one goes to another server.
+    pub(super) async fn send(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
+        let time_max = self.connect_timeout.saturating_add(self.answer_timeout);
+        let outcome = tokio::time::timeout(time_max, Box::pin(self.attempt(method, path, content_type, body))).await;
+        let outcome = outcome.unwrap_or_else(|_| Err(self.failure(HttpError::Stalled(time_max))));
+        if !outcome.as_ref().is_ok_and(|answer| !answer.status.is_server_error()) {
             self.current = (self.current + 1) % self.servers.len();
         }
+        outcome
     }
 
-    /// Sends a request that may arrive twice. After a failure, or an answer of 5xx, the next one goes to another server.
-    pub(super) async fn send(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
-        let was_kept = self.connection.is_some();
-        let mut outcome = self.attempt(method, path, content_type, body.clone()).await;
-        if let (true, Err(Broken::Stale)) = (was_kept, &outcome) {
-            outcome = self.attempt(method, path, content_type, body).await;
-        }
-        if outcome.as_ref().is_ok_and(|answer| answer.status.is_server_error()) {
-            self.take_next();
-        }
-        outcome.map_err(|broken| {
-            let address = self.servers[self.current].address.clone();
-            self.take_next();
-            match broken {
-                Broken::Stale => Failure::new(format!("{address} closed the connection without a response")),
-                Broken::Reason(reason) => Failure::new(reason),
-            }
+    async fn attempt(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
+        let (pool, server) = (self.pool()?, self.server());
+        let request = Request::builder().method(method).uri(server.url(path)).body(Full::new(body));
+        let mut request = request.map_err(|error| Failure::new(format!("{path:?} is not a valid path: {error}")))?;
+        let headers = request.headers_mut();
+        headers.extend(server.login.clone().map(|login| (AUTHORIZATION, login)));
+        headers.extend(self.headers.clone());
+        headers.insert(CONTENT_TYPE, HeaderValue::try_from(content_type)?);
+        let (head, body) = pool.send(request).await.map_err(|error| self.failure(error))?.into_parts();
+        let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| Failure::new(format!("the response of {} was incomplete: {error}", server.address)))?;
+        Ok(Answer {
+            status: head.status,
+            body: body.to_bytes(),
+            location: head
+                .headers
+                .get(LOCATION)
+                .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()),
         })
     }
 
-    async fn attempt(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Broken> {
-        // Taken out: one that fails, or whose answer nobody waited for, is not used again.
-        let kept = self.connection.take().filter(|connection| !connection.is_closed());
-        let mut connection = match kept {
-            Some(connection) => connection,
-            None => self.connect().await.map_err(Broken::Reason)?,
-        };
-        let server = &self.servers[self.current];
-        let mut request = Request::new(Full::new(body));
-        *request.method_mut() = method.clone();
-        let target = server.target(path);
-        *request.uri_mut() = target
-            .parse()
-            .map_err(|error| Broken::Reason(format!("{target:?} is not a valid path: {error}")))?;
-        let headers = request.headers_mut();
-        if let Some(login) = &server.login {
-            headers.insert(AUTHORIZATION, login.clone());
+    /// The key and trust stores are read for the first `https` request.
+    fn pool(&mut self) -> Result<http::HttpClient, Failure> {
+        let is_encrypted = self.server().is_encrypted;
+        let slot = &mut self.pools[usize::from(is_encrypted)];
+        if let Some(pool) = slot {
+            return Ok(pool.clone());
         }
-        headers.extend(self.headers.clone());
-        headers.insert(
-            HOST,
-            HeaderValue::try_from(server.host()).map_err(|error| Broken::Reason(error.to_string()))?,
-        );
-        headers.insert(
-            CONTENT_TYPE,
-            HeaderValue::try_from(content_type).map_err(|error| Broken::Reason(error.to_string()))?,
-        );
-        let exchange = async {
-            connection.ready().await.map_err(|_| Broken::Stale)?;
-            let answer = connection.send_request(request).await.map_err(|error| {
-                let is_stale = error.is_canceled() || error.is_closed() || error.is_incomplete_message();
-                if is_stale {
-                    Broken::Stale
-                } else {
-                    Broken::Reason(format!("{}: {error}", server.address))
-                }
-            })?;
-            let status = answer.status();
-            let location = answer.headers().get(LOCATION);
-            let location = location.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-            let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
-            let body = body.map_err(|error| Broken::Reason(format!("the response of {} was incomplete: {error}", server.address)))?;
-            Ok(Answer {
-                status,
-                body: body.to_bytes(),
-                location,
-            })
-        };
-        let answer = tokio::time::timeout(self.answer_timeout, exchange).await.map_err(|_| {
-            let waited_ms = self.answer_timeout.as_millis();
-            Broken::Reason(format!("the request to {} timed out after {waited_ms} ms", server.address))
-        })??;
-        self.connection = Some(connection);
-        Ok(answer)
+        let tls = if is_encrypted { self.encryption.client()? } else { None };
+        let pool = http::HttpClient::new(tls, ProxyRules::from_environment(), self.connect_timeout, self.answer_timeout);
+        Ok(slot.insert(pool).clone())
     }
 
-    async fn connect(&mut self) -> Result<SendRequest<Full<Bytes>>, String> {
-        let Server { address, is_encrypted, .. } = &self.servers[self.current];
-        if *is_encrypted && self.tls.is_none() {
-            self.tls = self.encryption.client().map_err(|error| error.to_string())?;
-        }
-        let tls = self.tls.as_ref().filter(|_| *is_encrypted);
-        let stream = Stream::dial(address, self.connect_timeout, tls)
-            .await
-            .map_err(|error| error.to_string())?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream))
-            .await
-            .map_err(|error| format!("{address}: {error}"))?;
-        tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!("a connection was closed early: {error}");
-            }
-        });
-        Ok(sender)
+    fn failure(&self, error: HttpError) -> Failure {
+        let address = &self.server().address;
+        Failure::new(match error {
+            HttpError::Connect(reason) => reason,
+            HttpError::Request(reason) => format!("{address}: {reason}"),
+            HttpError::Stalled(waited) => format!("the request to {address} timed out after {} ms", waited.as_millis()),
+        })
     }
 }
 
