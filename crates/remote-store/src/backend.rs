@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider, Checksum};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, AzureCredential, MicrosoftAzureBuilder, split_sas};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
@@ -18,6 +18,7 @@ use crate::google_federation::Federation;
 use crate::limits::{RETRIES_MAX, RETRY_TIME_MAX};
 use crate::s3_crypto::S3Crypto;
 use crate::s3_profile::Profile;
+use crate::s3_uploads::S3Uploads;
 use crate::settings::{Cloud, Location, StoreSettings, is_endpoint, is_name};
 use crate::transport::Transport;
 
@@ -74,7 +75,11 @@ const S3_VARIABLES: [(usize, Names); 4] = [
 type Built = Result<Box<dyn ObjectStore>, Box<dyn std::error::Error>>;
 
 /// The error is a message for the user.
-pub(crate) fn build(settings: &StoreSettings, environment: Environment<'_>) -> Result<Arc<dyn ObjectStore>, String> {
+pub(crate) fn build(
+    settings: &StoreSettings,
+    uploads: Option<&S3Uploads>,
+    environment: Environment<'_>,
+) -> Result<Arc<dyn ObjectStore>, String> {
     let (cloud, bucket, prefix) = match &settings.location {
         Location::Directory(path) if !path.is_dir() => return Err("there is no such directory; create or mount it".to_owned()),
         Location::Directory(path) => {
@@ -85,6 +90,7 @@ pub(crate) fn build(settings: &StoreSettings, environment: Environment<'_>) -> R
     };
     let inputs = Inputs {
         settings,
+        uploads,
         environment,
         bucket,
         transport: Transport::new(settings.option("ssl.truststore.location"), environment)?,
@@ -100,37 +106,13 @@ pub(crate) fn build(settings: &StoreSettings, environment: Environment<'_>) -> R
     )))
 }
 
-/// `None` if there is no source of credentials.
-pub(crate) fn s3_credential_provider(
-    settings: &StoreSettings,
-    environment: Environment<'_>,
-) -> Result<Option<AwsCredentialProvider>, String> {
-    let inputs = Inputs {
-        settings,
-        environment,
-        bucket: "bucket",
-        transport: Transport::new(None, &|_| None)?,
-    };
-    let Some(credentials) = inputs.s3_credentials()? else {
-        return Ok(None);
-    };
-    let builder = AmazonS3Builder::new()
-        .with_bucket_name(inputs.bucket)
-        .with_region(settings.option("region").unwrap_or("us-east-1"))
-        .with_retry(retries())
-        .with_http_connector(inputs.transport.clone());
-    let builder = credentials
-        .into_iter()
-        .fold(builder, |builder, (key, value)| builder.with_config(key, value));
-    Ok(Some(Arc::clone(builder.build().map_err(|error| error.to_string())?.credentials())))
-}
-
 fn no_credentials(alternatives: &str) -> String {
     format!("there are no credentials: set {alternatives}, or instance.role=true")
 }
 
 struct Inputs<'a> {
     settings: &'a StoreSettings,
+    uploads: Option<&'a S3Uploads>,
     environment: Environment<'a>,
     bucket: &'a str,
     transport: Transport,
@@ -165,17 +147,15 @@ impl Inputs<'_> {
             return Err("AWS_ENDPOINT_URL must be a URL such as https://HOST:PORT, and AWS_REGION the name of a region".into());
         }
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());
-        let endpoint = endpoint.or_else(|| region.starts_with("cn-").then(|| format!("https://s3.{region}.amazonaws.com.cn")));
         // Amazon's certificates cover one more label.
         let is_label = !self.bucket.contains(|letter: char| matches!(letter, '.' | '_' | 'A'..='Z'));
         let path_style = self.settings.option("path.style.access");
         let is_in_host = path_style.map_or(endpoint.is_none() && is_label, |value| value.eq_ignore_ascii_case("false"));
+        let endpoint = endpoint.or_else(|| region.starts_with("cn-").then(|| format!("https://s3.{region}.amazonaws.com.cn")));
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(self.bucket)
             .with_region(region)
             .with_virtual_hosted_style_request(is_in_host)
-            // Buckets with Object Lock demand one. It is the digest that the signature needs anyway.
-            .with_checksum_algorithm(Checksum::SHA256)
             .with_crypto_provider(Arc::new(S3Crypto))
             .with_disable_bulk_delete(true)
             .with_retry(retries())
@@ -186,17 +166,29 @@ impl Inputs<'_> {
         if let Some(key) = self.settings.option("kms.key.id") {
             builder = builder.with_sse_kms_encryption(key);
         }
-        if let Some(profile) = self.s3_profile()? {
-            profile.read()?;
-            return Ok(Box::new(builder.with_credentials(Arc::new(Renewing::new(profile))).build()?));
+        // Buckets with Object Lock demand one. It is the digest that the signature needs anyway.
+        if self.uploads.is_none_or(|uploads| uploads.has_checksum) {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
-        let credentials = self.s3_credentials()?;
-        for (key, value) in
-            credentials.ok_or_else(|| no_credentials("access.key.id and secret.access.key, credentials.file, or a web identity"))?
-        {
-            builder = builder.with_config(key, value);
+        builder = self.with_s3_credentials(builder)?;
+        if let Some(uploads) = self.uploads {
+            builder = uploads.apply(builder)?;
         }
         Ok(Box::new(builder.build()?))
+    }
+
+    fn with_s3_credentials(&self, builder: AmazonS3Builder) -> Result<AmazonS3Builder, String> {
+        if let Some(profile) = self.s3_profile()? {
+            profile.read()?;
+            return Ok(builder.with_credentials(Arc::new(Renewing::new(profile))));
+        }
+        let credentials = self.s3_credentials()?.ok_or_else(|| match self.uploads {
+            Some(uploads) => uploads.no_credentials.clone(),
+            None => no_credentials("access.key.id and secret.access.key, credentials.file, or a web identity"),
+        })?;
+        Ok(credentials
+            .into_iter()
+            .fold(builder, |builder, (key, value)| builder.with_config(key, value)))
     }
 
     fn virtual_host(&self, endpoint: &str) -> Result<String, &'static str> {

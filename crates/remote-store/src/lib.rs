@@ -12,7 +12,7 @@ mod limits;
 mod probe;
 mod s3_crypto;
 mod s3_profile;
-mod s3_signing;
+mod s3_uploads;
 mod settings;
 mod store;
 #[cfg(test)]
@@ -22,7 +22,8 @@ mod yielder;
 
 pub use backend::Environment;
 pub use error::{ErrorKind, StoreError};
-pub use s3_signing::{S3Keys, S3Role};
+pub use s3_profile::S3Keys;
+pub use s3_uploads::S3Uploads;
 pub use settings::{OPTIONS, StoreSettings};
 pub use store::{Fetched, Listed, Range, Store, Version};
 pub use yielder::Yielder;

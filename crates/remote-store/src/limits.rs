@@ -40,6 +40,8 @@ pub(crate) const CREDENTIALS_BYTES_MAX: usize = 1024 * 1024;
 /// How long the keys from a file are used before it is read again.
 pub(crate) const FILE_KEYS_VALIDITY: Duration = Duration::from_secs(1);
 
+pub(crate) const ERROR_RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+
 /// Of a server's text in an error message.
 pub(crate) const ERROR_TEXT_CHARS_MAX: usize = 400;
 

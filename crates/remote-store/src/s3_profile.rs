@@ -8,7 +8,15 @@ use object_store::aws::AwsCredential;
 
 use crate::credentials::{Source, read_file};
 use crate::limits::FILE_KEYS_VALIDITY;
-use crate::s3_signing::S3Keys;
+
+/// Without `Debug`: it is not for logs.
+#[derive(Clone)]
+pub struct S3Keys {
+    pub id: String,
+    pub secret: String,
+    /// Of temporary keys.
+    pub token: Option<String>,
+}
 
 impl S3Keys {
     /// The error is a message for the user.
@@ -33,7 +41,7 @@ impl S3Keys {
     }
 
     /// Parses a credentials file.
-    pub fn of_profile(bytes: &[u8], profile: &str) -> Result<S3Keys, String> {
+    fn of_profile(bytes: &[u8], profile: &str) -> Result<S3Keys, String> {
         let text = dohle_text::decode(bytes).map_err(|error| error.to_string())?;
         let (mut is_within, mut values) = (false, BTreeMap::new());
         for line in text.split(['\n', '\r']).map(str::trim) {

@@ -21,6 +21,7 @@ use crate::limits::{
     DELETIONS_IN_FLIGHT_MAX, DOWNLOAD_RESERVED_BYTES_MAX, HASHED_INLINE_BYTES_MAX, NEIGHBOURS_LISTED_MAX, OPERATION_TIMEOUT,
     RESPONSE_TIMEOUT, STAGING_FILE_AGE_MIN, upload_time,
 };
+use crate::s3_uploads::S3Uploads;
 use crate::settings::{Cloud, Location, StoreSettings};
 use crate::{directory, probe};
 
@@ -31,6 +32,8 @@ pub struct Store {
     settings: Arc<StoreSettings>,
     /// For `If-None-Match`, and for `If-Match`.
     rejects_conditions: Arc<[AtomicBool; 2]>,
+    /// By default it depends on the object's size.
+    write_timeout: Option<Duration>,
 }
 
 /// Identifies one content of an object.
@@ -63,15 +66,24 @@ pub struct Fetched {
 impl Store {
     /// Sends no request: see [`Store::probe`].
     pub fn open(settings: &StoreSettings) -> Result<Store, StoreError> {
-        Store::open_in(settings, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+        Store::open_in(settings, None, &variable)
     }
 
-    pub(crate) fn open_in(settings: &StoreSettings, environment: Environment<'_>) -> Result<Store, StoreError> {
+    pub fn open_for_uploads(settings: &StoreSettings, uploads: &S3Uploads) -> Result<Store, StoreError> {
+        Store::open_in(settings, Some(uploads), &variable)
+    }
+
+    pub(crate) fn open_in(
+        settings: &StoreSettings,
+        uploads: Option<&S3Uploads>,
+        environment: Environment<'_>,
+    ) -> Result<Store, StoreError> {
         let invalid = |reason| StoreError::new(ErrorKind::Invalid, "open", settings.url().to_owned(), reason);
         Ok(Store {
-            objects: backend::build(settings, environment).map_err(invalid)?,
+            objects: backend::build(settings, uploads, environment).map_err(invalid)?,
             settings: Arc::new(settings.clone()),
             rejects_conditions: Arc::default(),
+            write_timeout: uploads.map(|uploads| uploads.timeout),
         })
     }
 
@@ -271,7 +283,10 @@ impl Store {
     }
 
     async fn write(&self, name: &str, payload: PutPayload, mode: PutMode) -> Result<Version, StoreError> {
-        let (path, time_max) = (self.path("write", name)?, OPERATION_TIMEOUT + upload_time(payload.content_length()));
+        let path = self.path("write", name)?;
+        let time_max = self
+            .write_timeout
+            .unwrap_or(OPERATION_TIMEOUT + upload_time(payload.content_length()));
         let is_large = payload.content_length() > HASHED_INLINE_BYTES_MAX;
         let mut request = self.objects.put_opts(&path, payload, mode.into());
         // The S3 client hashes the payload while it is polled, which would stall the other tasks of this thread.
@@ -341,6 +356,10 @@ impl From<ObjectMeta> for Listed {
             modified_ms: entry.last_modified.timestamp_millis(),
         }
     }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 fn is_same(stored: &[u8], payload: &PutPayload) -> bool {

@@ -6,6 +6,8 @@ use crate::{ErrorKind, Range, Store, StoreSettings};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 
+const KEYS: Pairs<'_> = &[("access.key.id", "id"), ("secret.access.key", "secret")];
+
 fn open(url: &str, options: Pairs<'_>, variables: Pairs<'_>) -> Result<Store, String> {
     let options = options.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
     let variable = |name: &str| {
@@ -14,7 +16,7 @@ fn open(url: &str, options: Pairs<'_>, variables: Pairs<'_>) -> Result<Store, St
             .find(|(known, _)| *known == name)
             .map(|(_, value)| value.to_string())
     };
-    Store::open_in(&StoreSettings::new(url, &options)?, &variable).map_err(|error| error.to_string())
+    Store::open_in(&StoreSettings::new(url, &options)?, None, &variable).map_err(|error| error.to_string())
 }
 
 fn in_directory() -> (tempfile::TempDir, Store) {
@@ -180,5 +182,33 @@ fn a_large_object_is_written_on_either_kind_of_runtime() {
             store.create("large", vec![content.clone()]).await.unwrap();
             assert_eq!(store.get("large", Range::All).await.unwrap().bytes, content);
         });
+    }
+}
+
+/// No request is sent.
+#[test]
+fn a_bucket_is_in_the_host_at_amazon_and_in_the_path_elsewhere() {
+    let cases: [(&str, Pairs<'_>, &str); 5] = [
+        ("logs", &[("region", "eu-west-1")], "https://logs.s3.eu-west-1.amazonaws.com"),
+        ("logs", &[("region", "cn-north-1")], "https://logs.s3.cn-north-1.amazonaws.com.cn"),
+        ("a.b", &[("region", "cn-north-1")], "https://s3.cn-north-1.amazonaws.com.cn/a.b"),
+        ("logs", &[("endpoint", "http://store:9000/")], "http://store:9000/logs"),
+        (
+            "logs",
+            &[("endpoint", "https://store"), ("path.style.access", "false")],
+            "https://logs.store",
+        ),
+    ];
+    for (bucket, options, expected) in cases {
+        let options = options
+            .iter()
+            .chain(KEYS)
+            .map(|(name, value)| (name.to_string(), value.to_string()));
+        let settings = StoreSettings::new(&format!("s3://{bucket}"), &options.collect()).unwrap();
+        let client = crate::backend::build(&settings, None, &|_| None).unwrap();
+        assert!(
+            format!("{client:?}").contains(&format!("bucket_endpoint: {expected:?}")),
+            "{expected}"
+        );
     }
 }

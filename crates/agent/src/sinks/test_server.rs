@@ -8,7 +8,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response, StatusCode};
+use hyper::{HeaderMap, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -23,18 +23,28 @@ pub(super) type Answers = fn(usize, &str) -> (u16, String);
 
 /// Returns its address, and what it will have been asked.
 pub(super) async fn serve(answers: Answers) -> (String, Asked) {
+    let (address, asked, _) = serve_with_headers(answers).await;
+    (address, asked)
+}
+
+/// Also returns the headers of the latest request.
+pub(super) async fn serve_with_headers(answers: Answers) -> (String, Asked, Arc<Mutex<HeaderMap>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let asked = Asked::default();
-    let shared = asked.clone();
+    let headers = Arc::new(Mutex::new(HeaderMap::new()));
+    let shared = (asked.clone(), headers.clone());
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let asked = shared.clone();
-            let service = service_fn(move |request| answer(request, answers, asked.clone()));
+            let (asked, headers) = shared.clone();
+            let service = service_fn(move |request: Request<Incoming>| {
+                headers.lock().clone_from(request.headers());
+                answer(request, answers, asked.clone())
+            });
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
-    (address, asked)
+    (address, asked, headers)
 }
 
 async fn answer(request: Request<Incoming>, answers: Answers, asked: Asked) -> Result<Response<Full<Bytes>>, Infallible> {

@@ -1,19 +1,18 @@
-//! The endpoint of a bucket, PutObject requests, and the classification of their responses.
+//! Translates the sink's settings into those of a [`Store`], and tells which of its errors are final.
 
-use aws_lc_rs::digest;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use std::time::Duration;
+
 use bytes::Bytes;
-use dohle_remote_store::{Environment, S3Keys};
+use dohle_client::http::{HttpClient, ProxyRules};
+use dohle_remote_store::{Environment, S3Keys, S3Uploads, Store, StoreSettings};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
-use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 
-use super::credentials::Origin;
+use super::credentials::{Options, Origin};
+use crate::encryption::Encryption;
 use crate::failure::Failure;
 use crate::limits::OBJECT_KEY_BYTES_MAX;
 use crate::settings::Settings;
-use crate::sinks::http_client::{Answer, HttpClient, encode_path};
 
 /// Keys of the configuration, and the headers that carry their values.
 const HEADERS: [(&str, &str); 3] = [
@@ -30,12 +29,17 @@ const BAD_NAMES: [&str; 4] = [
     "XMinioInvalidResourceName",
 ];
 
-const CONTENT_TYPE: &str = "application/octet-stream";
-
+#[derive(Clone)]
 pub(super) struct Bucket {
-    client: HttpClient,
-    region: String,
+    url: String,
+    /// The store's options, except for the credentials.
+    address: Options,
     origin: Origin,
+    encryption: Encryption,
+    connect_timeout: Duration,
+    request_timeout: Duration,
+    /// Opened for the first object, and again when the source of its credentials changes.
+    opened: Option<(Options, Store)>,
     headers: HeaderMap,
     /// A bucket with Object Lock has asked for one. Not every store knows the header.
     wants_checksum: bool,
@@ -91,8 +95,7 @@ fn is_name(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
-/// The address below which the objects of a bucket are, and its region.
-fn read_address(settings: &mut Settings, bucket: &str, environment: Environment<'_>) -> (String, String) {
+fn read_address(settings: &mut Settings, environment: Environment<'_>) -> Options {
     let mut given = |key, variables: [&str; 2]| settings.optional(key).or_else(|| variables.into_iter().find_map(environment));
     let endpoint = given("endpoint", ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
     let region = given("region", ["AWS_REGION", "AWS_DEFAULT_REGION"]);
@@ -105,27 +108,33 @@ fn read_address(settings: &mut Settings, bucket: &str, environment: Environment<
     if region.as_ref().is_some_and(|region| !is_name(region)) {
         settings.refuse("region", "it must be the name of a region, such as eu-central-1");
     }
-    let region = region.filter(|region| is_name(region)).unwrap_or_else(|| "us-east-1".to_owned());
-    // Amazon's certificates cover one more label.
-    let is_label = !bucket.contains(|letter: char| matches!(letter, '.' | '_' | 'A'..='Z'));
-    let is_in_path = settings.flag("pathStyleAccess", endpoint.is_some() || !is_label);
-    let country = if region.starts_with("cn-") { ".cn" } else { "" };
-    let endpoint = endpoint.unwrap_or_else(|| format!("s3.{region}.amazonaws.com{country}"));
-    let (scheme, server) = endpoint.split_once("://").unwrap_or(("https", &endpoint));
-    let server = server.trim_end_matches('/');
-    let address = if is_in_path {
-        format!("{scheme}://{server}/{bucket}")
-    } else {
-        format!("{scheme}://{bucket}.{server}")
-    };
-    (address, region)
+    let endpoint = endpoint.map(|url| if url.contains("://") { url } else { format!("https://{url}") });
+    let path_style = settings
+        .optional("pathStyleAccess")
+        .map(|_| settings.flag("pathStyleAccess", true).to_string());
+    let options = [
+        ("endpoint", endpoint),
+        ("region", region.filter(|region| is_name(region))),
+        ("path.style.access", path_style),
+    ];
+    let options = options
+        .into_iter()
+        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        .collect();
+    // The bucket's name is checked with the path.
+    if let Err(reason) = StoreSettings::new("s3://bucket", &options) {
+        settings.refuse("endpoint", reason);
+    }
+    options
 }
 
 impl Bucket {
     pub(super) fn read(settings: &mut Settings, location: &Location, environment: Environment<'_>) -> Bucket {
-        let (address, region) = read_address(settings, &location.bucket, environment);
+        let address = read_address(settings, environment);
+        let is_encrypted = address
+            .get("endpoint")
+            .is_none_or(|url| url.to_ascii_lowercase().starts_with("https:"));
         let mut headers = HeaderMap::new();
-        headers.insert("content-type", HeaderValue::from_static(CONTENT_TYPE));
         for (key, header) in HEADERS {
             let word = |value: &str| {
                 let is_word = value.bytes().all(|byte| byte.is_ascii_graphic());
@@ -135,9 +144,13 @@ impl Bucket {
             headers.extend(settings.parsed(key, None, "ASCII without spaces", word));
         }
         Bucket {
-            client: HttpClient::of_names(settings, "endpoint", &[address], 80, 120_000),
-            origin: Origin::read(settings, location.credentials.clone(), &region, environment),
-            region,
+            url: format!("s3://{}", location.bucket),
+            address,
+            origin: Origin::read(settings, location.credentials.clone(), environment),
+            encryption: Encryption::of_sink(settings, is_encrypted),
+            connect_timeout: settings.millis("connectTimeout", 5_000),
+            request_timeout: settings.millis("requestTimeout", 120_000),
+            opened: None,
             headers,
             wants_checksum: false,
         }
@@ -148,53 +161,57 @@ impl Bucket {
         if key.len() > 1 + OBJECT_KEY_BYTES_MAX {
             return Ok(Stored::Never(format!("an object key has at most {OBJECT_KEY_BYTES_MAX} bytes")));
         }
-        let keys = self.origin.current().await?;
-        let (key, mut headers) = (encode_path(key), self.headers.clone());
-        if self.wants_checksum {
-            let checksum = STANDARD.encode(digest::digest(&digest::SHA256, &content));
-            headers.insert("x-amz-checksum-sha256", HeaderValue::try_from(checksum)?);
+        let bucket = self.clone();
+        let (_, store) = self.opened.insert(tokio::task::spawn_blocking(move || bucket.open()).await??);
+        let Err(error) = store.put(key, content).await else {
+            return Ok(Stored::Yes);
+        };
+        let reason = format!("PutObject failed with {}", error.reason());
+        if reason.contains("Object Lock") && !self.wants_checksum {
+            (self.wants_checksum, self.opened) = (true, None);
         }
-        self.client.headers = keys.sign_put(&self.client.server().url(&key), headers, content.clone(), &self.region)?;
-        let answer = self.client.send(&Method::PUT, &key, CONTENT_TYPE, content).await?;
-        self.wants_checksum |= answer.status == StatusCode::BAD_REQUEST && String::from_utf8_lossy(&answer.body).contains("Object Lock");
-        judge(&answer)
+        match error.reason().split(": ").nth(1) {
+            Some(code) if BAD_NAMES.contains(&code) => Ok(Stored::Never(reason)),
+            _ => Err(Failure::new(reason)),
+        }
     }
-}
 
-fn judge(answer: &Answer) -> Result<Stored, Failure> {
-    // A page with the status 200 comes from another server, such as the web console of a store.
-    if answer.status == StatusCode::OK && answer.body.trim_ascii().is_empty() {
-        return Ok(Stored::Yes);
-    }
-    let text = String::from_utf8_lossy(&answer.body);
-    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    // Other elements repeat the request, with its token.
-    let said: Vec<&str> = ["Code", "Message", "Endpoint"].into_iter().filter_map(element).collect();
-    let Some(code) = said.first() else {
-        return Err(Failure::new(format!("the response is not from an S3 server: {}", answer.summary())));
-    };
-    let reason = format!(
-        "PutObject failed with {}: {:.300}",
-        answer.status,
-        said.join(": ").replace(char::is_control, " ")
-    );
-    if BAD_NAMES.contains(code) {
-        Ok(Stored::Never(reason))
-    } else {
-        Err(Failure::new(reason))
+    /// Reads files.
+    fn open(self) -> Result<(Options, Store), Failure> {
+        let mut options = self.origin.options();
+        options.extend(self.address);
+        if let Some(opened) = self.opened.filter(|(last, _)| *last == options) {
+            return Ok(opened);
+        }
+        let uploads = S3Uploads {
+            client: HttpClient::new(
+                self.encryption.client()?,
+                ProxyRules::from_environment(),
+                self.connect_timeout,
+                self.request_timeout,
+            ),
+            timeout: self.connect_timeout.saturating_add(self.request_timeout),
+            headers: self.headers,
+            has_checksum: self.wants_checksum,
+            no_credentials:
+                "no credentials: they come from accessKey, credentialsFile, AWS_ACCESS_KEY_ID, a web identity, or instanceRole=true"
+                    .to_owned(),
+        };
+        let store = Store::open_for_uploads(&StoreSettings::new(&self.url, &options).map_err(Failure::new)?, &uploads)?;
+        Ok((options, store))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sinks::test_server::serve;
+    use crate::sinks::test_server::serve_with_headers;
 
     #[tokio::test]
     async fn a_bucket_with_object_lock_gets_the_checksum_that_it_asks_for() {
         const ASKS: &str = "<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object \
                             requests with Object Lock parameters</Message></Error>";
-        let (address, _) = serve(|number, _| {
+        let (address, _, headers) = serve_with_headers(|number, _| {
             if number == 0 {
                 (400, ASKS.to_owned())
             } else {
@@ -202,40 +219,42 @@ mod tests {
             }
         })
         .await;
-        let mut settings = Settings::of_pairs("a1.sinks.k1", &[("endpoint", &format!("http://{address}"))]);
+        let endpoint = format!("http://{address}");
+        let pairs = [
+            ("endpoint", &*endpoint),
+            ("storageClass", "GLACIER_IR"),
+            ("serverSideEncryption", "aws:kms"),
+            ("kmsKeyId", "key"),
+        ];
+        let mut settings = Settings::of_pairs("a1.sinks.k1", &pairs);
         let mut bucket = Bucket::read(&mut settings, &Location::parse("s3://me:secret@logs").unwrap(), &|_| None);
-        assert!(bucket.put("/a", Bytes::new()).await.is_err() && !bucket.client.headers.contains_key("x-amz-checksum-sha256"));
+        assert!(bucket.put("/a", Bytes::new()).await.is_err() && !headers.lock().contains_key("x-amz-checksum-sha256"));
         assert!(matches!(bucket.put("/a", Bytes::new()).await, Ok(Stored::Yes)));
-        let sent = &bucket.client.headers;
-        assert_eq!(sent["x-amz-checksum-sha256"], "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=");
-        assert!(sent["authorization"].to_str().unwrap().contains("x-amz-checksum-sha256"));
+        let sent = headers.lock();
+        for (name, value) in [
+            ("x-amz-checksum-sha256", "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="),
+            ("x-amz-storage-class", "GLACIER_IR"),
+            ("x-amz-server-side-encryption", "aws:kms"),
+            ("x-amz-server-side-encryption-aws-kms-key-id", "key"),
+        ] {
+            assert_eq!(sent[name], value);
+            assert!(sent["authorization"].to_str().unwrap().contains(name), "{name}");
+        }
     }
 
     #[test]
-    fn a_bucket_is_in_the_host_at_amazon_and_in_the_path_elsewhere() {
-        let address = |bucket, pairs: &[(&str, &str)]| {
+    fn a_bucket_needs_an_endpoint_or_a_region() {
+        let address = |pairs: &[(&str, &str)]| {
             let mut settings = Settings::of_pairs("a1.sinks.k1", pairs);
-            let (address, _) = read_address(&mut settings, bucket, &|_| None);
-            (!settings.has_errors()).then_some(address)
+            let options = read_address(&mut settings, &|_| None);
+            (!settings.has_errors()).then_some(options)
         };
-        assert_eq!(
-            address("logs", &[("region", "eu-west-1")]).unwrap(),
-            "https://logs.s3.eu-west-1.amazonaws.com"
-        );
-        assert_eq!(
-            address("a.b", &[("region", "cn-north-1")]).unwrap(),
-            "https://s3.cn-north-1.amazonaws.com.cn/a.b"
-        );
-        assert_eq!(
-            address("logs", &[("endpoint", "http://store:9000/")]).unwrap(),
-            "http://store:9000/logs"
-        );
-        assert_eq!(
-            address("logs", &[("endpoint", "store"), ("pathStyleAccess", "false")]).unwrap(),
-            "https://logs.store"
-        );
-        assert_eq!(address("logs", &[]), None);
-        assert_eq!(address("logs", &[("region", "EU (Frankfurt)")]), None);
+        assert_eq!(address(&[("region", "eu-west-1")]).unwrap()["region"], "eu-west-1");
+        let options = address(&[("endpoint", "store"), ("pathStyleAccess", "false")]).unwrap();
+        assert_eq!([&options["endpoint"], &options["path.style.access"]], ["https://store", "false"]);
+        assert_eq!(address(&[]), None);
+        assert_eq!(address(&[("region", "EU (Frankfurt)")]), None);
+        assert_eq!(address(&[("endpoint", "ftp://store")]), None);
     }
 
     #[test]

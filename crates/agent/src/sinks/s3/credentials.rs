@@ -1,34 +1,37 @@
 //! AWS credentials from the configuration, the environment, a credentials file or an IAM role. A metadata service is contacted only on request.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use dohle_remote_store::{Environment, S3Keys, S3Role};
+use dohle_remote_store::{Environment, S3Keys};
 
-use crate::failure::Failure;
-use crate::file_watch::read_config;
 use crate::settings::Settings;
 
+/// Options of a store.
+pub(super) type Options = BTreeMap<String, String>;
+
 /// Where credentials come from.
+#[derive(Clone)]
 pub(super) enum Origin {
     Given(S3Keys),
-    /// Read for each object: whoever renews keys writes them there.
+    /// Reread every second: whoever renews keys writes them there.
     File {
         path: PathBuf,
         profile: String,
         /// Used while the file does not exist. A mistake in its variables shows only then, since a file that works must keep working.
-        role: Result<Option<S3Role>, String>,
+        role: Option<Options>,
     },
 }
 
 impl Origin {
     /// The configuration counts before the environment, that before the usual file, and the file before a role.
-    pub(super) fn read(settings: &mut Settings, in_path: Option<S3Keys>, region: &str, environment: Environment<'_>) -> Origin {
+    pub(super) fn read(settings: &mut Settings, in_path: Option<S3Keys>, environment: Environment<'_>) -> Origin {
         let mut keys = ["accessKey", "secretKey", "sessionToken"].map(|key| settings.optional(key));
         let (file, profile) = (settings.optional("credentialsFile"), settings.optional("profile"));
         let is_file_named = file.is_some() || profile.is_some();
-        let options = role_options(settings, region);
+        let role = role_options(settings);
         let mut place = "";
         if keys.iter().all(Option::is_none) && !is_file_named {
             if let Some(credentials) = in_path {
@@ -53,44 +56,36 @@ impl Origin {
             profile: profile
                 .or_else(|| environment("AWS_PROFILE"))
                 .unwrap_or_else(|| "default".to_owned()),
-            role: if is_file_named {
-                Ok(None)
-            } else {
-                S3Role::find(&options, environment)
-            },
+            role: (!is_file_named).then_some(role),
         }
     }
 
-    pub(super) async fn current(&self) -> Result<S3Keys, Failure> {
-        let (path, profile, role) = match self {
-            Origin::Given(credentials) => return Ok(credentials.clone()),
-            Origin::File { path, profile, role } => (path, profile, role),
-        };
-        let file = path.clone();
-        let read = tokio::task::spawn_blocking(move || read_config(&file)).await?;
-        if read
-            .as_ref()
-            .is_err_and(|error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied))
-            && let Some(role) = role.as_ref().map_err(Failure::new)?
-        {
-            return Ok(role.keys().await?);
+    /// The options for the source that applies now. Blocks.
+    pub(super) fn options(&self) -> Options {
+        let is_absent =
+            |path| File::open(path).is_err_and(|error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied));
+        match self {
+            Origin::Given(keys) => named([
+                ("access.key.id", keys.id.clone()),
+                ("secret.access.key", keys.secret.clone()),
+                ("session.token", keys.token.clone().unwrap_or_default()),
+            ]),
+            Origin::File {
+                path, role: Some(role), ..
+            } if is_absent(path) => role.clone(),
+            Origin::File { path, profile, .. } => named([("credentials.file", path.display().to_string()), ("profile", profile.clone())]),
         }
-        let parsed = match read {
-            Ok(bytes) => S3Keys::of_profile(&bytes, profile),
-            Err(error) => Err(format!(
-                "{error}; credentials come from this file, accessKey, AWS_ACCESS_KEY_ID, a web identity, or instanceRole=true"
-            )),
-        };
-        parsed.map_err(|reason| Failure::new(format!("no credentials in {}: {reason}", path.display())))
     }
 }
 
-fn role_options(settings: &mut Settings, region: &str) -> BTreeMap<String, String> {
-    let options = [
-        ("region", region.to_owned()),
+fn role_options(settings: &mut Settings) -> Options {
+    named([
         ("instance.role", settings.flag("instanceRole", false).to_string()),
         ("metadata.endpoint", settings.text_or("metadataEndpoint", "")),
-    ];
+    ])
+}
+
+fn named<const N: usize>(options: [(&str, String); N]) -> Options {
     options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
@@ -102,7 +97,7 @@ mod tests {
     fn the_configuration_counts_before_the_environment() {
         let origin = |pairs: &[(&str, &str)], environment: Environment<'_>| {
             let mut settings = Settings::of_pairs("a1.sinks.k1", pairs);
-            match Origin::read(&mut settings, None, "us-east-1", environment) {
+            match Origin::read(&mut settings, None, environment) {
                 _ if settings.has_errors() => "refused".to_owned(),
                 Origin::Given(credentials) => format!("{} {:?}", credentials.id, credentials.token),
                 Origin::File { path, profile, .. } => format!("{} {profile}", path.display()),
