@@ -600,3 +600,31 @@ def test_three_nodes_are_restored_onto_three_and_outlive_one(tmp_path: pathlib.P
         assert wait("the offset is back", lambda: cluster_view.group_offsets(events.admin)) == {"group": [("events", 0, 5)]}
     finally:
         cluster.kill()
+
+
+@pytest.mark.parametrize("has_schemas", [False, True])
+def test_no_schema_id_is_issued_twice(make_node: MakeNode, directory: pathlib.Path, has_schemas: bool) -> None:
+    registry, ids = f"http://127.0.0.1:{free_port()}", collections.defaultdict(list)
+    settings = in_directory(directory) | {"schema.registry.listeners": registry, "remote.log.backup.interval.ms": NEVER_MS}
+
+    def register(context: str) -> None:
+        name = f"s{len(ids[context])}"
+        body = {"schema": f'{{"type": "fixed", "name": "{name}", "size": 1}}'}
+        ids[context].append(requests.post(f"{registry}/subjects/{context}{name}/versions", json=body, timeout=TIMEOUT_S).json()["id"])
+
+    def lose(node: Node) -> None:
+        dohle("cluster", "flush", "--bootstrap-server", node.address)
+        register("")
+        register(":.newer:")
+        node.kill()
+
+    old = make_node("old", **settings).start()
+    if has_schemas:
+        register("")
+    lose(old)
+    (first,) = directory.glob("backup/metadata/*")
+    for name, options in [("second", []), ("third", ["--from-cluster", first.name])]:
+        new = make_node(name, **settings)
+        restore(new, "--execute", "--accept", "running", *options)
+        lose(new.start())
+    assert ids[":.newer:"] == [1, 100_001, 200_001] and ids[""] == sorted(set(ids[""]))

@@ -8,7 +8,7 @@ pub(crate) const KEY_ITERATIONS: u32 = 200_000;
 
 /// The old cluster may have handed out schema ids, producer ids and leader epochs since its last backup. The new one skips so many.
 pub(crate) const PRODUCER_IDS_SKIPPED: i64 = 1 << 32;
-pub(crate) const SCHEMA_IDS_SKIPPED: i32 = 100_000;
+pub const SCHEMA_IDS_SKIPPED: i32 = 100_000;
 pub const LEADER_EPOCHS_SKIPPED: i32 = 1000;
 
 pub(crate) const BATCH_BYTES_DECOMPRESSED_MAX: usize = 256 * 1024 * 1024;

@@ -17,6 +17,7 @@ pub const RESTORED_BROKER_EPOCH: i64 = 1;
 #[derive(Debug)]
 pub struct NewCluster {
     pub cluster_id: String,
+    pub schema_id_floor: i32,
     /// Not empty.
     pub brokers: BTreeSet<i32>,
     /// For partitions with objects: a leader epoch above those in their names.
@@ -28,6 +29,7 @@ impl NewCluster {
     pub fn records(&self, old: &[MetadataRecord]) -> Vec<MetadataRecord> {
         let cluster = ClusterRecord {
             cluster_id: self.cluster_id.clone(),
+            schema_id_floor: self.schema_id_floor,
             ..ClusterRecord::default()
         };
         let mut records = vec![cluster.into()];

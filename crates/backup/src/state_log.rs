@@ -71,15 +71,12 @@ pub fn restore_log(topic: &str, copy: &[Bytes], cut: &Cut, ends: &LogEnds, now_m
         }
     }
     restored.records = records.len();
-    if topic == SCHEMAS {
-        records.extend(skipped_schema_ids(&records, now_ms));
-    }
     restored.batches = to_batches(&records);
     restored
 }
 
 /// Records and clients may carry ids that were issued after the backup. A new schema with such an id would decode them wrongly.
-fn skipped_schema_ids(records: &[Record], now_ms: i64) -> Vec<Record> {
+fn skipped_schema_ids(records: &[Record], count: i32, now_ms: i64) -> Vec<Record> {
     let decode = |record: &Record| dohle_registry::Record::decode(record.offset.0, record.key.as_ref()?, record.value.as_deref()).ok()?;
     let registry = Registry::default();
     registry.replay(records.iter().filter_map(decode).collect(), 0);
@@ -90,7 +87,7 @@ fn skipped_schema_ids(records: &[Record], now_ms: i64) -> Vec<Record> {
         value: stored.value.map(Bytes::from),
         headers: Vec::new(),
     };
-    registry.skip_ids(SCHEMA_IDS_SKIPPED).into_iter().map(to_record).collect()
+    registry.skip_ids(count).into_iter().map(to_record).collect()
 }
 
 /// `GROUP TOPIC-PARTITION`, for the key of an offset commit.
@@ -121,13 +118,17 @@ impl LogEnds {
 }
 
 impl Restored {
-    /// For `_schemas`: also skips the ids in the `copy` of a cluster that was restored from the same one before.
-    pub fn skip_schema_ids_of(&mut self, copy: &[Bytes], now_ms: i64) {
+    /// For `_schemas`: skips `count` ids in each context, and the ids in the `copy` of a cluster that was restored from the same one before.
+    pub fn skip_schema_ids(&mut self, count: i32, copy: &[Bytes], now_ms: i64) {
         let (mut own, mut other) = (Vec::new(), Vec::new());
         Restored::default().replay(std::slice::from_ref(&self.batches), &Cut::default(), |record| own.push(record));
         Restored::default().replay(copy, &Cut::default(), |record| other.push(record));
-        other.extend_from_slice(&own);
-        own.extend(skipped_schema_ids(&other, now_ms));
+        let skips = [
+            skipped_schema_ids(&own, count, now_ms),
+            skipped_schema_ids(&other, SCHEMA_IDS_SKIPPED, now_ms),
+        ];
+        // One record for each context, with the higher of the two.
+        own.extend(skipped_schema_ids(&skips.concat(), 0, now_ms));
         self.batches = to_batches(&own);
     }
 

@@ -192,12 +192,16 @@ fn each_restore_skips_schema_ids_in_every_context() {
     let key = r#"{"keytype":"SCHEMA","subject":":.c:s","version":1,"magic":1}"#;
     let value = r#"{"subject":":.c:s","version":1,"id":7,"schema":"\"long\"","deleted":false}"#;
     log.write(None, (key.into(), Some(value.into())));
-    let restore = |batches| restore_log(SCHEMAS, &[batches], &Cut::default(), &ends(0), 1).batches;
+    let restore = |batches| {
+        let mut restored = restore_log(SCHEMAS, &[batches], &Cut::default(), &ends(0), 1);
+        restored.skip_schema_ids(100_000, &[], 1);
+        restored.batches
+    };
     let skips = records(restore(restore(joined(&log.0)))).split_off(3);
     let values = BTreeSet::from_iter(skips.into_iter().filter_map(|record| record.value));
     assert_eq!(Vec::from_iter(values), [r#"{"id":200000}"#, r#"{"id":200007}"#]);
     let mut again = restore_log(SCHEMAS, &[joined(&log.0)], &Cut::default(), &ends(0), 1);
-    again.skip_schema_ids_of(&[restore(restore(joined(&log.0)))], 1);
+    again.skip_schema_ids(100_000, &[restore(restore(joined(&log.0)))], 1);
     assert!(
         records(again.batches)
             .into_iter()
@@ -291,6 +295,7 @@ fn replicas_stay_where_their_brokers_do() {
     let replicas = |brokers: &[i32]| {
         let cluster = NewCluster {
             cluster_id: "new".to_owned(),
+            schema_id_floor: 0,
             brokers: brokers.iter().copied().collect(),
             leader_epochs: BTreeMap::new(),
         };

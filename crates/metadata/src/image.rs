@@ -40,6 +40,7 @@ use topics::{PartitionImage, TopicImage, TopicsImage};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ClusterImage {
     cluster_id: Option<Arc<str>>,
+    schema_id_floor: i32,
     features: FeaturesImage,
     topics: TopicsImage,
     brokers: BrokersImage,
@@ -71,6 +72,7 @@ impl ClusterImage {
             MetadataRecord::Cluster(record) => {
                 self.cluster_id = Some(record.cluster_id.as_str().into());
                 self.balancer.heals_by_default = record.heals_by_default;
+                self.schema_id_floor = record.schema_id_floor;
             }
             MetadataRecord::FeatureLevel(record) => self.features.set(record),
             MetadataRecord::Topic(record) => self.topics.create(record),
@@ -119,6 +121,7 @@ impl ClusterImage {
             ClusterRecord {
                 cluster_id: id.to_owned(),
                 heals_by_default: self.balancer.heals_by_default,
+                schema_id_floor: self.schema_id_floor,
                 ..Default::default()
             }
             .into()
@@ -140,6 +143,10 @@ impl ClusterImage {
 
     pub fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.as_deref()
+    }
+
+    pub fn schema_id_floor(&self) -> i32 {
+        self.schema_id_floor
     }
 
     pub fn features(&self) -> &FeaturesImage {

@@ -89,6 +89,10 @@ impl LogClient {
         }
     }
 
+    pub(crate) fn id_floor(&self) -> i32 {
+        self.node.quorum.image().schema_id_floor()
+    }
+
     pub(crate) async fn create_topic(&self) -> Result<(), StoreError> {
         check_level(&self.node.quorum.image())?;
         match self.ask_to_create(false).await? {

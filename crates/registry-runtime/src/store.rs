@@ -148,6 +148,7 @@ impl Store {
     /// Builds a new registry from the start of the log. Requests see it only when it is complete.
     async fn load(&self, topic_id: Option<TopicId>) -> Result<(), StoreError> {
         let (began, mut position) = (Instant::now(), Position::start(topic_id));
+        position.registry.set_id_floor(self.log.id_floor());
         let mut end = topic_id.map_or(0, |_| i64::MAX);
         while position.offset < end {
             let read = self.log.ask_leader(position.request(READ)).await?;

@@ -24,6 +24,11 @@ pub struct Counts {
 }
 
 impl Registry {
+    /// From now on, only higher ids are issued. Imports may still have any.
+    pub fn set_id_floor(&self, floor: i32) {
+        self.state.write().id_floor = floor;
+    }
+
     /// Applies whole batches at once, which end before `next_offset`. Returns the records that were skipped.
     pub fn replay(&self, records: Vec<Record>, next_offset: i64) -> Vec<RecordError> {
         let mut state = self.state.write();

@@ -35,6 +35,8 @@ pub(crate) struct State {
     /// Shared with requests that compare schemas, and copied if it changes meanwhile.
     pub(crate) subjects: BTreeMap<Arc<str>, Arc<Versions>>,
     pub(crate) contexts: BTreeMap<String, Context>,
+    /// New ids are higher than this, in every context.
+    pub(crate) id_floor: i32,
     /// By scope.
     pub(crate) configs: BTreeMap<String, Map<String, Value>>,
     pub(crate) modes: BTreeMap<String, String>,

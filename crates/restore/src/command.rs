@@ -103,6 +103,7 @@ impl Restore<'_> {
         })?;
         let cluster = NewCluster {
             cluster_id,
+            schema_id_floor: plan.schema_id_floor,
             brokers,
             leader_epochs: plan.leader_epochs,
         };

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use dohle_backup::limits::SCHEMA_IDS_SKIPPED;
+use dohle_backup::names::PLAN_FOLDER;
 use dohle_backup::{Cut, LogEnds, MetadataBackup, RestoredLog, STATE_TOPICS, restore_log};
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::tiering::is_tiered;
@@ -53,6 +55,7 @@ pub(crate) struct Plan {
     tiered: Vec<(Partition, TieredPartition)>,
     pub(crate) logs: Vec<RestoredLog>,
     pub(crate) leader_epochs: BTreeMap<(Uuid, i32), i32>,
+    pub(crate) schema_id_floor: i32,
     pub(crate) report: Report,
 }
 
@@ -81,6 +84,13 @@ pub(crate) fn records_of(
     Ok((records, image))
 }
 
+/// Each restore from a store gets a range of schema ids of its own, even if an earlier one has left no backup.
+async fn schema_id_floor(store: &Store, old: &ClusterImage) -> Result<i32> {
+    let restores = i32::try_from(survey::names_in(store, PLAN_FOLDER).await?.len())?;
+    let used = restores.saturating_mul(SCHEMA_IDS_SKIPPED).max(old.schema_id_floor());
+    Ok(used.saturating_add(SCHEMA_IDS_SKIPPED))
+}
+
 /// Whether the store has a topic that transactions write to.
 fn is_transactional(name: &str, is_tiered: bool) -> bool {
     is_tiered || name == CONSUMER_OFFSETS
@@ -107,6 +117,7 @@ impl Plan {
             report.risks.push((Risk::Running, text.to_owned()));
         }
         let mut plan = Plan {
+            schema_id_floor: schema_id_floor(store, &image).await?,
             records,
             image,
             origin: Origin::load(store, options.cluster_id, &mut damage).await?,
@@ -381,9 +392,12 @@ impl Plan {
                 .notes
                 .extend(copy.longer.iter().map(|text| format!("{}-{index}: {text}", topic.name)));
             let mut restored = restore_log(&topic.name, &copy.batches, cut, &ends, now_ms());
-            if *topic.name == *topic_name::SCHEMAS && copy.has_successor {
-                let newest = survey::log_copy(store, (topic.id, index), i32::MAX, &self.origin).await?;
-                restored.skip_schema_ids_of(&newest.batches, now_ms());
+            if *topic.name == *topic_name::SCHEMAS {
+                let newest = match copy.has_successor {
+                    true => survey::log_copy(store, (topic.id, index), i32::MAX, &self.origin).await?.batches,
+                    false => Vec::new(),
+                };
+                restored.skip_schema_ids(self.schema_id_floor.saturating_sub(self.image.schema_id_floor()), &newest, now_ms());
             }
             if !restored.unreadable.is_empty() {
                 let lost = some_of(&restored.unreadable);

@@ -202,7 +202,7 @@ fn decide(state: &State, candidate: &Candidate, number: i32, plan: &Plan) -> Res
         }
         Plan::New { content, warnings } => {
             let known = context.and_then(|context| context.ids_of(content.guid).rfind(|id| context.by_id[id] == *content));
-            let id = known.or_else(|| context.map_or(0, |context| context.highest_id).checked_add(1));
+            let id = known.or_else(|| context.map_or(0, |context| context.highest_id).max(state.id_floor).checked_add(1));
             let id = id.ok_or_else(|| ApiError::new(ApiError::NOT_PERMITTED, "The context has no schema id left."))?;
             (content, id, warnings.clone())
         }
