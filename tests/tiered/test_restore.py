@@ -628,3 +628,21 @@ def test_no_schema_id_is_issued_twice(make_node: MakeNode, directory: pathlib.Pa
         restore(new, "--execute", "--accept", "running", *options)
         lose(new.start())
     assert ids[":.newer:"] == [1, 100_001, 200_001] and ids[""] == sorted(set(ids[""]))
+
+
+def test_an_unknown_retention_needs_consent_before_any_record_has_expired(make_node: MakeNode, directory: pathlib.Path) -> None:
+    old = make_node("old", **in_directory(directory), log_retention_ms=-1).start()
+    dohle("topics", "--bootstrap-server", old.address, "--create", "--topic", "archive", "--config", "remote.storage.enable=true")
+    producer = Partition(old.address, "archive").producer()
+    producer.produce("archive", "7")
+    assert producer.flush(TIMEOUT_S) == 0
+    dohle("cluster", "flush", "--bootstrap-server", old.address)
+    old.kill()
+    # The reports of 0.3.0 have no defaults.
+    shutil.rmtree(directory / "backup/progress")
+    new, forever = make_node("new", **in_directory(directory)), ["--set", "log.retention.ms=-1"]
+    for options, limit in [([], "retention.ms=604800000"), ([*forever, "--set", "log.retention.bytes=9000000"], "retention.bytes=9000000")]:
+        refused = restore(new, "--execute", *options, check=False)
+        assert f"archive-0 (later, by {limit})" in refused.stdout and "--accept retention" in refused.stderr and not new.data.exists()
+    restore(new, *forever)
+    restore(new, "--execute", "--accept", "retention")

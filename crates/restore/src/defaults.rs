@@ -48,6 +48,14 @@ impl Retention {
         self.policy(|key| !self.unknown.contains(&key))
     }
 
+    /// A limit that will delete records in time, and that the old cluster is not known to have had.
+    pub(crate) fn unconfirmed_limit(&self) -> Option<String> {
+        let policy = self.new_policy();
+        let mut limits = [("retention.ms", policy.retention_ms), ("retention.bytes", policy.retention_bytes)].into_iter();
+        let (key, value) = limits.find(|(key, value)| *value >= 0 && self.unknown.contains(key))?;
+        Some(format!("{key}={value}"))
+    }
+
     pub(crate) fn new_policy(&self) -> Policy {
         self.policy(|_| true)
     }

@@ -234,7 +234,7 @@ impl Plan {
             .extend(topics_by_note.iter().map(|(text, topics)| format!("{text} {}.", some_of(topics))));
     }
 
-    /// Names the records that the new cluster will delete at once. That is a risk if the old one may have kept them.
+    /// Names the records that the new cluster will delete. That is a risk if the old one may have kept them.
     fn check_retention(&mut self) {
         let (mut expired, mut endangered) = (Vec::new(), Vec::new());
         for ((topic, index), found) in self.tiered.iter().filter(|(_, found)| found.chain.head().is_some()) {
@@ -246,6 +246,8 @@ impl Plan {
                 endangered.push(format!("{}-{index} (cleanup.policy)", topic.name));
             } else if kept_from > found.start_under(&retention.old_policy()) {
                 endangered.push(offsets);
+            } else if let Some(limit) = retention.unconfirmed_limit() {
+                endangered.push(format!("{}-{index} (later, by {limit})", topic.name));
             } else if kept_from > start {
                 expired.push(offsets);
             }
@@ -256,7 +258,7 @@ impl Plan {
                 .push(format!("Records that have expired, and will be deleted: {}.", some_of(&expired)));
         }
         if !endangered.is_empty() {
-            let advice = "Give all new nodes the old log.retention.* and log.cleanup.policy";
+            let advice = "Give all new nodes the old log.retention.* and log.cleanup.policy, or accept this if they have them";
             let text = format!("this node's defaults would delete records of {}. {advice}.", some_of(&endangered));
             self.report.risks.push((Risk::Retention, text));
         }
