@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::limits::{
     FAILURE_LOG_INTERVAL, FAILURES_REPORTED_FROM, INCOMPLETE_REPORTED_AFTER, LAST_ROUND_TIME_MAX, RETRY_DELAY_MAX, RETRY_DELAY_MIN,
 };
-use crate::rounds::{Rounds, led_by};
+use crate::rounds::{Round, Rounds, led_by};
 
 /// A broker's backups, as far as others ask about them.
 #[derive(Debug, Default)]
@@ -41,6 +41,27 @@ struct Status {
     failures: u32,
     error: Option<String>,
     incomplete_since: Option<Instant>,
+    /// What the last round without an error was waiting for.
+    waiting_for: String,
+}
+
+impl Status {
+    fn record(&mut self, outcome: Result<Round, String>, request: u64, began_ms: i64) {
+        self.failures = if outcome.is_ok() { 0 } else { self.failures.saturating_add(1) };
+        (self.attempted, self.error) = (request, None);
+        self.incomplete_since.get_or_insert_with(Instant::now);
+        match outcome {
+            Ok(Round::Complete) => (self.completed, self.completed_ms, self.incomplete_since) = (request, began_ms, None),
+            Ok(Round::WaitsFor(what)) => self.waiting_for = what,
+            Err(error) => self.error = Some(error),
+        }
+    }
+
+    fn problem(&self, now: Instant) -> Option<String> {
+        let is_stuck = self.incomplete_since.is_some_and(|since| now >= since + INCOMPLETE_REPORTED_AFTER);
+        let error = self.error.clone().filter(|_| is_stuck || self.failures >= FAILURES_REPORTED_FROM);
+        error.or_else(|| is_stuck.then(|| format!("no backup completes: it waits for {}", self.waiting_for)))
+    }
 }
 
 impl Backups {
@@ -65,13 +86,7 @@ impl Backups {
 
     /// Why the backups fail at present.
     pub fn error(&self) -> Option<String> {
-        let status = self.status.borrow();
-        let is_stuck = status
-            .incomplete_since
-            .is_some_and(|since| since.elapsed() >= INCOMPLETE_REPORTED_AFTER);
-        let stuck = "no backup completes. Look for an open transaction, a partition below min.insync.replicas, or dohle.metadata below 3";
-        let error = status.error.clone().filter(|_| status.failures >= FAILURES_REPORTED_FROM);
-        error.or_else(|| is_stuck.then(|| stuck.to_owned()))
+        self.status.borrow().problem(Instant::now())
     }
 
     /// Requests a round that is late enough for a restore to keep the transactions that have ended by now.
@@ -135,15 +150,8 @@ impl Backups {
                     logged_at = Some(Instant::now());
                     tracing::warn!("the backup is incomplete, and will be retried: {error}");
                 }
-                let is_complete = outcome == Ok(true);
-                self.status.send_modify(|status| {
-                    status.failures = if outcome.is_ok() { 0 } else { status.failures.saturating_add(1) };
-                    (status.attempted, status.error) = (request, outcome.err());
-                    status.incomplete_since = (!is_complete).then_some(status.incomplete_since.unwrap_or_else(Instant::now));
-                    if is_complete {
-                        (status.completed, status.completed_ms) = (request, began_ms);
-                    }
-                });
+                let is_complete = outcome == Ok(Round::Complete);
+                self.status.send_modify(|status| status.record(outcome, request, began_ms));
                 let wait = if is_complete { interval } else { retry_delay.min(interval) };
                 retry_delay = if is_complete {
                     RETRY_DELAY_MIN
@@ -162,5 +170,24 @@ impl Backups {
             }
         };
         stop.run_until_cancelled(running).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_that_stay_incomplete_are_a_problem_until_one_completes() {
+        let (mut status, waits) = (Status::default(), || Ok(Round::WaitsFor("events-0".to_owned())));
+        let began = Instant::now();
+        status.record(waits(), 0, 1);
+        let later = Instant::now() + INCOMPLETE_REPORTED_AFTER;
+        status.record(Err("reset".to_owned()), 0, 2);
+        status.record(waits(), 0, 3);
+        assert_eq!(status.problem(began), None);
+        assert_eq!(status.problem(later).unwrap(), "no backup completes: it waits for events-0");
+        status.record(Ok(Round::Complete), 0, 4);
+        assert_eq!((status.problem(later), status.completed_ms), (None, 4));
     }
 }

@@ -61,6 +61,7 @@ async fn delete(store: &Store, listed: Vec<Listed>) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use dohle_protocol::id::LeaderEpoch;
+    use dohle_remote_store::StoreSettings;
 
     use super::*;
 
@@ -75,5 +76,34 @@ mod tests {
         assert_eq!(oldest(&[0, 1, 490], 500), at(1));
         assert_eq!(oldest(&[1, 2, 3, 4, 5, 6], 7), at(3));
         assert_eq!(oldest(&[9], 7), at(7));
+    }
+
+    #[tokio::test]
+    async fn a_restored_cluster_keeps_the_last_copy_of_its_predecessor() {
+        let directory = tempfile::tempdir().unwrap();
+        let settings = StoreSettings::new(&format!("file://{}", directory.path().display()), &Default::default());
+        let store = Store::open(&settings.unwrap()).unwrap();
+        let generation = |epoch: i32| Generation {
+            leader_epoch: LeaderEpoch(epoch),
+            began_ms: i64::from(epoch) * 2 * REPLACED_GENERATION_AGE_MS_MAX,
+        };
+        let name = |epoch| {
+            format!(
+                "log/{}",
+                ChunkId {
+                    generation: generation(epoch),
+                    number: 0
+                }
+            )
+        };
+        for epoch in [0, 1].into_iter().chain(1001..=1010) {
+            store.put(&name(epoch), "chunk".into()).await.unwrap();
+            delete_generations(&store, "log", generation(epoch)).await.unwrap();
+        }
+        let left = store.list("log", None, LISTED_MAX).await.unwrap();
+        assert_eq!(
+            Vec::from_iter(left.into_iter().map(|object| object.name)),
+            [1, 1009, 1010].map(name)
+        );
     }
 }

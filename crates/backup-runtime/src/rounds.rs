@@ -1,6 +1,6 @@
 //! The rounds of a broker's backup.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,12 @@ use crate::pruning;
 struct Led {
     copy: Option<LogCopy>,
     scan: CommitScan,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Round {
+    Complete,
+    WaitsFor(String),
 }
 
 pub(crate) struct Rounds {
@@ -55,11 +61,13 @@ impl Rounds {
         }
     }
 
-    /// Returns whether every partition was examined. One that fails does not hold up the others.
-    pub(crate) async fn run<F: Future<Output = Option<Store>>>(&mut self, writable_store: &impl Fn() -> F, taken_ms: i64) -> Result<bool> {
+    /// A partition that fails does not hold up the others.
+    pub(crate) async fn run<F: Future<Output = Option<Store>>>(&mut self, writable_store: &impl Fn() -> F, taken_ms: i64) -> Result<Round> {
         const FENCED: &str = "this cluster cannot confirm that it owns the store";
         // Tiered storage reports why the store cannot be used.
-        let Some(store) = &writable_store().await else { return Ok(false) };
+        let Some(store) = &writable_store().await else {
+            return Ok(Round::WaitsFor("the store, or for dohle.metadata=3".to_owned()));
+        };
         let (node, image) = (Arc::clone(&self.node), self.node.quorum.image());
         let (me, mut outcome, mut has_metadata) = (node.services.me, Ok(()), false);
         if image.brokers().iter().filter(|broker| !broker.fenced).map(|broker| broker.id).min() == Some(me) {
@@ -67,7 +75,7 @@ impl Rounds {
             has_metadata = outcome.is_ok();
         }
         let cluster_folder = names::progress_folder(image.cluster_id().unwrap_or_default());
-        let (folder, mut examined, mut still_led) = (format!("{cluster_folder}/{me}"), 0, BTreeMap::new());
+        let (folder, mut examined, mut still_led) = (format!("{cluster_folder}/{me}"), BTreeSet::new(), BTreeMap::new());
         if !self.has_last_report {
             (self.reported, self.has_last_report) = (last_report(store, &folder).await?, true);
         }
@@ -81,7 +89,7 @@ impl Rounds {
             };
             match led.back_up(&store, &image, replica, view, self.started_ms).await {
                 Ok(Some(progress)) => {
-                    examined += 1;
+                    examined.insert((&*replica.topic, replica.partition));
                     self.reported
                         .insert((replica.topic_id, replica.partition), PartitionProgress { taken_ms, ..progress });
                 }
@@ -113,7 +121,13 @@ impl Rounds {
                 tracing::warn!("cannot delete the files of interrupted uploads: {error}");
             }
         }
-        outcome.map(|()| examined >= led_by(&image, me).count())
+        let advice = "Look for an open transaction, or too few in-sync replicas";
+        let missing = led_by(&image, me).find(|partition| !examined.contains(partition));
+        outcome.map(|()| {
+            missing.map_or(Round::Complete, |(topic, index)| {
+                Round::WaitsFor(format!("{topic}-{index}. {advice}"))
+            })
+        })
     }
 
     /// The partitions that go to the store and that this broker leads.
