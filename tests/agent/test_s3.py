@@ -113,10 +113,11 @@ def test_objects_go_over_tls_once_the_store_is_believed(store, make_agent, soon,
     lines, trusted = [f"{number:099}" for number in range(50_000)], tmp_path / "trusted.pem"
     append_lines(tmp_path / "app.log", lines)
     shutil.copy(Authority(tmp_path, "other").path, trusted)
+    unusable_proxy = {"https_proxy": f"http://127.0.0.1:{free_port()}", "no_proxy": "", "NO_PROXY": ""}
     # An endpoint without a scheme is one of HTTPS.
     sink = {"type": "s3", "path": "s3://logs", "endpoint": f"localhost:{store.port}", "accessKey": store.key, "secretKey": store.secret}
     sink |= {"truststore": trusted, "rollInterval": 0, "rollCount": len(lines)}
-    agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory", "capacity": 100_000}, sink)).start()
+    agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory", "capacity": 100_000}, sink), environment=unusable_proxy).start()
     soon(lambda: "is not signed by a trusted CA" in agent.log(), WAIT_S, agent)
     assert store.objects() == {}
     shutil.copy(store.authority.path, trusted)

@@ -1,4 +1,4 @@
-"""Loopback stand-ins for the services of the clouds: AWS's STS and metadata service, Google Cloud Storage, and Azure Blob Storage."""
+"""Loopback stand-ins for the services of the clouds: S3, AWS's STS and metadata service, Google Cloud Storage, and Azure Blob Storage."""
 
 import configparser
 import contextlib
@@ -32,6 +32,10 @@ class Request(NamedTuple):
 
 
 class Mock(http.server.ThreadingHTTPServer):
+    request_queue_size = 256
+    # Added to every request.
+    delay_s = 0.0
+
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", free_port()), _Handler)
         self.address = f"http://127.0.0.1:{self.server_port}"
@@ -55,6 +59,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def serve(self) -> None:
         url, body = urllib.parse.urlsplit(self.path), self.rfile.read(int(self.headers.get("Content-Length", 0)))
         request = Request(self.command, urllib.parse.unquote(url.path), dict(urllib.parse.parse_qsl(url.query)), self.headers, body)
+        time.sleep(self.server.delay_s)
         with self.server.lock:
             self.server.requests.append(request)
             status, headers, body = self.server.respond(request)
@@ -119,6 +124,8 @@ class AwsRoles(Mock):
 class _Objects(Mock):
     """One bucket in memory. Signatures are not checked."""
 
+    page_size = 2
+
     def __init__(self) -> None:
         self.objects: dict[str, tuple[str, bytes]] = {}
         self.versions = itertools.count(1)
@@ -146,17 +153,42 @@ class _Objects(Mock):
         end = min(int(last) + 1, len(content)) if first and last else len(content)
         return 206, headers | {"Content-Range": f"bytes {start}-{end - 1}/{len(content)}"}, content[start:end]
 
-    def listed(self, query: dict[str, str], start: str) -> tuple[list[tuple[str, int]], list[str]]:
-        """Names with their sizes, and folders."""
-        prefix = query.get("prefix", "")
-        names = sorted(name for name in self.objects if name.startswith(prefix) and name >= start)
+    def page(self, query: dict[str, str], start: str, token: str | None) -> tuple[list[tuple[str, int]], list[str], str]:
+        """Names with their sizes, folders, and the token of the next page if there is one. The first page is empty, as any page may be."""
+        prefix, start = query.get("prefix", ""), bytes.fromhex(token.removeprefix("+/=")).decode() if token else start
+        names = {name for name in self.objects if name.startswith(prefix) and name >= start}
         deep = {name for name in names if "delimiter" in query and "/" in name[len(prefix) :]}
         folders = {name[: name.index("/", len(prefix)) + 1] for name in deep}
-        return [(name, len(self.objects[name][1])) for name in names if name not in deep], sorted(folders)
+        entries, count = sorted(names - deep | folders), self.page_size if token else 0
+        objects = [(name, len(self.objects[name][1])) for name in entries[:count] if name not in folders]
+        return objects, sorted(folders & set(entries[:count])), f"+/={entries[count].encode().hex()}" if entries[count:] else ""
+
+    def list_objects_v2(self, query: dict[str, str]) -> Response:
+        objects, folders, token = self.page(query, query.get("start-after", "") + "\0", query.get("continuation-token"))
+        modified = f"<LastModified>{datetime.datetime.now(datetime.UTC).isoformat()}</LastModified>"
+        text = "".join(f"<Contents><Key>{name}</Key><Size>{size}</Size>{modified}</Contents>" for name, size in objects)
+        text += f"<IsTruncated>true</IsTruncated><NextContinuationToken>{token}</NextContinuationToken>" if token else ""
+        text += "".join(f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>" for name in folders)
+        return 200, {}, f"<ListBucketResult>{text}</ListBucketResult>".encode()
+
+
+class S3Bucket(_Objects):
+    has_if_match = True
+
+    def settings(self) -> dict[str, str]:
+        options = {"url": "s3://bucket/prefix", "endpoint": self.address, "access.key.id": "id", "secret.access.key": "secret"}
+        return {f"remote.log.storage.{name}": value for name, value in options.items()}
+
+    def respond(self, request: Request) -> Response:
+        if "list-type" in request.query:
+            return self.list_objects_v2(request.query)
+        if request.headers["If-Match"] and not self.has_if_match:
+            return 501, {}, b"<Error><Code>NotImplemented</Code></Error>"
+        return self.access(request, "0" if request.headers["If-None-Match"] == "*" else request.headers["If-Match"], 412)
 
 
 class GoogleStorage(_Objects):
-    """It also exchanges the `token` of a federated identity at `/token`, and the result at `/impersonate`. A page lists two objects."""
+    """It also exchanges the `token` of a federated identity at `/token`, and the result at `/impersonate`."""
 
     token = "external-token"
 
@@ -164,19 +196,14 @@ class GoogleStorage(_Objects):
         if request.path == "/token":
             if dict(urllib.parse.parse_qsl(request.body.decode()))["subject_token"] != self.token:
                 return 400, {}, b'{"error": "invalid_grant"}'
-            return 200, {}, b'{"access_token": "ey-federated", "expires_in": 3600}'
+            return 200, {}, b'{"access_token": "ey-federated", "expires_in": "3600"}'
         if request.path == "/impersonate" and request.headers["Authorization"] == "Bearer ey-federated":
             return 200, {}, b'{"accessToken": "ey-account"}'
         if not request.headers.get("Authorization", "").startswith("Bearer ey"):
             return 401, {}, b""
         if "list-type" not in request.query:
             return self.access(request, request.headers["x-goog-if-generation-match"], 412)
-        objects, folders = self.listed(request.query, request.query.get("continuation-token", request.query.get("start-after", "")) + "\0")
-        modified = f"<LastModified>{datetime.datetime.now(datetime.UTC).isoformat()}</LastModified>"
-        text = "".join(f"<Contents><Key>{name}</Key><Size>{size}</Size>{modified}</Contents>" for name, size in objects[:2])
-        text += f"<NextContinuationToken>{objects[1][0]}</NextContinuationToken>" if objects[2:] else ""
-        text += "".join(f"<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>" for name in folders)
-        return 200, {}, f"<ListBucketResult>{text}</ListBucketResult>".encode()
+        return self.list_objects_v2(request.query)
 
 
 class AzureBlobs(_Objects):
@@ -198,7 +225,7 @@ class AzureBlobs(_Objects):
         if request.query.get("comp") != "list":
             is_new = request.headers["If-None-Match"] == "*"
             return self.access(request, "0" if is_new else request.headers["If-Match"], 409 if is_new else 412)
-        objects, folders = self.listed(request.query, request.query.get("startFrom", ""))
+        objects, folders, token = self.page(request.query, request.query.get("startFrom", ""), request.query.get("marker"))
         common = (
             f"<Last-Modified>{email.utils.formatdate(usegmt=True)}</Last-Modified><Content-Type>application/octet-stream</Content-Type>"
         )
@@ -207,4 +234,4 @@ class AzureBlobs(_Objects):
             for name, size in objects
         )
         text += "".join(f"<BlobPrefix><Name>{name}</Name></BlobPrefix>" for name in folders)
-        return 200, {}, f"<EnumerationResults><Blobs>{text}</Blobs></EnumerationResults>".encode()
+        return 200, {}, f"<EnumerationResults><Blobs>{text}</Blobs><NextMarker>{token}</NextMarker></EnumerationResults>".encode()

@@ -6,13 +6,14 @@ import json
 import os
 import pathlib
 import subprocess
+import urllib.parse
 from collections.abc import Callable, Iterable, Iterator
 
 import pytest
 
 from harness import azurite, tiered
 from harness.certificates import Authority
-from harness.cloud_mocks import AwsRoles, AzureBlobs, GoogleStorage, Tunnel
+from harness.cloud_mocks import AwsRoles, AzureBlobs, GoogleStorage, S3Bucket, Tunnel
 from harness.node import Node, dohle
 from harness.store import BUCKET, Store
 from harness.store_proxy import StoreProxy
@@ -59,6 +60,7 @@ def start(make_node: MakeNode, settings: dict[str, str]) -> Node:
 def test_s3_writes_whose_responses_are_lost_count_once(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str) -> None:
     faults = [proxy.inject("drop", "PUT", name, times=1) for name in ("probes/", "owner", "topics/", "backup/")]
     faults += [proxy.inject("fail", method, times=2) for method in ("GET", "LIST", "DELETE")]
+    faults.append(proxy.inject("fail", "PUT", "backup/progress", times=1, status=409))
     use(start(make_node, proxy.settings(prefix)), lambda: store.sizes(prefix))
     assert all(fault.hits == fault.times for fault in faults)
     assert len({request.name for request in proxy.requests if request.method == "PUT" and "topics/" in request.name}) == 1
@@ -150,6 +152,16 @@ def test_s3_that_rejects_conditions_and_denies_missing_keys(make_node: MakeNode,
     assert "does not implement conditional writes" in node.log()
 
 
+def test_s3_with_short_pages_that_lacks_only_if_match_keeps_if_none_match(make_node: MakeNode) -> None:
+    with S3Bucket() as cloud:
+        cloud.has_if_match = False
+        node = start(make_node, cloud.settings())
+        wait("the node warns", lambda: "rejects If-Match" in node.log())
+        use(node, lambda: list(cloud.objects))
+        uploads = [request for request in cloud.requests if request.method == "PUT" and "topics/" in request.path]
+        assert {request.headers["If-None-Match"] for request in uploads} == {"*"}
+
+
 def test_s3_keys_in_a_file_are_renewed(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str, tmp_path: pathlib.Path) -> None:
     keys = tmp_path / "keys"
     keys.write_text("[broker]\naws_access_key_id = revoked\naws_secret_access_key = revoked\n")
@@ -209,13 +221,16 @@ def test_google_with_a_federated_identity(make_node: MakeNode, tmp_path: pathlib
         config = {"type": "external_account", "audience": "pool", "subject_token_type": "jwt", "token_url": f"{cloud.address}/token"}
         if bearer == "ey-account":
             config["service_account_impersonation_url"] = f"{cloud.address}/impersonate"
-        account.write_text(json.dumps({**config, "credential_source": {"file": str(token)}}))
+        account.write_text(json.dumps({**config, "workforce_pool_user_project": "7", "credential_source": {"file": str(token)}}))
         options = {"url": "gs://bucket/prefix", "endpoint": cloud.address, "service.account.file": str(account)}
         node = start(make_node, {OPTION + name: value for name, value in options.items()})
         wait("the refusal is reported", lambda: "invalid_grant" in problems(node))
         token.write_text(f"{cloud.token}\n")
         use(node, lambda: list(cloud.objects))
         assert {request.headers["Authorization"] for request in cloud.requests if request.method == "PUT"} == {f"Bearer {bearer}"}
+        form = dict(urllib.parse.parse_qsl(next(request for request in cloud.requests if request.path == "/token").body.decode()))
+        assert json.loads(urllib.parse.unquote(form["options"])) == {"userProject": "7"}
+        assert (form["grant_type"], form["audience"]) == ("urn:ietf:params:oauth:grant-type:token-exchange", "pool")
         wait("a listing has several pages", lambda: any("continuation-token" in request.query for request in cloud.requests))
 
 

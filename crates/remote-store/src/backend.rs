@@ -137,6 +137,9 @@ impl Inputs<'_> {
     }
 
     fn s3(&self) -> Built {
+        if self.uploads.is_none() && self.bucket.ends_with("--x-s3") {
+            return Err("a directory bucket does not list its objects in order: use a general purpose bucket".into());
+        }
         let endpoint = self.value("endpoint", &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
         let region = self.value("region", &["AWS_REGION", "AWS_DEFAULT_REGION"]);
         // Without either, records for a store of one's own would be sent to Amazon.

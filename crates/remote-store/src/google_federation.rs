@@ -9,6 +9,7 @@ use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::http::request::Builder;
 use object_store::gcp::GcpCredential;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use crate::credentials::{Source, read_file};
@@ -29,6 +30,8 @@ pub(crate) struct Federation {
     token_field: Option<String>,
     impersonation_url: Option<String>,
     lifetime_s: u64,
+    /// The `options` of the exchange, which name the project that a workforce pool bills.
+    options: Option<String>,
 }
 
 impl Federation {
@@ -51,7 +54,17 @@ impl Federation {
             .as_str()
             .ok_or_else(|| format!("{path}: only a credential_source with a file is supported"))?;
         let is_json = source["format"]["type"] == "json";
+        if config["client_id"].is_string() {
+            return Err(format!(
+                "{path}: client_id is not supported; set workforce_pool_user_project instead"
+            ));
+        }
+        let options = config["workforce_pool_user_project"]
+            .as_str()
+            .map(|project| json!({"userProject": project}).to_string());
         let federation = Federation {
+            // Google's own library encodes this value twice.
+            options: options.map(|json| utf8_percent_encode(&json, NON_ALPHANUMERIC).to_string()),
             transport: transport.clone(),
             audience: text(&config, "audience")?,
             token_type: text(&config, "subject_token_type")?,
@@ -96,8 +109,9 @@ impl Federation {
             .await
             .map_err(|error| format!("{url}: {error}"))?;
         let json: Value = serde_json::from_slice(&body.to_bytes()).unwrap_or_default();
+        let lifetime_s = json["expires_in"].as_u64().or_else(|| json["expires_in"].as_str()?.parse().ok());
         match json[field].as_str() {
-            Some(token) if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok((token.to_owned(), json["expires_in"].as_u64())),
+            Some(token) if token.bytes().all(|byte| byte.is_ascii_graphic()) => Ok((token.to_owned(), lifetime_s)),
             _ => {
                 let said = [&json["error"], &json["error_description"], &json["error"]["message"]];
                 let said = Vec::from_iter(said.into_iter().filter_map(Value::as_str)).join(": ");
@@ -119,6 +133,7 @@ impl Source for Federation {
             .append_pair("scope", SCOPE)
             .append_pair("subject_token_type", &self.token_type)
             .append_pair("subject_token", &subject_token)
+            .extend_pairs(self.options.iter().map(|options| ("options", options)))
             .finish();
         let request = Request::post(&self.token_url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let (mut bearer, mut lifetime_s) = self.exchange(request, form, "access_token").await?;

@@ -59,10 +59,16 @@ impl S3Keys {
                 .copied()
                 .ok_or_else(|| format!("there is no {key} in profile [{profile}]"))
         };
+        let indirect = ["role_arn", "credential_process", "sso_session", "sso_start_url"]
+            .into_iter()
+            .find(|key| values.contains_key(*key));
+        if let (Some(key), Err(reason)) = (indirect, value("aws_access_key_id")) {
+            return Err(format!("{reason}, and {key} is not supported"));
+        }
         S3Keys::new(
             value("aws_access_key_id")?,
             value("aws_secret_access_key")?,
-            value("aws_session_token").ok(),
+            value("aws_session_token").or(value("aws_security_token")).ok(),
         )
     }
 }
@@ -105,6 +111,18 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
+
+    #[test]
+    fn a_token_may_have_its_old_name_and_a_role_is_refused_by_name() {
+        let text = b"[old]\naws_access_key_id=a\naws_secret_access_key=b\naws_security_token=c\n[role]\nrole_arn=arn:aws:iam::1:role/r";
+        assert_eq!(S3Keys::of_profile(text, "old").unwrap().token.unwrap(), "c");
+        assert!(
+            S3Keys::of_profile(text, "role")
+                .err()
+                .unwrap()
+                .ends_with("role_arn is not supported")
+        );
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]

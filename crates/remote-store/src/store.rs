@@ -261,14 +261,19 @@ impl Store {
 
     /// The condition also fails if an earlier attempt has succeeded without a response, or while another write is in progress.
     async fn write_if(&self, name: &str, payload: PutPayload, mode: PutMode) -> Result<Version, StoreError> {
-        let is_rejected = &self.rejects_conditions[usize::from(mode != PutMode::Create)];
+        let (header, is_rejected) = match mode {
+            PutMode::Create => ("If-None-Match", &self.rejects_conditions[0]),
+            _ => ("If-Match", &self.rejects_conditions[1]),
+        };
         if is_rejected.load(Ordering::Relaxed) {
             return self.write(name, payload, PutMode::Overwrite).await;
         }
         let refused = match self.write(name, payload.clone(), mode).await {
             Err(error) if error.is_not_implemented() => {
                 let version = self.write(name, payload, PutMode::Overwrite).await?;
-                is_rejected.store(true, Ordering::Relaxed);
+                if !is_rejected.swap(true, Ordering::Relaxed) {
+                    tracing::warn!("{} rejects {header}: writing without it until the next restart", self.url());
+                }
                 return Ok(version);
             }
             Err(error) if matches!(error.kind(), ErrorKind::Exists | ErrorKind::Changed) => error,

@@ -212,3 +212,9 @@ fn a_bucket_is_in_the_host_at_amazon_and_in_the_path_elsewhere() {
         );
     }
 }
+
+#[test]
+fn a_directory_bucket_is_refused() {
+    let error = open("s3://logs--usw2-az1--x-s3", KEYS, &[("AWS_REGION", "us-west-2")]).unwrap_err();
+    assert!(error.contains("use a general purpose bucket"), "{error}");
+}
