@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
+from harness.cloud_mocks import S3Bucket
 from harness.cluster import DohleCluster
 from harness.store import BUCKET
 from harness.store_proxy import StoreProxy, running_store
@@ -36,6 +37,7 @@ PARTITIONS, FEW_OBJECTS, MANY_OBJECTS = max(1, int(100 * SCALE)), max(10, int(10
 # Of what takes a second or less.
 REPEATS = 3 if QUICK else 5
 PROGRESS_TIMEOUT_S = 120
+HOURLY_OBJECTS, REPLAY_DELAY_S = 24 * (30 if QUICK else 365), 0.1
 NODE = {"remote.log.manager.task.interval.ms": 1000, "log.segment.delete.delay.ms": 0}
 
 
@@ -140,6 +142,37 @@ def test_p24_produce_latency(proxy: StoreProxy, own: Callable[[Dohle], Dohle], p
             if kind == "dohle":
                 partition.wait_until_tiered(end)
     page.alone.add("P24 produce p99 at 20 MiB/s while uploading; base: without tiering", "ms", taken, [Goal(1.1, "base")])
+
+
+@pytest.mark.timeout(1800)
+def test_p24_replay_of_a_quiet_topic(own: Callable[[Dohle], Dohle], page: Any, tmp_path: pathlib.Path) -> None:
+    """The store is in memory, so that only its latency counts. The goal is a twentieth of a round trip for each object."""
+    with S3Bucket() as store:
+        store.page_size = 1000
+        peer = own(Dohle(tmp_path, **store.settings(), remote_log_manager_task_interval_ms=5, remote_log_roll_ms=1)).start()
+        partition = Partition(peer.address, "t").create(local_retention_ms=1)
+        producer, records, taken = Producer({"bootstrap.servers": peer.address, "linger.ms": 0, "log_level": 0}), 0, []
+
+        def objects() -> int:
+            return sum("topics/" in name for name in list(store.objects))
+
+        while objects() < HOURLY_OBJECTS:
+            for _ in range(100):
+                producer.produce("t", str(records), partition=0)
+                assert producer.flush(PROGRESS_TIMEOUT_S) == 0
+                records += 1
+                time.sleep(0.005)
+        partition.wait_until_tiered(records)
+        store.delay_s = REPLAY_DELAY_S
+        for _ in range(3):
+            peer.stop()
+            peer.start()
+            wait("the node leads", lambda: partition.offset(LATEST))
+            begin = time.monotonic()
+            assert partition.read() == list(range(records))
+            taken.append((time.monotonic() - begin) * 1000 / objects())
+        what = f"P24 replay of {objects():,} small objects, at {REPLAY_DELAY_S * 1000:.0f} ms per request"
+        page.alone.add(what, "ms per object", {"dohle": taken}, [Goal(REPLAY_DELAY_S * 1000 / 20)])
 
 
 def make_objects(peer: Dohle, store: pathlib.Path, count: int) -> int:
