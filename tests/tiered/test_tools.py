@@ -23,6 +23,8 @@ def test_sizes_and_deletions_count_both_tiers(make_node: Callable[..., Node], tm
         lambda: requests.get(f"{console}/api/sizes", headers={"X-Dohle-Console": "1"}, timeout=tiered.TIMEOUT_S).json(),
     )
     assert dict(sizes)["events"] // tiered.RECORD_BYTES == 21
+    waste = ["waste", "--bootstrap-server", node.address, "--idle", "1s", "--sample", "0s", "--format", "json"]
+    wait("the unused topic has its whole size", lambda: "21 offsets, 2.00 MiB" in dohle(*waste, check=False).stdout)
     for configs, deleted in [
         ("retention.bytes: 550000", 16),
         ("remote.storage.enable: false, remote.log.delete.on.disable: true", 20),
