@@ -117,7 +117,9 @@ def test_objects_go_over_tls_once_the_store_is_believed(store, make_agent, soon,
     # An endpoint without a scheme is one of HTTPS.
     sink = {"type": "s3", "path": "s3://logs", "endpoint": f"localhost:{store.port}", "accessKey": store.key, "secretKey": store.secret}
     sink |= {"truststore": trusted, "rollInterval": 0, "rollCount": len(lines)}
-    agent = make_agent(*pipeline(tailing(tmp_path / "app.log"), {"type": "memory", "capacity": 100_000}, sink), environment=unusable_proxy).start()
+    agent = make_agent(
+        *pipeline(tailing(tmp_path / "app.log"), {"type": "memory", "capacity": 100_000}, sink), environment=unusable_proxy
+    ).start()
     soon(lambda: "is not signed by a trusted CA" in agent.log(), WAIT_S, agent)
     assert store.objects() == {}
     shutil.copy(store.authority.path, trusted)
