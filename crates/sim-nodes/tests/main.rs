@@ -41,6 +41,12 @@ fn the_balancer_empties_a_dead_broker_refills_it_and_then_moves_nothing_under_st
 }
 
 #[test]
+fn acknowledged_records_return_from_the_journal_after_a_power_cut() {
+    let trace = simulate("--plan tests/plans/journal-replays.json --trace", 0);
+    assert!(trace.contains("restored records from it"), "{trace}");
+}
+
+#[test]
 fn a_loss_is_found_and_reduced_to_its_cause() {
     let text = simulate("--plan tests/plans/unsynced-node-loses-power.json", 1);
     assert!(
