@@ -117,7 +117,8 @@ impl<M: Machine> ShardTable<M> {
         });
         for (partition, (replica, epoch)) in led {
             let shard = Shard::new(replica, epoch, Arc::clone(&self.services));
-            shards.led.insert(partition, shard);
+            let replaced = shards.led.insert(partition, shard);
+            debug_assert!(replaced.is_none(), "a shard is unloaded before its successor loads");
         }
     }
 

@@ -67,6 +67,14 @@ impl TieredStorage {
 
     /// Returns when this node has applied the pointer, with the objects that it no longer names.
     pub(crate) async fn commit(&self, partition: PartitionId, epoch: LeaderEpoch, change: Change) -> Result<Vec<ObjectId>, Uncommitted> {
+        debug_assert!(
+            change.puts.iter().all(|put| !change.obsolete.contains(&put.id)),
+            "a change keeps the objects that it writes"
+        );
+        debug_assert!(
+            change.chain.pointer().head.is_none_or(|head| !change.obsolete.contains(&head.id)),
+            "a change keeps its head"
+        );
         // A search by time needs them to pass over the tiered records, also while the store is down.
         let pages = change.puts.iter().filter(|put| put.id.kind.height() > 0);
         for page in pages.filter_map(|put| Footer::decode(put.id, put.parts.last()?).ok()) {
