@@ -1,11 +1,15 @@
 //! `cargo xtask simulate`: builds and runs the simulator of whole nodes.
 
-use crate::process::{self, cargo};
+use crate::build::ci_cargo;
+use crate::process::{self, root};
 use anyhow::Result;
+use std::process::Command;
 
-/// `options` are the simulator's. The profile of the tests keeps debug assertions and overflow checks.
+/// `options` are the simulator's. It shares the build of the tests, which keeps debug assertions and overflow checks.
 pub(crate) fn run(options: &[String]) -> Result<()> {
-    let mut simulator = cargo(&["run", "--locked", "--profile", "ci", "--package", "dohle-sim-nodes", "--"]);
+    // The example selects the same features as the tests do.
+    process::run(ci_cargo(&["build", "--bin", "dohle-sim-nodes", "--example", "write_and_read"]))?;
+    let mut simulator = Command::new(root().join("target/ci/dohle-sim-nodes"));
     simulator.args(options);
     process::run(simulator)
 }
