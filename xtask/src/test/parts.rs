@@ -129,7 +129,8 @@ fn rust(filters: &[&str]) -> Result<()> {
 fn python(tests: &[&str]) -> Result<()> {
     let suites = Vec::from_iter(SUITES.iter().map(|suite| format!("tests/{suite}")));
     let all = Vec::from_iter(suites.iter().map(String::as_str));
-    let pytest = pytest("python", tests, &all).workers(workers());
+    // These wait more than the Rust tests do.
+    let pytest = pytest("python", tests, &all).workers(workers() * 3 / 2);
     pytest.env("DOHLE_PACKAGES", root().join(PACKAGES)).run()
 }
 
