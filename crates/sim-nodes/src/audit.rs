@@ -101,11 +101,12 @@ pub(crate) async fn caught_up(admin: &Admin, group: &str, logs: &Logs) -> Result
         .context("no such group")??;
     for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic == *EVENTS) {
         let position = committed.get(partition).map_or(0, |committed| committed.offset);
+        // The marker of an empty transaction may have come since.
+        let end = offsets(admin, std::slice::from_ref(partition), at::LATEST, ReadUncommitted).await?[partition];
         let is_behind = log.records.last().is_some_and(|(last, _)| position <= *last);
         ensure!(
-            !is_behind && position <= log.end,
-            "{group} is at {position} of {partition}, which ends at {}",
-            log.end
+            !is_behind && position <= end,
+            "{group} is at {position} of {partition}, which ends at {end}"
         );
     }
     Ok(())
