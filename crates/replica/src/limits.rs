@@ -32,6 +32,9 @@ pub(crate) const TAIL_CACHE_BYTES: usize = 64 << 20;
 /// Recent batches kept in memory, of one partition.
 pub(crate) const TAIL_CACHE_BYTES_PER_PARTITION: usize = 4 << 20;
 
+/// An eighth of the memory for recent batches is reserved for partitions that hold at most this much.
+pub(crate) const TAIL_CACHE_SMALL_BYTES: usize = 16 << 10;
+
 /// The recent batches of a partition to which nothing is appended for this long are dropped.
 pub(crate) const TAIL_CACHE_IDLE_MAX: Duration = Duration::from_secs(10);
 

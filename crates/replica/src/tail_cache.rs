@@ -70,12 +70,18 @@ impl TailCache {
         self.bytes += bytes.len();
         let mut used = self.budget.used.fetch_add(bytes.len(), Ordering::Relaxed) + bytes.len();
         self.batches.push_back(CachedBatch { base, next, bytes });
-        while (self.bytes > limits::TAIL_CACHE_BYTES_PER_PARTITION || used > memory::budget(limits::TAIL_CACHE_BYTES))
+        while (self.bytes > limits::TAIL_CACHE_BYTES_PER_PARTITION || used > self.total_bytes_max())
             && let Some(oldest) = self.batches.pop_front()
         {
             self.bytes -= oldest.bytes.len();
             used = self.budget.used.fetch_sub(oldest.bytes.len(), Ordering::Relaxed) - oldest.bytes.len();
         }
+    }
+
+    /// A partition evicts only its own batches. Without a reserve, the first busy ones would keep all memory, and the others would cache nothing.
+    fn total_bytes_max(&self) -> usize {
+        let total = memory::budget(limits::TAIL_CACHE_BYTES);
+        if self.bytes <= limits::TAIL_CACHE_SMALL_BYTES { total } else { total - total / 8 }
     }
 
     /// The batch that contains `offset` and those that follow it, as far as the limits and `upper_bound` allow. `None`: the files have to be read.
@@ -196,6 +202,18 @@ mod tests {
         assert_eq!(budget.used.load(Ordering::Relaxed), 2 * piece.len());
         drop(cache);
         assert_eq!(budget.used.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn busy_partitions_leave_memory_for_the_latest_batches_of_others() {
+        let (budget, piece) = (Arc::<TailBudget>::default(), Bytes::from(vec![0; 64 << 10]));
+        let mut busy: Vec<_> = (0..32).map(|_| TailCache::new(Arc::clone(&budget))).collect();
+        for cache in &mut busy {
+            (0..64).for_each(|offset| cache.push(Offset(offset), Offset(offset + 1), piece.clone(), 0));
+        }
+        let mut late = TailCache::new(budget);
+        late.push(Offset(0), Offset(1), Bytes::from_static(b"a"), 0);
+        assert_eq!(read(&late, 0, 1, 100, true), Some(("a".to_string(), 1)));
     }
 
     #[test]
