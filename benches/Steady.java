@@ -94,7 +94,7 @@ public record Steady(long start, int rate, int count, long firstId) {
         while (records < count && now() < deadline()) {
             for (var record : consumer.poll(Duration.ofMillis(100))) {
                 long number = ByteBuffer.wrap(record.value()).getLong() - firstId;
-                if (number >= 0 && number < count) {
+                if (number >= 0 && number < count && arrivals[(int) number] == deadline()) {
                     arrivals[(int) number] = now();
                     records++;
                 }

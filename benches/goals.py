@@ -30,7 +30,7 @@ def verdicts(page: Page) -> list[list[str]]:
             if found := page.find(key):
                 row = dataclasses.replace(found, goals=[goal])
                 result = factor(row.ratio(goal.of)) if goal.of else row.cell("dohle")
-                lines.append([label, key, result, row.goal_text(), row.verdict(), row.caveats()])
+                lines.append([label, key, result, row.goal_text(), row.verdict() if result else "not measured", row.caveats()])
             else:
                 lines.append([label, key, "", goal.text(""), "not measured", ""])
     return lines

@@ -60,7 +60,6 @@ MAIN = [
     ZSTD,
     IDLE,
     THREE,
-    "test_synced.py::test_p7_p8_synced[1 MB]",
     "test_reads.py::test_p6_beside_a_cold_reader",
 ]
 
@@ -70,6 +69,8 @@ OPTIONAL = {
     "test_keeper.py::test_keeper_start": 10,
     "test_keeper.py::test_keeper_requests": 80,
     "test_agent.py::test_agent_into_a_topic[socket]": 50,
+    "test_mirror.py::test_cpu_beside_mirror_maker": 90,
+    "test_synced.py::test_p7_p8_synced[1 MB]": 90,
     "test_steady.py::test_offered_rate[Java]": 100,
     "test_peers.py::test_p18_compressed[lz4]": 60,
     "test_synced.py::test_p7_p8_synced[16 KiB]": 80,
@@ -79,7 +80,6 @@ OPTIONAL = {
     "test_groups.py::test_rebalance": 10,
     "test_schemas.py::test_p23_record_validation": 25,
     "test_security.py::test_p20_tls": 130,
-    "test_mirror.py::test_cpu_beside_mirror_maker": 90,
     "test_mirror.py::test_a_distant_source": 40,
     "test_mirror.py::test_idle_partitions": 90,
     "test_tiered.py::test_p24_requests_and_a_cold_reader": 90,

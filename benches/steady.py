@@ -7,11 +7,16 @@ import subprocess
 from typing import Any
 
 from harness.java import classpath, folder_from
+from harness.polling import poll
 from jvm import warm_up
-from rounds import QUICK, Report, load, measured, pids
+from rounds import QUICK, Report, load, measured, pids, wait_until_quiet
 
 # The first second of a run is not part of its latencies.
 SECONDS = 2 if QUICK else 4
+# Every round of a headline row includes a checkpoint of Dohle's journal, which small appends cause after about this many records.
+CHECKPOINT_RECORDS = 20_000
+# If records are missing at a lower p99, they are lost and not merely late.
+OVERLOADED_MS = 1000
 VALUE_BYTES = 1024
 SECTOR_BYTES = 512
 # What `measure` reports, with its label and unit.
@@ -71,11 +76,26 @@ def disk_writes(folder: pathlib.Path) -> tuple[int, int] | None:
     return int(fields[4]), int(fields[6]) * SECTOR_BYTES
 
 
+def headline_seconds(rate: int) -> int:
+    return SECONDS if QUICK else 2 + max(SECONDS, CHECKPOINT_RECORDS // rate)
+
+
+def create_journals(client: Client, peer: Any, topic: str, rate: int) -> None:
+    """Loads a topic with `commit` until each node has created its journal."""
+
+    def are_created() -> bool:
+        client.run(peer.address, topic, rate, 2)
+        return len(list(peer.folder.rglob("dohle.journal"))) == len(pids(peer))
+
+    poll("each node has a journal", are_created, 90)
+
+
 def warm(client: Client, peer: Any, topic: str, rate: int, seconds_max: float) -> None:
-    """Kafka warms its compiler. Dohle creates its journal meanwhile, and the Java client warms its own compiler."""
+    """Warms Kafka's compiler. Against Dohle, only the Java client has one to warm."""
     if peer.name == "kafka":
         warm_up(pids(peer), lambda: client.run(peer.address, topic, rate, 2 * SECONDS), seconds_max)
-    else:
+        wait_until_quiet(peer)
+    elif client.pids:
         warm_up(client.pids, lambda: client.run(peer.address, topic, rate, 2), 15)
 
 
@@ -89,6 +109,7 @@ def measure(client: Client, peer: Any, topic: str, rate: int, seconds: int = SEC
 
     report = measured(peer, work)
     report |= {name: report["end_to_end_us"][name] / 1000 for name in ("p50", "p99")}
+    assert report["records"] == rate * seconds or report["p99"] > OVERLOADED_MS, f"{peer.name} has lost records: {report}"
     report["cpu"] = report["broker_cpu_s"] / report["records"] * 1e6
     if before and (after := disk_writes(peer.folder)):
         report["writes"] = (after[0] - before[0]) / (seconds * len(attempts))

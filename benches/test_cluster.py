@@ -22,7 +22,7 @@ from harness.kafka import Kafka
 from harness.ledger import Writer
 from harness.node import BINARY
 from peers import KAFKA_DELETES_AT_ONCE, Dohle, cpu_s, load, resident_mib, wait_until_deleted
-from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, Report, column, measured, measured_to_disk, per_gb, rate_mb, sample, warm_page_cache
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, Report, column, measured, measured_to_disk, per_gb, rate_mb, sample, wait_until_quiet, warm_page_cache
 from stage import KIB, latency, produce
 from tables import Goal, Table
 
@@ -36,7 +36,7 @@ STEADY_RECORDS_PER_S = 50_000
 LIGHT_RECORDS_PER_S = 1000
 KEYED_PARTITIONS = 100
 # Three compilers share the cores.
-KEYED_WARM_UP_S, WARM_UP_S = 240, 100
+KEYED_WARM_UP_S, WARM_UP_S = 200, 80
 STEADY_S = 5 if QUICK else 15
 MOVED_PARTITIONS = 200 if QUICK else 1000
 AFTER_FAULT_S = {"dohle": 15, "kafka": 60}
@@ -180,16 +180,19 @@ def warm_up(peer):
         peer.delete(topic)
 
     jvm.warm_up(peer.pids, turn, WARM_UP_S)
+    wait_until_quiet(peer)
 
 
 def keyed_load(peer: Peer, policies: Sequence[str]) -> dict[str, list[Report]]:
     """The steady load, by flush policy."""
     client, topics = steady.Librdkafka(), {policy: peer.topic(KEYED_PARTITIONS, policy) for policy in policies}
+    if "commit" in topics:
+        steady.create_journals(client, peer, topics["commit"], LIGHT_RECORDS_PER_S)
     for topic in topics.values():
         steady.warm(client, peer, topic, LIGHT_RECORDS_PER_S, KEYED_WARM_UP_S)
-    reports = {policy: [] for policy in policies}
+    reports, seconds = {policy: [] for policy in policies}, steady.headline_seconds(LIGHT_RECORDS_PER_S)
     for policy in list(policies) * MAIN_ROUNDS:
-        reports[policy].append(steady.measure(client, peer, topics[policy], LIGHT_RECORDS_PER_S))
+        reports[policy].append(steady.measure(client, peer, topics[policy], LIGHT_RECORDS_PER_S, seconds))
     for topic in topics.values():
         peer.delete(topic)
     return reports

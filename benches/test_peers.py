@@ -7,7 +7,7 @@ import pytest
 
 from harness.kafka import tool
 from peers import evict
-from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, ROUNDS, column, load, measured, measured_to_disk, per_gb, rate_mb, warm_page_cache
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, ROUNDS, column, load, measured, measured_to_disk, per_gb, rate_mb, sample, warm_page_cache
 from stage import KIB, RECORDS, against_kafka, consume, latency, produce
 from tables import Goal
 
@@ -62,6 +62,8 @@ def add_synced_bulk(page, written, read):
     add("produce 1 KiB: time at full speed", "s/GB", written, lambda report: per_gb(report, "seconds"), key="produce time")
     add("consume a backlog, 1 KiB: broker CPU", "s/GB", read, per_gb, Goal(0.7, "kafka"), key="backlog cpu")
     add("consume a backlog, 1 KiB: rate", "MB/s", read, rate_mb, more_is_better=True)
+    pairs = {kind: list(zip(written[kind], read[kind], strict=True)) for kind in read}
+    add("produce 1 KiB and consume it as a backlog: broker CPU for both", "s/GB", pairs, lambda pair: sample(sum(map(per_gb, pair)), *pair))
 
 
 @pytest.mark.timeout(900)

@@ -10,7 +10,7 @@ import pytest
 import steady
 from page import Page
 from plan import LATENCY_MAX_MS, RATE_PARTITIONS, SYNC_SHAPES, steady_key
-from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, Report, column, sample
+from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, Report, column, sample, wait_until_quiet
 from stage import Stage, synced_columns
 from test_reads import beside_a_cold_reader
 
@@ -33,20 +33,27 @@ def client(request: pytest.FixtureRequest) -> Iterator[steady.Client]:
 
 
 @contextlib.contextmanager
-def side_by_side(stage: Stage, kinds: Sequence[str], partitions: int) -> Iterator[dict[str, tuple[Any, str]]]:
+def side_by_side(stage: Stage, client: steady.Client, kinds: Sequence[str], partitions: int) -> Iterator[dict[str, tuple[Any, str]]]:
     """A broker and a topic of each kind. Those that are not being measured are idle."""
     with contextlib.ExitStack() as stack:
-        yield {kind: stack.enter_context(stage.on(kind, partitions, warm=False)) for kind in kinds}
+        targets = {kind: stack.enter_context(stage.on(kind, partitions, warm=False)) for kind in kinds}
+        steady.create_journals(client, *targets["synced"], 3000)
+        yield targets
 
 
-def add_shapes(stage: Stage, page: Page, client: steady.Client, kinds: Sequence[str], shapes: Sequence[tuple[int, int]]) -> None:
+def add_shapes(
+    stage: Stage, page: Page, client: steady.Client, kinds: Sequence[str], shapes: Sequence[tuple[int, int]], rounds: int
+) -> None:
     for number, (partitions, rate) in enumerate(shapes):
+        seconds = steady.headline_seconds(rate) if partitions >= RATE_PARTITIONS else steady.SECONDS
         reports: dict[str, list[Report]] = {kind: [] for kind in kinds}
-        with side_by_side(stage, kinds, partitions) as targets:
+        with side_by_side(stage, client, kinds, partitions) as targets:
             for target in targets.values():
                 steady.warm(client, *target, rate, WARM_UP_S if number else FIRST_WARM_UP_S)
-            for kind in list(kinds) * MAIN_ROUNDS:
-                reports[kind].append(steady.measure(client, *targets[kind], rate))
+            for kind in list(kinds) * rounds:
+                reports[kind].append(steady.measure(client, *targets[kind], rate, seconds))
+                if kind == "kafka":
+                    wait_until_quiet(targets[kind][0])
         shape = f"with {client.name}, {partitions:,} partition{'s' * (partitions > 1)}, {rate:,} records/s"
         for name, (text, unit) in steady.MEASURES.items():
             if name in reports["synced"][0]:
@@ -55,12 +62,12 @@ def add_shapes(stage: Stage, page: Page, client: steady.Client, kinds: Sequence[
 
 
 def test_steady_load(stage: Stage, page: Page, client: steady.Client) -> None:
-    add_shapes(stage, page, client, ("synced", "dohle", "kafka"), [(100, 3000)] if QUICK else SHAPES[client.name])
+    add_shapes(stage, page, client, ("synced", "dohle", "kafka"), [(100, 3000)] if QUICK else SHAPES[client.name], MAIN_ROUNDS)
 
 
 def test_cost_of_syncing(stage: Stage, page: Page) -> None:
     """For tuning: three minutes, without Kafka."""
-    add_shapes(stage, page, steady.Librdkafka(), ("synced", "dohle"), SYNC_SHAPES)
+    add_shapes(stage, page, steady.Librdkafka(), ("synced", "dohle"), SYNC_SHAPES, min(MAIN_ROUNDS, 2))
     beside_a_cold_reader(stage, page, ["synced"])
 
 
@@ -81,11 +88,12 @@ def highest_rate(reports: dict[int, Report]) -> float:
 
 def test_offered_rate(stage: Stage, page: Page, client: steady.Client) -> None:
     climbs: dict[str, list[dict[int, Report]]] = {"synced": [], "kafka": []}
-    with side_by_side(stage, list(climbs), RATE_PARTITIONS) as targets:
+    with side_by_side(stage, client, list(climbs), RATE_PARTITIONS) as targets:
         for target in targets.values():
             steady.warm(client, *target, 5000, FIRST_WARM_UP_S)
         for kind in list(climbs) * (DEAR_ROUNDS if client.name == "Java" else MAIN_ROUNDS):
             climbs[kind].append(climb(client, *targets[kind]))
+            wait_until_quiet(targets[kind][0])
     what = f"with {client.name}: highest rate with a p99 under {LATENCY_MAX_MS} ms"
     highest = synced_columns(column(climbs, highest_rate))
     page.rates.add(what, "1/s", highest, more_is_better=True, key=f"highest rate {client.name}")
