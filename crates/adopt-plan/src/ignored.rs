@@ -22,7 +22,7 @@ const UNKNOWN: [(Range<i16>, &str); 4] = [
         "agent. console. controller.quorum.form.with.majority dynamic.connection.limits.enable errors.deadletterqueue. kafka.differences. \
          log.direct.write. log.flush.policy log.remote.copy.lag. log.scrub. log.strict.validation metrics.kafka. metrics.listener \
          metrics.security.listener.name remote.log.backup. remote.log.roll.ms remote.log.storage.url rest. schema.registry. \
-         log.journal. ssl.rekey.bytes transaction.connection.fencing.enable transactional.id.max.per.partition",
+         log.background.io. log.journal. ssl.rekey.bytes transaction.connection.fencing.enable transactional.id.max.per.partition",
     ),
     (
         KAFKA_3_0..i16::MAX,

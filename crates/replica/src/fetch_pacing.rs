@@ -15,6 +15,7 @@ use crate::partition_view::PartitionView;
 pub struct FetchPacing {
     pub(crate) pacer: Arc<Pacer>,
     deadline: Instant,
+    resume_at: Option<Instant>,
     /// When the partitions that this pass has paused may be read.
     pub(crate) paused_until: Option<Instant>,
     /// Bytes of paced partitions in this pass.
@@ -36,6 +37,7 @@ impl FetchPacing {
         FetchPacing {
             pacer,
             deadline,
+            resume_at: None,
             paused_until: None,
             bytes: 0,
             is_reading_paced: false,
@@ -43,15 +45,17 @@ impl FetchPacing {
     }
 
     pub(crate) fn begin_pass(&mut self) {
-        (self.paused_until, self.bytes) = (None, 0);
+        (self.resume_at, self.paused_until, self.bytes) = (None, None, 0);
     }
 
     /// May lower the size of `request`.
     pub(crate) fn admit(&mut self, replica: &LocalReplica, view: &PartitionView, request: &mut ReadRequest) -> Admission {
-        let Some(step_bytes) = replica.io_budget().step_bytes() else {
+        let Some(resume_at) = replica.resume_at(&self.pacer, request.offset, view.high_watermark) else {
             return Admission::Read;
         };
-        let Some(resume_at) = replica.resume_at(&self.pacer, request.offset, view.high_watermark) else {
+        // Fixed for the pass, whose own reads delay only the next request.
+        let resume_at = *self.resume_at.get_or_insert(resume_at);
+        let Some(step_bytes) = replica.io_budget().step_bytes(resume_at.elapsed()) else {
             return Admission::Read;
         };
         if Instant::now() < resume_at.min(self.deadline) {

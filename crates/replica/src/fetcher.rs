@@ -18,7 +18,7 @@ use dohle_replication::limits::{RECHECK_PARTITIONS_PER_STEP, RECHECK_STEPS_MAX};
 use dohle_replication::{FetchResult, FetcherStep, FollowerSession, PartitionId, SessionResult};
 use dohle_service::bulk;
 use dohle_service::system;
-use dohle_storage::Pacer;
+use dohle_storage::{Pacer, PartitionLog};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -372,8 +372,8 @@ impl Fetcher {
             .then(|| self.throttled_until(&replica, records.len(), now))
             .flatten();
         let bytes = records.len();
-        let mut paced = self.paced_until(&replica, question.position.offset, result, bytes);
         let step = replica.on_fetch_response(question.position.token, result, records, now);
+        let mut paced = self.paced_until(&replica, question.position.offset, result, bytes);
         if let FetchResult::Records { high_watermark, .. } = result
             && self.move_throttle.applies_to(key(&replica))
         {
@@ -397,7 +397,7 @@ impl Fetcher {
             FetchResult::Records { high_watermark, .. } if bytes > 0 && offset < high_watermark => {
                 self.pacer.charge(&replica.io_budget(), bytes as u64);
                 replica
-                    .resume_at(&self.pacer, offset, high_watermark)
+                    .resume_at(&self.pacer, replica.inspect(PartitionLog::log_end_offset), high_watermark)
                     .filter(|due| *due > Instant::now())
             }
             _ => None,

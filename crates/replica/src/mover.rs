@@ -175,7 +175,10 @@ impl Mover {
         };
         let rate = self.broker.settings.load().moved_bytes_per_second_max;
         let bytes_max = rate.map_or(limits::MOVE_STEP_BYTES, |rate| (rate / 4).min(limits::MOVE_STEP_BYTES));
-        let steps = [replica.io_budget().step_bytes(), future.directory.disk().io_budget().step_bytes()];
+        let steps = [
+            replica.io_budget().step_bytes(Duration::ZERO),
+            future.directory.disk().io_budget().step_bytes(Duration::ZERO),
+        ];
         let bytes_max = steps.into_iter().flatten().fold(bytes_max, |bytes, step| bytes.min(step as u64));
         let copied = match future.copy(&source, bytes_max.max(1))? {
             Copied::Ended => return Ok(Step::End),

@@ -81,7 +81,11 @@ impl TailCache {
     /// A partition evicts only its own batches. Without a reserve, the first busy ones would keep all memory, and the others would cache nothing.
     fn total_bytes_max(&self) -> usize {
         let total = memory::budget(limits::TAIL_CACHE_BYTES);
-        if self.bytes <= limits::TAIL_CACHE_SMALL_BYTES { total } else { total - total / 8 }
+        if self.bytes <= limits::TAIL_CACHE_SMALL_BYTES {
+            total
+        } else {
+            total - total / 8
+        }
     }
 
     /// The batch that contains `offset` and those that follow it, as far as the limits and `upper_bound` allow. `None`: the files have to be read.

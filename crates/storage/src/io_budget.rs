@@ -100,9 +100,10 @@ impl IoBudget {
         self.state_at(Instant::now()).rate.limit()
     }
 
-    /// How much to read or write between two pauses, if there is a limit.
-    pub fn step_bytes(&self) -> Option<usize> {
-        let bytes = self.limit()? * limits::IO_BUDGET_STEP.as_secs_f64();
+    /// How much to read or write between two pauses, if there is a limit. `unused` is the time since the last pause ended: a distant client
+    /// needs larger steps for the same rate.
+    pub fn step_bytes(&self, unused: Duration) -> Option<usize> {
+        let bytes = self.limit()? * unused.clamp(limits::IO_BUDGET_STEP, limits::IO_BUDGET_PAUSE_MAX).as_secs_f64();
         Some((bytes as usize).max(limits::READ_BYTES_MAX))
     }
 

@@ -134,6 +134,9 @@ pub const SYNC_BASELINE_MIN: Duration = Duration::from_micros(500);
 /// A paced reader keeps this multiple of its partition's append rate.
 pub const READER_CATCH_UP_FACTOR: i64 = 2;
 
+/// A reader is not paced within this much of the log's appends from its end. Pauses there would keep a replica out of the ISR.
+pub const PACED_LAG_MIN: Duration = Duration::from_secs(2);
+
 /// A paced task keeps this multiple of its directory's append rate. The cleaner reads a byte twice and writes it once.
 pub const TASK_CATCH_UP_FACTOR: f64 = 4.0;
 

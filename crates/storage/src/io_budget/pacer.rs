@@ -18,8 +18,8 @@ struct State {
     resume_at: Option<Instant>,
     /// Bytes charged under a limit since the last [`Pacer::take_pause`].
     bytes: u64,
-    /// The offset and the log end at which each log was first paced.
-    starts: BTreeMap<(TopicId, PartitionIndex), (Offset, Offset)>,
+    /// The offset, log end and time at which each log was first paced.
+    starts: BTreeMap<(TopicId, PartitionIndex), (Offset, Offset, Instant)>,
 }
 
 /// Where a reader or a copy is in a log.
@@ -55,7 +55,7 @@ impl Pacer {
     }
 
     /// When a reader may continue at `position`, which may be in the past. `None` if it is not paced: it has not used a limited disk
-    /// lately, or is not gaining enough on the log end.
+    /// lately, is not gaining enough on the log end, or has nearly reached it.
     pub fn resume_at(&self, position: LogPosition, now: Instant) -> Option<Instant> {
         let mut state = self.0.lock();
         let resume_at = state.resume_at?;
@@ -63,13 +63,15 @@ impl Pacer {
             *state = State::default();
             return None;
         }
-        let here = (position.offset, position.log_end);
+        let here = (position.offset, position.log_end, now);
         let start = state.starts.entry(position.partition).or_insert(here);
         if position.offset < start.0 {
             *start = here;
         }
         let (read, appended) = (position.offset - start.0, position.log_end - start.1);
-        (read >= appended.saturating_mul(limits::READER_CATCH_UP_FACTOR)).then_some(resume_at)
+        let (lag, elapsed) = (position.log_end - position.offset, now.saturating_duration_since(start.2));
+        let is_near_end = (lag as f64) * elapsed.as_secs_f64() < appended as f64 * limits::PACED_LAG_MIN.as_secs_f64();
+        (!is_near_end && read >= appended.saturating_mul(limits::READER_CATCH_UP_FACTOR)).then_some(resume_at)
     }
 
     /// How long a task must pause for its I/O since the last call. It may have to process every log of `source`, so it keeps a multiple of

@@ -1,7 +1,7 @@
 //! Derives the rate of an I/O budget from the latency of syncs, as congestion control does from round trips.
 //!
 //! No fixed latency suits both NVMe and a network volume, so "slow" is relative to a baseline. That is learned whenever background work is
-//! at or below the floor. If syncs stay slow there, they have another cause: the baseline follows them, and the rate recovers.
+//! near the floor or below it. If syncs stay slow there, they have another cause: the baseline follows them, and the rate recovers.
 
 use std::time::Duration;
 
@@ -11,8 +11,9 @@ use crate::limits;
 const SLOW_FACTOR: f64 = 2.0;
 const DECREASE: f64 = 0.5;
 const INCREASE: f64 = 1.1;
-/// The weight of one window in the baseline.
-const BASELINE_WEIGHT: f64 = 0.125;
+/// The weights of a slower and of a faster window in the baseline. It stays near the peaks, so that regular slow syncs count as usual.
+const RISE_WEIGHT: f64 = 0.5;
+const DECAY_WEIGHT: f64 = 1.0 / 32.0;
 /// An outlier, such as the sync of a whole segment, counts as at most this many times the baseline.
 const OUTLIER_FACTOR: f64 = 4.0;
 
@@ -72,9 +73,13 @@ impl AdaptiveRate {
     fn adapt(&mut self, slowest: f64, used: f64) {
         let is_slow = slowest > self.baseline * SLOW_FACTOR;
         let used = used.min(self.rate);
-        if used <= self.floor {
-            let change = (slowest.min(self.baseline * OUTLIER_FACTOR) - self.baseline) * BASELINE_WEIGHT;
-            self.baseline = (self.baseline + change).max(limits::SYNC_BASELINE_MIN.as_secs_f64());
+        if used * DECREASE <= self.floor {
+            let ratio = (slowest.max(limits::SYNC_BASELINE_MIN.as_secs_f64()) / self.baseline).min(OUTLIER_FACTOR);
+            if ratio > 1.0 {
+                self.baseline *= 1.0 + (ratio - 1.0) * RISE_WEIGHT;
+            } else if self.limit().is_none() {
+                self.baseline *= ratio.powf(DECAY_WEIGHT);
+            }
         }
         if !is_slow {
             self.rate *= INCREASE;

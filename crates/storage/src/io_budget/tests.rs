@@ -53,8 +53,8 @@ impl Model {
 
     /// Syncs that get slower faster than the baseline follows.
     fn hold_at_floor(&mut self) -> Vec<u64> {
-        self.run(1, |_| Some(MS * 1_000_000));
-        self.run(2, |_| Some(MS * 1_000_000))
+        self.run(1, |_| Some(Duration::MAX));
+        self.run(2, |_| Some(Duration::MAX))
     }
 }
 
@@ -95,6 +95,20 @@ fn the_rate_recovers_if_syncs_are_slow_for_another_reason_or_cease() {
 }
 
 #[test]
+fn regular_slow_syncs_do_not_pin_the_rate_to_the_floor() {
+    for period_ms in [200, 500, 700, 2000] {
+        let (mut model, mut ms) = (Model::new(1, MS), 0);
+        let mut sync = |_| {
+            ms += 1;
+            Some(if ms % period_ms == 0 { MS * 20 } else { MS })
+        };
+        model.run(30, &mut sync);
+        let rate = model.run(2, &mut sync)[0];
+        assert!(rate > 200, "{period_ms}: {rate}");
+    }
+}
+
+#[test]
 fn tasks_keep_the_floor_and_stay_ahead_of_the_appends() {
     let rate = Model::new(1, MS).hold_at_floor()[0];
     assert!((15..=17).contains(&rate), "{rate}");
@@ -122,9 +136,10 @@ fn a_reader_is_paused_only_while_it_gains_on_the_log_end() {
     assert!(!is_paced(0, 100, 1000, MS), "it has not used the disk");
     pacer.charge_at(&model.budget, MIB, model.now);
     assert!(is_paced(0, 100, 1000, MS));
-    assert!(!is_paced(0, 119, 1010, MS));
+    assert!(!is_paced(0, 119, 1010, MS * 500));
     assert!(is_paced(1, 0, 5000, MS));
-    assert!(is_paced(0, 120, 1010, MS));
+    assert!(is_paced(0, 120, 1010, MS * 500));
+    assert!(!is_paced(0, 1000, 1010, MS * 500), "it has nearly caught up");
     assert!(is_paced(0, 0, 1010, MS), "a seek starts over");
     assert!(!is_paced(0, 500, 1010, MS * 5000));
 }
