@@ -75,12 +75,23 @@ def test_keeper_requests(fresh, page):
         return ask(member, operation, f"/{next(_numbers)}-" if operation == "create" else "/warm-", nodes)
 
     rates = {operation: collections.defaultdict(list) for operation in OPERATIONS}
-    for kind in turns(DEAR_ROUNDS):
+    warm_up_turns = []
+
+    def warm(member, operation):
+        warm_up_turns.append(operation)
+        work(member, operation, WARM_UP_REQUESTS)
+
+    # ZooKeeper goes first, and Keeper repeats its warm-up, so that both hold as many nodes.
+    for kind in reversed(turns(DEAR_ROUNDS)):
         with fresh(kind) as ensemble:
             (member,) = ensemble.start().members
             ask(member, "create", "/warm-")
             for operation in OPERATIONS:
-                warm_up([member.process.pid], functools.partial(work, member, operation, WARM_UP_REQUESTS), WARM_UP_S)
+                if kind == "zookeeper":
+                    warm_up([member.process.pid], functools.partial(warm, member, operation), WARM_UP_S)
+                while kind == "dohle" and operation in warm_up_turns:
+                    warm_up_turns.remove(operation)
+                    work(member, operation, WARM_UP_REQUESTS)
                 done = measured(types.SimpleNamespace(name=kind, pid=member.process.pid), functools.partial(work, member, operation))
                 rates[operation][kind].append(sample(done["requests"] / max(done["broker_cpu_s"], 1 / TICKS_PER_S), done))
     for operation, values in rates.items():
