@@ -623,11 +623,14 @@ def test_no_schema_id_is_issued_twice(make_node: MakeNode, directory: pathlib.Pa
         register("")
     lose(old)
     (first,) = directory.glob("backup/metadata/*")
-    for name, options in [("second", []), ("third", ["--from-cluster", first.name])]:
+    for name, options in [("second", []), *((name, ["--from-cluster", first.name]) for name in ("third", "fourth"))]:
+        # Brokers delete the plans of other clusters after a month.
+        for plan in sorted(directory.glob("backup/restores/*"), key=lambda path: path.stat().st_mtime)[:-1]:
+            plan.unlink()
         new = make_node(name, **settings)
         restore(new, "--execute", "--accept", "running", *options)
         lose(new.start())
-    assert ids[":.newer:"] == [1, 100_001, 200_001] and ids[""] == sorted(set(ids[""]))
+    assert ids[":.newer:"] == [1, 100_001, 200_001, 300_001] and ids[""] == sorted(set(ids[""]))
 
 
 def test_an_unknown_retention_needs_consent_before_any_record_has_expired(make_node: MakeNode, directory: pathlib.Path) -> None:

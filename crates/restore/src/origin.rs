@@ -3,9 +3,10 @@
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use dohle_backup::limits::CLOCK_SKEW_MS_MAX;
+use dohle_backup::limits::{CLOCK_SKEW_MS_MAX, SCHEMA_IDS_SKIPPED};
 use dohle_backup::{RestorePlan, names};
 use dohle_metadata::image::ClusterImage;
+use dohle_metadata::record::MetadataRecord;
 use dohle_protocol::id::{PartitionIndex, TopicId};
 use dohle_remote_store::Store;
 
@@ -55,4 +56,17 @@ impl Origin {
             .find(|log| *log.topic == *topic.name && log.partition == index.0)?;
         Some((topic.partitions.get(&index)?.leader_epoch.0, log.batches.clone()))
     }
+}
+
+/// Each restore from a store gets a range of schema ids of its own, even if an earlier one has left nothing but its plan.
+pub(crate) async fn next_schema_id_floor(store: &Store, old: &ClusterImage) -> Result<i32> {
+    let (mut highest, mut unreadable) = (old.schema_id_floor(), 0);
+    for name in survey::names_in(store, names::PLAN_FOLDER).await? {
+        let plan = survey::load::<RestorePlan>(store, &name).await?.ok();
+        match plan.and_then(|plan| plan.metadata.public_records().ok()).as_deref() {
+            Some([MetadataRecord::Cluster(cluster), ..]) => highest = highest.max(cluster.schema_id_floor),
+            _ => unreadable += 1,
+        }
+    }
+    Ok(highest.saturating_add(SCHEMA_IDS_SKIPPED.saturating_mul(1 + unreadable)))
 }

@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use dohle_backup::limits::SCHEMA_IDS_SKIPPED;
-use dohle_backup::names::PLAN_FOLDER;
 use dohle_backup::{Cut, LogEnds, MetadataBackup, RestoredLog, STATE_TOPICS, restore_log};
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::tiering::is_tiered;
@@ -28,7 +26,7 @@ use crate::chain_search::{ChainSearch, empty_chain};
 use crate::defaults::Retention;
 use crate::folder::Folder;
 use crate::limits::{ADDED_PARTITIONS_MAX, METADATA_LAG_MS_MAX, PARTITIONS_IN_FLIGHT_MAX, ROLLS_ABORTED_MAX};
-use crate::origin::Origin;
+use crate::origin::{Origin, next_schema_id_floor};
 use crate::partition::TieredPartition;
 use crate::report::{Report, some_of};
 use crate::survey::{self, Reports};
@@ -84,13 +82,6 @@ pub(crate) fn records_of(
     Ok((records, image))
 }
 
-/// Each restore from a store gets a range of schema ids of its own, even if an earlier one has left no backup.
-async fn schema_id_floor(store: &Store, old: &ClusterImage) -> Result<i32> {
-    let restores = i32::try_from(survey::names_in(store, PLAN_FOLDER).await?.len())?;
-    let used = restores.saturating_mul(SCHEMA_IDS_SKIPPED).max(old.schema_id_floor());
-    Ok(used.saturating_add(SCHEMA_IDS_SKIPPED))
-}
-
 /// Whether the store has a topic that transactions write to.
 fn is_transactional(name: &str, is_tiered: bool) -> bool {
     is_tiered || name == CONSUMER_OFFSETS
@@ -117,7 +108,7 @@ impl Plan {
             report.risks.push((Risk::Running, text.to_owned()));
         }
         let mut plan = Plan {
-            schema_id_floor: schema_id_floor(store, &image).await?,
+            schema_id_floor: next_schema_id_floor(store, &image).await?,
             records,
             image,
             origin: Origin::load(store, options.cluster_id, &mut damage).await?,
@@ -248,6 +239,7 @@ impl Plan {
                 endangered.push(offsets);
             } else if let Some(limit) = retention.unconfirmed_limit() {
                 endangered.push(format!("{}-{index} (later, by {limit})", topic.name));
+                expired.extend((kept_from > start).then_some(offsets));
             } else if kept_from > start {
                 expired.push(offsets);
             }
