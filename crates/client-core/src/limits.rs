@@ -32,6 +32,9 @@ pub(crate) const HTTP_IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 /// How many pooled connections one request may find closed.
 pub(crate) const HTTP_STALE_RETRIES_MAX: usize = 3;
 
+/// A later reset is a failure of the request, not of the idle connection.
+pub(crate) const HTTP_STALE_RESET_TIME_MAX: Duration = Duration::from_secs(2);
+
 /// An upload sends this much, in about 0.1 ms, before it lets other tasks run.
 pub(crate) const HTTP_SEND_STEP_BYTES: usize = 256 * 1024;
 

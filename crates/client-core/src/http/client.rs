@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::connector::{Connector, with_causes};
 use super::proxy::ProxyRules;
 use super::watched::SharedActivity;
-use crate::limits::{HTTP_IDLE_CONNECTIONS_MAX, HTTP_IDLE_TIME_MAX, HTTP_STALE_RETRIES_MAX};
+use crate::limits::{HTTP_IDLE_CONNECTIONS_MAX, HTTP_IDLE_TIME_MAX, HTTP_STALE_RESET_TIME_MAX, HTTP_STALE_RETRIES_MAX};
 
 /// Boxed, so that hyper's client is compiled only once.
 type BoxBody = UnsyncBoxBody<Bytes, std::io::Error>;
@@ -72,7 +72,10 @@ impl HttpClient {
         loop {
             let mut exchange = self.start(request.clone().map(|body| body.map_err(std::io::Error::other).boxed_unsync()));
             match exchange.response(self.stall_timeout).await {
-                Err(HttpError::Request(_)) if exchange.is_reused() && retries < HTTP_STALE_RETRIES_MAX => retries += 1,
+                Err(error) if exchange.is_closed && exchange.is_reused() && retries < HTTP_STALE_RETRIES_MAX => {
+                    tracing::debug!(target: "dohle_client::http", "repeating a request on another connection: {error}");
+                    retries += 1;
+                }
                 result => return result,
             }
         }
@@ -82,6 +85,7 @@ impl HttpClient {
         Exchange {
             connection: Some(capture_connection(&mut request)),
             response: self.pool.request(request),
+            is_closed: false,
         }
     }
 }
@@ -90,6 +94,8 @@ impl HttpClient {
 struct Exchange {
     connection: Option<CaptureConnection>,
     response: ResponseFuture,
+    /// It has failed as it would on a connection that the server had closed before.
+    is_closed: bool,
 }
 
 impl Exchange {
@@ -105,7 +111,8 @@ impl Exchange {
     }
 
     async fn response(&mut self, stall_timeout: Duration) -> Result<Response<Incoming>, HttpError> {
-        let mut since = Instant::now();
+        let began = Instant::now();
+        let mut since = began;
         let result = loop {
             if let Ok(result) = timeout(stall_timeout.saturating_sub(since.elapsed()), &mut self.response).await {
                 break result;
@@ -117,6 +124,9 @@ impl Exchange {
             };
         };
         let response = result.map_err(|error| {
+            let cause = error.source().and_then(|cause| cause.downcast_ref::<hyper::Error>());
+            self.is_closed =
+                cause.is_some_and(|it| it.is_incomplete_message() || !it.is_parse() && began.elapsed() < HTTP_STALE_RESET_TIME_MAX);
             let reason = with_causes(error.source().unwrap_or(&error));
             if error.is_connect() {
                 HttpError::Connect(reason)

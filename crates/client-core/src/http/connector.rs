@@ -40,7 +40,12 @@ impl Connector {
         };
         let tunnel = tokio::time::timeout(self.timeout + HTTP_TIMEOUT, self.tunnel(&proxy, uri, &address, tls)).await;
         let tunnel = tunnel.unwrap_or_else(|_| Err("it timed out".into()));
-        tunnel.map_err(|error| format!("cannot reach {address} through the proxy {}: {error}", proxy.uri))
+        tunnel.map_err(|error| {
+            format!(
+                "cannot reach {address} through the proxy {}: {error}. NO_PROXY lists the hosts to reach directly",
+                proxy.uri
+            )
+        })
     }
 
     async fn tunnel(&self, proxy: &Proxy, uri: Uri, address: &str, tls: &Arc<ClientTls>) -> Result<Stream, String> {

@@ -1,6 +1,7 @@
 //! Which connections go through the proxy in `HTTPS_PROXY`.
 
 use std::net::IpAddr;
+use std::sync::Once;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,6 +15,7 @@ pub struct ProxyRules {
     /// A mistake in the variable matters only for the connections that need it.
     proxy: Option<Result<Proxy, &'static str>>,
     exceptions: Vec<String>,
+    ignores_invalid: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -24,8 +26,12 @@ pub(super) struct Proxy {
 }
 
 impl ProxyRules {
+    /// The variable may be meant for other programs, so a kind of proxy that is not supported is ignored with a warning.
     pub fn from_environment() -> ProxyRules {
-        ProxyRules::from_variables(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+        ProxyRules {
+            ignores_invalid: true,
+            ..ProxyRules::from_variables(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+        }
     }
 
     /// As in curl, the lower-case names take precedence.
@@ -35,6 +41,7 @@ impl ProxyRules {
         let list = variable("NO_PROXY").unwrap_or_default().to_lowercase();
         ProxyRules {
             proxy: variable("HTTPS_PROXY").map(|url| Proxy::parse(url.trim()).ok_or(INVALID)),
+            ignores_invalid: false,
             exceptions: list.split([',', ' ']).filter(|it| !it.is_empty()).map(str::to_owned).collect(),
         }
     }
@@ -48,7 +55,18 @@ impl ProxyRules {
             let is_within = |name: &str| name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
             exception == "*" || is_within(host) || is_within(&address) || is_in_network(host, exception) == Some(true)
         });
-        self.proxy.clone().filter(|_| !is_excepted && !is_loopback(host)).transpose()
+        static LOGGED: Once = Once::new();
+        match self.proxy.clone().filter(|_| !is_excepted && !is_loopback(host)).transpose() {
+            Err(reason) if self.ignores_invalid => {
+                LOGGED.call_once(|| tracing::warn!(target: "dohle_client::http", "connecting directly to {address}: {reason}"));
+                Ok(None)
+            }
+            Ok(Some(proxy)) => {
+                LOGGED.call_once(|| tracing::info!(target: "dohle_client::http", "HTTPS requests go through the proxy {}", proxy.uri));
+                Ok(Some(proxy))
+            }
+            other => other,
+        }
     }
 }
 
@@ -138,9 +156,11 @@ mod tests {
     #[test]
     fn an_unusable_proxy_fails_only_the_connections_that_need_it() {
         for proxy in ["socks5://proxy.test:1080", "https://proxy.test", "proxy.test:99999"] {
-            let rules = rules(proxy, "store.test");
+            let mut rules = rules(proxy, "store.test");
             assert!(rules.proxy_for("store.test:443").unwrap().is_none());
             assert!(rules.proxy_for("other.test:443").unwrap_err().starts_with("HTTPS_PROXY must be"));
+            rules.ignores_invalid = true;
+            assert!(rules.proxy_for("other.test:443").unwrap().is_none());
         }
     }
 

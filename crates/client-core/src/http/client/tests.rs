@@ -57,6 +57,7 @@ async fn upload(parts_read: u32) -> (Result<u16, HttpError>, Duration) {
     let mut exchange = Exchange {
         connection: Some(capture_connection(&mut request)),
         response: pool.request(request),
+        is_closed: false,
     };
     let (response, elapsed) = (exchange.response(STALL).await, began.elapsed());
     drop(exchange);
@@ -86,7 +87,11 @@ async fn a_request_is_repeated_only_if_a_reused_connection_closes() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let server = tokio::spawn(async move {
-        let script: [&[(&str, &[u8])]; 3] = [&[("/a", b"")], &[("/b", OK), ("/c", OK), ("/d", b"")], &[("/d", OK)]];
+        let script: [&[(&str, &[u8])]; 3] = [
+            &[("/a", b"")],
+            &[("/b", OK), ("/c", OK), ("/d", b"")],
+            &[("/d", OK), ("/e", b"not HTTP\r\n\r\n")],
+        ];
         for connection in script {
             let (mut stream, _) = listener.accept().await.unwrap();
             for (path, response) in connection {
@@ -107,5 +112,6 @@ async fn a_request_is_repeated_only_if_a_reused_connection_closes() {
     for path in ["b", "c", "d"] {
         assert_eq!(get(path).await.unwrap().status(), 200);
     }
+    assert!(get("e").await.unwrap_err().to_string().contains("invalid HTTP"));
     server.await.unwrap();
 }
