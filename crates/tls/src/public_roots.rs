@@ -23,11 +23,12 @@ impl PublicRoots {
     ) -> PublicRoots {
         let mut store = RootCertStore::empty();
         trusted.retain(|certificate| {
-            let is_listed = |root: &TrustAnchor<'_>| {
-                list.iter()
-                    .any(|public| public.subject_public_key_info == root.subject_public_key_info)
-            };
-            let root = anchor(certificate).filter(is_listed);
+            // The list's entry may have name constraints that the certificate lacks.
+            let root = anchor(certificate).and_then(|root| {
+                let is_same =
+                    |it: &&TrustAnchor<'static>| it.subject == root.subject && it.subject_public_key_info == root.subject_public_key_info;
+                list.iter().find(is_same).cloned()
+            });
             let is_private = root.is_none();
             store.roots.extend(root);
             is_private
