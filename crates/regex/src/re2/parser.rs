@@ -137,21 +137,22 @@ impl<'a> Parser<'a> {
             items.extend(self.group(depth)?);
         } else if self.eat(r"\Q") {
             let quoted = self.until(r"\E").unwrap_or_else(|| std::mem::take(&mut self.rest));
-            items.extend(quoted.chars().map(|it| to_hir(self.folded(class::one(it), false))));
+            items.extend(quoted.chars().map(|it| self.hir(self.folded(class::one(it), false))));
         } else if self.eat("[") {
-            items.push(to_hir(self.bracketed()?));
+            let chars = self.bracketed()?;
+            items.push(self.hir(chars));
         } else if self.eat(".") {
             let excluded = if self.flags.dot_matches_newline {
                 Chars::empty()
             } else {
                 class::one('\n')
             };
-            items.push(to_hir(self.folded(excluded, true)));
+            items.push(self.hir(self.folded(excluded, true)));
         } else if let Some(chars) = self.named_class()? {
-            items.push(to_hir(chars));
+            items.push(self.hir(chars));
         } else {
             let literal = self.literal()?;
-            items.push(to_hir(self.folded(class::one(literal), false)));
+            items.push(self.hir(self.folded(class::one(literal), false)));
         }
         Ok(())
     }
@@ -291,10 +292,14 @@ impl<'a> Parser<'a> {
         chars.intersect(&self.alphabet);
         chars
     }
-}
 
-fn to_hir(chars: Chars) -> Hir {
-    Hir::class(Class::Unicode(chars))
+    /// Characters outside the alphabet never occur, so the class includes them if that takes fewer ranges.
+    fn hir(&self, chars: Chars) -> Hir {
+        let mut widened = self.alphabet.clone();
+        widened.difference(&chars);
+        widened.negate();
+        Hir::class(Class::Unicode(std::cmp::min_by_key(chars, widened, |class| class.ranges().len())))
+    }
 }
 
 /// `name:]`, and what follows.

@@ -52,6 +52,16 @@ fn names_may_have_any_character() {
 }
 
 #[test]
+fn many_different_characters_do_not_make_a_pattern_large() {
+    let scattered: String = ('\u{4e00}'..'\u{7000}').step_by(2).collect();
+    assert!(
+        Re2::for_names(r".{1,255}\pL{1,255}", [&*scattered])
+            .unwrap()
+            .matches(&scattered[..30])
+    );
+}
+
+#[test]
 fn what_re2_refuses_is_refused() {
     for (pattern, reason) in [
         ("[", "missing closing ]"),
