@@ -372,6 +372,17 @@ def test_a_directory_that_is_not_mounted_gets_no_uploads(own: Callable[..., Tier
     assert log.read() == list(range(21))
 
 
+def test_a_directory_that_is_unmounted_just_after_an_upload_gets_no_more(own: Callable[..., TieredNode]) -> None:
+    node = own().start()
+    log = Topic(node, "t")
+    log.write_segments(1)
+    node.store.rename(node.store.with_name("away"))
+    node.store.mkdir(exist_ok=True)
+    log.write(range(11, 21))
+    wait("the node notices", lambda: "All brokers need the same store" in node.said())
+    assert not (node.store / "topics").exists()
+
+
 def test_deleting_a_topic_or_disabling_tiering_empties_its_folder(shared: TieredNode, topic: str) -> None:
     log = Topic(shared, topic)
     log.write_segments(2)

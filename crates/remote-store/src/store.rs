@@ -91,6 +91,10 @@ impl Store {
         self.settings.url()
     }
 
+    pub fn is_directory(&self) -> bool {
+        matches!(self.settings.location, Location::Directory(_))
+    }
+
     /// Writes a new object with one request. It also succeeds if the object exists with this very content.
     pub async fn create(&self, name: &str, parts: Vec<Bytes>) -> Result<(), StoreError> {
         self.write_if(name, PutPayload::from_iter(parts), PutMode::Create).await.map(drop)

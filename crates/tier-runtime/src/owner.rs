@@ -136,7 +136,8 @@ impl TieredStorage {
                 }
                 (Some((stored, _)), Some(known)) if stored.token == known.current => {
                     if ownership.has_new_token {
-                        ownership.confirmed_at = Some(Instant::now());
+                        // A directory is checked before each write: after an unmount, one upload would make the mount point the store.
+                        ownership.confirmed_at = (!store.is_directory()).then(Instant::now);
                         return Ok(());
                     }
                     self.propose_token(known.current).await?;
