@@ -1,8 +1,8 @@
-//! Any text as a pattern in Java's syntax, as its replacement and as its input: a result or an error, and no panic.
+//! Any text as a pattern in Java's and RE2's syntax, as its replacement and as its input: a result or an error, and no panic.
 
 #![cfg_attr(fuzzing, no_main)]
 
-use dohle_regex::{Limits, Pattern, Replacement};
+use dohle_regex::{Limits, Pattern, Re2, Replacement};
 use libfuzzer_sys::fuzz_target;
 
 const LIMITS: Limits = Limits {
@@ -16,5 +16,8 @@ fuzz_target!(|bytes: &[u8]| {
         && let Ok(replacement) = Replacement::parse(&text, &pattern)
     {
         let _ = pattern.replace_all(&text, &replacement);
+    }
+    if let Ok(mut pattern) = Re2::for_names(&text, [&*text]) {
+        pattern.matches(&text);
     }
 });
