@@ -59,8 +59,8 @@ def test_new_topics_partitions_and_settings_follow_and_are_read_only(start: Call
         Partition(target.address, "t", 1).delete_records(1)
     assert "--delete-topics" in mirror.text("delete", status=1)
     mirror.text("delete", "--delete-topics")
-    assert dohle("topics", "--bootstrap-server", target.address, "--list").stdout.split() == []
-    assert dohle("topics", "--bootstrap-server", source.address, "--list").stdout.split() == ["t", "xx"]
+    assert dohle("topics", "--bootstrap-server", target.address, "--list", "--exclude-internal").stdout.split() == []
+    assert dohle("topics", "--bootstrap-server", source.address, "--list", "--exclude-internal").stdout.split() == ["t", "xx"]
 
 
 def test_the_log_start_follows_into_a_batch_while_idle_and_across_a_restart(source: Node, target: Node, mirror: Mirror) -> None:

@@ -10,6 +10,7 @@ import requests
 from harness.mirror import COMPACTED, TIMEOUT_S, Mirror, create_topic, read, send
 from harness.node import Node, dohle
 from harness.ports import free_port
+from harness.prometheus import Prometheus
 from harness.tiered import Partition
 
 
@@ -99,6 +100,33 @@ def test_a_hole_from_retention_is_named_and_skipped_only_on_request(source: Node
     assert read(target.restart_after_kill().address, "t") == "e"
 
 
+def test_a_hole_fails_an_empty_partition_that_was_in_sync_but_restarts_a_first_copy(source: Node, mirror: Mirror) -> None:
+    empty, large = (create_topic(source.address, name) for name in ("empty", "large"))
+    for _ in range(12):
+        send(source.address, "large", "x" * 1000)
+    mirror.create("--throttle=1000").wait_for("empty-0", lag=0)
+    mirror.wait("the first batch", lambda: mirror.partitions()["large-0"]["end_offset"])
+    large.delete_records(11)
+    mirror.text("pause", "--topics=empty")
+    send(source.address, "empty", "a b")
+    empty.delete_records(1)
+    mirror.text("resume")
+    mirror.wait_for("empty-0", state="failed")
+    mirror.wait_for("large-0", skipped_to=11, end_offset=12)
+
+
+def test_a_later_name_clash_blocks_a_promote_until_the_topic_is_excluded(source: Node, target: Node, mirror: Mirror) -> None:
+    copy_two_topics(mirror)
+    for node in (target, source):
+        create_topic(node.address, "both")
+    assert "--exclude-topics" in mirror.text("promote", status=1)
+    assert "is being mirrored" in mirror.text("resume", "--exclude-topics=t", status=1)
+    mirror.text("resume", "--exclude-topics=both")
+    mirror.text("promote")
+    create_topic(source.address, "late")
+    mirror.wait("a warning", lambda: "topic late that are not here" in mirror.text("describe"))
+
+
 @pytest.mark.parametrize("change", ["k=", "k=new"])
 def test_a_late_gap_fails_the_partition_only_if_a_tombstone_was_missed(source: Node, mirror: Mirror, change: str) -> None:
     copy_two_topics(mirror, "k=old filler=0", **COMPACTED, delete_retention_ms=1)
@@ -139,3 +167,25 @@ def test_create_refuses_a_wrong_address_a_local_topic_a_cycle_and_bad_flags(sour
     assert "other settings" in mirror.text("create", status=1)
     assert "No topic of mirror m matches 'typo'" in mirror.text("failover", "--topics=t,typo", status=1)
     assert "cycle" in Mirror(target.address, source.address).text("create", status=1)
+
+
+@pytest.mark.long
+def test_the_alerts_fire_and_clear(source: Node, start: Callable[..., Node]) -> None:
+    metrics = f"127.0.0.1:{free_port()}"
+    mirror = Mirror(source.address, start("target", metrics_listener=metrics).address)
+    topic = copy_two_topics(mirror)
+    with Prometheus(source.folder, [metrics]) as prometheus:
+        source.kill()
+        prometheus.wait_until_firing("MirrorErrors", "MirrorLagging")
+        mirror.text("pause")
+        send(source.start().address, "t", "c d")
+        topic.delete_records(3)
+        mirror.text("resume")
+        prometheus.wait_until_firing("MirrorPartitionFailed")
+        mirror.text("resume", "--skip-holes")
+        prometheus.wait_until_clear("MirrorErrors", "MirrorLagging", "MirrorPartitionFailed")
+        mirror.text("promote")
+        send(source.address, "t", "forgotten")
+        prometheus.wait_until_firing("MirrorSourceWritten")
+        mirror.text("delete")
+        prometheus.wait_until_clear("MirrorSourceWritten")

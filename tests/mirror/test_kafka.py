@@ -45,6 +45,7 @@ def populate(address: str) -> None:
     create_topic(address, "events", 3)
     create_topic(address, "table", **COMPACTED)
     write_round(address, 0)
+    commit(address, "g", "events", 0, 0, 0)
 
 
 def assert_promotes(mirror: Mirror, source_data: Path, replicas: list[Path]) -> None:

@@ -41,6 +41,7 @@ def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_tex
     mirror, config = Mirror(guarded.sasl, target.address), log_in(guarded, PASSWORDS[0])
     create_topic(guarded.address, "t")
     assert "permission on topic t" in mirror.text("create", config, "--topics=t", "--no-acls", status=1)
+    assert "permission on group *" in mirror.text("create", config, "--no-acls", status=1)
     guarded.allow("mirror", "--operation=Describe", "--topic=t", "--group=*")
     for operation, resource in (("Read", "--topic=t"), ("DescribeConfigs", "--topic=t"), ("Describe", "--cluster")):
         assert f"needs {operation} permission" in mirror.text("create", config, status=1)
@@ -53,6 +54,8 @@ def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_tex
     def principals() -> set[str]:
         return set(re.findall(r"User:(\w+)", dohle(*acls, "--list").stdout))
 
+    mirror.create(config).text("delete", "--delete-topics")
+    assert principals() == {"local"}
     mirror.create(config)
     assert principals() == {"local", "mirror", "reader"}
     guarded.tool("acls", "--remove", "--force", "--allow-principal=User:reader", "--operation=Read", "--topic=t")
@@ -68,6 +71,16 @@ def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_tex
     assert "needs --source-config again" in mirror.text("resume", "--source", guarded.sasl, status=1)
     shown += mirror.text("resume", config, "--format=json")
     mirror.wait_for("t-0", end_offset=1, lag=0)
+
+    # An application that has moved keeps its permissions.
+    grant = ("--operation=Read", "--topic=t", "--group=g", "--resource-pattern-type=prefixed")
+    guarded.allow("moved", *grant)
+    mirror.text("promote", "--topics=t")
+    guarded.tool("acls", "--remove", "--force", "--allow-principal=User:moved", *grant)
+    guarded.allow("later", "--operation=Read", "--topic=u")
+    mirror.wait("the next sync", lambda: "later" in principals())
+    assert dohle(*acls, "--list").stdout.count("User:moved") == 2
+
     dohle("cluster", "flush", "--bootstrap-server", target.address)
     target.kill()
     stored = [path.read_bytes() for path in target.folder.rglob("*") if path.is_file()]

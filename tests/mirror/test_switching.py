@@ -125,3 +125,28 @@ def test_a_forgotten_producer_is_reported_and_a_failback_sets_its_records_aside(
     assert read(source.address, "t") == "a b c d e"
     assert committed_offsets(source.address, "g", "t", 1) == {0: 3}
     Mirror(source.address, target.address, "again").create("--failback").wait_for("t-0", end_offset=5)
+
+
+def test_a_failback_keeps_the_records_before_the_start_time(source: Node, target: Node, mirror: Mirror) -> None:
+    create_topic(source.address, "t")
+    send(source.address, "t", "a b")
+    commit(source.address, "g", "t", 1)
+    assert "Group g is behind --start-time" in mirror.create("--start-time=2100-01-01T00:00:00.000").text("promote")
+    assert committed_offsets(target.address, "g", "t", 1) == {0: 2}
+    send(target.address, "t", "c")
+    Mirror(target.address, source.address, "back").create("--failback").text("promote")
+    assert read(source.address, "t") == "a b c"
+
+
+def test_a_group_that_reads_one_topic_here_still_gets_the_offsets_of_another(source: Node, target: Node, mirror: Mirror) -> None:
+    for name in ("moved", "staying"):
+        create_topic(source.address, name)
+        send(source.address, name, "a b")
+        commit(source.address, "g", name, 1)
+    mirror.create().text("promote", "--topics=moved")
+    with closing(consumer(target.address, "g")) as member:
+        member.subscribe(["moved"])
+        assert [message.value() for message in member.consume(1, TIMEOUT_S)] == [b"b"]
+        commit(source.address, "g", "staying", 2)
+        mirror.text("promote")
+    assert committed_offsets(target.address, "g", "staying", 1) == {0: 2}

@@ -1,28 +1,29 @@
 //! Checks a source before a mirror is created or gets new connection settings. Nothing is stored unless all checks pass.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_client_core::cluster_metadata::ClusterMetadata;
-use dohle_client_core::error::ClientError;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::topic_name;
 use dohle_mirror::Selection;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::Operation;
-use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorLink, MirrorPartition, MirrorSettings, Setting, SourceTopic};
+use dohle_protocol::messages::alter_mirror::{
+    self, AlterMirrorRequest, MirrorAcl, MirrorLink, MirrorPartition, MirrorSettings, Setting, SourceTopic,
+};
 use dohle_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use dohle_protocol::messages::list_groups::ListGroupsRequest;
 use dohle_protocol::messages::mirror::{MirrorRequest, MirrorStatus, TopicState};
 use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
 use dohle_service::{clock, system};
 
-use crate::limits::{GROUPS_IN_FLIGHT, SYNC_INTERVAL_MS};
+use crate::limits::{GROUPS_IN_FLIGHT, MESSAGES_MAX, SYNC_INTERVAL_MS};
 use crate::link::Link;
 use crate::offsets::OFFSET_FETCH_VERSION;
 use crate::service::Host;
-use crate::source::{Lookup, Source};
+use crate::source::{Lookup, Source, SourceConnection};
 use crate::{credentials, failback, topics};
 
 /// Returns the warnings.
@@ -68,32 +69,49 @@ pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<S
     } else if request.start_time_ms >= 0 {
         set_start_offsets(&source, &metadata, &mut described.topics, request.start_time_ms).await?;
     }
-    let acls = if settings.copies_acls {
-        topics::read_acls(&source, &metadata, &selection).await?
-    } else {
-        None
-    };
     let mut warnings = Vec::from_iter(described.warnings.into_values().flatten());
+    let acls = match topics::read_acls(host, &source, &metadata, &selection).await {
+        Err(_) if !settings.copies_acls => {
+            check_unlisted_groups(&source, settings, &selection).await?;
+            warnings.push("The mirror may not describe the source's cluster, so it sees only the groups that it may describe.".to_owned());
+            None
+        }
+        acls => acls?.filter(|_| settings.copies_acls),
+    };
+    if request.is_failback {
+        warnings.push("Reset the groups that only this cluster has: they may be beyond the records that are set aside.".to_owned());
+    }
     if described.topics.is_empty() {
         warnings.push("No topic matches so far. The source lists only the topics that the mirror may describe.".to_owned());
     }
-    if acls.is_some() && host.node.config.values.optional("authorizer.class.name").is_none_or(str::is_empty) {
-        warnings.push("The source enforces ACLs, but this cluster has no authorizer: every client here can read the copies.".to_owned());
-    }
-    host.alter(
-        alter_mirror::CREATE,
-        &link,
-        AlterMirrorRequest {
-            topics: described.topics,
-            acls,
-            ..Default::default()
-        },
-    )
-    .await?;
+    warnings.extend(acls.as_ref().and_then(|acls| acl_warning(host, acls, &selection, &metadata)));
+    let mut change = AlterMirrorRequest::default();
+    (change.topics, change.acls) = (described.topics, acls);
+    host.alter(alter_mirror::CREATE, &link, change).await?;
     Ok(warnings)
 }
 
-/// Applies the address, the client settings and the throttle of a request to resume, if it has any.
+fn acl_warning(host: &Host, theirs: &[MirrorAcl], selection: &Selection, metadata: &ClusterMetadata) -> Option<String> {
+    if host.node.config.values.optional("authorizer.class.name").is_none_or(str::is_empty) {
+        return Some("The source enforces ACLs, but this cluster has no authorizer: every client here can read the copies.".to_owned());
+    }
+    let (theirs, image) = (
+        BTreeSet::from_iter(theirs.iter().filter_map(MirrorAcl::to_acl)),
+        host.node.quorum.image(),
+    );
+    let own = image
+        .acls()
+        .iter()
+        .filter(|acl| !theirs.contains(*acl) && selection.has_acl(acl, metadata.topics.keys().map(|name| &**name)));
+    let principals = Vec::from_iter(
+        BTreeSet::from_iter(own.map(|acl| acl.principal.as_str()))
+            .into_iter()
+            .take(MESSAGES_MAX),
+    );
+    (!principals.is_empty()).then(|| format!("ACLs that the source lacks stay in force here, for {}.", principals.join(", ")))
+}
+
+/// Applies the address, the client settings, the exclusions and the throttle of a request to resume, if it has any.
 pub(crate) async fn reconfigure(link: &Link, request: &MirrorRequest) -> Result<()> {
     let mut changed = link.config.clone();
     if !request.settings.source.is_empty() {
@@ -109,6 +127,25 @@ pub(crate) async fn reconfigure(link: &Link, request: &MirrorRequest) -> Result<
     }
     if changed != link.config {
         connect(&link.host, &changed).await?;
+    }
+    let (own, given) = (&mut changed.settings, &request.settings);
+    for (patterns, more) in [
+        (&mut own.excluded_topics, &given.excluded_topics),
+        (&mut own.excluded_groups, &given.excluded_groups),
+    ] {
+        patterns.retain(|pattern| !more.contains(pattern));
+        patterns.extend_from_slice(more);
+    }
+    let (selection, image) = (Selection::new(own).map_err(anyhow::Error::msg)?, link.host.node.quorum.image());
+    if let Some(topic) = image
+        .mirrors()
+        .topics_of(&changed.name)
+        .find(|it| it.state().follows() && !selection.has_topic(&it.name))
+    {
+        bail!(
+            "Topic {} is being mirrored. To exclude it, pause the mirror and delete the topic here first.",
+            topic.name
+        );
     }
     if request.throttle >= 0 {
         changed.settings.throttle = request.throttle;
@@ -175,19 +212,7 @@ async fn check_permissions(source: &Source, metadata: &ClusterMetadata, selectio
         groups.retain(|group| selection.has_group(&group.group_id));
         // A sample: the status reports any other group.
         for group in groups.into_iter().take(GROUPS_IN_FLIGHT) {
-            let request = OffsetFetchRequest {
-                group_id: group.group_id,
-                topics: Some(Vec::new()),
-                ..Default::default()
-            };
-            let code = broker.call(&request, OFFSET_FETCH_VERSION).await?.error_code;
-            if code == ErrorCode::GroupAuthorizationFailed.code() {
-                bail!(
-                    "The mirror needs Describe permission on group {} at the source: {}",
-                    request.group_id,
-                    ClientError::refused(code, None)
-                );
-            }
+            check_group(&broker, &group.group_id).await?;
         }
     }
     for topic in source.any().await?.all_topics(true).await?.topics {
@@ -197,6 +222,34 @@ async fn check_permissions(source: &Source, metadata: &ClusterMetadata, selectio
             !is_denied || topic.is_internal || !selection.has_topic(&name),
             "The mirror needs Read permission on topic {name} at the source."
         );
+    }
+    Ok(())
+}
+
+async fn check_group(broker: &SourceConnection, id: &str) -> Result<()> {
+    let request = OffsetFetchRequest {
+        group_id: id.to_owned(),
+        topics: Some(Vec::new()),
+        ..Default::default()
+    };
+    ensure!(
+        broker.call(&request, OFFSET_FETCH_VERSION).await?.error_code != ErrorCode::GroupAuthorizationFailed.code(),
+        "The mirror needs Describe permission on group {id} at the source, or a filter such as --groups."
+    );
+    Ok(())
+}
+
+/// Without Describe permission on the cluster, the source silently leaves out the groups that the mirror may not describe.
+async fn check_unlisted_groups(source: &Source, settings: &MirrorSettings, selection: &Selection) -> Result<()> {
+    let plain = settings
+        .groups
+        .iter()
+        .map(String::as_str)
+        .filter(|id| topic_name::validate(id).is_ok());
+    let ids = Vec::from_iter(plain.chain(["*"]).filter(|id| selection.has_group(id)));
+    let broker = source.any().await?;
+    for id in ids {
+        check_group(&broker, id).await?;
     }
     Ok(())
 }
@@ -245,10 +298,10 @@ async fn set_start_offsets(source: &Source, metadata: &ClusterMetadata, topics: 
             .flat_map(|(name, topic)| (0..topic.leader_epochs.len() as i32).map(|index| (Arc::clone(name), index))),
     );
     // The ends come first, so that a record written between the two lookups is not skipped.
-    let ends = source.offsets(metadata, &keys, Lookup::HighWatermark).await?;
+    let ends = source.offsets(metadata, &keys, Lookup::LastStable).await?;
     let found = source.offsets(metadata, &keys, Lookup::Time(time_ms)).await?;
     for key in &keys {
-        let start_offset = if found[key] < 0 { ends[key] } else { found[key] };
+        let start_offset = if found[key] < 0 { ends[key] } else { found[key].min(ends[key]) };
         if let Some(topic) = topics.get_mut(&key.0) {
             topic.partitions.push(MirrorPartition {
                 index: key.1,

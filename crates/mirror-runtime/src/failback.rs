@@ -38,6 +38,7 @@ pub(crate) fn attach(topics: &mut [SourceTopic], reverse: &[MirrorStatus]) -> Re
                 index: it.index,
                 rewind_offset: it.end_offset,
                 rewind_epoch: it.stop_epoch,
+                keeps_below: it.start_offset.max(it.restart_offset),
                 ..Default::default()
             })
             .collect();

@@ -96,9 +96,12 @@ fn reject(lease: &Lease, rejection: Rejection) {
 /// Restarts the log at `start` if it ends before, and reads its last batch if that is on the local disk. Blocks.
 fn prepare(partition: &Partition, start: Offset) -> Result<(Position, Option<BatchHeader>)> {
     let (end, replica) = (partition.position()?.end, &partition.replica);
-    let start = start.max(Offset(partition.state.lock().stored.start_offset));
+    let stored = partition.state.lock().stored.clone();
+    let start = start.max(Offset(stored.start_offset.max(stored.restart_offset)));
     if start > end {
         replica.restart_mirror(partition.epoch, end, start).map_err(local_error)?;
+        // Tiered records are still there.
+        partition.state.lock().source_start = Some(start).filter(|_| replica.is_tiered());
     }
     let (position, log) = (partition.position()?, replica.inspect(|log| log.read_view()));
     if position.end <= log.log_start_offset() {
@@ -111,9 +114,9 @@ fn prepare(partition: &Partition, start: Offset) -> Result<(Position, Option<Bat
         min_one_batch: true,
     })?;
     let last = BatchHeader::parse(&read.records).ok();
-    if let Some(last) = &last {
+    if let Some(last) = last.as_ref().filter(|it| it.max_timestamp <= clock::now_ms()) {
         let since_ms = &mut partition.state.lock().behind_since_ms;
-        *since_ms = last.max_timestamp.max(partition.topic.created_ms).min(*since_ms);
+        *since_ms = last.max_timestamp.max(*since_ms);
     }
     Ok((position, last))
 }
@@ -175,19 +178,33 @@ impl Fetcher {
         (self.session, self.connection) = (FetchSession::default(), None);
     }
 
-    async fn fetch(&mut self) -> Result<()> {
-        let is_stale = |open: &SourceConnection| {
-            open.is_closed()
-                || open.fetch_version().min(self.version_max) == FETCH_BY_NAME
-                    && self.responded_at.elapsed() > limits::FETCH_BY_NAME_PAUSE_MAX
+    /// Whether a fetch by name may reach another topic than the last one did.
+    async fn doubts_names(&self, open: &SourceConnection) -> bool {
+        if open.fetch_version().min(self.version_max) > FETCH_BY_NAME || self.responded_at.elapsed() <= limits::FETCH_BY_NAME_PAUSE_MAX {
+            return false;
+        } else if self.version_max == FETCH_BY_NAME {
+            return true;
+        }
+        self.link.needs_snapshot.notify_one();
+        let Ok(snapshot) = timeout(limits::PEER_TIMEOUT, self.link.snapshot_since(Some(Instant::now()))).await else {
+            return true;
         };
+        let id_of = |name: &str| snapshot.metadata.topic(name).map(|topic| topic.id);
+        self.partitions
+            .iter()
+            .any(|(key, it)| id_of(&key.0) != Some(it.lease.route.topic_id))
+    }
+
+    async fn fetch(&mut self) -> Result<()> {
         let connection = match self.connection.take() {
             None => self.link.source().await?.dedicated(self.broker).await?,
-            Some(open) if !is_stale(&open) => open,
-            // The source may have changed unnoticed, so all last batches are confirmed again.
-            Some(_) => {
-                self.release_all(None);
-                return Ok(());
+            Some(open) => {
+                if open.is_closed() || self.doubts_names(&open).await {
+                    // The source may have changed unnoticed, so all last batches are confirmed again.
+                    self.release_all(None);
+                    return Ok(());
+                }
+                open
             }
         };
         let throttle = usize::try_from(self.link.config.settings.throttle).ok().filter(|rate| *rate > 0);
@@ -304,27 +321,17 @@ impl Fetcher {
         let starts = connection.offsets(&routes, Lookup::LogStart).await?;
         let ends = connection.offsets(&routes, Lookup::HighWatermark).await?;
         let (image, mut restarted) = (self.link.host.node.quorum.image(), Vec::new());
-        for Fetched { lease, position, .. } in partitions {
-            let (partition, topic) = (&lease.partition, &lease.partition.key.0);
+        for fetched in partitions {
+            let (partition, topic) = (&fetched.lease.partition, &fetched.lease.partition.key.0);
             // Kafka Streams deletes the records of a repartition topic as soon as it has processed them.
             let is_purged = topic.ends_with("-repartition") && image.topic_config(topic).get("retention.ms").is_some_and(|ms| ms == "-1");
             let range = starts
                 .get(&partition.key)
                 .zip(ends.get(&partition.key))
                 .ok_or_else(|| retry("the source does not list the partition's offsets"));
-            let is_accepted = partition.skips_hole(position.end);
-            match range.and_then(|(start, end)| copy::on_out_of_range(position, Offset(*start), Offset(*end), is_purged || is_accepted)) {
-                Ok(start) => {
-                    if is_accepted {
-                        tracing::warn!(
-                            "mirror {}: {partition} drops its records, and skips from offset {} to {start}",
-                            partition.topic.mirror,
-                            position.end
-                        );
-                    }
-                    restarted.push((lease, start));
-                }
-                Err(rejection) => reject(&lease, rejection),
+            match range.and_then(|(start, end)| fetched.restart_offset(Offset(*start), Offset(*end), is_purged)) {
+                Ok(start) => restarted.push((fetched.lease, start)),
+                Err(rejection) => reject(&fetched.lease, rejection),
             }
         }
         self.add(restarted).await;
@@ -333,6 +340,26 @@ impl Fetcher {
 }
 
 impl Fetched {
+    /// The source holds `start..end`, and has refused the fetch offset.
+    fn restart_offset(&self, start: Offset, end: Offset, is_purged: bool) -> Result<Offset, Rejection> {
+        let (partition, position) = (&self.lease.partition, self.position);
+        let mut state = partition.state.lock();
+        state.progress.advance(partition.log().map_or(-1, |log| log.high_watermark.0));
+        let is_first_copy = state.wanted.synced_ms < 0 && state.progress.synced_ms().is_none();
+        let is_new = is_first_copy && position.has_never_held_a_record();
+        // A first copy begins in the segment that the source deletes next.
+        let is_overtaken = is_first_copy && self.source_end.is_some() && state.stored.rewind_offset < 0;
+        let is_accepted = state.stored.skips_hole && state.stored.end_offset == position.end.0;
+        let start = copy::on_out_of_range(position, start, end, is_new || is_purged || is_overtaken || is_accepted)?;
+        if !is_new && !is_purged {
+            let (mirror, from) = (&partition.topic.mirror, position.end);
+            tracing::warn!("mirror {mirror}: {partition} drops its records, and skips from offset {from} to {start}");
+            state.wanted.has_skipped = true;
+        }
+        state.wanted.restart_offset = start.0;
+        Ok(start)
+    }
+
     /// Returns whether the response shows that the partition has everything. One that is behind is healthy only after a fetch from its end.
     fn confirm(&mut self, data: &PartitionData) -> Result<bool, Rejection> {
         let Some(last) = self.unconfirmed.as_ref().filter(|_| !self.is_ahead) else {
@@ -353,7 +380,7 @@ impl Fetched {
 
     /// Returns the bytes that were appended.
     async fn apply(&mut self, data: &PartitionData, asked_ms: i64, replication: &Arc<ProduceWait>) -> Result<usize, Rejection> {
-        let (partition, mut pieces) = (Arc::clone(&self.lease.partition), Vec::new());
+        let (partition, mut append) = (Arc::clone(&self.lease.partition), copy::Append::default());
         if self.unconfirmed.is_some() {
             if !self.confirm(data)? {
                 return Ok(0);
@@ -361,13 +388,7 @@ impl Fetched {
         } else {
             // The log start offset may have moved since.
             self.position.start = partition.position().map_err(retry)?.start;
-            let append = copy::on_records(self.position, data)?;
-            if let Some(gap) = append.gap
-                && !partition.admit_gap(gap).map_err(Rejection::Fail)?
-            {
-                return Err(retry("the source has compacted records that were not copied yet"));
-            }
-            pieces = append.pieces;
+            append = copy::on_records(self.position, data)?;
         }
         self.source_end = Some(data.high_watermark);
         if !self
@@ -377,7 +398,11 @@ impl Fetched {
             return Err(retry("the lease is revoked"));
         }
         let mut bytes = 0;
-        for (end, records) in pieces {
+        for (end, records) in append.pieces {
+            if append.gap == Some(end) && !partition.admit_gap(end).map_err(Rejection::Fail)? {
+                return Err(retry("the source has compacted records that were not copied yet"));
+            }
+            partition.state.lock().appends_since_ms.get_or_insert(asked_ms);
             if bytes > 0 {
                 tokio::task::yield_now().await;
             }
@@ -394,9 +419,11 @@ impl Fetched {
                 .replica
                 .park_until_acknowledged(partition.epoch, self.position.end, || replication.ticket(0).into());
         }
-        let source_start = Some(Offset(data.log_start_offset)).filter(|start| *start > self.position.start);
-        self.lease
-            .update(|state| (state.error, state.retries, state.source_start) = (None, 0, source_start));
+        self.lease.update(|state| {
+            let floor = self.position.start.max(Offset(state.stored.keeps_below));
+            state.source_start = Some(Offset(data.log_start_offset)).filter(|start| *start > floor);
+            (state.error, state.retries) = (None, 0);
+        });
         partition.follow_log_start();
         Ok(bytes)
     }

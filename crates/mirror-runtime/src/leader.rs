@@ -244,15 +244,17 @@ impl Leader {
     }
 }
 
-/// A new leader of a compacted partition has to know whether tombstones may have expired since the last one was in sync.
+/// A new leader has to know whether the partition was ever in sync, for how long it is behind, and whether tombstones may have expired.
 fn store_progress_if_due(partition: &Partition, state: &mut State) {
     let Some(synced_ms) = state.progress.synced_ms() else { return };
     let age_ms = synced_ms - state.wanted.synced_ms.max(partition.topic.created_ms);
-    if age_ms >= limits::PROGRESS_REPORT_MS_MIN
-        && partition
+    let is_behind = clock::now_ms() - synced_ms >= limits::PROGRESS_REPORT_MS_MIN / 4;
+    let risks_tombstones = || {
+        partition
             .replica
             .inspect(|log| log.config().compact && age_ms >= log.config().delete_retention_ms / 4)
-    {
+    };
+    if state.wanted.synced_ms < 0 || age_ms >= limits::PROGRESS_REPORT_MS_MIN && (is_behind || risks_tombstones()) {
         state.note_progress();
     }
 }
@@ -266,7 +268,7 @@ fn renew(
     stored: MirrorPartition,
 ) -> Arc<Partition> {
     let mut state = State::default();
-    state.behind_since_ms = clock::now_ms();
+    state.behind_since_ms = stored.synced_ms.max(topic.created_ms);
     if let Some(old) = old {
         let (is_same_log, mut before) = (Arc::ptr_eq(&old.replica, replica), old.state.lock());
         if is_same_log && old.epoch == epoch && old.topic == *topic {

@@ -28,6 +28,8 @@ pub(crate) enum Job {
     Offsets,
     Reports,
     Repairs,
+    /// After a stop: looks for topics and partitions that only the source has.
+    LeftOut,
 }
 
 /// The source's metadata.
@@ -118,12 +120,16 @@ impl Link {
 
     /// Waits for the next round of a periodic job: a new snapshot, and most of an interval since `last`.
     pub(crate) async fn next_round(&self, last: &mut Option<Instant>) -> Arc<Snapshot> {
-        let due = last.map(|last| last + self.interval() / 2);
+        let snapshot = self.snapshot_since(last.map(|last| last + self.interval() / 2)).await;
+        *last = Some(Instant::now());
+        snapshot
+    }
+
+    pub(crate) async fn snapshot_since(&self, due: Option<Instant>) -> Arc<Snapshot> {
         let mut snapshots = self.snapshot.subscribe();
         let found = snapshots
             .wait_for(|it| it.as_ref().is_some_and(|it| Some(it.asked_at) >= due))
             .await;
-        *last = Some(Instant::now());
         found.ok().and_then(|it| it.clone()).expect("the link owns the sender")
     }
 

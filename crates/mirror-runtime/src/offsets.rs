@@ -162,12 +162,17 @@ impl Copier<'_> {
                     .and_then(|local| local.partitions.get(it.partition_index as usize))
                     .filter(|status| status.lag >= 0)
                 {
-                    Some(status) => offsets.push(OffsetCommitRequestPartition {
-                        partition_index: it.partition_index,
-                        committed_offset: it.committed_offset.min(status.high_watermark),
-                        committed_metadata: it.metadata.clone(),
-                        ..Default::default()
-                    }),
+                    Some(status) => {
+                        if it.committed_offset < status.stored.start_offset {
+                            warning = Some("is behind --start-time, and would miss the records before it");
+                        }
+                        offsets.push(OffsetCommitRequestPartition {
+                            partition_index: it.partition_index,
+                            committed_offset: it.committed_offset.max(status.stored.start_offset).min(status.high_watermark),
+                            committed_metadata: it.metadata.clone(),
+                            ..Default::default()
+                        });
+                    }
                     None if self.promoted.is_some() => bail!("{}-{} is not being copied", topic.name, it.partition_index),
                     None => {}
                 }

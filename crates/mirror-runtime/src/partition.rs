@@ -51,6 +51,8 @@ pub(crate) struct State {
     pub(crate) source_start: Option<Offset>,
     /// Counts the gaps that need a comparison, so that one which ran meanwhile does not clear them.
     pub(crate) late_gaps: u64,
+    /// When this leader first appended a batch.
+    pub(crate) appends_since_ms: Option<i64>,
 }
 
 impl State {
@@ -112,17 +114,18 @@ impl Partition {
         state.revoke();
     }
 
-    /// Whether the operator has accepted a hole at this end of the log.
-    pub(crate) fn skips_hole(&self, end: Offset) -> bool {
-        let stored = &self.state.lock().stored;
-        stored.skips_hole && stored.end_offset == end.0
-    }
-
     /// Whether records behind a gap may be appended now. If the logs have to be compared, that is stored first.
     pub(crate) fn admit_gap(&self, gap: Offset) -> Result<bool, Failure> {
-        let Ok(log) = self.log() else { return Ok(false) };
-        let retention_ms = self.replica.inspect(|log| log.config().delete_retention_ms);
-        let mut state = self.state.lock();
+        let (retention_ms, oldest_open_ms) = self.replica.inspect(|log| {
+            let open = log.producers().open_transactions().map(|txn| txn.last_seen_ms);
+            (log.config().delete_retention_ms, open.min())
+        });
+        let (mut state, now_ms) = (self.state.lock(), clock::now_ms());
+        // The retention of a marker begins only when the source has removed the batches of its transaction.
+        let is_marker_at_risk = oldest_open_ms.is_some_and(|seen_ms| {
+            state.appends_since_ms.is_none_or(|since_ms| seen_ms < since_ms)
+                || now_ms - seen_ms >= retention_ms.max(limits::CONTACT_VALID_MS)
+        });
         let synced_ms = state
             .progress
             .synced_ms()
@@ -130,7 +133,7 @@ impl Partition {
             .max(self.topic.created_ms);
         // Before a failback, this log has been behind for an unknown time.
         let is_failback = state.stored.rewind_offset >= 0 && synced_ms == self.topic.created_ms;
-        if !copy::on_gap(gap, clock::now_ms() - synced_ms, retention_ms, log.has_open_transactions)? && !is_failback {
+        if !copy::on_gap(gap, now_ms - synced_ms, retention_ms, is_marker_at_risk)? && !is_failback {
             return Ok(true);
         }
         state.late_gaps += 1;
@@ -205,6 +208,10 @@ impl Partition {
                 .cloned()
                 .or(status.error)
                 .or_else(|| is_late.then(|| "the source does not respond".to_owned()));
+            if status.error.is_none() && state.progress.synced_ms().is_none() {
+                // A new leader learns it in a moment.
+                status.lag_ms = -1;
+            }
         }
         status
     }

@@ -41,13 +41,13 @@ pub(crate) fn local(link: &Link, topics: Option<&[String]>) -> MirrorStatus {
         .is_none_or(|it| it.link.is_stopped)
     {
         // The source may be gone for good.
-        outcomes.retain(|job, _| *job == Job::Reports);
-    } else if source_error.is_some() {
-        outcomes.retain(|job, _| matches!(job, Job::Metadata | Job::Reports));
+        outcomes.retain(|job, _| matches!(job, Job::Reports | Job::LeftOut));
     }
-    for outcome in outcomes.into_values() {
+    for (job, outcome) in outcomes {
         match outcome {
             Ok(warnings) => status.warnings.extend(warnings),
+            // These jobs wait for the source now.
+            Err(error) if source_error.is_some() && !matches!(job, Job::Metadata | Job::Reports) => status.warnings.push(error),
             Err(error) => status.errors.push(error),
         }
     }

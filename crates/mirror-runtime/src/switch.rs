@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::link::Link;
 use crate::operations::{millis, on_all_brokers, set_state};
-use crate::source::Lookup;
+use crate::source::{Lookup, Route};
 use crate::topics::{self, TopicSync};
 use crate::{limits, status};
 
@@ -39,8 +39,15 @@ pub(crate) async fn promote(link: &Link, request: &MirrorRequest) -> Result<Mirr
 
 pub(crate) async fn fail_over(link: &Link, request: &MirrorRequest) -> Result<MirrorStatus> {
     let deadline = Instant::now() + millis(request.timeout_ms);
+    // Tells which topics and groups could not be copied.
+    let before = status::describe(link, Some(Vec::new())).await;
     set_state(link, request, request.topics.clone().unwrap_or_default(), TopicState::FailingOver).await?;
-    finish(link, request, deadline).await
+    let mut status = finish(link, request, deadline).await?;
+    let messages = before.errors.iter().chain(&before.warnings);
+    status
+        .warnings
+        .extend(messages.map(|message| format!("Before the failover: {message}")));
+    Ok(status)
 }
 
 /// The request's topics that are in certain states.
@@ -92,10 +99,21 @@ async fn prepare(link: &Link, request: &MirrorRequest, deadline: Instant, warnin
         }
         let stable = read_source(link, &names, Lookup::LastStable).await?;
         promotion::check_source(&ends, &read_source(link, &names, Lookup::HighWatermark).await?, &stable).map_err(Error::msg)?;
-        let Some(pending) = pending else { return Ok(names) };
+        let Some(pending) = pending else { break };
         ensure!(Instant::now() < deadline, "{pending}");
         sleep(backoff.next_delay().min(limits::TICK / 2)).await;
     }
+    if request.topics.is_none() {
+        let (metadata, image) = (link.source().await?.metadata().await?, link.host.node.quorum.image());
+        for topic in topics::selected(&metadata, link.selection().await?) {
+            let name = &topic.name;
+            ensure!(
+                image.mirrors().topic(name).is_some(),
+                "topic {name} has just been created at the source. Run promote again."
+            );
+        }
+    }
+    Ok(names)
 }
 
 /// Has every group coordinator copy its offsets. Returns the warnings.
@@ -108,7 +126,7 @@ async fn copy_offsets(link: &Link, request: &MirrorRequest, names: &[String]) ->
             .topic(CONSUMER_OFFSETS)
             .map(|topic| Vec::from_iter(topic.partitions.values().map(|it| it.leader_epoch)))
     };
-    let before = coordinators();
+    let before = (source_coordinators(link).await?, coordinators());
     let request = MirrorRequest {
         operation: mirror::COPY_OFFSETS,
         topics: Some(names.to_vec()),
@@ -116,8 +134,19 @@ async fn copy_offsets(link: &Link, request: &MirrorRequest, names: &[String]) ->
     };
     let parts: Vec<MirrorStatus> = on_all_brokers(link, &request).await.into_iter().collect::<Result<_>>()?;
     // Two brokers may each have left a group to the other.
-    ensure!(before == coordinators(), "group coordinators are moving");
+    let after = (source_coordinators(link).await?, coordinators());
+    ensure!(before == after, "group coordinators are moving");
     Ok(parts.into_iter().flat_map(|part| part.warnings).collect())
+}
+
+/// The leader epochs of the source's offsets topic, if the mirror may see it. A source does not list a group that has no coordinator.
+async fn source_coordinators(link: &Link) -> Result<Vec<i32>> {
+    let metadata = link.source().await?.metadata().await?;
+    let count = metadata.topic(CONSUMER_OFFSETS).map_or(0, |topic| topic.partitions.len() as i32);
+    let epochs = (0..count).map(|index| Route::find(&metadata, &(CONSUMER_OFFSETS.into(), index)).map(|route| route.leader_epoch));
+    epochs
+        .collect::<Result<_>>()
+        .context("some groups have no coordinator at the source")
 }
 
 /// An offset of every partition that the source has of these topics now.
@@ -154,19 +183,37 @@ async fn finish(link: &Link, request: &MirrorRequest, deadline: Instant) -> Resu
     link.host.applied_image().await;
     let mut status = status::describe(link, request.topics.clone()).await;
     status.warnings.clear();
-    let names = Vec::from_iter(status.topics.iter().map(|topic| topic.name.clone()));
-    match timeout(limits::PEER_TIMEOUT, read_source(link, &names, Lookup::HighWatermark)).await {
-        Ok(Ok(ends)) => {
-            for topic in &mut status.topics {
-                let name = Arc::<str>::from(&*topic.name);
-                for it in &mut topic.partitions {
-                    it.source_end = ends.get(&(Arc::clone(&name), it.stored.index)).copied().unwrap_or(it.source_end);
-                }
+    let ends = timeout(limits::PEER_TIMEOUT, readable_ends(link, &status)).await;
+    let (ends, mut unread) = (ends.ok().and_then(Result::ok).unwrap_or_default(), Vec::new());
+    for topic in &mut status.topics {
+        let name = Arc::<str>::from(&*topic.name);
+        for it in &mut topic.partitions {
+            match ends.get(&(Arc::clone(&name), it.stored.index)) {
+                Some(end) => it.source_end = *end,
+                None if TopicState::from_code(topic.state) == TopicState::FailedOver => unread.push(format!("{name}-{}", it.stored.index)),
+                None => {}
             }
         }
-        _ => status
-            .warnings
-            .push("The source's offsets cannot be read. Records written there since the last contact may be lost too.".to_owned()),
+    }
+    if let [first, rest @ ..] = &unread[..] {
+        status.warnings.push(format!(
+            "The source's offsets cannot be read ({first} and {} more). Records written there since the last contact may be lost too.",
+            rest.len()
+        ));
     }
     Ok(status)
+}
+
+async fn readable_ends(link: &Link, status: &MirrorStatus) -> Result<Offsets> {
+    let source = link.source().await?;
+    let (metadata, mut keys) = (source.metadata().await?, Vec::new());
+    for ours in &status.topics {
+        if let Some(theirs) = metadata
+            .topic(&ours.name)
+            .filter(|it| ours.source_id.is_nil() || ours.source_id == it.id)
+        {
+            keys.extend(ours.partitions.iter().map(|it| (Arc::clone(&theirs.name), it.stored.index)));
+        }
+    }
+    Ok(source.some_offsets(&metadata, &keys, Lookup::HighWatermark).await.0)
 }

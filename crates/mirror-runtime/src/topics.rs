@@ -60,6 +60,12 @@ pub(crate) async fn run(link: Arc<Link>) {
         } else {
             sync = TopicSync::default();
             link.note(Job::Topics, Ok(Vec::new()));
+            let missing = if is_responsible {
+                left_out(&link, &snapshot.metadata).await
+            } else {
+                Ok(Vec::new())
+            };
+            link.note(Job::LeftOut, missing);
         }
     }
 }
@@ -70,6 +76,22 @@ pub(crate) fn selected<'a>(metadata: &'a ClusterMetadata, selection: &Selection)
         .values()
         .filter(|topic| !topic.is_internal && !topic.partitions.is_empty() && selection.has_topic(&topic.name))
         .collect()
+}
+
+/// A message for each selected topic of which the source has more partitions than the mirror.
+async fn left_out(link: &Link, metadata: &ClusterMetadata) -> Result<Vec<String>> {
+    let (mut topics, image) = (selected(metadata, link.selection().await?), link.host.node.quorum.image());
+    topics.retain(|topic| {
+        let is_known = image.mirrors().topic(&topic.name).is_some();
+        !is_known
+            || image
+                .topic(&topic.name)
+                .is_none_or(|local| local.partitions.len() < topic.partitions.len())
+    });
+    Ok(topics
+        .iter()
+        .map(|it| format!("The source has partitions of topic {} that are not here.", it.name))
+        .collect())
 }
 
 impl TopicSync {
@@ -132,7 +154,7 @@ impl TopicSync {
     }
 
     async fn copy_acls(&mut self, link: &Link, metadata: &ClusterMetadata) -> Result<()> {
-        let acls = read_acls(link.source().await?, metadata, link.selection().await?).await?;
+        let acls = read_acls(&link.host, link.source().await?, metadata, link.selection().await?).await?;
         if acls != self.acls {
             link.host
                 .alter(
@@ -228,7 +250,12 @@ pub(crate) async fn describe(host: &Host, source: &Source, topics: &[&Topic]) ->
 }
 
 /// `None` if the source has no authorizer.
-pub(crate) async fn read_acls(source: &Source, metadata: &ClusterMetadata, selection: &Selection) -> Result<Option<Vec<MirrorAcl>>> {
+pub(crate) async fn read_acls(
+    host: &Host,
+    source: &Source,
+    metadata: &ClusterMetadata,
+    selection: &Selection,
+) -> Result<Option<Vec<MirrorAcl>>> {
     const FAILED: &str = "Cannot read the source's ACLs, which needs Describe permission on its cluster (or a mirror with --no-acls)";
     let request = DescribeAclsRequest {
         resource_type_filter: ResourceType::Any.code(),
@@ -242,7 +269,13 @@ pub(crate) async fn read_acls(source: &Source, metadata: &ClusterMetadata, selec
         return Ok(None);
     }
     ClientError::check(response.error_code, None).context(FAILED)?;
-    let mut acls = BTreeMap::new();
+    let (mut acls, image) = (BTreeMap::new(), host.node.quorum.image());
+    // A copy outlives its topic at the source, and still needs the ACLs on its prefixes.
+    let copies = image
+        .mirrors()
+        .iter()
+        .flat_map(|mirror| image.mirrors().topics_of(&mirror.link.name));
+    let names = Vec::from_iter(metadata.topics.keys().map(|name| &**name).chain(copies.map(|it| it.name.as_str())));
     for (resource, it) in response
         .resources
         .iter()
@@ -259,7 +292,7 @@ pub(crate) async fn read_acls(source: &Source, metadata: &ClusterMetadata, selec
             ..Default::default()
         };
         match copied.to_acl() {
-            Some(acl) if selection.has_acl(&acl, metadata.topics.keys().map(|name| &**name)) => drop(acls.insert(acl, copied)),
+            Some(acl) if selection.has_acl(&acl, names.iter().copied()) => drop(acls.insert(acl, copied)),
             Some(_) => {}
             // Without it, the other ACLs might allow more than at the source.
             None => ensure!(

@@ -51,6 +51,10 @@ async fn verify_partition(source: &Source, metadata: &ClusterMetadata, partition
         result.difference = Some(failure.clone());
         return;
     }
+    if partition.needs_rewind() {
+        result.error = Some("the failback has not set records aside yet".to_owned());
+        return;
+    }
     match compare(
         source,
         metadata,

@@ -49,12 +49,18 @@ pub struct Position {
     pub leader_epoch: LeaderEpoch,
 }
 
+impl Position {
+    pub fn has_never_held_a_record(self) -> bool {
+        self.start == self.end && self.last_epoch.is_none()
+    }
+}
+
 /// The whole batches of a response.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Append {
     /// Runs of batches, each with the offset at which the log ends before it.
     pub pieces: Vec<(Offset, Bytes)>,
-    /// Where compaction first removed records that follow ones copied earlier.
+    /// Where compaction first removed records that follow ones copied earlier. A piece begins there.
     pub gap: Option<Offset>,
 }
 
@@ -84,14 +90,15 @@ pub fn on_records(position: Position, data: &PartitionData) -> Result<Append, Re
             // The next fetch begins with a bad batch, and reports it.
             parsed => parsed.ok().flatten(),
         };
-        if size >= APPEND_BYTES || size > 0 && header.is_none() {
+        let has_gap = header.as_ref().is_some_and(|it| it.base_offset > next.end || !is_complete(it));
+        if has_gap && position.start < position.end {
+            append.gap.get_or_insert(next.end);
+        }
+        if size >= APPEND_BYTES || size > 0 && (header.is_none() || append.gap == Some(next.end)) {
             append.pieces.push((piece_start, rest.split_to(size)));
             (piece_start, size) = (next.end, 0);
         }
         let Some(header) = header else { return Ok(append) };
-        if position.start < position.end && (header.base_offset > next.end || !is_complete(&header)) {
-            append.gap.get_or_insert(next.end);
-        }
         (next.end, next.last_epoch) = (header.next_offset(), next.last_epoch.max(header.partition_leader_epoch));
         size += header.size_in_bytes();
     }
@@ -115,7 +122,8 @@ fn next_batch(log: Position, bytes: &[u8]) -> Result<Option<BatchHeader>, Reject
         Err(Rejection::Retry(format!(
             "the source sent a batch with wrong offsets at offset {offset}"
         )))
-    } else if header.base_offset < offset && log.start < log.end || !epoch.is_none() && epoch < log.last_epoch {
+    } else if header.base_offset < offset && log.start < log.end && !log.last_epoch.is_none() || !epoch.is_none() && epoch < log.last_epoch
+    {
         // Only an empty log may start within a batch.
         Err(Rejection::Fail(Failure::Diverged(offset - 1)))
     } else if epoch >= log.leader_epoch {
@@ -163,8 +171,7 @@ pub fn on_last_batch(position: Position, ours: &BatchHeader, data: &PartitionDat
 
 /// The source holds `start..end`, and has refused the fetch offset. Returns the offset at which to restart the log.
 pub fn on_out_of_range(position: Position, start: Offset, end: Offset, skips_hole: bool) -> Result<Offset, Rejection> {
-    let is_new = position.start == position.end && position.last_epoch.is_none();
-    if start > position.end && (is_new || skips_hole) {
+    if start > position.end && skips_hole {
         Ok(start)
     } else if start > position.end {
         Err(Rejection::Fail(Failure::Hole {

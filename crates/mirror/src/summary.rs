@@ -212,6 +212,8 @@ fn partition_json(topic: &TopicStatus, it: &PartitionStatus) -> Value {
         "complete_until_ms": known(it.stored.synced_ms).filter(|_| it.stored.is_sealed),
         "aborted_producers": it.stored.aborted_producers,
         "set_aside": it.stored.set_aside,
+        "needs_comparison": it.stored.needs_comparison,
+        "skipped_to": it.stored.has_skipped.then_some(it.stored.restart_offset),
         "verified_records": known(it.verified_records),
         "checksum": known(it.verified_records).map(|_| format!("{:08x}", it.checksum)),
         "difference": it.difference,

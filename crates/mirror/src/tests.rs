@@ -1,6 +1,5 @@
 //! The decisions of a mirror, by value.
 
-use bytes::Bytes;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{self, RecordBatch};
 use dohle_protocol::builder::RecordBatchBuilder;
@@ -57,7 +56,7 @@ fn failed<T>(failure: Failure) -> Result<T, Rejection> {
 fn whole_batches_are_appended_unchanged_and_a_gap_is_noted() {
     let (first, second) = (at(10, "a=1 b=2").bytes, at(20, "c=3").bytes);
     let append = on_records(AT_10, &response(&[&first, &second, &first[..30]])).unwrap();
-    assert_eq!(append.pieces, [(Offset(10), Bytes::from([first, second].concat()))]);
+    assert_eq!(append.pieces, [(Offset(10), first), (Offset(12), second)]);
     assert_eq!(append.gap, Some(Offset(12)));
 }
 
@@ -108,26 +107,10 @@ fn old_message_formats_fail_the_partition_after_the_batches_before_them() {
 }
 
 #[test]
-fn only_a_new_log_or_the_operator_skips_a_hole() {
-    let emptied = Position {
-        start: Offset(10),
-        ..AT_10
-    };
-    let new = Position {
-        last_epoch: LeaderEpoch::NONE,
-        ..emptied
-    };
-    let skip = |position, is_accepted| on_out_of_range(position, Offset(25), Offset(30), is_accepted);
-    for position in [AT_10, emptied] {
-        assert_eq!(
-            skip(position, false),
-            failed(Failure::Hole {
-                first: Offset(10),
-                last: Offset(24)
-            })
-        );
-    }
-    assert_eq!([skip(new, false), skip(AT_10, true)], [Ok(Offset(25)), Ok(Offset(25))]);
+fn a_hole_is_named_unless_it_may_be_skipped() {
+    let skip = |is_accepted| on_out_of_range(AT_10, Offset(25), Offset(30), is_accepted);
+    let (first, last) = (Offset(10), Offset(24));
+    assert_eq!([skip(false), skip(true)], [failed(Failure::Hole { first, last }), Ok(Offset(25))]);
 }
 
 #[test]

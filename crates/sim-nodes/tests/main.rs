@@ -78,3 +78,9 @@ fn the_first_seeds_pass() {
 fn a_producer_without_a_leader_sleeps_during_a_slow_metadata_request() {
     simulate("--plan tests/plans/slow-metadata.json --reduce 0", 0);
 }
+
+#[test]
+fn a_mirror_is_promoted_without_loss_and_fails_back() {
+    let text = simulate("--plan tests/plans/mirror-leader-loses-power.json --reduce 0", 0);
+    assert!(text.contains("mirror: failed back"), "{text}");
+}

@@ -52,6 +52,8 @@ fn request(action: &Action) -> Result<MirrorRequest> {
         Action::Resume(resume) => MirrorRequest {
             settings: MirrorSettings {
                 source: resume.source.clone().unwrap_or_default(),
+                excluded_topics: resume.exclude_topics.iter().flat_map(|list| split_patterns(list)).collect(),
+                excluded_groups: resume.exclude_groups.iter().flat_map(|list| split_patterns(list)).collect(),
                 ..Default::default()
             },
             source_config: resume.source_config.as_deref().map(read_source_config).transpose()?,

@@ -82,7 +82,7 @@ impl Turn<'_> {
         self.put_unchanged(group);
     }
 
-    fn fits_in_a_batch(&self, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
+    pub(super) fn fits_in_a_batch(&self, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
         let mut bytes = 0;
         for topic in &request.topics {
             let key_bytes = request.group_id.len() + topic.name.len() + limits::OFFSET_RECORD_OVERHEAD_BYTES;

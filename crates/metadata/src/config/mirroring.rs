@@ -18,13 +18,19 @@ const LOCAL_PREFIXES: [&str; 7] = [
     "unclean.",
 ];
 
+const TIMESTAMP_BOUNDS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+/// Kafka before 3.6 has one key for both.
+const OLD_TIMESTAMP_BOUND: &str = "message.timestamp.difference.max.ms";
+
 /// These decide what a topic keeps and accepts, so they follow even if the source has them from its brokers' defaults.
-const INHERITED: [&str; 9] = [
+const INHERITED: [&str; 11] = [
     "cleanup.policy",
     "compression.type",
     "delete.retention.ms",
     "max.compaction.lag.ms",
     "max.message.bytes",
+    TIMESTAMP_BOUNDS[0],
+    TIMESTAMP_BOUNDS[1],
     "message.timestamp.type",
     "min.compaction.lag.ms",
     "retention.bytes",
@@ -41,6 +47,16 @@ pub fn follows_source(key: &str) -> bool {
 /// The overrides that give a topic the source's settings, and the reason for each setting that cannot be applied here.
 pub fn select(source: &[DescribeConfigsResourceResult], defaults: &[DescribedConfig]) -> (BTreeMap<String, String>, Vec<String>) {
     let (mut selected, mut skipped) = (BTreeMap::new(), Vec::new());
+    let mut source = source.to_vec();
+    if source.iter().all(|it| it.name != TIMESTAMP_BOUNDS[0])
+        && let Some(position) = source.iter().position(|it| it.name == OLD_TIMESTAMP_BOUND)
+    {
+        let old = source.remove(position);
+        source.extend(TIMESTAMP_BOUNDS.map(|name| DescribeConfigsResourceResult {
+            name: name.to_owned(),
+            ..old.clone()
+        }));
+    }
     for config in source.iter().filter(|config| follows_source(&config.name)) {
         let is_default = || {
             defaults

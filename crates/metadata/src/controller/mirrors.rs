@@ -6,7 +6,7 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_protocol::ErrorCode;
-use dohle_protocol::acl::{Acl, PatternType, ResourceType};
+use dohle_protocol::acl::{Acl, PatternType, Permission, ResourceType, WILDCARD};
 use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, AlterMirrorResponse, MirrorAcl};
 use dohle_protocol::messages::delete_topics::DeleteTopicsRequest;
 use dohle_protocol::messages::mirror::MIRROR_LEVEL;
@@ -63,13 +63,12 @@ impl Controller {
             (alter_mirror::SET_STATE, Some(mirror)) => states::set(draft, &mirror, request)?,
             (alter_mirror::RECONFIGURE, Some(mirror)) => {
                 let mut changed = MirrorRecord::clone(&mirror);
-                changed.link.settings.source.clone_from(&link.settings.source);
-                changed.link.settings.throttle = link.settings.throttle;
+                changed.link.settings.clone_from(&link.settings);
                 changed.link.client_config.clone_from(&link.client_config);
                 changed.link.sealed_config = link.sealed_config.clone();
                 draft.push(changed);
             }
-            (alter_mirror::DELETE, Some(_)) => self.delete_mirror(draft, request)?,
+            (alter_mirror::DELETE, Some(mirror)) => self.delete_mirror(draft, &mirror, request)?,
             (unknown, _) => return Err(invalid(format!("Unknown mirror operation {unknown}."))),
         }
         Ok(skipped)
@@ -101,7 +100,10 @@ impl Controller {
                 ..Default::default()
             });
         }
+        // After a failback both clusters have the same ACLs, and a revocation has to reach this one.
+        let is_failback = request.topics.iter().any(|topic| !topic.local_id.is_nil());
         let mirror = MirrorRecord {
+            acls: request.acls.clone().filter(|_| is_failback).unwrap_or_default(),
             link: link.clone(),
             ..Default::default()
         };
@@ -113,7 +115,7 @@ impl Controller {
         follow_acls(draft, &mirror, request.acls.as_deref())
     }
 
-    fn delete_mirror(&self, draft: &mut Draft, request: &AlterMirrorRequest) -> Result<(), Refusal> {
+    fn delete_mirror(&self, draft: &mut Draft, mirror: &MirrorRecord, request: &AlterMirrorRequest) -> Result<(), Refusal> {
         let name = &request.link.name;
         let read_only = draft.image().mirrors().topics_of(name).filter(|topic| !topic.state().is_stopped());
         let topic_names = Vec::from_iter(read_only.map(|topic| topic.name.clone()));
@@ -134,6 +136,13 @@ impl Controller {
         if let Some(message) = deleted.responses.into_iter().find_map(|result| result.error_message) {
             return Err(invalid(message));
         }
+        let image = draft.image().clone();
+        if request.accepts_loss && image.mirrors().iter().count() == 1 {
+            let names = image.topics().iter().map(|topic| &*topic.name);
+            let needed = acls_of_applications(&image, &names.filter(|name| !topic_name::is_internal(name)).collect());
+            let unused = mirror.acls.iter().filter_map(MirrorAcl::to_acl).filter(|acl| !needed.contains(acl));
+            draft.extend(unused.map(|acl| AclRecord::new(acl, false).into()));
+        }
         draft.push(RemoveMirrorRecord {
             name: name.clone(),
             ..Default::default()
@@ -150,7 +159,31 @@ fn atomically<T>(draft: &mut Draft, change: impl FnOnce(&mut Draft) -> Result<T,
     Ok(result)
 }
 
-/// Creates the ACLs in `wanted`, and deletes the other ones that the mirror has created. Those that name a writable topic stay as they are.
+fn covers_any(acl: &Acl, topics: &BTreeSet<&str>) -> bool {
+    let name = acl.resource_name.as_str();
+    acl.resource_type == ResourceType::Topic
+        && match acl.pattern_type {
+            PatternType::Prefixed => topics.range::<&str, _>(name..).next().is_some_and(|topic| topic.starts_with(name)),
+            _ => topics.contains(name) || name == WILDCARD && !topics.is_empty(),
+        }
+}
+
+/// The ACLs that cover these topics, and those of the same principals on groups, transactional ids and the cluster.
+fn acls_of_applications<'a>(image: &'a ClusterImage, topics: &BTreeSet<&str>) -> BTreeSet<&'a Acl> {
+    let mut acls = BTreeSet::from_iter(image.acls().iter().filter(|acl| covers_any(acl, topics)));
+    let principals = BTreeSet::from_iter(acls.iter().copied().map(|acl| acl.principal.as_str()));
+    let overlaps = |it: &str| principals.contains(it) || principals.contains("User:*") || it == "User:*" && !principals.is_empty();
+    acls.extend(
+        image
+            .acls()
+            .iter()
+            .filter(|acl| acl.resource_type != ResourceType::Topic && overlaps(&acl.principal)),
+    );
+    acls
+}
+
+/// Creates the ACLs in `wanted`, and deletes the other ones that the mirror has created. Those that name a writable topic stay as they are,
+/// and an application that has moved here is not locked out when the source is closed to it.
 fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[MirrorAcl]>) -> Result<(), Refusal> {
     let Some(wanted) = wanted else { return Ok(()) };
     if wanted.len() > MIRROR_ACLS_MAX {
@@ -165,11 +198,16 @@ fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[Mirror
         let names_topic = acl.resource_type == ResourceType::Topic && acl.pattern_type == PatternType::Literal;
         names_topic && image.topic(name).is_some() && image.mirrors().owner(name) != Some(&mirror.link.name)
     };
+    let stopped = image
+        .mirrors()
+        .topics_of(&mirror.link.name)
+        .filter(|topic| !topic.state().follows());
+    let stopped = BTreeSet::from_iter(stopped.map(|topic| topic.name.as_str()));
     let followed = |stored: &MirrorAcl| stored.to_acl().filter(|acl| !is_local(acl));
     let mut obsolete = BTreeSet::from_iter(mirror.acls.iter().filter_map(followed));
     let mut acls = Vec::new();
     for (acl, stored) in BTreeMap::from_iter(wanted.iter().filter_map(|stored| Some((followed(stored)?, stored)))) {
-        let is_missing = !image.acls().contains(&acl);
+        let is_missing = !(image.acls().contains(&acl) || acl.permission == Permission::Deny && covers_any(&acl, &stopped));
         if obsolete.remove(&acl) || is_missing {
             acls.push(stored.clone());
         }
@@ -177,6 +215,8 @@ fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[Mirror
             draft.push(AclRecord::new(acl, true));
         }
     }
+    let needed = acls_of_applications(&image, &stopped);
+    obsolete.retain(|acl| !needed.contains(acl));
     draft.extend(obsolete.into_iter().map(|acl| AclRecord::new(acl, false).into()));
     if acls != mirror.acls {
         draft.push(MirrorRecord {

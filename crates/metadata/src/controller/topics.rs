@@ -265,7 +265,10 @@ pub(super) fn delete_topics(controller: &Controller, draft: &mut Draft, request:
             .check_deletion_enabled()
             .and_then(|()| find_topic(draft.image(), state, times));
         let outcome = outcome.and_then(|found| {
-            controller.refuse_if_protected(draft.image(), found.0.as_deref().unwrap_or_default(), "be deleted")?;
+            let name = found.0.as_deref().unwrap_or_default();
+            if draft.image().mirrors().owner(name).is_none() {
+                controller.refuse_if_protected(draft.image(), name, "be deleted")?;
+            }
             let unique = named.insert(found.1);
             let message = "The provided topic name maps to an ID that was already supplied.";
             if unique {

@@ -171,6 +171,12 @@ pub struct MirrorPartition {
     pub rewind_epoch: i32,
     /// The broker and the file that hold those records.
     pub set_aside: Option<String>,
+    /// For a failback: the source never had the records below this offset, so its log start does not delete them here.
+    pub keeps_below: i64,
+    /// Where the log was last restarted, because the source had deleted the records before.
+    pub restart_offset: i64,
+    /// The source had deleted some of those while the mirror existed.
+    pub has_skipped: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -24,7 +24,6 @@ pub struct MirrorLog {
     pub end: Offset,
     /// [`LeaderEpoch::NONE`] if the log has never held a record.
     pub last_epoch: LeaderEpoch,
-    pub has_open_transactions: bool,
 }
 
 impl LocalReplica {
@@ -40,7 +39,6 @@ impl LocalReplica {
             high_watermark: state.role().leader(leader_epoch)?.high_watermark(),
             end: log.log_end_offset(),
             last_epoch: log.last_record_epoch(),
-            has_open_transactions: log.producers().has_open_transactions(),
         })
     }
 

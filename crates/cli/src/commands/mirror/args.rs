@@ -171,6 +171,12 @@ pub(super) struct Resume {
     /// New TLS and SASL settings for the source
     #[arg(long, value_name = "FILE")]
     pub(super) source_config: Option<PathBuf>,
+    /// Also leave out these topics, which must not be mirrored yet
+    #[arg(long, value_name = "PATTERN,...")]
+    pub(super) exclude_topics: Vec<String>,
+    /// Also leave out these groups
+    #[arg(long, value_name = "PATTERN,...")]
+    pub(super) exclude_groups: Vec<String>,
     /// A new throttle; 0: unlimited
     #[arg(long, value_name = "BYTES", value_parser = value_parser!(i64).range(0..))]
     pub(super) throttle: Option<i64>,

@@ -85,19 +85,28 @@ fn text(action: &Action, mirror: &MirrorStatus) -> Result<()> {
             problems = summary::problems(mirror);
         }
     }
-    let notes = partitions.iter().filter_map(|(topic, it)| {
-        Some(format!(
-            "Set aside from {}-{}: {}",
-            topic.name,
-            it.stored.index,
-            it.stored.set_aside.as_ref()?
-        ))
-    });
+    let notes = partitions.iter().flat_map(|(topic, it)| notes(topic, it));
     let messages = problems
         .iter()
         .map(|it| format!("Error: {it}"))
         .chain(mirror.warnings.iter().map(|it| format!("Warning: {it}")));
     messages.chain(notes).try_for_each(|message| line(&plain(&message)))
+}
+
+fn notes(topic: &TopicStatus, PartitionStatus { stored, .. }: &PartitionStatus) -> Vec<String> {
+    let (name, start) = (format!("{}-{}", topic.name, stored.index), stored.restart_offset);
+    let mut notes = Vec::from_iter(stored.set_aside.iter().map(|place| format!("Set aside from {name}: {place}")));
+    if stored.has_skipped {
+        notes.push(format!(
+            "Warning: {name} restarted at offset {start}, because the source had deleted the records before."
+        ));
+    }
+    if stored.needs_comparison {
+        notes.push(format!(
+            "Warning: {name} has not been checked for missed tombstones, and may hold deleted keys."
+        ));
+    }
+    notes
 }
 
 fn list(mirrors: &[MirrorStatus], format: Format) -> Result<()> {

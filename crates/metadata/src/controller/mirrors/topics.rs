@@ -30,6 +30,20 @@ pub(super) fn to_map(settings: &[Setting]) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// A local retention that exceeds the source's total one becomes "as the total".
+fn add_source_config(config: &mut BTreeMap<String, String>, source: &SourceTopic) {
+    config.extend(to_map(&source.configs));
+    for (total, local) in [("retention.ms", "local.retention.ms"), ("retention.bytes", "local.retention.bytes")] {
+        let number = |key: &str| config.get(key).and_then(|value| value.parse::<i64>().ok());
+        if number(total)
+            .zip(number(local))
+            .is_some_and(|(total, local)| (0..local).contains(&total))
+        {
+            config.insert(local.to_owned(), "-2".to_owned());
+        }
+    }
+}
+
 fn partition_count(image: &ClusterImage, topic: &str) -> usize {
     image.topic(topic).map_or(0, |topic| topic.partitions.len())
 }
@@ -131,14 +145,12 @@ impl Controller {
             return Err(invalid("It is internal."));
         }
         let brokers = i16::try_from(draft.image().brokers().len()).unwrap_or(i16::MAX);
-        let own = link
-            .settings
-            .topic_config
-            .iter()
-            .filter(|it| source.name != topic_name::SCHEMAS || it.name != tiering::ENABLE);
-        let configs = source.configs.iter().chain(own).map(|it| CreatableTopicConfig {
-            name: it.name.clone(),
-            value: Some(it.value.clone()),
+        let mut configs = to_map(&link.settings.topic_config);
+        configs.retain(|key, _| source.name != topic_name::SCHEMAS || key != tiering::ENABLE);
+        add_source_config(&mut configs, source);
+        let configs = configs.into_iter().map(|(name, value)| CreatableTopicConfig {
+            name,
+            value: Some(value),
             ..Default::default()
         });
         let topic = CreatableTopic {
@@ -158,7 +170,7 @@ impl Controller {
         let before = draft.image().topic_config(&source.name).clone();
         let mut after = before.clone();
         after.retain(|key, _| !follows_source(key));
-        after.extend(to_map(&source.configs));
+        add_source_config(&mut after, source);
         TopicConfig::validate(&after).map_err(|error| invalid(error.to_string()))?;
         self.complete_for_schemas(draft.image(), &source.name, &mut after)?;
         self.check_for_tiering(draft.image(), &source.name, &before, &after)?;
