@@ -152,15 +152,16 @@ impl Driver {
 
     /// A disk needs relief from when it exceeds the limit until it reaches the goal. Mere healing first waits for the node timeout.
     fn flag_full_disks(&mut self, now: Situation<'_>, cluster: &mut Cluster, waiting: &mut Vec<String>) {
-        let (before, goal) = (std::mem::take(&mut self.full_since), cluster.disk_goal());
+        let (before, goal, limit) = (std::mem::take(&mut self.full_since), cluster.disk_goal(), cluster.disk_limit);
+let is_due = |since_ms: i64| now.wants(Reason::Replicas) || now.has_timed_out(since_ms);
         for broker in cluster.brokers.iter_mut().filter(|_| now.wants(Reason::Disk)) {
             for disk in &mut broker.disks {
                 let (key, share) = ((broker.id, disk.path.clone()), disk.share_with(0));
-                let since_ms = before.get(&key).copied().filter(|_| share > goal);
-                let Some(since_ms) = since_ms.or((share > cluster.disk_limit).then_some(now.now_ms)) else {
+                let since_ms = before.get(&key).copied().filter(|since_ms| share > if is_due(*since_ms) { goal } else { limit });
+                let Some(since_ms) = since_ms.or((share > limit).then_some(now.now_ms)) else {
                     continue;
                 };
-                let is_due = now.wants(Reason::Replicas) || now.has_timed_out(since_ms);
+                let is_due = is_due(since_ms);
                 disk.needs_relief = is_due && !now.image.brokers().marks(BrokerId(broker.id)).in_maintenance;
                 if !is_due {
                     let seconds = monitor::seconds_left(now, since_ms);

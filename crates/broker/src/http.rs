@@ -98,9 +98,13 @@ async fn ready(State(port): State<Arc<Port>>, Extension(peer): Extension<HttpPee
 }
 
 /// Load balancers do not authenticate. They get the status without details.
+async fn gets_details(port: &Port, peer: &HttpPeer, headers: &HeaderMap) -> bool {
+    let has_credentials = port.auth.is_open() || peer.certified.is_some() || headers.contains_key(header::AUTHORIZATION);
+    has_credentials && port.auth.admit(peer, headers).await.is_ok()
+}
+
 async fn report(port: &Port, peer: &HttpPeer, headers: &HeaderMap, problems: &[&str]) -> Response {
-    let has_details = port.auth.is_open() || peer.certified.is_some() || headers.contains_key(header::AUTHORIZATION);
-    let has_details = has_details && port.auth.admit(peer, headers).await.is_ok();
+    let has_details = gets_details(port, peer, headers).await;
     let node = &port.parts.node;
     let (status, word) = match problems.is_empty() {
         true => (StatusCode::OK, "ok"),

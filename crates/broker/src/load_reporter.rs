@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use dohle_controller_client::limits::{LOAD_REPORT_HOLD, PEER_CONNECT_TIMEOUT};
 use dohle_controller_client::{ControllerClient, NodeConnections, balancer, wait_for_change};
-use dohle_protocol::id::Offset;
+use dohle_metadata::config::balancer::RATE;
+use dohle_metadata::config::broker::BrokerView;
+use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::report_load::{DirectoryMove, ReportLoadRequest, ReportLoadResponse};
 use dohle_replica::ReplicaNode;
 use dohle_replica::load_meter::LoadMeter;
@@ -48,11 +50,21 @@ async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
             continue;
         };
         round = response.round;
+        node.move_throttle.set_cluster_rate(configured_rate(controller));
         for ordered in response.directory_moves {
             let node = Arc::clone(node);
             let _ = system::spawn_blocking(move || start_move(&node, &ordered)).await;
         }
     }
+}
+
+/// The rate as the active controller resolves it, since that is what the tools show.
+fn configured_rate(controller: &ControllerClient) -> u64 {
+    let (image, config) = (controller.quorum.image(), &controller.config);
+    let active = controller.other_leader().map_or(config.node_id, |leader| leader.node_id as i32);
+    let file = controller.controller_file.in_force(config.values.as_map());
+    let rate = BrokerView::of(&image, BrokerId(active), &file).value(&RATE);
+    rate.and_then(|rate| rate.as_long()).map_or(0, i64::unsigned_abs)
 }
 
 async fn send(link: &NodeConnections, controller: &ControllerClient, request: ReportLoadRequest) -> Option<ReportLoadResponse> {

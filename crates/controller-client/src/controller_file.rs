@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 type Values = BTreeMap<String, String>;
 
 /// The settings that the controller reports.
-pub const REPORTED_KEYS: [&str; 16] = [
+pub const REPORTED_KEYS: [&str; 17] = [
     "auto.leader.rebalance.enable",
     "broker.session.timeout.ms",
     "cluster.balancer.interval.ms",
@@ -16,6 +16,7 @@ pub const REPORTED_KEYS: [&str; 16] = [
     "cluster.balancer.max.moves",
     "cluster.balancer.mode",
     "cluster.balancer.node.timeout.ms",
+    "cluster.balancer.throttled.rate",
     "default.replication.factor",
     "delegation.token.expiry.check.interval.ms",
     "delegation.token.expiry.time.ms",

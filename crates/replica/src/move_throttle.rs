@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::NodeConfig;
@@ -15,7 +16,9 @@ use crate::throttle::Throttle;
 
 /// One fetcher's view. Clones share the broker's budget.
 #[derive(Clone, Default)]
-pub(crate) struct MoveThrottle {
+pub struct MoveThrottle {
+    /// The rate in the active controller's configuration; 0 until it is known.
+    cluster_rate: Arc<AtomicU64>,
     budget: Arc<Throttle>,
     bytes_per_second: u64,
     /// The smallest lag so far, in offsets, of each replica that is arriving here.
@@ -23,6 +26,10 @@ pub(crate) struct MoveThrottle {
 }
 
 impl MoveThrottle {
+    pub fn set_cluster_rate(&self, bytes_per_second: u64) {
+        self.cluster_rate.store(bytes_per_second, Ordering::Relaxed);
+    }
+
     /// Takes the current moves and their rate from the metadata.
     pub(crate) fn update(&mut self, image: &ClusterImage, config: &NodeConfig) {
         let arriving = image.balancer().moves.iter().filter(|(_, change)| change.to.0 == config.node_id);
@@ -30,7 +37,10 @@ impl MoveThrottle {
             .map(|(key, _)| (*key, self.least_lags.get(key).copied().unwrap_or(i64::MAX)))
             .collect();
         if !self.least_lags.is_empty() {
-            self.bytes_per_second = config.balancer(image).bytes_per_second.unsigned_abs();
+            self.bytes_per_second = match self.cluster_rate.load(Ordering::Relaxed) {
+rate @ 1.. if image.balancer().job.bytes_per_second == 0 => rate,
+_ => config.balancer(image).bytes_per_second.unsigned_abs(),
+            };
         }
     }
 

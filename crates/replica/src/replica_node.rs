@@ -33,7 +33,7 @@ pub struct ReplicaNode {
     pub services: Arc<ReplicaServices>,
     pub fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,
     pub(crate) leader_throttle: Arc<Throttle>,
-    pub(crate) move_throttle: MoveThrottle,
+    pub move_throttle: MoveThrottle,
 }
 
 impl ReplicaNode {

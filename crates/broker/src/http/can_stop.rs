@@ -45,9 +45,8 @@ pub(super) async fn get(
     headers: HeaderMap,
 ) -> Response {
     let reasons = last.reasons(&port).await;
-    let has_credentials = port.auth.is_open() || peer.certified.is_some() || headers.contains_key(header::AUTHORIZATION);
     let mut body = json!({"can_stop": reasons.is_empty()});
-    if !reasons.is_empty() && has_credentials && port.auth.admit(&peer, &headers).await.is_ok() {
+    if !reasons.is_empty() && super::gets_details(&port, &peer, &headers).await {
         body["reasons"] = json!(reasons);
     }
     let status = if reasons.is_empty() {

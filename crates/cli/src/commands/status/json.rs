@@ -119,6 +119,7 @@ mod tests {
                 "log_dirs": [{"path": "/d", "offline": false, "used_bytes": 2048, "free_bytes": 1024, "total_bytes": 4096}],
             }],
             "quorum": {"leader": 1, "epoch": 3, "voters": [{"id": 1, "state": "leads", "lag": 0}, {"id": 2, "state": "away", "lag": 7}]},
+            "balancer": null,
             "topics": 1,
             "partitions": 2,
             "unwritable_partitions": 0,
