@@ -1,5 +1,6 @@
 """The balancer, maintenance mode and `can-stop` on real nodes."""
 
+import contextlib
 import os
 import pathlib
 import shutil
@@ -88,12 +89,13 @@ def test_a_drain_outlasts_a_failover_and_keeps_an_only_replica_writable(tmp_path
     source, target = (number for number in cluster.members if number != active)
     configure(cluster, "cordoned.log.dirs=*", active)
     configure(cluster, "follower.replication.throttled.rate=1234", target)
-    cluster.create("t", assignment=[[source]], flush_policy="commit")
+    cluster.create("t", assignment=[[source]])
     fill(cluster, "t", 4)
     assert "the replication factor is not above" in tool(cluster, "can-stop", "--id", source, "--wait-ms", 3_600_000, status=1)
     assert "The drain continues" in tool(cluster, "drain", "--id", source, "--throttle", 1, "--wait-ms", 1, status=1)
     cluster.wait("the copy has begun", lambda: any(move["copied_bytes"] for move in state(cluster)["moves"]))
     cluster.write("t", b"min.insync.replicas is 2")
+    assert "The cluster is well" in dohle("status", "--bootstrap-server", cluster.bootstrap, "--timeout", "30000").stdout
     cluster.members[active].kill()
     (move,) = cluster.wait("the next controller knows the move", lambda: [move for move in state(cluster)["moves"] if move["bytes"]])
     assert (move["reason"], move["from"], move["to"]) == ("drain", source, target)
@@ -126,11 +128,14 @@ def test_a_failed_disk_moves_only_its_own_partitions(tmp_path: pathlib.Path, own
     own(Injected(victim.pid, "write,pwrite64,writev,pwritev,pwritev2:error=EIO", paths=list(second.glob("t-*/*.log"))))
 
     def has_healed() -> bool:
-        cluster.write("t", b"after", min(failing))
+        # The write that meets the fault gets KAFKA_STORAGE_ERROR.
+        with contextlib.suppress(RuntimeError):
+            cluster.write("t", b"during", min(failing))
         found = {number: (at.leader, at.replicas) for number, at in cluster.partitions("t").items()}
         return found == {number: (2, (3, 2)) if number in failing else (1, (1, 2)) for number in range(4)}
 
     cluster.wait("only the partitions of that disk have moved", has_healed)
+    fill(cluster, "t", 1)
 
 
 @needs_root

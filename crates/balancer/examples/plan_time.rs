@@ -10,7 +10,7 @@ use dohle_balancer::{Reason, plan};
 
 const RACKS: usize = 3;
 const PARTITIONS_PER_TOPIC: usize = 50;
-const RUNS: usize = 5;
+const RUNS: usize = if cfg!(test) { 1 } else { 5 };
 
 /// A tenth of the brokers is new. Of each hundred, one is lost and one is draining.
 fn cluster(brokers: usize, replicas: usize) -> Cluster {
@@ -50,8 +50,8 @@ fn cluster(brokers: usize, replicas: usize) -> Cluster {
     cluster
 }
 
-/// The fastest of several runs.
-fn measure(brokers: usize, replicas: usize) -> Duration {
+/// The fastest of several runs, and the number of replicas that move.
+fn measure(brokers: usize, replicas: usize) -> (Duration, usize) {
     let runs = (0..RUNS).map(|_| {
         let (mut cluster, began) = (cluster(brokers, replicas), Instant::now());
         let plan = plan(&mut cluster, &Reason::ALL);
@@ -62,7 +62,7 @@ fn measure(brokers: usize, replicas: usize) -> Duration {
     });
     let (time, moves) = runs.min().unwrap_or_default();
     println!("{brokers} brokers, {replicas} replicas: {moves} moves in {time:.1?}");
-    time
+    (time, moves)
 }
 
 fn main() {
@@ -72,5 +72,14 @@ fn main() {
         1_000_000
     };
     let (tenth, whole) = (measure(100, replicas / 10), measure(1_000, replicas));
-    println!("ratio: {:.1}", whole.div_duration_f64(tenth));
+    println!("ratio: {:.1}", whole.0.div_duration_f64(tenth.0));
+}
+
+#[test]
+fn the_plan_moves_at_most_a_fifth_more_than_the_share_of_the_new_brokers() {
+    for brokers in [100, 1_000] {
+        let (_, moves) = measure(brokers, brokers * 54);
+        let share = brokers * 54 * 10 / 98;
+        assert!((share * 9 / 10..=share * 6 / 5).contains(&moves), "{moves} for {share}");
+    }
 }

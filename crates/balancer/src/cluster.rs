@@ -114,7 +114,7 @@ impl Cluster {
 
     /// Adds a partition, and counts on each disk what is still to be copied there or deleted.
     pub fn add(&mut self, mut partition: Partition, logs: &[StoredLog]) {
-        partition.is_pinned |= logs.iter().any(|log| log.is_future);
+        partition.is_held |= logs.iter().any(|log| log.is_future);
         for log in logs {
             self.brokers[log.broker].disks[log.disk].final_bytes -= log.bytes;
         }
@@ -136,6 +136,9 @@ impl Cluster {
             };
             let at = log.map(|log| log.disk).or(replica.disk).unwrap_or(0);
             replica.disk = Some(at);
+            if log.is_some_and(|log| log.is_future) {
+                replica.state = ReplicaState::Arriving;
+            }
             disks[at].final_bytes += stored;
             disks[at].receive(missing);
         }

@@ -130,7 +130,7 @@ impl Driver {
         orders.round.job = self.job_change(now, is_balanced);
         let mut problems = plan.problems();
         if let Some(outage) = self.monitor.outage.as_ref().filter(|_| now.wants(Reason::Lost)) {
-            let message = format!("Healing is paused, because {outage}. Decommission the brokers that will not come back.");
+            let message = format!("Healing is paused, because {outage}. Drain the brokers that will not come back.");
             problems.insert(0, ProblemDescription::new(message, false));
         }
         waiting.extend(unrest);
@@ -153,11 +153,14 @@ impl Driver {
     /// A disk needs relief from when it exceeds the limit until it reaches the goal. Mere healing first waits for the node timeout.
     fn flag_full_disks(&mut self, now: Situation<'_>, cluster: &mut Cluster, waiting: &mut Vec<String>) {
         let (before, goal, limit) = (std::mem::take(&mut self.full_since), cluster.disk_goal(), cluster.disk_limit);
-let is_due = |since_ms: i64| now.wants(Reason::Replicas) || now.has_timed_out(since_ms);
+        let is_due = |since_ms: i64| now.wants(Reason::Replicas) || now.has_timed_out(since_ms);
         for broker in cluster.brokers.iter_mut().filter(|_| now.wants(Reason::Disk)) {
             for disk in &mut broker.disks {
                 let (key, share) = ((broker.id, disk.path.clone()), disk.share_with(0));
-                let since_ms = before.get(&key).copied().filter(|since_ms| share > if is_due(*since_ms) { goal } else { limit });
+                let since_ms = before
+                    .get(&key)
+                    .copied()
+                    .filter(|since_ms| share > if is_due(*since_ms) { goal } else { limit });
                 let Some(since_ms) = since_ms.or((share > limit).then_some(now.now_ms)) else {
                     continue;
                 };

@@ -13,7 +13,7 @@ pub(crate) const DISK_TOLERANCE: f64 = 0.01;
 pub(crate) const DISK_RESERVE_DIVISOR: i64 = 20;
 pub(crate) const DISK_RESERVE_BYTES_MAX: i64 = 10 << 30;
 
-/// A broker pauses a copy between its log directories while the target has less free space.
+/// A broker pauses a copy between its log directories while the target has less free space, or a sixteenth of a small disk.
 pub(crate) const LOCAL_COPY_FREE_BYTES_MIN: i64 = 256 << 20;
 
 /// The emptiest brokers of each rack that are compared for one replica, which keeps planning linear.

@@ -118,6 +118,11 @@ impl Plan {
         stuck.chain(full).collect()
     }
 
+    /// Forgets the partitions without a leader, which must not keep a dead broker's other replicas from moving.
+    pub fn ignore_leaderless(&mut self) {
+        self.stuck.retain(|(.., obstacle), _| *obstacle != Obstacle::NoLeader);
+    }
+
     /// The problems that waiting will not solve, as one message.
     pub fn refusal(&self) -> Option<String> {
         let lasting = self.problems().into_iter().filter(|problem| !problem.is_transient);

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use dohle_controller_client::limits::{LOAD_REPORT_HOLD, PEER_CONNECT_TIMEOUT};
 use dohle_controller_client::{ControllerClient, NodeConnections, balancer, wait_for_change};
-use dohle_metadata::config::balancer::RATE;
+use dohle_metadata::config::balancer::{BalancerConfig, Mode};
 use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::image::balancer::BalancerImage;
 use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::report_load::{DirectoryMove, ReportLoadRequest, ReportLoadResponse};
 use dohle_replica::ReplicaNode;
@@ -24,6 +25,8 @@ async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
     // Not the connection for heartbeats, which would queue behind the long poll.
     let link = NodeConnections::new(node.config.node_id, node.config.outgoing.to_controllers.clone());
     let (mut meter, mut round, mut leader) = (LoadMeter::default(), Uuid::nil(), node.quorum.watch_leader());
+    // The balancer orders one move at a time.
+    let mut moving = None;
     let backoff = node.config.broker_heartbeat_interval();
     while balancer::until_needed(controller).await.is_some() {
         let mut request = ReportLoadRequest {
@@ -50,21 +53,47 @@ async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
             continue;
         };
         round = response.round;
-        node.move_throttle.set_cluster_rate(configured_rate(controller));
+        let config = cluster_config(controller);
+        node.move_throttle.set_cluster_rate(config.bytes_per_second.unsigned_abs());
+        moving = supervise(node, config.mode, moving).await;
         for ordered in response.directory_moves {
+            moving = Some(ordered.clone());
             let node = Arc::clone(node);
             let _ = system::spawn_blocking(move || start_move(&node, &ordered)).await;
         }
     }
 }
 
-/// The rate as the active controller resolves it, since that is what the tools show.
-fn configured_rate(controller: &ControllerClient) -> u64 {
+/// The settings as the active controller resolves them, without the limits of an operator's job.
+fn cluster_config(controller: &ControllerClient) -> BalancerConfig {
     let (image, config) = (controller.quorum.image(), &controller.config);
     let active = controller.other_leader().map_or(config.node_id, |leader| leader.node_id as i32);
     let file = controller.controller_file.in_force(config.values.as_map());
-    let rate = BrokerView::of(&image, BrokerId(active), &file).value(&RATE);
-    rate.and_then(|rate| rate.as_long()).map_or(0, i64::unsigned_abs)
+    let stored = BalancerImage {
+        heals_by_default: image.balancer().heals_by_default,
+        ..BalancerImage::default()
+    };
+    BalancerConfig::of(&stored, BrokerView::of(&image, BrokerId(active), &file))
+}
+
+/// Cancels an ordered move if the balancer was stopped or the target has filled up. Returns the move while it runs.
+async fn supervise(node: &Arc<ReplicaNode>, mode: Mode, ordered: Option<DirectoryMove>) -> Option<DirectoryMove> {
+    let ordered = ordered?;
+    let replica = node.replicas.replica(&ordered.topic, ordered.partition).ok()?;
+    let future = replica.places().1?;
+    let is_wanted = mode != Mode::Off || node.quorum.image().balancer().job.is_rebalancing;
+    if is_wanted
+        && node
+            .volumes
+            .of(future.directory.path())
+            .await
+            .is_none_or(|volume| volume.has_room_for_moves())
+    {
+        return Some(ordered);
+    }
+    let replicas = Arc::clone(&node.replicas);
+    let _ = system::spawn_blocking(move || replicas.cancel_move(&replica, &future)).await;
+    None
 }
 
 async fn send(link: &NodeConnections, controller: &ControllerClient, request: ReportLoadRequest) -> Option<ReportLoadResponse> {

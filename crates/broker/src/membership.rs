@@ -283,9 +283,12 @@ impl Task {
     }
 
     fn disks(&self) -> Disks {
-        let directories = self.node.replicas.directories();
+        let (node, directories) = (&self.node, self.node.replicas.directories());
         Disks {
-            has_failed: directories.first().is_some_and(|directory| directory.is_offline()),
+            has_failed: node
+                .services
+                .replica_reports
+                .needs_fencing(&node.quorum.image(), &node.replicas, node.services.me),
             refuses_records: directories
                 .iter()
                 .any(|directory| !directory.is_offline() && directory.refuses_replicated()),

@@ -45,7 +45,7 @@ impl MetadataApplier {
         self.authorizer.load(&start.image);
         self.quotas.load(&start.image);
         altered::warn_about_ignored(&self.node.config, &start.image);
-        cordon_directories(&self.node, &start.image);
+        configure_placement(&self.node, &start.image);
         let topics = start.image.topics().iter().map(|topic| &topic.name);
         self.schema_registry.validators.update(&start.image, topics);
         self.node.services.tier.applied.store(Arc::new(start.image.tiers().clone()));
@@ -164,7 +164,7 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
     if settings_changed {
         node.settings.store(Arc::new(Settings::of(image, me, &node.config.values)));
         node.settings_changed.notify_one();
-        cordon_directories(node, image);
+        configure_placement(node, image);
         node.configure_io_budgets();
         altered::warn_about_lowered_min_isr(&node.config, image);
     }
@@ -195,10 +195,11 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
     }
 }
 
-fn cordon_directories(node: &ReplicaNode, image: &ClusterImage) {
+fn configure_placement(node: &ReplicaNode, image: &ClusterImage) {
+    let used_percent_max = node.config.balancer(image).disk_percent_max as u8;
     cordon::warn_about_unknown(&node.config, image);
     for directory in node.replicas.directories() {
-        directory.set_cordoned(cordon::is_cordoned(&node.config, image, directory.path()));
+        directory.configure_placement(cordon::is_cordoned(&node.config, image, directory.path()), used_percent_max);
     }
 }
 

@@ -89,10 +89,11 @@ pub(crate) async fn run(controller: &ControllerClient) {
             let busy = run_round(controller)
                 .await
                 .inspect_err(|refusal| tracing::debug!("a balancer round failed: {refusal}"));
-            // Planning takes at most a third of one core.
-            sleep(BALANCER_PAUSE_MIN.max(2 * busy.unwrap_or_default())).await;
+            // Also while moves keep ending, planning takes at most a third of one core, and large reports are spaced out.
+            let for_reports = BALANCER_INTERVAL_PER_REPLICA * controller.balancer.inbox.replicas_max();
+            sleep(BALANCER_PAUSE_MIN.max(2 * busy.unwrap_or_default()) + for_reports / 10).await;
             let interval = Duration::from_millis(controller.config.balancer(&image).interval_ms.unsigned_abs());
-            let interval = interval + BALANCER_INTERVAL_PER_REPLICA * controller.balancer.inbox.replicas_max();
+            let interval = interval + for_reports;
             let mut versions = controller.quorum.watch();
             let _ = timeout(interval, versions.wait_for(|version| has_news(&image, &version.image))).await;
         }

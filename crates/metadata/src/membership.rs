@@ -30,7 +30,7 @@ pub struct Patience {
 /// What the log directories can do at present.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Disks {
-    /// The first one, which also holds the node's own files, has failed until the process is restarted. Of others, only the replicas fail.
+    /// One has failed until the process is restarted, and taking only its replicas out of service is not enough.
     pub has_failed: bool,
     /// One takes no records until some trouble is over.
     pub refuses_records: bool,

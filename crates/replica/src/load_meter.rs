@@ -22,26 +22,37 @@ pub struct LoadMeter {
 impl LoadMeter {
     /// Reads free space last. A log that is deleted meanwhile then makes the disk look emptier, which starts no move off it.
     pub async fn measure(&mut self, node: &ReplicaNode, report: &mut ReportLoadRequest) {
+        // Without its first directory the broker stays fenced, so all its replicas are offline.
+        let all = node.replicas.directories();
         let online = Vec::from_iter(
-            node.replicas
-                .directories()
-                .iter()
-                .filter(|directory| !directory.is_offline())
+            all.iter()
+                .filter(|directory| !directory.is_offline() && !all[0].is_offline())
                 .cloned(),
         );
         report.directories = vec![DirectoryLoad::default(); online.len()];
         let count = online.iter().map(|directory| directory.partitions()).sum();
         bulk::run(count, || self.add_replicas(node, &online, report));
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        for (directory, load) in online.iter().zip(&mut report.directories) {
+        let mut volumes: Vec<Option<_>> = Vec::new();
+        for (directory, mut load) in online.iter().zip(std::mem::take(&mut report.directories)) {
             load.path = absolute(directory.path()).unwrap_or_default().display().to_string();
             load.is_cordoned = directory.is_cordoned();
             load.deleting_bytes = signed(directory.deleting.lock().values().sum());
             let volume = node.volumes.of_responding(directory.path()).await;
-            (load.total_bytes, load.free_bytes) = volume.map_or((-1, 0), |it| (signed(it.total_bytes), signed(it.usable_bytes)));
+            (load.total_bytes, load.free_bytes) = volume.map_or((-1, 0), |it| {
+                (signed(it.used_bytes.saturating_add(it.usable_bytes)), signed(it.usable_bytes))
+            });
             // Without a size, only rejected writes show how much fits.
             if load.total_bytes == 0 && directory.disk().refuses_records() {
                 load.total_bytes = load.replicas.iter().map(|replica| replica.bytes).sum();
+            }
+            // Project quotas give directories of one device different sizes.
+            let identity = volume.and_then(|it| Some((it.device?, it.total_bytes)));
+            if let Some(at) = volumes.iter().position(|known| identity.is_some() && *known == identity) {
+                merge(&mut report.directories[at], load);
+            } else {
+                volumes.push(identity);
+                report.directories.push(load);
             }
         }
     }
@@ -91,4 +102,13 @@ impl LoadMeter {
             }
         }
     }
+}
+
+/// Directories on one volume are reported as one, or its free space would count several times.
+fn merge(first: &mut DirectoryLoad, other: DirectoryLoad) {
+    if first.is_cordoned {
+        (first.path, first.is_cordoned) = (other.path, other.is_cordoned);
+    }
+    first.deleting_bytes += other.deleting_bytes;
+    first.replicas.extend(other.replicas);
 }

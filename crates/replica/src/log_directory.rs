@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dohle_storage::limits::TROUBLE_LOOK_PAUSE;
@@ -31,6 +31,7 @@ pub struct LogDirectory {
     recovery_check_scheduled: AtomicBool,
     fullness_probe: FullnessProbe,
     is_cordoned: AtomicBool,
+    used_percent_max: AtomicU8,
     /// The sizes of the logs that wait for their removal, by folder.
     pub(crate) deleting: Mutex<BTreeMap<PathBuf, u64>>,
     /// When a write to a replicated partition was last rejected.
@@ -65,6 +66,7 @@ impl LogDirectory {
             recovery_check_scheduled: AtomicBool::new(false),
             fullness_probe: FullnessProbe::default(),
             is_cordoned: AtomicBool::new(false),
+            used_percent_max: AtomicU8::new(100),
             deleting: Mutex::default(),
             refused_replicated: Mutex::default(),
             futures,
@@ -160,7 +162,8 @@ impl LogDirectory {
         if self.disk().refuses_records() {
             return Fullness::Full;
         }
-        self.fullness_probe.fullness(self.path())
+        self.fullness_probe
+            .fullness(self.path(), self.used_percent_max.load(Ordering::Relaxed).into())
     }
 
     /// A cordoned directory gets a new replica only if the broker has no other.
@@ -168,7 +171,8 @@ impl LogDirectory {
         self.is_cordoned.load(Ordering::Relaxed)
     }
 
-    pub fn set_cordoned(&self, is_cordoned: bool) {
+    pub fn configure_placement(&self, is_cordoned: bool, used_percent_max: u8) {
+        self.used_percent_max.store(used_percent_max, Ordering::Relaxed);
         self.is_cordoned.store(is_cordoned, Ordering::Relaxed);
     }
 

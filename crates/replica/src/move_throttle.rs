@@ -38,8 +38,8 @@ impl MoveThrottle {
             .collect();
         if !self.least_lags.is_empty() {
             self.bytes_per_second = match self.cluster_rate.load(Ordering::Relaxed) {
-rate @ 1.. if image.balancer().job.bytes_per_second == 0 => rate,
-_ => config.balancer(image).bytes_per_second.unsigned_abs(),
+                rate @ 1.. if image.balancer().job.bytes_per_second == 0 => rate,
+                _ => config.balancer(image).bytes_per_second.unsigned_abs(),
             };
         }
     }

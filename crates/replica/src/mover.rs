@@ -150,11 +150,7 @@ impl Mover {
         if future.directory.is_offline() {
             return Some(self.abort_move(&replica, future, &"the destination log directory is offline"));
         }
-        // A move never fills a disk: the last free space is for other writers.
-        let has_space = Volume::of(future.directory.path()).is_none_or(|volume| {
-            let free_min = limits::MOVE_FREE_BYTES_MIN.min(volume.total_bytes / 16);
-            volume.usable_bytes >= free_min
-        });
+        let has_space = Volume::of(future.directory.path()).is_none_or(Volume::has_room_for_moves);
         if !has_space || !future.directory.takes_records() {
             if !std::mem::replace(is_logged, true) {
                 tracing::warn!("{topic}-{partition}: the move to {to} is waiting for disk space");

@@ -90,6 +90,16 @@ impl ReplicaReports {
         self.damaged.lock().append(&mut damaged);
     }
 
+    /// Whether a failed directory requires fencing the whole broker. The first holds the node's own files. And only fencing takes the
+    /// leadership from a last in-sync replica, which lets an operator elect another.
+    pub fn needs_fencing(&self, image: &ClusterImage, replicas: &ReplicaTable, me: BrokerId) -> bool {
+        let is_last = |(topic, index): Key| {
+            let partition = image.topic_by_id(topic).and_then(|topic| topic.partitions.get(&index));
+            partition.is_some_and(|partition| partition.isr == [me] && partition.original_replicas().len() > 1)
+        };
+        replicas.directories().first().is_some_and(|first| first.is_offline()) || !in_failed_directories(replicas, is_last).is_empty()
+    }
+
     /// The reports to send, given the latest metadata.
     pub fn gather(&self, image: &ClusterImage, replicas: &ReplicaTable, me: BrokerId) -> Vec<ReplicaReport> {
         let partition = |(topic, partition): Key| image.topic_by_id(topic)?.partitions.get(&partition);
@@ -122,7 +132,7 @@ impl ReplicaReports {
 type Key = (TopicId, PartitionIndex);
 
 /// Such a replica counts as damaged, so it leaves the ISR if another has its records. The broker's other directories keep working.
-fn in_failed_directories(replicas: &ReplicaTable, is_counted_on: impl Fn(Key) -> bool) -> Vec<ReplicaReport> {
+fn in_failed_directories(replicas: &ReplicaTable, is_wanted: impl Fn(Key) -> bool) -> Vec<ReplicaReport> {
     // The first directory fences the whole broker.
     if !replicas.directories().iter().skip(1).any(|directory| directory.is_offline()) {
         return Vec::new();
@@ -133,7 +143,7 @@ fn in_failed_directories(replicas: &ReplicaTable, is_counted_on: impl Fn(Key) ->
         .flat_map(|topic| topic.replicas())
         .filter(|replica| replica.directory().is_offline());
     let reports = failed
-        .filter(|replica| is_counted_on((replica.topic_id, replica.partition)))
+        .filter(|replica| is_wanted((replica.topic_id, replica.partition)))
         .map(|replica| replica.report());
     reports
         .map(|report| ReplicaReport {

@@ -17,26 +17,37 @@ pub struct Volume {
     pub total_bytes: u64,
     /// Left for this process.
     pub usable_bytes: u64,
+    /// Without the blocks that are reserved for root, as `df` counts.
+    pub(crate) used_bytes: u64,
+    pub(crate) device: Option<i128>,
 }
 
 /// How suitable a disk is for a new partition, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fullness {
     Ample,
+    /// Above `cluster.balancer.max.disk.percent`.
+    Filling,
     NearlyFull,
     Full,
 }
 
 impl Volume {
-    pub(super) fn fullness(self) -> Fullness {
+    pub(super) fn fullness(self, percent_max: u64) -> Fullness {
         let low = (self.total_bytes / 100 * limits::NEARLY_FULL_FREE_PERCENT).min(limits::NEARLY_FULL_FREE_BYTES);
         match self.usable_bytes {
             // Some network and FUSE file systems report no sizes.
             _ if self.total_bytes == 0 => Fullness::Ample,
             free if free < dohle_storage::limits::ROOM_BYTES_MIN => Fullness::Full,
             free if free < low => Fullness::NearlyFull,
+            free if self.used_bytes > self.used_bytes.saturating_add(free) / 100 * percent_max => Fullness::Filling,
             _ => Fullness::Ample,
         }
+    }
+
+    /// A move between log directories never fills a disk: the last free space is for other writers.
+    pub fn has_room_for_moves(self) -> bool {
+        self.usable_bytes >= limits::MOVE_FREE_BYTES_MIN.min(self.total_bytes / 16)
     }
 
     /// Blocks as long as the disk does. `None` if it is not known.
@@ -45,6 +56,8 @@ impl Volume {
         Some(Volume {
             total_bytes: volume.f_blocks.saturating_mul(volume.f_frsize),
             usable_bytes: volume.f_bavail.saturating_mul(volume.f_frsize),
+            used_bytes: volume.f_blocks.saturating_sub(volume.f_bfree).saturating_mul(volume.f_frsize),
+            device: rustix::fs::stat(path).ok().map(|stat| stat.st_dev.into()),
         })
     }
 }
@@ -59,10 +72,10 @@ pub(super) struct FullnessProbe {
 
 impl FullnessProbe {
     /// A disk that does not respond in time counts as full, and is not waited for again until it has responded.
-    pub(super) fn fullness(&self, path: &Path) -> Fullness {
+    pub(super) fn fullness(&self, path: &Path, percent_max: u64) -> Fullness {
         let path = path.to_owned();
         self.ask(limits::DISK_SPACE_TIMEOUT, move || {
-            Volume::of(&path).map_or(Fullness::Ample, Volume::fullness)
+            Volume::of(&path).map_or(Fullness::Ample, |volume| volume.fullness(percent_max))
         })
     }
 
@@ -128,16 +141,18 @@ mod tests {
             (64, 3, Fullness::Full),
             (64, 50, Fullness::Ample),
             (10_000, 400, Fullness::NearlyFull),
-            (10_000, 600, Fullness::Ample),
+            (10_000, 600, Fullness::Filling),
             (10_000_000, 9_000, Fullness::NearlyFull),
-            (10_000_000, 100_000, Fullness::Ample),
+            (10_000_000, 100_000, Fullness::Filling),
             (0, 0, Fullness::Ample),
         ] {
             let volume = Volume {
                 total_bytes: total_mib << 20,
                 usable_bytes: free_mib << 20,
+                used_bytes: (total_mib - free_mib) << 20,
+                device: None,
             };
-            assert_eq!(volume.fullness(), expected, "{volume:?}");
+            assert_eq!(volume.fullness(80), expected, "{volume:?}");
         }
     }
 

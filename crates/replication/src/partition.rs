@@ -151,7 +151,8 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         }
         let is_follower = !assignment.leader.is_none() && assignment.replicas.contains(&self.me);
         self.role = if is_follower {
-            let follower = Follower::new(assignment.leader, assignment.leader_epoch, self.rules, self.high_watermark, log);
+            let mut follower = Follower::new(assignment.leader, assignment.leader_epoch, self.rules, self.high_watermark, log);
+            follower.replaces_sole_replica = assignment.is_moving_sole_replica;
             Role::Follower(follower)
         } else {
             Role::Unassigned

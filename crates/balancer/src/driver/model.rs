@@ -31,7 +31,8 @@ impl Model {
                     replicas: staying.map(|id| model.replica(now, monitor, key, assigned, *id)).collect(),
                     bytes: model.size(key, assigned),
                     kib_per_second: monitor.kib_per_second(key),
-                    has_leader: now.image.brokers().is_active(assigned.leader) && !monitor.brokers[&assigned.leader].offline.contains_key(&key),
+                    has_leader: now.image.brokers().is_active(assigned.leader)
+                        && !monitor.brokers[&assigned.leader].offline.contains_key(&key),
                     is_pinned: assigned.is_reassigning() && !now.image.balancer().moves.contains_key(&key),
                     // A further replica would raise the ISR that writes need, until it is in sync.
                     is_held: held.contains_key(&key) || (2..min_isr).contains(&assigned.replicas.len()),

@@ -29,10 +29,14 @@ pub(super) struct Monitor {
 pub(super) struct Observed {
     epoch: Option<i64>,
     has_replicas: bool,
+    /// It has replicas that could be rebuilt from others.
+    is_healable: bool,
     pub(super) state: BrokerState,
     pub(super) directories: Vec<DirectoryLoad>,
     /// Since when it is fenced and silent. A broker that is fenced for a full disk, or loads its logs, still reports.
     down_since_ms: Option<i64>,
+    /// How long it was down before it began to load its logs. That counts again if it crashes meanwhile.
+    was_down_ms: i64,
     /// Since when each of its offline replicas is so.
     pub(super) offline: BTreeMap<PartitionKey, i64>,
 }
@@ -57,16 +61,19 @@ impl Monitor {
     pub(super) fn observe(&mut self, now: Situation<'_>, reports: Vec<(ReportLoadRequest, bool)>) {
         self.count_traffic(now.now_ms, &reports);
         let mut reports = BTreeMap::from_iter(reports.into_iter().map(|report| (BrokerId(report.0.broker_id), report)));
-        let (registered, mut holders) = (now.image.brokers(), BTreeSet::new());
+        let (registered, mut holders) = (now.image.brokers(), BTreeMap::<BrokerId, bool>::new());
         for partition in now.image.topics().iter().flat_map(|topic| topic.partitions.values()) {
-            holders.extend(partition.replicas.iter().copied());
+            partition
+                .replicas
+                .iter()
+                .for_each(|id| *holders.entry(*id).or_default() |= partition.replicas.len() > 1);
         }
         let mut before = std::mem::take(&mut self.brokers);
-        for id in BTreeSet::from_iter(registered.iter().map(|broker| broker.id).chain(holders.iter().copied())) {
+        for id in BTreeSet::from_iter(registered.iter().map(|broker| broker.id).chain(holders.keys().copied())) {
             let (epoch, in_maintenance) = (registered.last_epoch(id), registered.marks(id).in_maintenance);
             let mut observed = before.remove(&id).unwrap_or_default();
             if std::mem::replace(&mut observed.epoch, epoch) != epoch {
-                (observed.state, observed.down_since_ms) = (BrokerState::Away, None);
+                observed.state = BrokerState::Away;
                 observed.directories.clear();
             }
             let report = reports.remove(&id).filter(|(report, _)| Some(report.broker_epoch) == epoch);
@@ -76,9 +83,21 @@ impl Monitor {
             if is_ready && observed.state != BrokerState::Ready {
                 self.last_join_ms = now.now_ms;
             }
-            observed.state = if is_ready { BrokerState::Ready } else { BrokerState::Away };
-            observed.has_replicas = holders.contains(&id);
-            observed.down_since_ms = is_down.then(|| observed.down_since_ms.unwrap_or(now.now_ms));
+            observed.state = match observed.state {
+                _ if is_ready => BrokerState::Ready,
+                BrokerState::Lost if is_down => BrokerState::Lost,
+                _ => BrokerState::Away,
+            };
+            (observed.has_replicas, observed.is_healable) = (holders.contains_key(&id), holders.get(&id) == Some(&true));
+            let down_ms = observed
+                .down_since_ms
+                .map_or(observed.was_down_ms, |since_ms| now.now_ms - since_ms);
+            observed.was_down_ms = if report.as_ref().is_some_and(|(report, _)| !report.is_loaded) {
+                down_ms
+            } else {
+                0
+            };
+            observed.down_since_ms = is_down.then_some(now.now_ms - down_ms);
             if let Some((report, _)) = report.filter(|(report, _)| report.is_loaded) {
                 let since_ms = |key| {
                     observed
@@ -101,7 +120,7 @@ impl Monitor {
         for observed in self.brokers.values_mut() {
             match &mut observed.down_since_ms {
                 // Brokers return from an outage one by one, and the last must not be lost at once.
-                Some(since_ms) if self.outage.is_some() => *since_ms = now.now_ms,
+                Some(since_ms) if self.outage.is_some() && observed.state != BrokerState::Lost => *since_ms = now.now_ms,
                 Some(since_ms) if now.has_timed_out(*since_ms) => {
                     observed.state = BrokerState::Lost;
                     observed.directories.clear();
@@ -117,7 +136,8 @@ impl Monitor {
         let mut racks = BTreeMap::<Option<&str>, (usize, usize)>::new();
         for (id, observed) in &self.brokers {
             let is_down = observed.down_since_ms.is_some();
-            let is_expected = observed.has_replicas && now.image.brokers().marks(*id) == Marks::default();
+            let is_expected =
+                observed.is_healable && observed.state != BrokerState::Lost && now.image.brokers().marks(*id) == Marks::default();
             if let Some(broker) = now.image.broker(*id).filter(|_| !is_down || is_expected) {
                 let (down, all) = racks.entry(broker.rack.as_deref()).or_default();
                 (*down, *all) = (*down + usize::from(is_down), *all + 1);

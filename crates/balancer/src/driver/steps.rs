@@ -62,13 +62,22 @@ pub(super) fn endings(now: Situation<'_>, model: &Model, monitor: &Monitor) -> V
                 _ if is_draining(change.from) => true,
                 Reason::Drain => false,
                 Reason::Lost if assigned.isr.contains(&change.from) => false,
+                // The partition's one move is needed for its lost replica.
+                Reason::Rack | Reason::Replicas
+                    if assigned
+                        .replicas
+                        .iter()
+                        .any(|id| *id != change.from && monitor.is_lost(now, *id, key)) =>
+                {
+                    false
+                }
                 reason => now.wants(reason),
             };
             let is_overfull = model
                 .copy_on(key, change.to)
                 .is_some_and(|(_, disk)| !disk.has_room(-disk.reserve() / 2));
-            let is_unregistered = now.image.broker(change.to).is_none();
-            (!is_wanted || is_overfull || is_unregistered || is_given_up(change.to)).then_some(change.to)?
+            let is_unavailable = now.image.broker(change.to).is_none() || now.image.brokers().marks(change.to).in_maintenance;
+            (!is_wanted || is_overfull || is_unavailable || is_given_up(change.to)).then_some(change.to)?
         };
         Some(step(key, assigned, Action::Drop(dropped)))
     };

@@ -2,6 +2,7 @@
 
 mod world;
 
+use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::controller::balancer::Action;
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, METADATA_FEATURE};
 use dohle_metadata::record::{ClusterRecord, FeatureLevelRecord, RemoveTopicRecord};
@@ -184,6 +185,7 @@ fn a_move_that_is_cut_short_keeps_the_replication_factor_and_frees_its_slot() {
     assert_eq!(outcome(|world| world.set_up(4, false)), [5, 2, 3]);
     assert_eq!(outcome(|world| world.instruct(DRAIN, 4)), [5, 2, 3]);
     assert_eq!(outcome(|world| world.machine(4).foreign_percent = 90), [5, 2, 3]);
+    assert_eq!(outcome(|world| world.instruct(ENABLE_MAINTENANCE, 4)), [5, 2, 3]);
     assert_eq!(outcome(|world| world.set_up(3, false)), [4, 2, 5]);
     let returns = |world: &mut World| {
         world.set_up(1, true);
@@ -200,6 +202,38 @@ fn a_move_that_is_cut_short_keeps_the_replication_factor_and_frees_its_slot() {
         .into(),
     );
     assert!(world.image.balancer().moves.is_empty() && world.plan().round.steps.is_empty());
+}
+
+#[test]
+fn a_half_copied_replica_is_not_elected_even_if_unclean_elections_are_enabled() {
+    let mut world = World::new("off", "--");
+    world.add(1, &[1], 1);
+    world.image.apply(
+        &ConfigResource::Topic("t".to_owned())
+            .to_record("unclean.leader.election.enable", Some("true"))
+            .into(),
+    );
+    world.instruct(DRAIN, 1);
+    world.stall(1);
+    world.set_up(1, false);
+    world.run(2);
+    assert_eq!((world.replicas(), world.partition(0).leader), (vec![vec![2, 1]], BrokerId::NONE));
+}
+
+#[test]
+fn a_broker_in_a_crash_loop_is_healed_and_an_earlier_loss_is_no_outage() {
+    let mut world = World::new("heal", "-----");
+    world.add(1, &[1, 2, 3, 4, 5], 1);
+    world.add(1, &[2, 3], 1);
+    world.set_up(1, false);
+    world.run(TIMEOUT + 1);
+    world.set_up(2, false);
+    world.machine(2).is_loading = true;
+    for round in 0..2 * TIMEOUT {
+        world.machine(2).is_down = !round.is_multiple_of(4);
+        world.run(1);
+    }
+    assert_eq!(world.replicas()[1], [4, 3]);
 }
 
 #[test]

@@ -54,7 +54,9 @@ impl Planner<'_> {
         for (Reverse(bytes), partition) in replicas {
             let excess = self.disk(source).final_bytes - goal_bytes;
             smaller_bytes -= bytes;
+            // An empty replica frees nothing, and leaves only a disk that can hardly be written.
             if excess > 0
+                && (bytes > 0 || !self.disk(source).has_room(0))
                 && (bytes <= excess || smaller_bytes < excess)
                 && let Some(target) = self.relief_target(source, partition, bytes)
             {
@@ -77,7 +79,8 @@ impl Planner<'_> {
         let local = |share_max: f64| {
             let (disk, share) = self.cluster.brokers[broker].disk_for(bytes)?;
             let target = Target { broker, disk };
-            (disk != source.disk && share <= share_max && self.disk(target).has_room(bytes + LOCAL_COPY_FREE_BYTES_MIN)).then_some(target)
+            let spare = LOCAL_COPY_FREE_BYTES_MIN.min(self.disk(target).total_bytes / 16);
+            (disk != source.disk && share <= share_max && self.disk(target).has_room(bytes + spare)).then_some(target)
         };
         local(self.cluster.disk_goal())
             .or_else(|| self.best_target(partition, broker, self.own_crowding(partition, broker), share_max))

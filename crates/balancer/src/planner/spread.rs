@@ -160,7 +160,10 @@ impl Planner<'_> {
         let (brokers, goal) = (&self.cluster.brokers, self.cluster.disk_goal());
         let (disk, share) = brokers[to].disk_for(bytes)?;
         let source = self.cluster.partitions[partition].replica_on(from)?.disk;
-        let source = source.map_or(0.0, |disk| brokers[from].disks[disk].share_with(0));
-        (share <= goal || source > goal && share <= source + DISK_TOLERANCE).then_some(disk)
+        let is_no_worse = source.map(|at| &brokers[from].disks[at]).is_some_and(|source| {
+            let undoes_relief = brokers[to].disks[disk].needs_relief && !source.needs_relief;
+            source.share_with(0) > goal && share <= source.share_with(0) + DISK_TOLERANCE && !undoes_relief
+        });
+        (share <= goal || is_no_worse).then_some(disk)
     }
 }

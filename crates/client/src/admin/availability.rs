@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 use super::Admin;
@@ -67,6 +68,12 @@ impl Outages {
                 .map(WriteFailure::StuckInSyncReplica)
         }
     }
+}
+
+/// Whether the balancer is replacing the partition's only replica. Writes then need just that one, whatever `min.insync.replicas` is.
+pub fn is_moving_sole_replica(balancer: Option<&BalancerResponse>, tp: &TopicPartition, partition: &Partition) -> bool {
+    let mut moves = balancer.iter().flat_map(|state| &state.moves);
+    partition.replicas.len() == 2 && moves.any(|it| it.from != it.to && it.partition == tp.partition && *it.topic == *tp.topic)
 }
 
 impl LogDirDescription {

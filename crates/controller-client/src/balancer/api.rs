@@ -19,11 +19,9 @@ impl ControllerApi for BalancerRequest {
             return Err(ControllerError::NotActive(ErrorCode::NotController.into()));
         }
         require_level(&controller.quorum.image())?;
-        let broker = BrokerId(self.node_id);
         match self.operation {
-            operation::PLAN_REBALANCE => return Ok(preview(controller, None).await?),
-            operation::PLAN_DRAIN => return Ok(preview(controller, Some(broker)).await?),
-            operation::DRAIN => drop(preview(controller, Some(broker)).await?),
+            operation::PLAN_REBALANCE | operation::PLAN_DRAIN => return Ok(preview(controller, &self).await?),
+            operation::DRAIN => drop(preview(controller, &self).await?),
             _ => {}
         }
         if !self.is_read_only() {
@@ -38,9 +36,13 @@ impl ControllerApi for BalancerRequest {
 }
 
 /// Refuses a drain that could not be completed.
-async fn preview(controller: &ControllerClient, drained: Option<BrokerId>) -> Result<BalancerResponse, Refusal> {
+async fn preview(controller: &ControllerClient, request: &BalancerRequest) -> Result<BalancerResponse, Refusal> {
+    let drained = (request.operation != operation::PLAN_REBALANCE).then_some(BrokerId(request.node_id));
     drained.map_or(Ok(()), |id| require_broker(&controller.quorum.image(), id))?;
-    let plan = Box::pin(with_fresh_reports(controller, move |driver, now| driver.preview(now, drained))).await?;
+    let mut plan = Box::pin(with_fresh_reports(controller, move |driver, now| driver.preview(now, drained))).await?;
+    if request.operation == operation::DRAIN && !controller.quorum.image().brokers().is_active(BrokerId(request.node_id)) {
+        plan.ignore_leaderless();
+    }
     match plan.refusal().filter(|_| drained.is_some()) {
         Some(message) => Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message)),
         None => Ok(plan.describe()),

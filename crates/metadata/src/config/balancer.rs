@@ -4,7 +4,7 @@ use super::broker::BrokerView;
 use super::key::{ConfigKey, ConfigKind, Dynamic};
 use super::topic::topic_key;
 use crate::image::ClusterImage;
-use crate::image::balancer::BalancerImage;
+use crate::image::balancer::{BalancerImage, Reason};
 
 const MIN_ISR: &str = "min.insync.replicas";
 
@@ -85,7 +85,9 @@ pub struct BalancerConfig {
 impl BalancerConfig {
     pub fn of(stored: &BalancerImage, view: BrokerView<'_>) -> BalancerConfig {
         let number = |key: &ConfigKey| view.value(key).and_then(|value| value.as_long()).expect("it has a numeric default");
-        let overridden = |key: &ConfigKey, value: i64| if value > 0 { value } else { number(key) };
+        // The limits of a slow drain or rebalance must not hold up the replacement of lost replicas.
+        let is_healing = stored.moves.values().any(|running| running.reason == Reason::Lost);
+        let overridden = |key: &ConfigKey, value: i64| if value > 0 && !is_healing { value } else { value.max(number(key)) };
         let is_set = |key: &str, value: &str| view.get(key).is_some_and(|set| set.eq_ignore_ascii_case(value));
         let mode = [Mode::Off, Mode::Heal, Mode::Continuous]
             .into_iter()

@@ -86,7 +86,7 @@ impl Controller {
             None => topic_key(name).map_or_else(String::new, |key| self.view(image).topic_default(key)),
         };
         TopicRules {
-            brokers: image.brokers(),
+            image,
             min_insync_replicas: value_of("min.insync.replicas").trim().parse().unwrap_or(1),
             unclean_election: value_of("unclean.leader.election.enable").trim().eq_ignore_ascii_case("true"),
         }

@@ -6,15 +6,15 @@
 
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 
-use crate::image::brokers::BrokersImage;
+use crate::image::ClusterImage;
 use crate::image::topics::{PartitionImage, raw_ids};
 use crate::record::{NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord};
 
 /// What is configured for the partitions of a topic.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TopicRules<'a> {
-    /// For their maintenance marks.
-    pub(super) brokers: &'a BrokersImage,
+    /// For the maintenance marks and the balancer's moves.
+    pub(super) image: &'a ClusterImage,
     pub(super) min_insync_replicas: usize,
     pub(super) unclean_election: bool,
 }
@@ -32,7 +32,7 @@ pub(super) enum Election {
 
 pub(super) struct PartitionChange<'a> {
     before: &'a PartitionImage,
-    brokers: &'a BrokersImage,
+    image: &'a ClusterImage,
     /// What the partition becomes. The leader and the eligible replicas follow from the rest.
     pub(super) after: PartitionImage,
     pub(super) election: Election,
@@ -51,7 +51,7 @@ impl PartitionChange<'_> {
     pub(super) fn new<'a>(before: &'a PartitionImage, rules: TopicRules<'a>) -> PartitionChange<'a> {
         PartitionChange {
             before,
-            brokers: rules.brokers,
+            image: rules.image,
             after: before.clone(),
             election: if rules.unclean_election {
                 Election::Unclean
@@ -114,7 +114,14 @@ impl PartitionChange<'_> {
         } else {
             self.leader_in_sync(can_lead).or_else(|| self.eligible_leader(can_lead))
         };
-        let unclean = if clean.is_none() { self.unclean_leader(can_lead) } else { None };
+        // A replica that the balancer has half copied would replace the whole one. Only an operator may elect it, as the last resort.
+        let arriving = self.image.balancer().moves.get(&(topic, index)).map(|running| running.to);
+        let unclean = match clean {
+            Some(_) => None,
+            None => self
+                .unclean_leader(&|id| can_lead(id) && Some(id) != arriving)
+                .or_else(|| self.is_asked_for.then(|| self.unclean_leader(can_lead))?),
+        };
         self.keep_somebody_in_sync();
         self.after.leader = clean.or(unclean).unwrap_or(BrokerId::NONE);
         if self.after.leader.is_none() && self.keep_leader && self.after.isr.contains(&self.before.leader) {
@@ -144,7 +151,7 @@ impl PartitionChange<'_> {
         candidates
             .copied()
             .filter(may_lead)
-            .min_by_key(|id| self.brokers.marks(*id).in_maintenance)
+            .min_by_key(|id| self.image.brokers().marks(*id).in_maintenance)
     }
 
     fn eligible_leader(&mut self, can_lead: &dyn Fn(BrokerId) -> bool) -> Option<BrokerId> {

@@ -142,7 +142,7 @@ impl ReplicaTable {
     }
 
     /// Cancels a move that has failed.
-    pub(crate) fn cancel_move(&self, replica: &Arc<LocalReplica>, future: &Arc<FutureLog>) {
+    pub fn cancel_move(&self, replica: &Arc<LocalReplica>, future: &Arc<FutureLog>) {
         let _alone = self.moves.altering.lock();
         if replica.future().is_some_and(|wanted| Arc::ptr_eq(&wanted, future)) {
             self.cancel(replica);

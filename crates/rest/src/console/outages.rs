@@ -1,6 +1,6 @@
 //! Detects outages that metadata does not show: unresponsive brokers, full disks, and partitions on which writes fail.
 
-use dohle_client::admin::availability::Outages;
+use dohle_client::admin::availability::{Outages, is_moving_sole_replica};
 use dohle_client::admin::log_dirs::LogDirDescription;
 use dohle_client::cluster::Topics;
 use dohle_client::cluster_metadata::{Broker, Topic};
@@ -43,6 +43,12 @@ pub(super) async fn get(caller: Caller) -> Answer {
         .map(|topic| topic.name.to_string())
         .collect();
     let settings = admin.topic_setting(&degraded, "min.insync.replicas").await?;
+    let may_move = !degraded.is_empty() && !outages.lacks_controller;
+    let balancer = if may_move {
+        admin.describe_balancer().await.ok().flatten()
+    } else {
+        None
+    };
     let (mut partitions, mut unwritable) = (0, 0);
     for topic in metadata.topics.values() {
         let setting = settings.get(&*topic.name);
@@ -50,6 +56,11 @@ pub(super) async fn get(caller: Caller) -> Answer {
         for partition in &topic.partitions {
             let tp = TopicPartition::new(topic.name.clone(), partition.index);
             partitions += 1;
+            let min_in_sync = if is_moving_sole_replica(balancer.as_ref(), &tp, partition) {
+                1
+            } else {
+                min_in_sync
+            };
             unwritable += usize::from(outages.write_failure(&tp, partition, min_in_sync).is_some());
         }
     }

@@ -54,14 +54,7 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: 
             "Some partitions changed in the meantime and were not moved. Run this again for a new plan."
         );
     }
-    println!(
-        "{}",
-        if proposal.planned.problems.is_empty() {
-            "The cluster is balanced."
-        } else {
-            "Nothing else can move."
-        }
-    );
+    println!("The cluster is balanced.");
     Ok(())
 }
 

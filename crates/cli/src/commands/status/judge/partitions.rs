@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dohle_client::TopicPartition;
-use dohle_client::admin::availability::{Outages, WriteFailure};
+use dohle_client::admin::availability::{Outages, WriteFailure, is_moving_sole_replica};
 use dohle_client::cluster_metadata::Partition;
 
 use crate::commands::status::facts::Facts;
@@ -31,6 +31,11 @@ pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) -> u
             let tp = TopicPartition {
                 topic: topic.name.clone(),
                 partition: partition.index,
+            };
+            let min_in_sync = if is_moving_sole_replica(facts.balancer.as_ref(), &tp, partition) {
+                1
+            } else {
+                min_in_sync
             };
             let adding = facts.adding.get(&tp).map(Vec::as_slice);
             if adding.is_some() {
