@@ -3,8 +3,14 @@ image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Every node is a broker. Before you lower this, decommission the brokers with the highest ids.
+# Every node is a broker. Lowering this drains the last brokers first, and fails the upgrade if that is not possible.
 replicas: 3
+scaleDown:
+  # How long an upgrade waits for the drain. Give helm a longer --timeout.
+  timeoutSeconds: 240
+  # Rejects `kubectl scale`, which would skip the drain. Needs Kubernetes 1.30, and the permission to create
+  # a ValidatingAdmissionPolicy.
+  admissionPolicy: false
 # The first nodes are also controllers. This cannot be changed after the installation.
 controllers: 3
 
@@ -12,6 +18,20 @@ controllers: 3
 secretName: ""
 # Set this instead to accept every client in plaintext.
 plaintext: false
+
+# A listener for clients outside Kubernetes, secured like the internal one. Each pod gets a Service.
+external:
+  # LoadBalancer or NodePort. Empty: none.
+  type: ""
+  # The name by which clients reach a pod, such as kafka-{ordinal}.example.com. With NodePort the default is the machine's address.
+  host: ""
+  # LoadBalancer: the port of every Service, and the networks that may connect.
+  port: 9094
+  sourceRanges: []
+  # NodePort: the port of pod 0. The other pods count up from it.
+  firstNodePort: 31090
+  # For each Service. {ordinal} is replaced here too.
+  annotations: {}
 
 # More lines for server.properties, such as `num.partitions: 6`.
 config: {}
@@ -24,18 +44,26 @@ rackLabel: topology.kubernetes.io/zone
 metrics:
   # With a Secret, a scraper needs TLS and a user. False opens the port.
   authentication: true
+  # For the Prometheus Operator. It adds the labels that Strimzi's dashboards and alerts select by.
+  podMonitor:
+    enabled: false
+    labels: {}
+    # More fields of the endpoint: with authentication, at least scheme, tlsConfig and basicAuth.
+    endpoint: {}
 
 storage:
   size: 100Gi
   # Empty: the default class.
   className: ""
 
+# Memory budgets follow limits.memory.
 resources:
   requests:
     cpu: "1"
     memory: 1Gi
 
 clusterDomain: cluster.local
+# A pod uses up to two thirds of this to wait until it can stop without blocking writes.
 terminationGracePeriodSeconds: 180
 podAnnotations: {}
 podSecurityContext:

@@ -126,9 +126,7 @@ impl Secured {
             ..overrides.clone()
         };
         let given = RawConfig::read(file, overrides)?;
-        let external = given.values.get("listeners").and_then(|text| node_identity::external_bind(text));
-        let is_allowed = |key: &str| (is_provided && key == VOTERS) || (external.is_some() && key == "listeners");
-        check(given.values.keys().filter(|key| !is_allowed(key)))?;
+        let external = check(&given, is_provided)?;
         let (open, _) = NodeConfig::load(file, &with(overrides, node_identity::open(bind, external.as_ref())))?;
         let (data, listener) = (&open.log_dirs[0], open.listeners.clients[0].clone());
         let folder = Folder::new(data.join(SECURITY_DIR));
@@ -366,7 +364,11 @@ fn is_protected(data: &Path) -> bool {
         .any(|name| fs::exists(folder.join(name)).unwrap_or_default())
 }
 
-fn check<'a>(keys: impl Iterator<Item = &'a String>) -> Result<(), ConfigError> {
+/// Rejects the settings that `--secure` derives. Returns the address of the external listener, if there is one.
+fn check(given: &RawConfig, is_provided: bool) -> Result<Option<Endpoint>, ConfigError> {
+    let external = given.values.get("listeners").and_then(|text| node_identity::external_bind(text));
+    let is_allowed = |key: &str| (is_provided && key == VOTERS) || (external.is_some() && key == "listeners");
+    let keys = given.values.keys().filter(|key| !is_allowed(key));
     let is_own = |key: &&String| {
         OWN_KEYS
             .iter()
@@ -374,7 +376,7 @@ fn check<'a>(keys: impl Iterator<Item = &'a String>) -> Result<(), ConfigError> 
     };
     let own: Vec<&str> = keys.filter(is_own).map(String::as_str).collect();
     if own.is_empty() {
-        return Ok(());
+        return Ok(external);
     }
     Err(ConfigError::Rule(format!(
         "--secure conflicts with these settings: {}. Remove them and use --listen HOST:PORT, or start without --secure",

@@ -20,18 +20,28 @@ data:
     {{- include "dohle.properties" . | trim | nindent 4 }}
   start.sh: |
     set -eu
-    id=$((${POD_NAME##*-} + 1))
+    ordinal=${POD_NAME##*-}
+    id=$((ordinal + 1))
     host=$POD_NAME.{{ include "dohle.domain" . }}
-    roles=broker listeners=PLAINTEXT://:9092 advertised=PLAINTEXT://$host:9092
-    if [ "$id" -le {{ int .Values.controllers }} ]; then
-      roles+=,controller listeners+=,CONTROLLER://:9093 advertised+=,CONTROLLER://$host:9093
-    fi
+    roles=broker
+    if [ "$id" -le {{ int .Values.controllers }} ]; then roles+=,controller; fi
     arguments=(--set "node.id=$id" --set "process.roles=$roles")
     {{- if .Values.plaintext }}
-    arguments+=(--set "listeners=$listeners" --set "advertised.listeners=$advertised")
+    listeners=PLAINTEXT://:9092 advertised=PLAINTEXT://$host:9092
+    if [ $roles != broker ]; then listeners+=,CONTROLLER://:9093 advertised+=,CONTROLLER://$host:9093; fi
     {{- else }}
-    arguments+=(--secure --secrets /etc/dohle/secrets --listen :9092 --set "advertised.listeners=SASL_SSL://$host:9092")
+    listeners= advertised=SASL_SSL://$host:9092
+    arguments+=(--secure --secrets /etc/dohle/secrets --listen :9092)
     {{- end }}
+    {{- if .Values.external.type }}
+    {{- with .Values.external }}
+    external={{ .host | replace "{ordinal}" "${ordinal}" | default "$HOST_IP" }}
+    if [[ $external == *:* ]]; then external=[$external]; fi
+    listeners+=${listeners:+,}EXTERNAL://:9094
+    advertised+=,EXTERNAL://$external:{{ if eq .type "NodePort" }}$(({{ int .firstNodePort }} + ordinal)){{ else }}{{ int .port }}{{ end }}
+    {{- end }}
+    {{- end }}
+    arguments+=(${listeners:+--set "listeners=$listeners"} --set "advertised.listeners=$advertised")
     {{- if .Values.rackLabel }}
     if [ -n "${RACK:-}" ]; then
       arguments+=(--set "broker.rack=$RACK")

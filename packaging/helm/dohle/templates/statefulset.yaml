@@ -12,8 +12,8 @@ spec:
   replicas: {{ int .Values.replicas }}
   # The first node cannot become ready alone.
   podManagementPolicy: Parallel
-  # Time for a restarted node's replicas to catch up before an update stops the next node.
-  minReadySeconds: 30
+  # Time for clients to find a restarted node before an update stops the next one.
+  minReadySeconds: 10
   selector:
     matchLabels: {{- include "dohle.selector" . | nindent 6 }}
   template:
@@ -21,13 +21,8 @@ spec:
       labels: {{- include "dohle.labels" . | nindent 8 }}
       annotations: {{- merge (deepCopy .Values.podAnnotations) $annotations | toYaml | nindent 8 }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "dohle.podSettings" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      imagePullSecrets: {{- toYaml .Values.imagePullSecrets | nindent 8 }}
-      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
-      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
       {{- if .Values.oneNodePerHost }}
       affinity:
         podAntiAffinity:
@@ -44,8 +39,7 @@ spec:
             matchLabels: {{- include "dohle.selector" . | nindent 14 }}
       containers:
         - name: dohle
-          image: {{ required "set image to the image that you have built and pushed" .Values.image | quote }}
-          imagePullPolicy: {{ .Values.imagePullPolicy }}
+          {{- include "dohle.containerSettings" . | nindent 10 }}
           command: [/bin/bash, /etc/dohle/config/start.sh]
           env:
             - name: POD_NAME
@@ -53,6 +47,10 @@ spec:
             {{- with .Values.rackLabel }}
             - name: RACK
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ . }}']" } }
+            {{- end }}
+            {{- if and .Values.external.type (not .Values.external.host) }}
+            - name: HOST_IP
+              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
             {{- end }}
             # For the tools in `kubectl exec`.
             - name: DOHLE_BOOTSTRAP_SERVER
@@ -68,6 +66,9 @@ spec:
             - { name: kafka, containerPort: 9092 }
             - { name: controller, containerPort: 9093 }
             - { name: metrics, containerPort: 9404 }
+            {{- if .Values.external.type }}
+            - { name: external, containerPort: 9094 }
+            {{- end }}
           # An hour for log recovery, or for a majority of the controllers to start.
           startupProbe:
             tcpSocket: { port: kafka }
@@ -79,14 +80,18 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /health, port: metrics }
-            periodSeconds: 10
+            httpGet: { path: /ready, port: metrics }
+            periodSeconds: 5
             timeoutSeconds: 11
+          lifecycle:
+            # Also covers a pod that is deleted, which no disruption budget prevents.
+            preStop:
+              exec:
+                command:
+                  - /bin/bash
+                  - -c
+                  - dohle cluster can-stop --id $((${POD_NAME##*-} + 1)) --wait-ms {{ div (mul .Values.terminationGracePeriodSeconds 2000) 3 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/dohle }
             - { name: config, mountPath: /etc/dohle/config, readOnly: true }
