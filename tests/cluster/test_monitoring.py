@@ -27,7 +27,7 @@ NOT_ENOUGH_REPLICAS = 19
 class Monitored(DohleCluster):
     def __init__(self, folder: Path) -> None:
         internal = {f"{topic}.num.partitions": 1 for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")}
-        super().__init__(folder, metrics_kafka_names="all", **internal)
+        super().__init__(folder, metrics_kafka_names="all", cluster_balancer_mode="off", **internal)
         self.targets = {number: f"127.0.0.1:{free_port()}" for number in self.members}
         self.console = f"127.0.0.1:{free_port()}"
         for number, member in self.members.items():
@@ -225,6 +225,17 @@ def test_after_a_cold_start_nodes_are_ready_without_the_only_in_sync_replica(clu
     cluster.prometheus.wait_for(f"{elections} == 0")
     cluster.tool("leader-election --election-type unclean --topic stranded --partition 0")
     cluster.prometheus.wait_for(f"{elections} == 1")
+
+
+def test_a_single_replica_that_the_balancer_moves_is_not_under_min_isr(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    cluster = Monitored(tmp_path)
+    request.addfinalizer(cluster.kill)
+    cluster.start().create("single", assignment=[[3]])
+    cluster.fill("single")
+    dohle("cluster", "drain", "--bootstrap-server", cluster.bootstrap, "--id", "3", "--throttle", "1024")
+    cluster.wait("the move begins", lambda: "_reassigningpartitions 1\n" in cluster.get(3, "/metrics").text)
+    page = cluster.get(3, "/metrics").text
+    assert "_reassigningpartitions 1\n" in page and "_underminisrpartitioncount 0\n" in page
 
 
 @pytest.mark.parametrize(("names", "expected"), [("none", 0), ("alerts", 5), ("jmx", None)])

@@ -94,10 +94,10 @@ fn replication_gauges(node: &ReplicaNode, image: &ClusterImage, min_isr: impl Fn
     let mut gauges = ReplicationGauges::default();
     for topic in image.topics().iter() {
         let isr_min = min_isr(&topic.name);
-        for partition in topic.partitions.values() {
+        for (index, partition) in topic.partitions.iter() {
             gauges.leaderless += usize::from(partition.leader.is_none());
             if partition.leader == node.services.me {
-                let health = IsrHealth::of(partition, isr_min);
+                let health = IsrHealth::of(image, (topic.id, *index), partition, isr_min);
                 gauges.led += 1;
                 gauges.under_replicated += usize::from(health.is_under_replicated);
                 gauges.under_min_isr += usize::from(health.is_under_min_isr);

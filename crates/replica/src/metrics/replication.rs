@@ -1,6 +1,8 @@
 //! Replication metrics. All but `led_partitions` are 0 in a healthy cluster.
 
+use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
+use dohle_protocol::id::{PartitionIndex, TopicId};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
@@ -28,15 +30,18 @@ pub struct IsrHealth {
 }
 
 impl IsrHealth {
-    pub fn of(partition: &PartitionImage, min_isr: usize) -> IsrHealth {
+    pub fn of(image: &ClusterImage, key: (TopicId, PartitionIndex), partition: &PartitionImage, min_isr: usize) -> IsrHealth {
         let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
         let replication_factor = replicas.saturating_sub(partition.adding_replicas.len());
+        // A single replica keeps accepting writes while the balancer moves it.
+        let is_moving_sole_replica = replicas == 2 && image.balancer().moves.contains_key(&key);
+        let min_isr = if is_moving_sole_replica { 1 } else { min_isr.min(replicas) };
         IsrHealth {
             replication_factor,
             in_sync,
             is_under_replicated: in_sync < replication_factor,
-            is_under_min_isr: in_sync < min_isr.min(replicas),
-            is_at_min_isr: in_sync == min_isr.min(replicas),
+            is_under_min_isr: in_sync < min_isr,
+            is_at_min_isr: in_sync == min_isr,
         }
     }
 }
