@@ -155,6 +155,16 @@ impl Pattern {
         Ok(replaced.map_or(Cow::Borrowed(text), |replaced| Cow::Owned(replaced + &text[copied..])))
     }
 
+    /// Like `Matcher.replaceFirst`. The text is borrowed if nothing matches.
+    pub fn replace_first<'t>(&self, text: &'t str, replacement: &Replacement) -> Result<Cow<'t, str>, LimitExceeded> {
+        let Some(found) = self.captures(text)? else {
+            return Ok(Cow::Borrowed(text));
+        };
+        let mut replaced = text[..found.whole.start].to_owned();
+        replacement.expand(&found, &mut replaced);
+        Ok(Cow::Owned(replaced + &text[found.whole.end..]))
+    }
+
     /// The texts between the matches, empty ones included.
     pub fn split<'t>(&self, text: &'t str) -> Result<Vec<&'t str>, LimitExceeded> {
         let (mut parts, mut start) = (Vec::new(), 0);

@@ -3,7 +3,8 @@
 use super::connections::CREATION_RATE;
 use super::key::ConfigKey;
 
-/// Whether the key tunes Kerberos, Java's login thread or its TLS providers. Dohle has none of them, so any value is harmless.
+/// Whether the key is in a family that tunes Java's login threads or its TLS providers, which Dohle does not have. A node validates the
+/// keys among them that it acts on before they reach the metadata.
 pub fn is_java_security_key(name: &str) -> bool {
     let of_tls = [
         "ssl.keymanager.algorithm",
