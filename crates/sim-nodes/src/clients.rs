@@ -2,6 +2,7 @@
 
 mod consumers;
 mod producers;
+mod streams;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -21,6 +22,7 @@ use crate::trace;
 pub(crate) const CONSUMER_GROUP: &str = "readers";
 pub(crate) const COPIER_GROUP: &str = "copiers";
 pub(crate) const SHARE_GROUP: &str = "workers";
+pub(crate) const STREAMS_GROUP: &str = "processors";
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all clients share with the scenario.
@@ -102,6 +104,7 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
         Client::OffsetCommitter => consumers::commit_offsets(&shared).await,
         Client::ClassicMember | Client::ConsumerMember => consumers::consume(&shared, client).await,
         Client::ShareMember => consumers::share(&shared).await,
+        Client::StreamsMember => streams::process(&shared, index).await,
         Client::Copier => consumers::copy(&shared, index).await,
         Client::Replayer => consumers::replay(&shared).await,
     }

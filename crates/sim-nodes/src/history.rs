@@ -56,6 +56,10 @@ pub(crate) struct History {
     /// What the members of the consumer group and the share group have received.
     pub(crate) consumed: BTreeSet<RecordId>,
     accepted: BTreeSet<RecordId>,
+    /// What the members of the Streams group have received.
+    pub(crate) streamed: BTreeSet<RecordId>,
+    /// The member of the Streams group that has had each task at the highest epoch, and that epoch.
+    pub(crate) task_owners: BTreeMap<i32, (String, i32)>,
     /// Groups with one acknowledged commit each. A delayed request cannot overwrite it.
     pub(crate) committed_groups: Vec<String>,
     /// The start of [`ARCHIVE`] is between what DeleteRecords has confirmed and what operators have allowed.
@@ -193,6 +197,29 @@ impl History {
         skipped.map_or(Ok(()), |id| {
             Err(Violation(format!("record of {topic} not consumed: {id} {:?}", self.records[id])))
         })
+    }
+
+    pub(crate) fn assign_task(&mut self, task: i32, member: &str, epoch: i32) -> Checked {
+        let (owner, owner_epoch) = self.task_owners.entry(task).or_default();
+        demand!(
+            epoch != *owner_epoch || owner == member,
+            "task with two owners: {task} of {owner} and {member} at epoch {epoch}"
+        );
+        if epoch > *owner_epoch {
+            (*owner, *owner_epoch) = (member.to_owned(), epoch);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_streamed(&self, logs: &Logs) -> Checked {
+        for id in ids_in(logs, EVENTS) {
+            demand!(
+                self.streamed.contains(&id),
+                "skipped by the Streams group: {id} {:?}",
+                self.records[id]
+            );
+        }
+        Ok(())
     }
 
     pub(crate) fn check_copy(&self, logs: &Logs) -> Checked {

@@ -45,6 +45,7 @@ pub(crate) enum Client {
     ClassicMember,
     ConsumerMember,
     ShareMember,
+    StreamsMember,
     /// Consumes and produces in transactions.
     Copier,
     /// Reads from the start again and again.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use dohle_client::Admin;
 
-use crate::clients::{CONSUMER_GROUP, COPIER_GROUP, Shared};
+use crate::clients::{CONSUMER_GROUP, COPIER_GROUP, STREAMS_GROUP, Shared};
 use crate::history::Logs;
 use crate::os::{self, CLIENTS, now};
 use crate::plan::{Client, Plan};
@@ -132,6 +132,12 @@ pub(crate) async fn check_groups(world: &mut World, shared: &Shared, admin: &Adm
             .wait_for("the consumer group", async || audit::caught_up(admin, CONSUMER_GROUP, logs).await)
             .await;
         shared.check(|history| history.check_consumed(logs, EVENTS));
+    }
+    if has(Client::StreamsMember) {
+        world
+            .wait_for("the Streams group", async || audit::caught_up(admin, STREAMS_GROUP, logs).await)
+            .await;
+        shared.check(|history| history.check_streamed(logs));
     }
     if has(Client::Copier) {
         world

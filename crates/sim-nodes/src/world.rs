@@ -51,6 +51,8 @@ impl World {
     }
 
     pub(crate) fn start_clients(&mut self) {
+        // Epochs begin again in a restored or mirrored cluster.
+        self.shared.history.borrow_mut().task_owners.clear();
         for (index, client) in self.shared.plan.clients.iter().copied().enumerate() {
             self.applications.push(Application {
                 client,

@@ -11,7 +11,7 @@ use crate::os;
 use crate::plan::Client;
 use crate::topics::{COPY, EVENTS, JOBS, TABLE};
 
-fn read(shared: &Shared, record: &ConsumerRecord) -> RecordId {
+pub(super) fn read(shared: &Shared, record: &ConsumerRecord) -> RecordId {
     let (id, partition) = (id_of(record), TopicPartition::new(record.topic.clone(), record.partition));
     tracing::debug!("read record {id} at {} of {partition}", record.offset);
     shared.check(|history| history.read(&partition, record.offset, id));

@@ -82,3 +82,12 @@ fn a_restore_loses_only_recent_ends_and_whole_transactions() {
     assert_eq!(check(None, (1, 1), 0), "gap in a restored log");
     assert_eq!(check(Some(Transaction::Committed), (0, 0), 0), "part of a transaction restored");
 }
+
+#[test]
+fn a_task_has_one_owner_per_epoch() {
+    let mut history = History::default();
+    history.assign_task(0, "second", 3).unwrap();
+    history.assign_task(0, "first", 2).unwrap();
+    assert_eq!(history.task_owners[&0].0, "second");
+    assert_eq!(kind(history.assign_task(0, "first", 3)), "task with two owners");
+}

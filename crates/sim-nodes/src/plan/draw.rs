@@ -127,7 +127,7 @@ impl Plan {
 }
 
 fn clients(random: &mut Random) -> Vec<Client> {
-    use Client::{ClassicMember, ConsumerMember, Copier, OffsetCommitter, Producer, Replayer, ShareMember, Transactor};
+    use Client::{ClassicMember, ConsumerMember, Copier, OffsetCommitter, Producer, Replayer, ShareMember, StreamsMember, Transactor};
     let mut clients = vec![Producer];
     for client in [
         Transactor,
@@ -135,6 +135,7 @@ fn clients(random: &mut Random) -> Vec<Client> {
         ClassicMember,
         ConsumerMember,
         ShareMember,
+        StreamsMember,
         Copier,
         Replayer,
     ] {
