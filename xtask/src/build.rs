@@ -10,7 +10,12 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// With the system's allocator: jemalloc alone builds for minutes.
-const CI_SELECTION: &[&str] = &["--workspace", "--no-default-features", "--locked"];
+const CI_SELECTION: &[&str] = &[
+    "--workspace",
+    "--no-default-features",
+    "--features=dohle/librdkafka-tests",
+    "--locked",
+];
 
 /// The variable from which every property test takes its seed.
 pub(crate) const PROPTEST_SEED: &str = "PROPTEST_RNG_SEED";

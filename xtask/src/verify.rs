@@ -15,6 +15,7 @@ pub(crate) fn run() -> Result<()> {
         "clippy",
         "--workspace",
         "--all-targets",
+        "--features=dohle/librdkafka-tests",
         "--locked",
         "--",
         "-D",
