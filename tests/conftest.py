@@ -10,6 +10,7 @@ import pytest
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
 from harness.kafka import Kafka  # noqa: E402
+from harness.kdc import Kdc  # noqa: E402
 from harness.server import make_ours  # noqa: E402
 
 # Cheap JVM options and the resident JVM for Apache's tools. The benchmarks set another profile.
@@ -58,6 +59,15 @@ def kafka(tmp_path_factory):
     real = Kafka(tmp_path_factory.mktemp("kafka")).start()
     yield real
     real.kill()
+
+
+@pytest.fixture
+def kdc(tmp_path, monkeypatch):
+    """A Kerberos realm of the test's own, which the processes that it starts use."""
+    with Kdc(tmp_path / "kdc") as realm:
+        for name, value in realm.environment.items():
+            monkeypatch.setenv(name, value)
+        yield realm
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ def test_an_option_is_applied_and_logged(make_ensemble: Callable[..., Ensemble],
     assert "4lw.commands.whitelist (SERVER_JVMFLAGS)" in member.said()
 
 
-def test_kerberos_stops_the_start_script(
+def test_kerberos_without_a_keytab_stops_the_start_script(
     make_ensemble: Callable[..., Ensemble], monkeypatch: pytest.MonkeyPatch, tmp_path: pathlib.Path
 ) -> None:
     jaas = tmp_path / "jaas.conf"
@@ -30,4 +30,4 @@ def test_kerberos_stops_the_start_script(
     ended = subprocess.run([SCRIPT, config], capture_output=True, text=True, timeout=WAIT_S, check=False)
     assert ended.returncode == 1
     assert "KAFKA_OPTS" in ended.stderr
-    assert "does not support Kerberos" in ended.stderr
+    assert "but no keyTab" in ended.stderr

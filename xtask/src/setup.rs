@@ -7,6 +7,9 @@ use std::path::PathBuf;
 /// Program that must be on the PATH, and the Debian package that brings it.
 const PROGRAMS: &[(&str, &str)] = &[
     ("kcat", "kcat"),
+    ("krb5kdc", "krb5-kdc"),
+    ("kadmin.local", "krb5-admin-server"),
+    ("kinit", "krb5-user"),
     ("curl", "curl"),
     ("chromium", "chromium"),
     ("valgrind", "valgrind"),
@@ -107,6 +110,10 @@ pub(crate) fn debian_packages() -> Result<()> {
     // The package `busybox` has the same program, linked dynamically.
     if !std::path::Path::new("/usr/share/doc/busybox-static/copyright").exists() {
         missing.push("busybox-static");
+    }
+    // librdkafka's GSSAPI is a plug-in of Cyrus SASL.
+    if output(command("dpkg", &["--status", "libsasl2-modules-gssapi-mit"])).is_err() {
+        missing.push("libsasl2-modules-gssapi-mit");
     }
     if !has_postgres_server() {
         missing.push("postgresql");

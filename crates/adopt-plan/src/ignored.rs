@@ -115,6 +115,13 @@ pub(crate) fn remove_unused_security(file: &mut Properties, report: &mut Report)
     let mechanism_keys: Vec<String> = own_keys
         .map(|own| if file.contains_key(&own) { own } else { MECHANISMS.to_owned() })
         .collect();
+    // GSSAPI is the default.
+    let has_gssapi = mechanism_keys
+        .iter()
+        .any(|key| file.get(key).is_none_or(|value| value.contains("GSSAPI")))
+        || file
+            .iter()
+            .any(|(name, value)| name.starts_with("sasl.mechanism.") && value.contains("GSSAPI"));
     remove("server.properties", file, report, |name, value| {
         let (listener, rest) = name.strip_prefix(LISTENER_PREFIX).and_then(|rest| rest.split_once('.')).unzip();
         let key = rest.unwrap_or(name);
@@ -126,8 +133,7 @@ pub(crate) fn remove_unused_security(file: &mut Properties, report: &mut Report)
             "sasl.jaas.config" => true,
             MECHANISMS => value.contains("GSSAPI") && !mechanism_keys.iter().any(|used| used == name),
             "ssl.engine.factory.class" => is_unused(&tls),
-            // A listener that has GSSAPI is refused.
-            _ if key.contains("sasl.kerberos.") => true,
+            _ if key.contains("sasl.kerberos.") && !has_gssapi => true,
             _ => key.contains("sasl.") && is_unused(&sasl),
         }
     });

@@ -205,11 +205,6 @@ fn judge_unsupported(effective: &Properties, report: &mut Report) {
             "Dohle does not support two-phase commit (KIP-939).",
         ));
     }
-    let mechanisms = effective.iter().filter(|(name, _)| name.ends_with("sasl.enabled.mechanisms"));
-    for (name, _) in mechanisms.filter(|(_, value)| value.contains("GSSAPI")) {
-        let text = format!("{name} has GSSAPI, and Dohle does not support Kerberos. Move its clients to another mechanism, and remove it.");
-        report.push(Finding::refused("kerberos", text));
-    }
 }
 
 fn changed_defaults(effective: &Properties, report: &mut Report) {

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use dohle_adopt_plan::undo::Write;
 use dohle_adopt_plan::zookeeper::{Node, Nodes, ROOTS};
-use dohle_keeper_client::{Ensemble, Options, Session, SessionError, messages};
+use dohle_keeper_client::{Ensemble, Kerberos, Options, Session, SessionError, messages};
 use tokio::task::JoinSet;
 
 use crate::kafka_node::{KafkaNode, value};
@@ -14,6 +14,7 @@ use crate::{limits, output};
 
 /// `USER:PASSWORD` for ZooKeeper's `digest` scheme, where Kafka's znodes have ACLs.
 const DIGEST_VARIABLE: &str = "DOHLE_ZOOKEEPER_DIGEST";
+const OR_KERBEROS: &str = "or, for Kerberos, the broker's KAFKA_OPTS";
 /// Holds the name of the last undo plan that was written.
 const RETURNED: &str = "/dohle-returned";
 
@@ -49,6 +50,7 @@ impl ZooKeeper {
                 .map(|digest| ("digest".to_owned(), Some(Bytes::from(digest))))
                 .into_iter()
                 .collect(),
+            kerberos: Kerberos::from_environment().map_err(anyhow::Error::msg)?,
             ..Options::default()
         };
         let session = Session::open(ensemble.without_chroot(), options);
@@ -94,7 +96,8 @@ impl ZooKeeper {
                 reading.spawn(read_node(self.session.clone(), path));
             }
             let Some(read) = reading.join_next().await else { return Ok(nodes) };
-            let read = read?.with_context(|| format!("cannot read ZooKeeper; if its znodes have ACLs, set {DIGEST_VARIABLE}"))?;
+            let read =
+                read?.with_context(|| format!("cannot read ZooKeeper; if its znodes have ACLs, set {DIGEST_VARIABLE} {OR_KERBEROS}"))?;
             if let Some((path, node, children)) = read {
                 open.extend(children.iter().map(|child| format!("{path}/{child}")));
                 nodes.insert(path, node);
@@ -124,7 +127,7 @@ impl ZooKeeper {
             Write::Delete { path } => messages::Write::Delete { path, version: -1 },
         });
         let written = self.session.write_in_turn(requests).await;
-        written.with_context(|| format!("cannot write to ZooKeeper; if its znodes have ACLs, set {DIGEST_VARIABLE}"))
+        written.with_context(|| format!("cannot write to ZooKeeper; if its znodes have ACLs, set {DIGEST_VARIABLE} {OR_KERBEROS}"))
     }
 }
 

@@ -34,6 +34,9 @@ pub fn main_flume_ng(arguments: impl IntoIterator<Item = OsString>) -> ExitCode 
 }
 
 fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
+    if let Ok(Some(arguments)) = &parsed {
+        add_java_options(arguments);
+    }
     let outcome = match parsed {
         Ok(None) => {
             // Standard output may be closed.
@@ -55,6 +58,14 @@ fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
             let _ = writeln!(io::stderr(), "dohle agent: {reason}");
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Flume names its JAAS file and `krb5.conf` in `JAVA_OPTS`, or on the command line.
+fn add_java_options(arguments: &Arguments) {
+    dohle_kerberos::add_java_options(&std::env::var("JAVA_OPTS").unwrap_or_default());
+    for (name, value) in &arguments.properties {
+        dohle_kerberos::add_java_options(&format!("-D{name}={value}"));
     }
 }
 

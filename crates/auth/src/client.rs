@@ -85,6 +85,8 @@ impl ClientExchange {
         match login.mechanism {
             Mechanism::Plain => (ClientExchange::Single, plain::message(&login.user, &login.password())),
             Mechanism::OAuthBearer => (ClientExchange::Single, bearer::message(&login.password())),
+            // A password is no Kerberos credential. It is not sent, and the server refuses.
+            Mechanism::Gssapi => (ClientExchange::Single, Vec::new()),
             Mechanism::Scram(mechanism) => {
                 let (client, first) = ScramClient::begin(mechanism, &login.user, &login.password(), login.is_delegation_token, nonce);
                 (ClientExchange::Scram(Box::new(client)), first)

@@ -1,4 +1,4 @@
-//! The server side of SASL authentication, for every mechanism. An exchange results in a user name or a failure.
+//! The server side of SASL authentication, for every mechanism but GSSAPI. An exchange results in a user name or a failure.
 
 use crate::delegation::Delegation;
 use crate::mechanism::Mechanism;
@@ -86,6 +86,7 @@ impl Exchange {
         Exchange(match mechanism {
             Mechanism::Plain => State::Plain,
             Mechanism::OAuthBearer => State::Bearer,
+            Mechanism::Gssapi => State::Over,
             Mechanism::Scram(mechanism) => State::Scram(Box::new(ScramServer::new(mechanism, nonce))),
         })
     }

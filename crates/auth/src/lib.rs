@@ -9,6 +9,7 @@ mod delegation;
 mod exchange;
 mod http_login;
 pub mod jaas;
+pub mod java_options;
 pub mod limits;
 mod mechanism;
 mod origin_policy;

@@ -13,14 +13,17 @@ pub enum Mechanism {
     Scram(ScramMechanism),
     /// A token of somebody whom the server trusts.
     OAuthBearer,
+    /// A Kerberos ticket. Its exchanges need files and a clock, and are in `dohle-kerberos`.
+    Gssapi,
 }
 
 impl Mechanism {
-    pub const ALL: [Mechanism; 4] = [
+    pub const ALL: [Mechanism; 5] = [
         Mechanism::Plain,
         Mechanism::Scram(ScramMechanism::Sha256),
         Mechanism::Scram(ScramMechanism::Sha512),
         Mechanism::OAuthBearer,
+        Mechanism::Gssapi,
     ];
 
     /// As it stands in requests and settings.
@@ -33,7 +36,12 @@ impl Mechanism {
             Mechanism::Plain => "PLAIN",
             Mechanism::Scram(scram) => scram.name(),
             Mechanism::OAuthBearer => "OAUTHBEARER",
+            Mechanism::Gssapi => "GSSAPI",
         }
+    }
+
+    pub fn uses_password(self) -> bool {
+        matches!(self, Mechanism::Plain | Mechanism::Scram(_))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use anyhow::bail;
-use dohle_keeper_client::{Ensemble, Options, Session, SessionError};
+use dohle_keeper_client::{Ensemble, Kerberos, Options, Session, SessionError};
 use dohle_service::host_port;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -79,7 +79,12 @@ impl ZookeeperFlag<'_> {
 
 /// Opens a session, and says so if that takes long.
 pub(crate) async fn connect(ensemble: &Ensemble) -> Result<Session, SessionError> {
+    // ZooKeeper's zkCli.sh takes its options from these.
+    for options in ["CLIENT_JVMFLAGS", "JVMFLAGS"].into_iter().flat_map(std::env::var) {
+        dohle_kerberos::add_java_options(&options);
+    }
     let options = Options {
+        kerberos: Kerberos::from_environment().map_err(SessionError::Login)?,
         dial_timeout: limits::ZOOKEEPER_DIAL,
         answer_timeout: limits::ZOOKEEPER_ANSWER,
         ..Options::default()

@@ -104,10 +104,7 @@ impl Connection {
         let mut stream = Stream::dial(address, config.connect_timeout, config.security.tls.as_ref()).await?;
         let versions = handshake::negotiate(&mut stream, address, expected, &config).await?;
         let session = match &config.security.login {
-            Some(source) => {
-                let login = Box::pin(source.login(address)).await?;
-                Box::pin(login::log_in(&mut stream, address, &config, &versions, &login)).await?
-            }
+            Some(source) => Box::pin(login::log_in(&mut stream, address, &config, &versions, source)).await?,
             None => None,
         };
         let address: Arc<str> = Arc::from(address);

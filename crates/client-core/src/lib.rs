@@ -13,6 +13,7 @@ pub mod connection;
 pub mod coordinator;
 pub mod error;
 pub mod http;
+mod kerberos;
 pub mod limits;
 mod login_modules;
 pub mod properties;

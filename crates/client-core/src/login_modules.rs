@@ -1,9 +1,10 @@
 //! Finds JAAS login modules: in `sasl.jaas.config`, or else in a section of the JAAS file that `KAFKA_OPTS` names.
 
 use dohle_auth::jaas::{LoginModule, Section};
+use dohle_auth::java_options::{JAAS_FILE, expand, jaas_path, property};
+use dohle_kerberos::LOGIN_MODULE;
 
 const SETTING: &str = "sasl.jaas.config";
-const FILE_PROPERTY: &str = "java.security.auth.login.config";
 
 /// The classes of Kafka that there are mechanisms for.
 const CLASSES: [&str; 3] = ["PlainLoginModule", "ScramLoginModule", "OAuthBearerLoginModule"];
@@ -12,6 +13,8 @@ const CLASSES: [&str; 3] = ["PlainLoginModule", "ScramLoginModule", "OAuthBearer
 #[derive(Debug)]
 pub struct LoginModules {
     modules: Vec<LoginModule>,
+    /// Kept apart, so that an error in it does not affect the other mechanisms.
+    kerberos: Option<Result<LoginModule, String>>,
     /// In words: where they stand, or why there are none.
     place: String,
     kind: Kind,
@@ -29,11 +32,12 @@ impl LoginModules {
     /// used. The error is a message for the user and contains no secret.
     pub fn find(setting: Option<&str>, sections: &[&str]) -> Result<LoginModules, String> {
         let Some(text) = setting else {
-            let options = std::env::var_os("KAFKA_OPTS").unwrap_or_default();
-            return LoginModules::of_file(&options.to_string_lossy(), sections);
+            return LoginModules::of_file(&dohle_kerberos::java_options(), sections);
         };
+        let module = LoginModule::parse(text).map_err(|error| format!("{SETTING}: {error}"))?;
         Ok(LoginModules {
-            modules: vec![LoginModule::parse(text).map_err(|error| format!("{SETTING}: {error}"))?],
+            kerberos: (module.name() == LOGIN_MODULE).then(|| Ok(module.clone())),
+            modules: vec![module],
             place: SETTING.to_owned(),
             kind: Kind::Setting,
         })
@@ -42,16 +46,15 @@ impl LoginModules {
     fn of_file(java_options: &str, names: &[&str]) -> Result<LoginModules, String> {
         let missing = |place| LoginModules {
             modules: Vec::new(),
+            kerberos: None,
             place,
             kind: Kind::Missing,
         };
-        let Some(path) = property(java_options, FILE_PROPERTY) else {
-            return Ok(missing(format!("KAFKA_OPTS has no -D{FILE_PROPERTY}=FILE")));
+        let Some(path) = property(java_options, JAAS_FILE) else {
+            return Ok(missing(format!("KAFKA_OPTS has no -D{JAAS_FILE}=FILE")));
         };
-        // A second `=` tells Java to read no other file. It takes a URL, too.
-        let path = path.strip_prefix('=').unwrap_or(path);
-        let path = path.strip_prefix("file://").or(path.strip_prefix("file:")).unwrap_or(path);
-        let bytes = std::fs::read(path).map_err(|error| format!("KAFKA_OPTS: -D{FILE_PROPERTY}={path}: {error}"))?;
+        let path = jaas_path(path);
+        let bytes = std::fs::read(path).map_err(|error| format!("KAFKA_OPTS: -D{JAAS_FILE}={path}: {error}"))?;
         let sections = Section::parse_all(&String::from_utf8_lossy(&bytes));
         let sections = sections.map_err(|(line, error)| format!("{path} line {line}: {error}"))?;
         let named = |name: &&str| sections.iter().find(|section| section.name == *name && !section.modules.is_empty());
@@ -59,14 +62,27 @@ impl LoginModules {
             return Ok(missing(format!("{path} has no section {}", names.join(" or "))));
         };
         let place = format!("{path} line {}, section {}", section.line, section.name);
-        let mut modules = section.modules.clone();
-        modules.retain(|module| CLASSES.contains(&module.name()));
-        for (name, value) in modules.iter_mut().flat_map(|module| &mut module.options) {
-            let wrong = || format!("{place}: {name} has a ${{NAME}} for which KAFKA_OPTS has no -DNAME=VALUE");
-            *value = expanded(value, java_options).ok_or_else(wrong)?;
-        }
-        let kind = Kind::Section;
-        Ok(LoginModules { modules, place, kind })
+        let expanded = |module| {
+            expand(module, java_options).map_err(|name| format!("{place}: {name} has a ${{NAME}} for which KAFKA_OPTS has no -DNAME=VALUE"))
+        };
+        let known = section.modules.iter().filter(|module| CLASSES.contains(&module.name()));
+        Ok(LoginModules {
+            modules: known.map(expanded).collect::<Result<_, _>>()?,
+            kerberos: section.modules.iter().find(|module| module.name() == LOGIN_MODULE).map(expanded),
+            place,
+            kind: Kind::Section,
+        })
+    }
+
+    /// The `Krb5LoginModule`. `setting` is that of [`LoginModules::lack`].
+    pub fn kerberos(&self, setting: &str) -> Result<LoginModule, String> {
+        self.kerberos
+            .clone()
+            .unwrap_or_else(|| Err(self.lack(setting, "a Krb5LoginModule for GSSAPI")))
+    }
+
+    pub fn has_kerberos(&self) -> bool {
+        self.kerberos.is_some()
     }
 
     /// Whether there is neither the setting nor a section. A section may have only modules of unknown classes.
@@ -97,25 +113,6 @@ impl LoginModules {
     pub fn place(&self) -> &str {
         &self.place
     }
-}
-
-/// Kafka's scripts split the options at white space, and Java takes the last of two.
-fn property<'a>(java_options: &'a str, name: &str) -> Option<&'a str> {
-    let value = |option: &'a str| option.strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('=');
-    java_options.split_ascii_whitespace().rev().find_map(value)
-}
-
-/// With the property in place of each `${NAME}`; `None` if there is none. The name must not become a password.
-fn expanded(mut value: &str, java_options: &str) -> Option<String> {
-    let mut text = String::new();
-    while let Some((before, rest)) = value.split_once("${")
-        && let Some((name, after)) = rest.split_once('}')
-    {
-        text.push_str(before);
-        text.push_str(property(java_options, name)?);
-        value = after;
-    }
-    Some(text + value)
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use dohle_tls::{ClientTls, TlsError, TlsSettings};
 
 use crate::error::ClientError;
 use crate::http::Provider;
+use crate::kerberos::{KerberosLogin, SERVICE_NAME};
 use crate::login_modules::LoginModules;
 use crate::token_source::TokenSource;
 
@@ -78,6 +79,7 @@ pub struct Security {
 #[derive(Debug, Clone)]
 pub enum LoginSource {
     Password(Arc<ClientLogin>),
+    /// OAUTHBEARER or GSSAPI.
     Token(Arc<TokenSource>),
 }
 
@@ -115,10 +117,21 @@ impl Security {
 impl LoginSource {
     /// Reads the configuration. `setting` looks up the value of a key; `sections` are those of [`LoginModules::find`].
     pub fn read(setting: &mut dyn FnMut(&str) -> Option<String>, sections: &[&str]) -> Result<LoginSource, SecurityError> {
-        let name = setting("sasl.mechanism").unwrap_or_else(|| "GSSAPI".to_owned());
+        let configured = setting("sasl.mechanism");
+        let name = configured.as_deref().unwrap_or("GSSAPI").to_owned();
         let mechanism = Mechanism::named(name.trim()).ok_or(SecurityError::Mechanism { name })?;
         let modules = LoginModules::find(setting("sasl.jaas.config").as_deref(), sections).map_err(SecurityError::Login)?;
-        if mechanism != Mechanism::OAuthBearer {
+        if configured.is_none() && !modules.has_kerberos() {
+            let all = Mechanism::ALL.map(Mechanism::name).join(", ");
+            return Err(SecurityError::Login(format!(
+                "sasl.mechanism must be one of {all}: it is not set, and the default, GSSAPI, needs a Krb5LoginModule"
+            )));
+        }
+        if mechanism == Mechanism::Gssapi {
+            let login = KerberosLogin::read(&modules, setting(SERVICE_NAME).as_deref()).map_err(SecurityError::Login)?;
+            return Ok(LoginSource::Token(Arc::new(TokenSource::kerberos(login))));
+        }
+        if mechanism.uses_password() {
             // As in Kafka, the first name counts, whichever mechanism its module is for.
             let module = modules.all().iter().find(|module| module.option("username").is_some());
             let lack = || {

@@ -1,4 +1,5 @@
-//! Gets OAUTHBEARER tokens: from a file, or from an identity provider with a client id and secret.
+//! Gets OAUTHBEARER tokens: from a file, or from an identity provider with a client id and secret. With GSSAPI, the tokens are made from
+//! Kerberos tickets.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -11,6 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::http::Provider;
+use crate::kerberos::KerberosLogin;
 use crate::limits::{HTTP_TIMEOUT, SESSION_USED};
 
 /// The token endpoint (`sasl.oauthbearer.token.endpoint.url`) and the credentials for it.
@@ -22,6 +24,8 @@ pub struct TokenSource {
 
 enum Place {
     File(PathBuf),
+    /// Not a variant of `LoginSource`, because a new one would break programs that match on all of them.
+    Kerberos(KerberosLogin),
     Provider {
         provider: Provider,
         id: String,
@@ -45,14 +49,29 @@ impl TokenSource {
         })
     }
 
+    pub(crate) fn kerberos(login: KerberosLogin) -> TokenSource {
+        TokenSource::at(Place::Kerberos(login))
+    }
+
+    pub(crate) fn as_kerberos(&self) -> Option<&KerberosLogin> {
+        let Place::Kerberos(login) = &self.place else { return None };
+        Some(login)
+    }
+
+    /// Whether it is for OAUTHBEARER, and not for GSSAPI.
+    pub fn is_bearer(&self) -> bool {
+        self.as_kerberos().is_none()
+    }
+
     fn at(place: Place) -> TokenSource {
         let last = Mutex::default();
         TokenSource { place, last }
     }
 
-    /// Returns a token. The error is a message for the user.
+    /// Returns a bearer token. The error is a message for the user.
     pub async fn token(&self) -> Result<String, String> {
         let (provider, id, secret, scope) = match &self.place {
+            Place::Kerberos(_) => return Err("GSSAPI has no bearer token".to_owned()),
             Place::File(path) => {
                 let read = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()));
                 return read.map(|token| token.trim().to_owned());

@@ -33,6 +33,7 @@ targets! {
     jwt: 5_000,
     kafka_metadata: 100,
     keeper: 9_000,
+    kerberos: 3_000,
     key_stores: 1_000,
     logins: 10_000,
     old_messages: 5_000,

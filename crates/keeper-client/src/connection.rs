@@ -5,9 +5,10 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use dohle_keeper::jute::decode;
-use dohle_keeper::messages::{ConnectRequest, ConnectResponse, framed};
+use dohle_keeper::jute::{Jute, Reader, decode};
+use dohle_keeper::messages::{ConnectRequest, ConnectResponse, ReplyHeader, Request, RequestHeader, framed};
 use dohle_keeper::{SessionId, Zxid};
+use dohle_kerberos::SaslClient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -44,6 +45,16 @@ pub(crate) enum Refused {
 impl Connection {
     /// Opens the session, or goes on with it. The identity becomes that of the session.
     pub(crate) async fn open(server: &str, options: &Options, identity: &mut Identity) -> Result<Connection, Refused> {
+        let sasl = match &options.kerberos {
+            Some(kerberos) => Some((
+                kerberos,
+                kerberos
+                    .begin(server)
+                    .await
+                    .map_err(|error| Refused::ByThisServer(error.to_string()))?,
+            )),
+            None => None,
+        };
         let stream = dial(server, options.dial_timeout).await.map_err(Refused::ByThisServer)?;
         // Only a hint to the kernel.
         let _ = stream.set_nodelay(true);
@@ -71,7 +82,38 @@ impl Connection {
         identity.session = response.session;
         identity.password = response.password;
         connection.session_timeout = Duration::from_millis(granted);
+        if let Some((kerberos, (client, token))) = sasl {
+            let authenticated = timeout(options.answer_timeout, connection.authenticate(client, token)).await;
+            if let Err(error) = authenticated.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                kerberos.login.forget_tickets();
+                return Err(Refused::ByThisServer(format!(
+                    "authentication as {} failed: {error}",
+                    kerberos.login.principal()
+                )));
+            }
+        }
         Ok(connection)
+    }
+
+    async fn authenticate(&mut self, mut client: SaslClient, mut token: Vec<u8>) -> io::Result<()> {
+        loop {
+            let request = Request::Sasl { token: Some(token.into()) };
+            let frame = framed(&RequestHeader { xid: 0, op: request.op() }, |to| request.write(to));
+            self.writer.write_all(&frame).await?;
+            let mut response = Reader::new(self.read_frame().await?);
+            if ReplyHeader::read(&mut response).map_err(|_| stranger())?.error != 0 {
+                return Err(io::Error::other("the server rejected the ticket; its log has the cause"));
+            }
+            if client.is_complete() {
+                return Ok(());
+            }
+            let Some(challenge) = Option::<Bytes>::read(&mut response).map_err(|_| stranger())? else {
+                return Err(io::Error::other(
+                    "the server ignored the ticket; if it has no SASL, set -Dzookeeper.sasl.client=false",
+                ));
+            };
+            token = client.step(&challenge).map_err(io::Error::other)?;
+        }
     }
 
     async fn greet(&mut self, options: &Options, identity: &Identity) -> io::Result<ConnectResponse> {
@@ -84,9 +126,13 @@ impl Connection {
             read_only: Some(false),
         };
         self.writer.write_all(&framed(&request, |_| {})).await?;
+        decode(self.read_frame().await?).map_err(|_| stranger())
+    }
+
+    async fn read_frame(&mut self) -> io::Result<Bytes> {
         loop {
             if let Some(frame) = take_frame(&mut self.incoming)? {
-                return decode(frame).map_err(|_| stranger());
+                return Ok(frame);
             }
             self.incoming.reserve(READ_BYTES);
             if self.reader.read_buf(&mut self.incoming).await? == 0 {

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use crate::driver::{Call, Driver};
 use crate::limits::{CALLS_AHEAD, PARTS_BYTES_MAX, PARTS_MAX};
-use crate::{Ensemble, SessionError, Watch};
+use crate::{Ensemble, Kerberos, SessionError, Watch};
 
 /// How long a client waits, and who it is.
 #[derive(Debug, Clone)]
@@ -24,6 +24,7 @@ pub struct Options {
     pub answer_timeout: Duration,
     /// Identities, by scheme and proof: `digest` and `name:password`.
     pub proofs: Vec<(String, Option<Bytes>)>,
+    pub kerberos: Option<Kerberos>,
 }
 
 impl Default for Options {
@@ -33,6 +34,7 @@ impl Default for Options {
             dial_timeout: Duration::from_secs(6),
             answer_timeout: Duration::from_secs(10),
             proofs: Vec::new(),
+            kerberos: None,
         }
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use dohle_keeper::jute::{Jute, Reader};
 use dohle_keeper::messages::{self, Reconfig, ReplyHeader, RequestHeader, Response, WatcherEvent, Write, framed, xid};
 use dohle_keeper::{Code, Outcome, Zxid, answer, op};
+use dohle_kerberos::SaslServer;
 
 use crate::limits;
 use crate::metrics::{Head, Meter, Traffic};
@@ -102,6 +103,7 @@ pub(crate) struct Client {
     has_last_answer: bool,
     /// It has failed to authenticate. What it sends after that is dropped.
     pub(crate) is_refused: bool,
+    pub(crate) gssapi: SaslServer,
 }
 
 impl Client {
@@ -122,6 +124,7 @@ impl Client {
             leaves: false,
             has_last_answer: false,
             is_refused: false,
+            gssapi: SaslServer::default(),
         }
     }
 

@@ -5,6 +5,7 @@ mod auth;
 mod environment;
 mod given;
 mod java_options;
+mod kerberos;
 mod keys;
 mod members;
 mod quorum_tls;
@@ -23,6 +24,7 @@ use thiserror::Error;
 use crate::words::Allowed;
 
 pub use address::Address;
+pub use kerberos::Kerberos;
 pub use members::{MemberAddresses, PeerAddress, Role};
 pub use quorum_tls::QuorumTls;
 pub use roster::Roster;
@@ -65,6 +67,8 @@ pub struct KeeperConfig {
     pub metrics: Option<Address>,
     /// `DigestAuthenticationProvider.superDigest`: the super user, `name:hash`.
     pub super_digest: Option<String>,
+    /// With it, SASL is GSSAPI instead of DIGEST-MD5.
+    pub kerberos: Option<Kerberos>,
     /// What the machine is told.
     pub machine: dohle_keeper::KeeperConfig,
     /// `server.N`, also those of `dynamicConfigFile`. Empty if this member serves alone.

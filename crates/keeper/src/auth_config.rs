@@ -6,7 +6,7 @@ use std::fmt;
 /// ZooKeeper's settings for authentication. The default has the schemes `digest` and `ip`, and requires nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthConfig {
-    /// The `user_NAME` options of the JAAS section `Server`. `None` without such a section: SASL is off.
+    /// The `user_NAME` options of the JAAS section `Server`; empty with Kerberos. `None` without such a section: SASL is off.
     pub sasl_users: Option<SaslUsers>,
     /// An `authProvider.N` names `SASLAuthenticationProvider`: ACLs may use the scheme `sasl`.
     pub sasl_provider: bool,

@@ -80,16 +80,20 @@ impl Identities {
         let users = config.sasl_users.as_ref().ok_or(SaslError::NotConfigured)?;
         let step = self.sasl.step(users, token, nonce)?;
         if let Some(user) = &step.user {
-            self.is_nameless_sasl_user = !config.sasl_provider;
-            if config.sasl_provider {
-                self.add(Id::new(SASL, user));
-                self.ids.extend(config.any_sasl_user.iter().map(|alias| Id::new(SASL_ALIAS, alias)));
-            }
-            if config.sasl_super_users.contains(user) {
-                self.add(Id::new(SUPER, ""));
-            }
+            self.add_sasl_user(config, user);
         }
         Ok(step.token)
+    }
+
+    pub(crate) fn add_sasl_user(&mut self, config: &AuthConfig, user: &str) {
+        self.is_nameless_sasl_user = !config.sasl_provider;
+        if config.sasl_provider {
+            self.add(Id::new(SASL, user));
+            self.ids.extend(config.any_sasl_user.iter().map(|alias| Id::new(SASL_ALIAS, alias)));
+        }
+        if config.sasl_super_users.iter().any(|name| name == user) {
+            self.add(Id::new(SUPER, ""));
+        }
     }
 
     fn add(&mut self, id: Id) {

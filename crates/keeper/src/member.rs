@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use crate::acl::{SASL, allows};
 use crate::applied::{Applied, Event};
 use crate::auth_config::AuthConfig;
@@ -73,12 +75,24 @@ impl Member {
         self.auth.required_schemes.is_empty() || self.connected.get(&session).is_some_and(satisfies)
     }
 
-    /// Handles a SASL request. `nonce` must be random.
+    /// Handles a SASL request with DIGEST-MD5. `nonce` must be random.
     pub fn sasl(&mut self, session: SessionId, token: &[u8], nonce: &SaslNonce) -> SaslReply {
         let identities = self.connected.get_mut(&session).ok_or(SaslError::Finished);
         let outcome = identities.and_then(|identities| identities.sasl(&self.auth, token, nonce));
+        self.sasl_reply(outcome.map(Some))
+    }
+
+    /// The caller has authenticated the session's client with GSSAPI.
+    pub fn add_sasl_user(&mut self, session: SessionId, user: &str) {
+        if let Some(identities) = self.connected.get_mut(&session) {
+            identities.add_sasl_user(&self.auth, user);
+        }
+    }
+
+    /// The response to a SASL request, from the mechanism's next token or its failure.
+    pub fn sasl_reply(&self, outcome: Result<Option<Bytes>, SaslError>) -> SaslReply {
         let response = match &outcome {
-            Ok(token) => Ok(Some(token.clone())),
+            Ok(token) => Ok(token.clone()),
             Err(SaslError::NotConfigured) => Ok(None),
             Err(_) if self.auth.required_schemes.iter().any(|scheme| scheme == SASL) => Err(Code::AuthRequired),
             Err(_) if self.auth.allow_sasl_failed_clients => Ok(None),

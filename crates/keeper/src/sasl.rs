@@ -29,8 +29,10 @@ pub type SaslNonce = [u8; 30];
 pub enum SaslError {
     #[error("SASL is not configured: there is no JAAS section Server")]
     NotConfigured,
-    #[error("Kerberos (GSSAPI) is not supported, only DIGEST-MD5")]
+    #[error("the client uses Kerberos (GSSAPI), but the JAAS section Server has no Krb5LoginModule")]
     Kerberos,
+    #[error("GSSAPI: {0}")]
+    Gssapi(String),
     #[error("SASL authentication on this connection has already finished")]
     Finished,
     #[error("a token of {0} bytes exceeds the limit of {SASL_TOKEN_BYTES_MAX}")]

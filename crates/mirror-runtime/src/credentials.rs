@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_backup::Encryption;
+use dohle_client_core::LoginModules;
 use dohle_client_core::config::ClientConfig;
 use dohle_client_core::properties::Properties;
 use dohle_protocol::messages::alter_mirror::{MirrorLink, Setting};
@@ -18,6 +19,7 @@ use crate::limits::CLIENT_CONFIG_BYTES_MAX;
 const KEY_SETTING: &str = "mirror.secret.key";
 /// In the first log directory.
 const KEY_FILE: &str = "mirror.key";
+const KEYTABS_SETTING: &str = "mirror.kerberos.keytabs";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// Settings with these endings are not secret. All other `ssl.*` and `sasl.*` ones count as secrets.
@@ -94,7 +96,37 @@ pub(crate) fn open(node: &ReplicaNode, link: &MirrorLink) -> Result<ClientConfig
         !value("security.protocol").starts_with("sasl") || !value("sasl.jaas.config").is_empty(),
         "--source-config needs sasl.jaas.config for SASL."
     );
+    if value("security.protocol").starts_with("sasl") {
+        check_keytab(node, properties.get("sasl.jaas.config").unwrap_or_default())?;
+    }
     ClientConfig::from_properties(&properties).with_context(|| format!("Broker {} cannot use the source's settings", node.services.me))
+}
+
+/// With the broker's own keytab or ticket cache, the caller could read any cluster as this broker.
+fn check_keytab(node: &ReplicaNode, jaas: &str) -> Result<()> {
+    let modules = LoginModules::find(Some(jaas), &[]).map_err(anyhow::Error::msg)?;
+    let Ok(module) = modules.kerberos("sasl.jaas.config") else {
+        return Ok(());
+    };
+    ensure!(
+        module
+            .option("useTicketCache")
+            .is_none_or(|value| value.eq_ignore_ascii_case("false")),
+        "A mirror cannot use a ticket cache of the broker. Remove useTicketCache, and name a keyTab."
+    );
+    let mut allowed = node
+        .config
+        .values
+        .optional(KEYTABS_SETTING)
+        .unwrap_or_default()
+        .split(',')
+        .map(str::trim);
+    ensure!(
+        allowed.any(|path| !path.is_empty() && module.option("keyTab") == Some(path)),
+        "The keyTab of a mirror must be listed in {KEYTABS_SETTING} of broker {}.",
+        node.services.me
+    );
+    Ok(())
 }
 
 fn key(node: &ReplicaNode, may_generate: bool) -> Result<String> {

@@ -122,8 +122,8 @@ fn inherited_password(kafka: &Properties) -> Result<Credentials, String> {
 
 fn inherited_token(kafka: &Properties) -> Result<Credentials, String> {
     let reason = match LoginSource::read(&mut |key| kafka.get(key).map(str::to_owned), &["KafkaClient"]) {
-        Ok(LoginSource::Token(source)) => return Ok(Credentials::Token(source)),
-        Ok(LoginSource::Password(_)) => "sasl.mechanism must be OAUTHBEARER".to_owned(),
+        Ok(LoginSource::Token(source)) if source.is_bearer() => return Ok(Credentials::Token(source)),
+        Ok(_) => "sasl.mechanism must be OAUTHBEARER".to_owned(),
         Err(error) => error.to_string(),
     };
     Err(format!("{BEARER_SOURCE}=SASL_OAUTHBEARER_INHERIT: {reason}"))

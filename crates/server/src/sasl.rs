@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use dohle_auth::{Exchange, Mechanism, Step, Users};
+use dohle_kerberos::{KerberosError, SaslServer, ServerStep};
 use dohle_node::config::SaslConfig;
 use dohle_protocol::ApiKey;
 use dohle_service::clock::{now_ms, steady_ms};
@@ -26,7 +27,7 @@ pub struct SaslSession {
 struct State {
     mechanism: Option<Mechanism>,
     /// The exchange in progress.
-    exchange: Option<Exchange>,
+    exchange: Option<Attempt>,
     sends_bare_tokens: bool,
     /// The user of the first successful authentication.
     user: Option<String>,
@@ -34,6 +35,12 @@ struct State {
     is_delegated: bool,
     /// Why authentication or re-authentication failed.
     refused: Option<AuthenticationError>,
+}
+
+#[derive(Debug)]
+enum Attempt {
+    Kerberos(SaslServer),
+    Other(Exchange),
 }
 
 /// The progress of authentication.
@@ -62,6 +69,10 @@ pub enum AuthenticationError {
     NoHandshake,
     #[error("the join token of a new node is rejected: {0}")]
     Ticket(&'static str),
+    #[error("authentication failed with GSSAPI: {0}")]
+    Kerberos(KerberosError),
+    #[error("authentication failed with GSSAPI: sasl.kerberos.principal.to.local.rules: {0}")]
+    KerberosName(KerberosError),
     /// For the log, not for the client.
     #[error("authentication failed for {user} with {mechanism}: {reason}")]
     Refused {
@@ -103,7 +114,10 @@ impl SaslSession {
         };
         // Two random ids hold 244 bits that nobody can guess.
         let nonce = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
-        state.exchange = Some(Exchange::begin(chosen, &nonce));
+        state.exchange = Some(match chosen {
+            Mechanism::Gssapi => Attempt::Kerberos(SaslServer::default()),
+            _ => Attempt::Other(Exchange::begin(chosen, &nonce)),
+        });
         state.mechanism = Some(chosen);
         state.sends_bare_tokens = sends_bare_tokens;
         Ok(())
@@ -119,7 +133,11 @@ impl SaslSession {
             mechanism,
             reason,
         };
-        let (user, answer, ends_s, delegation_expiry_ms) = match exchange.take(token, users) {
+        let step = match &mut exchange {
+            Attempt::Kerberos(server) => self.kerberos_step(server, token),
+            Attempt::Other(exchange) => exchange.take(token, users).map_err(|why| refused(why.user.as_deref(), why.reason)),
+        };
+        let (user, answer, ends_s, delegation_expiry_ms) = match step {
             Ok(Step::Challenge(token)) => {
                 state.exchange = Some(exchange);
                 let session = Duration::ZERO;
@@ -131,9 +149,7 @@ impl SaslSession {
                 ends_s,
                 delegation_expiry_ms,
             }) => (user, answer, ends_s, delegation_expiry_ms),
-            Err(why) => {
-                return Err(self.refuse(&mut state, refused(why.user.as_deref(), why.reason)));
-            }
+            Err(error) => return Err(self.refuse(&mut state, error)),
         };
         if state.user.as_ref().is_some_and(|before| *before != user) {
             return Err(self.refuse(&mut state, refused(Some(&user), "the connection belongs to another user")));
@@ -153,6 +169,39 @@ impl SaslSession {
             token: answer,
             session: session.unwrap_or_default(),
         })
+    }
+
+    /// As in Kafka, a session outlives its ticket, unless `connections.max.reauth.ms` ends it.
+    fn kerberos_step(&self, server: &mut SaslServer, token: &[u8]) -> Result<Step, AuthenticationError> {
+        let kerberos = self.rules.kerberos.as_ref().expect("a listener with GSSAPI has a Kerberos service");
+        Ok(
+            match server.step(&kerberos.acceptor, token).map_err(AuthenticationError::Kerberos)? {
+                ServerStep::Challenge(token) => Step::Challenge(token),
+                ServerStep::Authenticated(principal) => Step::Proved {
+                    user: kerberos
+                        .name_rules
+                        .short_name(&principal)
+                        .map_err(AuthenticationError::KerberosName)?,
+                    answer: Vec::new(),
+                    ends_s: None,
+                    delegation_expiry_ms: None,
+                },
+            },
+        )
+    }
+
+    /// Starts GSSAPI if the frame is a Kerberos token without a SaslHandshake, as Kafka before 4.0 does. No API key begins like one.
+    pub(crate) fn detect_bare_gssapi(&self, frame: &[u8]) -> Result<(), AuthenticationError> {
+        let is_bare = dohle_kerberos::is_initial_token(frame) && self.state.lock().mechanism.is_none();
+        if is_bare {
+            self.choose(Mechanism::Gssapi.name(), true)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(crate) fn is_gssapi(&self) -> bool {
+        self.state.lock().mechanism == Some(Mechanism::Gssapi)
     }
 
     /// Fails the session because of an invalid join ticket.

@@ -92,10 +92,14 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("dohle-auth", &["dohle-protocol"]),
+    ("dohle-kerberos", &["dohle-auth", "dohle-regex", "dohle-service", "dohle-text"]),
     ("dohle-tls", &["dohle-regex", "dohle-text"]),
     ("dohle-telemetry", &["dohle-metadata", "dohle-protocol", "dohle-schema"]),
     ("dohle-keeper", &[]),
-    ("dohle-keeper-client", &["dohle-keeper", "dohle-service"]),
+    (
+        "dohle-keeper-client",
+        &["dohle-auth", "dohle-kerberos", "dohle-keeper", "dohle-service"],
+    ),
     ("dohle-sim-core", &[]),
     (
         "dohle-sim-nodes",
@@ -134,6 +138,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-client-core",
         &[
+            "dohle-kerberos",
             "dohle-protocol",
             "dohle-regex",
             "dohle-text",
@@ -150,6 +155,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-keeper-server",
         &[
+            "dohle-kerberos",
             "dohle-auth",
             "dohle-keeper",
             "dohle-protocol",
@@ -167,6 +173,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-node",
         &[
+            "dohle-kerberos",
             "dohle-auth",
             "dohle-client-core",
             "dohle-coordinator",
@@ -183,6 +190,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-server",
         &[
+            "dohle-kerberos",
             "dohle-auth",
             "dohle-client-core",
             "dohle-coordinator",
@@ -342,6 +350,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-agent",
         &[
+            "dohle-kerberos",
             "dohle-remote-store",
             "dohle-registry-client",
             "dohle-schema",
@@ -359,6 +368,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-cli",
         &[
+            "dohle-kerberos",
             "dohle-balancer",
             "dohle-mirror",
             "dohle-registry-client",
@@ -409,6 +419,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-fuzz-replay",
         &[
+            "dohle-kerberos",
             "dohle-adopt-logs",
             "dohle-adopt-plan",
             "dohle-agent-config",

@@ -44,7 +44,7 @@ fn plug_ins_are_lost_or_refused_and_kafkas_own_classes_pass() {
             "com.example.Ldap",
             (0, 1),
         ),
-        ("sasl.enabled.mechanisms", "PLAIN,GSSAPI", (0, 1)),
+        ("sasl.enabled.mechanisms", "PLAIN,GSSAPI", (0, 0)),
         ("zookeeper.metadata.migration.enable", "true", (0, 1)),
         (
             "metric.reporters",

@@ -99,7 +99,7 @@ fn the_example_of_rfc_7677_is_the_same_byte_for_byte() {
 
 #[test]
 fn the_right_password_is_let_in_by_every_mechanism() {
-    for mechanism in Mechanism::ALL.into_iter().filter(|mechanism| *mechanism != Mechanism::OAuthBearer) {
+    for mechanism in Mechanism::ALL.into_iter().filter(|mechanism| mechanism.uses_password()) {
         let users = knows("a,b=c", "pässword");
         assert_eq!(
             log_in(&ClientLogin::new(mechanism, "a,b=c", "pässword"), &users),

@@ -11,19 +11,23 @@ use dohle_node::config::{OutgoingSecurity, SaslConfig};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use dohle_server::{AuthenticationError, RequestContext, SaslResponse};
+use dohle_server::{AuthenticationError, HandlerResponse, RequestContext, SaslResponse};
 use dohle_service::clock::now_ms;
 
 use crate::state::BrokerState;
 
-pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
+pub(crate) async fn handle(
+    broker: &Arc<BrokerState>,
+    ctx: &RequestContext,
+    request: SaslAuthenticateRequest,
+) -> HandlerResponse<SaslAuthenticateResponse> {
     let refused = |error: ErrorCode, message: &str| SaslAuthenticateResponse {
         error_code: error.code(),
         error_message: Some(message.to_string()),
         ..SaslAuthenticateResponse::default()
     };
     let Some(login) = &ctx.connection.sasl else {
-        return refused(ErrorCode::IllegalSaslState, "SASL is not enabled on this listener.");
+        return refused(ErrorCode::IllegalSaslState, "SASL is not enabled on this listener.").into();
     };
     if let Some(tokens) = &login.rules.tokens
         && let Some(token) = dohle_auth::token_of(&request.auth_bytes)
@@ -55,22 +59,28 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         Some(Err(reason)) => Err(login.refuse_ticket(reason)),
         None => login.take(&request.auth_bytes, &known),
     };
-    match told {
+    let response = match told {
         Ok(told) => SaslAuthenticateResponse {
             auth_bytes: told.token.into(),
             session_lifetime_ms: i64::try_from(told.session.as_millis()).unwrap_or(i64::MAX),
             ..SaslAuthenticateResponse::default()
         },
         Err(AuthenticationError::NoHandshake) => refused(ErrorCode::IllegalSaslState, "SaslHandshake must come first."),
-        Err(_) => {
+        // An error response is fatal for a client, but it retries after a closed connection.
+        Err(AuthenticationError::Kerberos(error)) if error.is_transient() => return HandlerResponse::Close(error.to_string()),
+        Err(error) => {
             // The delay slows password guessing. The reason goes only to this node's log.
             tokio::time::sleep(login.rules.failure_delay).await;
-            refused(
-                ErrorCode::SaslAuthenticationFailed,
-                "Authentication failed: Invalid username or password",
-            )
+            let message = match error {
+                AuthenticationError::Kerberos(_) | AuthenticationError::KerberosName(_) => {
+                    "Authentication failed: invalid credentials with SASL mechanism GSSAPI"
+                }
+                _ => "Authentication failed: Invalid username or password",
+            };
+            refused(ErrorCode::SaslAuthenticationFailed, message)
         }
-    }
+    };
+    response.into()
 }
 
 /// The users in the listener's configuration and in the metadata.

@@ -139,7 +139,7 @@ fn is_password(rules: &SaslConfig, image: &ClusterImage, user: &str, password: &
             .get(user)
             .is_some_and(|known| is_same_secret(password.as_bytes(), known.as_bytes())),
         Mechanism::Scram(mechanism) => is_scram_password(image, *mechanism, user, password),
-        Mechanism::OAuthBearer => false,
+        Mechanism::OAuthBearer | Mechanism::Gssapi => false,
     })
 }
 

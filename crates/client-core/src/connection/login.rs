@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dohle_auth::{ClientExchange, ClientLogin};
+use dohle_auth::{ClientExchange, Mechanism};
 use dohle_protocol::error_code::ErrorCode;
 use dohle_protocol::messages::sasl_authenticate::SaslAuthenticateRequest;
 use dohle_protocol::messages::sasl_handshake::SaslHandshakeRequest;
@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::handshake::{self, malformed};
 use super::{ConnectionConfig, encode_request};
 use crate::error::ClientError;
+use crate::security::LoginSource;
 use crate::server_versions::ServerVersions;
 use crate::stream::Stream;
 
@@ -21,57 +22,41 @@ pub(super) async fn log_in(
     address: &str,
     config: &ConnectionConfig,
     versions: &ServerVersions,
-    login: &ClientLogin,
+    source: &LoginSource,
 ) -> Result<Option<Duration>, ClientError> {
-    let refused = |reason: &str| ClientError::Refused {
-        code: ErrorCode::SaslAuthenticationFailed,
-        message: format!("{address} rejected the authentication of {}: {reason}", login.user),
-    };
     let mut caller = Caller {
         stream,
         address,
         config,
         versions,
     };
-    let mechanism = login.mechanism.name();
-    let chosen = caller
-        .call(&SaslHandshakeRequest {
-            mechanism: mechanism.to_owned(),
-        })
-        .await?;
-    match ErrorCode::from_code(chosen.error_code) {
-        ErrorCode::None => {}
-        ErrorCode::IllegalSaslState => {
-            return Err(refused(
-                "the listener does not use SASL; security.protocol must be PLAINTEXT or SSL",
-            ));
+    if let LoginSource::Token(source) = source
+        && let Some(kerberos) = source.as_kerberos()
+    {
+        let (mut client, first) = kerberos.begin(address).await?;
+        let mut step = |token: &[u8]| {
+            (!client.is_complete())
+                .then(|| client.step(token).map_err(|error| error.to_string()))
+                .transpose()
+        };
+        let session = caller
+            .authenticate(Mechanism::Gssapi, &kerberos.login.principal().to_string(), first, &mut step)
+            .await;
+        if matches!(session, Err(ClientError::Refused { .. })) {
+            kerberos.login.forget_tickets();
         }
-        _ => {
-            let offered = chosen.mechanisms.join(", ");
-            return Err(refused(&format!("the SASL mechanism {mechanism} is not enabled, only {offered}")));
-        }
+        return session;
     }
+    let login = source.login(address).await?;
     // Two random ids hold 244 bits that nobody can guess.
     let nonce = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
-    let (mut exchange, mut token) = ClientExchange::begin(login, &nonce);
-    loop {
-        let request = SaslAuthenticateRequest {
-            auth_bytes: token.into(),
-            ..Default::default()
-        };
-        let answer = caller.call(&request).await?;
-        if answer.error_code != ErrorCode::None.code() {
-            return Err(refused(answer.error_message.as_deref().unwrap_or("no reason given")));
-        }
-        match exchange.take(&answer.auth_bytes).map_err(|error| refused(&error.to_string()))? {
-            Some(next) => token = next,
-            None => {
-                let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|ms| *ms > 0);
-                return Ok(lifetime.map(Duration::from_millis));
-            }
-        }
-    }
+    let (mut exchange, first) = ClientExchange::begin(&login, &nonce);
+    let mut step = |token: &[u8]| exchange.take(token).map_err(|error| error.to_string());
+    caller.authenticate(login.mechanism, &login.user, first, &mut step).await
 }
+
+/// Takes the server's token, and returns the client's next one unless the exchange is complete.
+type Step<'a> = &'a mut (dyn FnMut(&[u8]) -> Result<Option<Vec<u8>>, String> + Send);
 
 /// Asks one thing after the other.
 struct Caller<'a> {
@@ -82,6 +67,53 @@ struct Caller<'a> {
 }
 
 impl Caller<'_> {
+    async fn authenticate(
+        &mut self,
+        mechanism: Mechanism,
+        user: &str,
+        mut token: Vec<u8>,
+        step: Step<'_>,
+    ) -> Result<Option<Duration>, ClientError> {
+        let address = self.address;
+        let refused = |reason: &str| ClientError::Refused {
+            code: ErrorCode::SaslAuthenticationFailed,
+            message: format!("{address} rejected the authentication of {user}: {reason}"),
+        };
+        let handshake = SaslHandshakeRequest {
+            mechanism: mechanism.to_string(),
+        };
+        let chosen = self.call(&handshake).await?;
+        match ErrorCode::from_code(chosen.error_code) {
+            ErrorCode::None => {}
+            ErrorCode::IllegalSaslState => {
+                return Err(refused(
+                    "the listener does not use SASL; security.protocol must be PLAINTEXT or SSL",
+                ));
+            }
+            _ => {
+                let offered = chosen.mechanisms.join(", ");
+                return Err(refused(&format!("the SASL mechanism {mechanism} is not enabled, only {offered}")));
+            }
+        }
+        loop {
+            let request = SaslAuthenticateRequest {
+                auth_bytes: token.into(),
+                ..Default::default()
+            };
+            let answer = self.call(&request).await?;
+            if answer.error_code != ErrorCode::None.code() {
+                return Err(refused(answer.error_message.as_deref().unwrap_or("no reason given")));
+            }
+            match step(&answer.auth_bytes).map_err(|reason| refused(&reason))? {
+                Some(next) => token = next,
+                None => {
+                    let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|ms| *ms > 0);
+                    return Ok(lifetime.map(Duration::from_millis));
+                }
+            }
+        }
+    }
+
     async fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, ClientError> {
         let version = self.versions.newest_common(R::KEY).ok_or_else(|| ClientError::Unsupported {
             address: self.address.to_owned(),

@@ -4,22 +4,30 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use dohle_auth::jaas::Section;
+use dohle_auth::java_options::{JAAS_FILE, jaas_path};
 use dohle_keeper::{AuthConfig, SaslUsers};
+use dohle_kerberos::LOGIN_MODULE;
 
 use super::given::Given;
 use super::java_options::JavaOptions;
+use super::kerberos::Kerberos;
 use super::resolve::ReadFile;
 
-pub(super) const JAAS_FILE: &str = "java.security.auth.login.config";
 const JAAS_SECTION: &str = "sasl.serverconfig";
 const REQUIRE_SASL: &str = "sessionRequireClientSASLAuth";
 const SUPER_PASSWORD: &str = "SASLAuthenticationProvider.superPassword";
 
 const PROVIDER_PACKAGE: &str = "org.apache.zookeeper.server.auth.";
 
-pub(super) fn read_auth(given: &mut Given, options: &JavaOptions, read: ReadFile<'_>) -> AuthConfig {
+pub(super) fn read_auth(given: &mut Given, options: &JavaOptions, read: ReadFile<'_>) -> (AuthConfig, Option<Kerberos>) {
     let faults_before = given.faults.len();
-    let sasl_users = sasl_users(given, options, read);
+    let section = jaas_section(given, read);
+    let module = section
+        .iter()
+        .flat_map(|section| &section.modules)
+        .find(|module| module.name() == LOGIN_MODULE);
+    let kerberos = Kerberos::read(given, module, options);
+    let sasl_users = sasl_users(given, options, section.as_ref(), module.is_some());
     let is_jaas_valid = given.faults.len() == faults_before;
     let providers = providers(given);
     let super_users = given.family("superUser").into_iter().map(|(_, user)| user);
@@ -46,7 +54,7 @@ pub(super) fn read_auth(given: &mut Given, options: &JavaOptions, read: ReadFile
         let advice = format!("this has no effect, as in ZooKeeper: authentication is optional unless {REQUIRE_SASL}=true");
         given.warn("requireClientAuthScheme", advice);
     }
-    auth
+    (auth, kerberos)
 }
 
 /// The schemes of `authProvider.N`, beside those that are always there.
@@ -110,10 +118,17 @@ fn required_schemes(given: &mut Given, auth: &AuthConfig) -> Vec<String> {
     schemes
 }
 
-fn sasl_users(given: &mut Given, options: &JavaOptions, read: ReadFile<'_>) -> Option<SaslUsers> {
-    let users = jaas_section(given, read).map(|section| users_of(&section, options));
+fn sasl_users(given: &mut Given, options: &JavaOptions, section: Option<&Section>, has_kerberos: bool) -> Option<SaslUsers> {
+    let users = section.map(|section| users_of(section, options));
     let mut users = users.and_then(|users| users.map_err(|reason| given.refuse(JAAS_FILE, reason)).ok());
-    if users.as_ref().is_some_and(BTreeMap::is_empty) {
+    if has_kerberos {
+        if users.replace(BTreeMap::new()).is_some_and(|users| !users.is_empty()) {
+            given.warn(
+                JAAS_FILE,
+                "the user_NAME options are ignored: as in ZooKeeper, a Krb5LoginModule turns DIGEST-MD5 off",
+            );
+        }
+    } else if users.as_ref().is_some_and(BTreeMap::is_empty) {
         given.warn(
             JAAS_FILE,
             "no client can authenticate: the section has no option user_NAME=\"PASSWORD\"",
@@ -153,10 +168,7 @@ fn jaas_section(given: &mut Given, read: ReadFile<'_>) -> Option<Section> {
 }
 
 fn read_sections(path: &str, read: ReadFile<'_>) -> Result<Vec<Section>, String> {
-    // A second `=` tells Java to read no other file. It takes a URL, too.
-    let path = path.strip_prefix('=').unwrap_or(path);
-    let path = path.strip_prefix("file://").or(path.strip_prefix("file:")).unwrap_or(path);
-    let bytes = read(Path::new(path)).map_err(|error| error.to_string())?;
+    let bytes = read(Path::new(jaas_path(path))).map_err(|error| error.to_string())?;
     // Java accepts a comment in another encoding.
     let text = dohle_text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
     Section::parse_all(&text).map_err(|(line, error)| format!("line {line}: {error}"))
@@ -169,15 +181,10 @@ fn users_of(section: &Section, options: &JavaOptions) -> Result<BTreeMap<String,
     for module in &section.modules {
         let class = module.class.escape_debug();
         match module.name() {
-            "DigestLoginModule" | "PlainLoginModule" | "ScramLoginModule" => {}
-            "Krb5LoginModule" => {
-                return Err(format!(
-                    "{place}: keeper does not support Kerberos ({class}). Use DigestLoginModule, or client certificates on secureClientPort"
-                ));
-            }
+            "DigestLoginModule" | "PlainLoginModule" | "ScramLoginModule" | LOGIN_MODULE => {}
             _ => {
                 return Err(format!(
-                    "{place}: keeper cannot load {class}. Use {PROVIDER_PACKAGE}DigestLoginModule"
+                    "{place}: keeper cannot load {class}. Use {PROVIDER_PACKAGE}DigestLoginModule or {LOGIN_MODULE}"
                 ));
             }
         }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::auth::JAAS_FILE;
+use dohle_auth::java_options::JAAS_FILE;
+
 use super::given::Given;
 use super::java_options::{JavaOptions, Property};
 use super::keys::{self, Known};
@@ -34,6 +35,7 @@ pub(super) fn add_options(given: &mut Given, options: &JavaOptions) {
                 let warning = format!("{variable}: -D{shown} is ignored, as in ZooKeeper: it lacks the prefix zookeeper.");
                 given.warnings.push(warning);
             }
+            None if name.starts_with("java.security.krb5.") => {}
             None if JVM_SECURITY.iter().any(|prefix| name.starts_with(prefix)) => {
                 given
                     .warnings

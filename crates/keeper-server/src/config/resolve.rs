@@ -54,7 +54,7 @@ pub(super) fn resolve(text: &[u8], name: &str, variables: &BTreeMap<String, Stri
         members.clear();
     }
     let quorum_tls = quorum_tls(&mut given, !stands_alone, read);
-    let auth = read_auth(&mut given, &options, read);
+    let (auth, kerberos) = read_auth(&mut given, &options, read);
     let tick_ms = given.number("tickTime", &POSITIVE).unwrap_or(2000);
     let ticks = |limit: i64| Duration::from_millis(tick_ms.saturating_mul(limit).unsigned_abs());
     let sync_limit = ticks(given.number("syncLimit", &POSITIVE).unwrap_or(5));
@@ -76,6 +76,7 @@ pub(super) fn resolve(text: &[u8], name: &str, variables: &BTreeMap<String, Stri
         admin: admin(&mut given),
         metrics: metrics(&mut given),
         super_digest: given.text("DigestAuthenticationProvider.superDigest").map(str::to_owned),
+        kerberos,
         machine: machine(&mut given, tick_ms, auth),
         roster: Roster { members, version },
         may_stand_alone,

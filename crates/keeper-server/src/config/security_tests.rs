@@ -227,7 +227,7 @@ fn users_come_from_the_server_section_of_the_jaas_file() {
     assert_eq!(found(""), users(&[("c", "d")]));
     assert_eq!(found("-Dzookeeper.sasl.serverconfig=Other -Dsecret=f"), users(&[("e", "f!")]));
     assert_refused(with_jaas(text, "-Dzookeeper.sasl.serverconfig=Other"), "user_e has a ${NAME}");
-    assert_refused(with_jaas(text, "-Dzookeeper.sasl.serverconfig=Client"), "does not support Kerberos");
+    assert_refused(with_jaas(text, "-Dzookeeper.sasl.serverconfig=Client"), "needs useKeyTab=true");
     assert_refused(with_jaas(text, "-Dzookeeper.sasl.serverconfig=Gone"), "no login module");
     assert_refused(with_jaas("Server { a.Ldap required; };", ""), "cannot load a.Ldap");
     assert_refused(with_jaas("Server {\nA required user_a=\"hidden\"\n};", ""), "=/jaas: line 3: ");

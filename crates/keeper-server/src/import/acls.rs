@@ -48,6 +48,9 @@ fn advice(scheme: &str, ids: &BTreeSet<&str>, auth: &AuthConfig) -> String {
     const REPAIR: &str = "The super user (DigestAuthenticationProvider.superDigest) can change the ACLs";
     match (scheme, &auth.sasl_users) {
         _ if auth.skip_acl => "They are not enforced while skipACL=yes is set".to_owned(),
+        ("sasl", Some(users)) if auth.sasl_provider && users.0.is_empty() => {
+            "They apply to the Kerberos principals that map to these names, with a Krb5LoginModule in the section Server".to_owned()
+        }
         ("sasl", Some(users)) if auth.sasl_provider => {
             let is_known = |id: &&str| users.0.contains_key(*id) || auth.any_sasl_user.as_deref() == Some(*id);
             let unknown: Vec<&str> = ids.iter().copied().filter(|id| !is_known(id)).collect();
@@ -55,11 +58,11 @@ fn advice(scheme: &str, ids: &BTreeSet<&str>, auth: &AuthConfig) -> String {
                 return "The JAAS file has all these users".to_owned();
             }
             let unknown = listed(unknown.into_iter());
-            format!("Nobody can authenticate as {unknown}: the JAAS file has no such user_NAME, and keeper has no Kerberos. {REPAIR}")
+            format!("Nobody can authenticate as {unknown}: the JAAS file has no such user_NAME, and no Krb5LoginModule. {REPAIR}")
         }
         ("sasl", _) => "No client can use them with this configuration: set \
             authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider, and list the users as user_NAME in the section Server of \
-            a JAAS file (-Djava.security.auth.login.config=FILE in JVMFLAGS). Keeper has DIGEST-MD5, and no Kerberos"
+            a JAAS file (-Djava.security.auth.login.config=FILE in JVMFLAGS), or put a Krb5LoginModule there"
             .to_owned(),
         ("x509", _) if auth.x509_provider => "They apply to clients whose certificate has that subject, on secureClientPort".to_owned(),
         ("x509", _) => "No client can use them with this configuration: set secureClientPort, ssl.keyStore.* and ssl.trustStore.*".to_owned(),

@@ -2,7 +2,8 @@
 //! the leader.
 
 use dohle_keeper::messages::Request;
-use dohle_keeper::{Code, SaslNonce, SessionId};
+use dohle_keeper::{Code, SaslError, SaslNonce, SaslReply, SessionId};
+use dohle_kerberos::ServerStep;
 use uuid::Uuid;
 
 use super::Inner;
@@ -26,7 +27,7 @@ impl Inner {
                 (reply, failure)
             }
             Turn::Here(Request::Sasl { token }) => {
-                let reply = self.member.sasl(session, token.as_deref().unwrap_or_default(), &nonce());
+                let reply = self.sasl(session, token.as_deref().unwrap_or_default());
                 let consequence = if reply.response.is_ok() {
                     " (it stays connected without a SASL identity)"
                 } else {
@@ -45,6 +46,22 @@ impl Inner {
             }
         };
         Some(Screened { reply, failure })
+    }
+
+    fn sasl(&mut self, session: SessionId, token: &[u8]) -> SaslReply {
+        let (Some(kerberos), Some(client)) = (&self.config.kerberos, self.clients.get_mut(&session)) else {
+            return self.member.sasl(session, token, &nonce());
+        };
+        let outcome = client.gssapi.step(&kerberos.acceptor, token).and_then(|step| match step {
+            ServerStep::Challenge(token) => Ok(Some(token.into())),
+            ServerStep::Authenticated(principal) => {
+                self.member.add_sasl_user(session, &kerberos.id_of(&principal)?);
+                // Java's client sends no request until it has got a null token.
+                Ok(None)
+            }
+        });
+        self.member
+            .sasl_reply(outcome.map_err(|error| SaslError::Gssapi(error.to_string())))
     }
 }
 

@@ -158,7 +158,7 @@ pub(super) fn login_methods(listener: &Listener) -> String {
 }
 
 fn is_for_passwords(mechanism: &&Mechanism) -> bool {
-    **mechanism != Mechanism::OAuthBearer
+    mechanism.uses_password()
 }
 
 /// The trust store settings with which this node verifies that listener on other nodes.

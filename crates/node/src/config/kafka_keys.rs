@@ -133,8 +133,6 @@ pub(super) const KAFKA_KEYS: &[ConfigKey] = &[
     key("sasl.client.callback.handler.class", Text, ReadOnly),
     key("sasl.kerberos.kinit.cmd", Text, PerBroker),
     key("sasl.kerberos.min.time.before.relogin", ConfigKind::ANY_LONG, PerBroker),
-    key("sasl.kerberos.principal.to.local.rules", List, PerBroker),
-    key("sasl.kerberos.service.name", Text, PerBroker),
     key(
         "sasl.kerberos.ticket.renew.jitter",
         Double {

@@ -61,11 +61,6 @@ const RESTRICTIONS: &[Restriction] = &[
         consequence: "authentication uses only sasl.jaas.config and the SCRAM credentials",
     },
     Restriction {
-        keys: &["sasl.kerberos."],
-        unless: Unless::Never,
-        consequence: "GSSAPI (Kerberos) is not supported",
-    },
-    Restriction {
         keys: &["connections.max.reauth.ms", "sasl."],
         unless: Unless::Sasl,
         consequence: "no listener has SASL: there is no SASL authentication",

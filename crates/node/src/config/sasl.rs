@@ -9,6 +9,7 @@ use std::time::Duration;
 use dohle_auth::{Mechanism, TokenRules};
 use dohle_client_core::http::Provider;
 use dohle_client_core::{LoginModules, LoginSource};
+use dohle_kerberos::{Acceptor, Krb5Config, NameRules};
 
 use super::token_keys::TokenKeys;
 use super::{Listeners, StaticValues, list, security};
@@ -26,6 +27,8 @@ pub struct SaslConfig {
     pub passwords: BTreeMap<String, String>,
     /// For OAUTHBEARER.
     pub tokens: Option<Tokens>,
+    /// For GSSAPI.
+    pub kerberos: Option<Kerberos>,
     pub token_bytes_max: i32,
     /// `connection.failed.authentication.delay.ms`.
     pub failure_delay: Duration,
@@ -38,12 +41,42 @@ pub struct Tokens {
     pub keys: TokenKeys,
 }
 
+/// A listener's Kerberos service, and how it names its clients.
+#[derive(Debug)]
+pub struct Kerberos {
+    pub acceptor: Acceptor,
+    pub name_rules: NameRules,
+}
+
+impl Kerberos {
+    fn resolve(values: &StaticValues, listener: &str) -> Result<Kerberos, String> {
+        const RULES: &str = "sasl.kerberos.principal.to.local.rules";
+        let modules = modules(values, listener, Mechanism::Gssapi)?;
+        let module = modules.kerberos(&format!("listener.name.{}.gssapi.{JAAS}", listener.to_lowercase()))?;
+        let config = Krb5Config::find().map_err(|error| error.to_string())?;
+        // Kafka reads the rules for the listener, without the prefix of the mechanism.
+        let rules = security::setting(values, listener, RULES);
+        let name_rules = NameRules::of_kafka(rules.as_deref().unwrap_or("DEFAULT"), config.default_realm());
+        Ok(Kerberos {
+            name_rules: name_rules.map_err(|error| format!("{RULES}: {error}"))?,
+            acceptor: Acceptor::from_jaas(config, &module.options).map_err(|error| format!("{}: {error}", modules.place()))?,
+        })
+    }
+}
+
 impl SaslConfig {
     /// The error contains no secret.
     pub(super) fn resolve(values: &StaticValues, listener: &str) -> Result<SaslConfig, String> {
         const MECHANISMS: &str = "sasl.enabled.mechanisms";
         let setting = |key: &str| security::setting(values, listener, key).filter(|text| !text.is_empty());
-        let names = setting(MECHANISMS).ok_or_else(|| format!("{MECHANISMS} is not set: it must be one or more of {}", known()))?;
+        let names = match setting(MECHANISMS) {
+            Some(names) => names,
+            None if modules(values, listener, Mechanism::Gssapi)?.has_kerberos() => Mechanism::Gssapi.to_string(),
+            None => {
+                let default = "The default, GSSAPI, needs a Krb5LoginModule, such as in the JAAS file of KAFKA_OPTS";
+                return Err(format!("{MECHANISMS} is not set: it must be one or more of {}. {default}", known()));
+            }
+        };
         let mut mechanisms = BTreeMap::new();
         for name in list(&names) {
             let mechanism = Mechanism::named(name).ok_or_else(|| format!("{MECHANISMS}: {name} is not supported; {} are", known()))?;
@@ -56,6 +89,9 @@ impl SaslConfig {
         let tokens = mechanisms
             .contains_key(&Mechanism::OAuthBearer)
             .then(|| Tokens::resolve(values, listener));
+        let kerberos = mechanisms
+            .contains_key(&Mechanism::Gssapi)
+            .then(|| Kerberos::resolve(values, listener));
         let number = |key: &str| {
             let text = setting(key).unwrap_or_else(|| values.text(key).to_string());
             text.parse()
@@ -66,6 +102,7 @@ impl SaslConfig {
             mechanisms,
             passwords,
             tokens: tokens.transpose()?,
+            kerberos: kerberos.transpose()?,
             token_bytes_max: number("sasl.server.max.receive.size")?,
             failure_delay: Duration::from_millis(u64::try_from(delay_ms).unwrap_or_default()),
         })
@@ -136,9 +173,10 @@ impl Listeners {
 /// This node's credentials for that listener on other nodes. `mechanism_key` is the setting that names the mechanism.
 pub(super) fn of_node(values: &StaticValues, listener: &str, mechanism_key: &str) -> Result<LoginSource, String> {
     let mut setting = |key: &str| {
-        let mechanism = values.optional(mechanism_key)?;
+        let configured = values.optional(mechanism_key);
+        let mechanism = configured.unwrap_or(Mechanism::Gssapi.name());
         match key {
-            "sasl.mechanism" => Some(mechanism.to_string()),
+            "sasl.mechanism" => configured.map(str::to_owned),
             JAAS => jaas_setting(values, listener, Mechanism::named(mechanism)?),
             _ => of_mechanism(values, listener, Mechanism::named(mechanism)?, key),
         }

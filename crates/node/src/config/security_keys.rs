@@ -30,6 +30,12 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
          and a mechanism.",
     ),
     fixed(
+        "mirror.kerberos.keytabs",
+        List,
+        None,
+        "Paths of the keytabs with which mirrors may authenticate to their sources. It takes no listener prefix.",
+    ),
+    fixed(
         "mirror.secret.key",
         Password,
         None,
@@ -40,8 +46,8 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         "sasl.enabled.mechanisms",
         List,
         None,
-        "SASL mechanisms that clients may authenticate with: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. A listener with SASL needs \
-         it.",
+        "SASL mechanisms that clients may authenticate with: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI. If it is not set: \
+         GSSAPI.",
     ),
     key(
         "sasl.jaas.config",
@@ -50,17 +56,29 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         "The login module of a mechanism, preferably with the prefix `listener.name.NAME.MECHANISM.`: username and password are this \
          node's credentials at other nodes, and user_NAME=\"PASSWORD\" defines a user of PLAIN.",
     ),
+    key(
+        "sasl.kerberos.principal.to.local.rules",
+        List,
+        Some("DEFAULT"),
+        "Rules that map a Kerberos principal to a user name. DEFAULT takes the first component of a principal in the default realm.",
+    ),
+    key(
+        "sasl.kerberos.service.name",
+        Text,
+        None,
+        "The first component of the other nodes' Kerberos principals, such as kafka.",
+    ),
     fixed(
         "sasl.mechanism.controller.protocol",
         Text,
         None,
-        "SASL mechanism for connections to controllers, if their listener has SASL.",
+        "SASL mechanism for connections to controllers, if their listener has SASL. If it is not set: GSSAPI.",
     ),
     key(
         "sasl.mechanism.inter.broker.protocol",
         Text,
         None,
-        "SASL mechanism for connections to other brokers, if their listener has SASL.",
+        "SASL mechanism for connections to other brokers, if their listener has SASL. If it is not set: GSSAPI.",
     ),
     fixed(
         "sasl.oauthbearer.client.credentials.client.id",

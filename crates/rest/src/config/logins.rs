@@ -174,6 +174,7 @@ fn schemes(methods: &str) -> Result<Vec<&'static str>, RestConfigError> {
 fn password_mechanisms(client: &Properties) -> Result<Vec<Mechanism>, RestConfigError> {
     let names = client.get("sasl.mechanism").unwrap_or_default();
     let named: Option<Vec<_>> = list(names).map(Mechanism::named).collect();
+    let named = named.filter(|named| !named.contains(&Mechanism::Gssapi));
     let mut named = named.ok_or_else(|| bad("client.sasl.mechanism", names, "some of SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN"))?;
     named.retain(|mechanism| *mechanism != Mechanism::OAuthBearer);
     if named.is_empty() {

@@ -149,8 +149,9 @@ async fn authenticate_sasl<S: Service>(
     memory: &Semaphore,
 ) -> Result<String, HandshakeError> {
     loop {
-        let is_bare = sasl.awaits_bare_token();
         let (mut request, _memory) = read(stream, sasl.rules.token_bytes_max, memory).await?;
+        sasl.detect_bare_gssapi(&request)?;
+        let is_bare = sasl.awaits_bare_token();
         if is_bare {
             request = in_request(request);
         }
@@ -164,13 +165,18 @@ async fn authenticate_sasl<S: Service>(
         }
         let (_, handling) = service.begin(info, request, Instant::now())?;
         let Reply::Send { encoded, .. } = handling.await else {
-            return Err(HandshakeError::InvalidRequest);
+            return Err(match sasl.status() {
+                SaslStatus::Failed(error) => error.into(),
+                _ => HandshakeError::InvalidRequest,
+            });
         };
         let status = sasl.status();
         match is_bare {
             false => write(stream, &encoded).await?,
             // SaslHandshake v0 has no way to report a failure.
             true if matches!(status, SaslStatus::Failed(_)) => {}
+            // GSSAPI ends with the client's token.
+            true if status != SaslStatus::InProgress && sasl.is_gssapi() => {}
             true => write(stream, &bare_token(&encoded)).await?,
         }
         match status {

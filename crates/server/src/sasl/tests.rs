@@ -46,6 +46,7 @@ fn login(session: Option<Duration>) -> SaslSession {
         mechanisms: BTreeMap::from(mechanisms),
         passwords: BTreeMap::new(),
         tokens: None,
+        kerberos: None,
         token_bytes_max: 1000,
         failure_delay: Duration::ZERO,
     }))
