@@ -33,7 +33,7 @@ pub struct LogConfig {
     pub max_message_bytes: u32,
     /// Decode every record that a client sends, instead of checking only the header and the checksum of its batch; see `batch_validator`.
     pub strict_validation: bool,
-    /// The batches are copied from another cluster, whatever their size.
+    /// The batches are copied from another cluster.
     pub mirrored: bool,
     /// Records are stamped by their producer, or by the log when it appends them.
     pub timestamp_type: TimestampType,

@@ -298,6 +298,21 @@ fn trap_16_a_batch_larger_than_a_segment_is_refused() {
 }
 
 #[test]
+fn a_follower_copies_batches_that_are_larger_than_its_segments() {
+    let (mut leader, mut follower) = (
+        new_log(&FaultyDisk::new(), Default::default()),
+        new_log(&FaultyDisk::new(), small()),
+    );
+    for _ in 0..2 {
+        try_append(&mut leader, batch(1, 2500, NOW_MS)).unwrap();
+    }
+    follower
+        .append_as_follower(read_bytes(&leader).into(), leader.last_record_epoch(), NOW_MS)
+        .unwrap();
+    assert_eq!(read_bytes(&follower), read_bytes(&leader));
+}
+
+#[test]
 fn trap_19_a_batch_sent_again_gets_its_old_offsets_and_is_not_written() {
     let disk = FaultyDisk::new();
     let mut log = new_log(&disk, small());

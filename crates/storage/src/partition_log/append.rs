@@ -155,6 +155,10 @@ impl PartitionLog {
         };
         match self.producers.admit(&batch.header, marker.as_ref(), &context)? {
             Admission::Append => {
+                let (size, max) = (batch.bytes.len(), self.config.segment_bytes as usize);
+                if size > max {
+                    return Err(AppendError::LargerThanSegment { size, max });
+                }
                 let placed = [(batch, marker)];
                 let rolled = self.write(&placed, &placed[0].0.bytes, now_ms)?;
                 let [(RecordBatch { bytes, .. }, _)] = placed;
@@ -172,7 +176,7 @@ impl PartitionLog {
     }
 
     /// Appends batches that have their offsets and epochs, and that a leader in `leader_epoch` has sent. There may be gaps between them. A
-    /// last batch that is cut is left out.
+    /// last batch that is cut is left out. One that is larger than a segment gets its own: it was written under another `segment.bytes`.
     pub fn append_as_follower(&mut self, mut records: Bytes, leader_epoch: LeaderEpoch, now_ms: i64) -> Result<AppendInfo, AppendError> {
         self.begin_append(now_ms)?;
         let (batches, size) = self.check_replicated(&records, leader_epoch)?;
@@ -270,9 +274,6 @@ impl PartitionLog {
     /// Closes the active segment if the batches do not fit it, or it is old enough.
     fn roll_for(&mut self, batches: &[PlacedBatch], size: usize, now_ms: i64) -> Result<bool, AppendError> {
         let max = self.config.segment_bytes as usize;
-        if batches.len() == 1 && size > max && !self.config.mirrored {
-            return Err(AppendError::LargerThanSegment { size, max });
-        }
         let (Some((first, _)), Some((last, _))) = (batches.first(), batches.last()) else {
             return Ok(false);
         };
