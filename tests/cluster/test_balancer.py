@@ -18,6 +18,7 @@ from harness.polling import poll
 from harness.ports import free_port
 from harness.program import Program
 from harness.stand import Stand
+from harness.tiered import LATEST, Partition
 from harness.traced import Injected
 
 Own = Callable[[Any], Any]
@@ -114,6 +115,33 @@ def test_a_drain_outlasts_a_failover_and_keeps_an_only_replica_writable(tmp_path
     tool(cluster, "maintenance", "--id", source, "--disable")
     cluster.wait_for_leaders("u", [source])
     assert "Unknown broker 9" in tool(cluster, "can-stop", "--id", 9, status=2)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("returns", [True, False])
+def test_an_only_replica_that_loses_its_disk_in_a_move_waits_for_it_or_an_operator(tmp_path: pathlib.Path, own: Own, returns: bool) -> None:
+    cluster = own(DohleCluster(tmp_path, **QUICK))
+    node, disk = cluster.members[1], tmp_path / "disk"
+    cluster.write_properties(node, log_dirs=f"{node.data},{disk}", cordoned_log_dirs=str(node.data))
+    cluster.start().create("t", assignment=[[1]])
+    fill(cluster, "t", 8)
+    tool(cluster, "drain", "--id", 1, "--throttle", 1)
+    cluster.wait("the copy has begun", lambda: any(move["copied_bytes"] for move in state(cluster)["moves"]))
+    node.stop()
+    unmounted = disk.rename(tmp_path / "unmounted")
+    node.start()
+    cluster.wait("the loss is noticed", lambda: "its log was not found" in node.said())
+    assert "The drain continues" in tool(cluster, "drain", "--id", 1, "--wait-ms", 3000, status=1)
+    if returns:
+        node.stop()
+        shutil.rmtree(disk)
+        unmounted.rename(disk)
+        node.start()
+    else:
+        dohle("leader-election", "--bootstrap-server", cluster.bootstrap, "--election-type=unclean", "--all-topic-partitions")
+    leader = cluster.leader("t")
+    end = Partition(leader.address, "t").offset(LATEST)
+    assert (leader is node and end == 8) if returns else (leader is not node and end > 0)
 
 
 @needs_root

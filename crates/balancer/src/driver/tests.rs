@@ -4,6 +4,7 @@ mod world;
 
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::controller::balancer::Action;
+use dohle_metadata::controller::replica_reports::{CUT_SHORT, INTACT};
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, METADATA_FEATURE};
 use dohle_metadata::record::{ClusterRecord, FeatureLevelRecord, RemoveTopicRecord};
 use dohle_protocol::messages::balancer::BalancerRequest;
@@ -218,6 +219,21 @@ fn a_half_copied_replica_is_not_elected_even_if_unclean_elections_are_enabled() 
     world.set_up(1, false);
     world.run(2);
     assert_eq!((world.replicas(), world.partition(0).leader), (vec![vec![2, 1]], BrokerId::NONE));
+}
+
+#[test]
+fn a_half_copied_replica_does_not_replace_an_only_one_that_is_offline_or_missing() {
+    let mut world = World::new("off", "--");
+    world.add(1, &[1], 1);
+    world.instruct(DRAIN, 1);
+    world.stall(1);
+    for log_end in [-1, -1, 0] {
+        world.report_log(2, INTACT, 5);
+        world.report_log(1, CUT_SHORT, log_end);
+    }
+    assert_eq!((world.replicas(), world.partition(0).leader), (vec![vec![2, 1]], BrokerId::NONE));
+    world.report_log(1, INTACT, 10);
+    assert_eq!(world.partition(0).leader, BrokerId(1));
 }
 
 #[test]

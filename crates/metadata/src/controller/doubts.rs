@@ -129,6 +129,10 @@ impl Doubt {
         if partition.replicas.iter().all(|id| *id == last || brokers.get(*id).is_none()) {
             return Some(last).filter(|_| self.since_ms.is_some());
         }
+        // The others are unfinished copies. An election would complete the move, and delete a log whose disk may only be unmounted.
+        if partition.original_replicas() == [last] && shown(last).is_some_and(|log| log.condition == CUT_SHORT && log.end <= 0) {
+            return None;
+        }
         if missing {
             let has_waited = self.since_ms.is_some_and(|since_ms| now_ms - since_ms > patience_ms);
             match shown(last) {

@@ -116,6 +116,8 @@ impl PartitionChange<'_> {
         };
         // A replica that the balancer has half copied would replace the whole one. Only an operator may elect it, as the last resort.
         let arriving = self.image.balancer().moves.get(&(topic, index)).map(|running| running.to);
+        let has_lost_original = || self.before.is_in_doubt() && self.before.original_replicas().len() == 1;
+        let arriving = arriving.filter(|_| !(self.is_asked_for && has_lost_original()));
         let unclean = match clean {
             Some(_) => None,
             None => self

@@ -15,7 +15,7 @@ use dohle_protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse};
-use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport};
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
@@ -177,6 +177,26 @@ impl World {
             want_fence,
             ..Default::default()
         }));
+    }
+
+    /// Reports the broker's log of partition 0, and runs the controller's periodic check.
+    pub(super) fn report_log(&mut self, broker_id: i32, condition: i8, log_end: i64) {
+        let report = ReplicaReport {
+            topic_id: TOPIC,
+            leader_epoch: self.partition(0).leader_epoch.0,
+            condition,
+            log_end,
+            ..Default::default()
+        };
+        let heartbeat = BrokerHeartbeatRequest {
+            broker_id,
+            broker_epoch: self.epoch(broker_id),
+            ..Default::default()
+        };
+        self.ask(ControllerRequest::BrokerHeartbeat(
+            heartbeat.with_replica_reports(vec![report]).unwrap(),
+        ));
+        self.ask(ControllerRequest::FenceSilentBrokers);
     }
 
     /// A new controller starts from a snapshot.
