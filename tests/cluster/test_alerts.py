@@ -86,6 +86,7 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Watched]:
         cluster.kill()
 
 
+@pytest.mark.long
 def test_alerts_about_clients_fire_and_clear(watched: Watched) -> None:
     cluster, prometheus = watched
     alerts = ("TransactionStaysOpen", "SlowWrites", "ConsumerLagGrows", "GroupsKeepReconciling", "StreamsGroupNotReady")
@@ -118,6 +119,7 @@ def test_alerts_about_clients_fire_and_clear(watched: Watched) -> None:
     prometheus.wait_until_clear(*alerts)
 
 
+@pytest.mark.long
 def test_alerts_about_the_remote_store_fire_and_clear(watched: Watched) -> None:
     cluster, prometheus = watched
     alerts = ("TieredStorageFails", "UploadsStalled", "BackupOutdated")
@@ -140,6 +142,7 @@ def test_alerts_about_the_remote_store_fire_and_clear(watched: Watched) -> None:
     prometheus.wait_until_clear(*alerts)
 
 
+@pytest.mark.long
 def test_the_alert_about_open_files_fires_and_clears(watched: Watched) -> None:
     cluster, prometheus = watched
     node = cluster.members[1]
@@ -154,6 +157,7 @@ def test_the_alert_about_open_files_fires_and_clears(watched: Watched) -> None:
     prometheus.wait_until_clear("OpenFilesAlmostUsedUp")
 
 
+@pytest.mark.long
 def test_alerts_about_a_damaged_log_fire_and_clear(watched: Watched) -> None:
     cluster, prometheus = watched
     alerts = ("CompactionStopped", "DamagedRecords")
@@ -170,6 +174,7 @@ def test_alerts_about_a_damaged_log_fire_and_clear(watched: Watched) -> None:
     prometheus.wait_until_clear(*alerts)
 
 
+@pytest.mark.long
 def test_alerts_about_disks_fire_and_clear(tmp_path: Path) -> None:
     target, disk, second = f"127.0.0.1:{free_port()}", tmp_path / "disk", tmp_path / "disk/second"
     cluster = DohleCluster(tmp_path, brokers=1, metrics_listener=target, log_dirs=f"{disk}/first,{second}")

@@ -273,7 +273,7 @@ def nodes(page: Page, site: Site) -> None:
 def balancer(page: Page, site: Site) -> None:
     start_cluster(site)
     site["one"].run(page["mode=continuous"])
-    site["one"].run(page["can-stop"], expect="Node 3 can stop now")
+    site["one"].run(page["can-stop"], expect="Broker 3 is not in maintenance")
 
 
 @scenario("docs/operating/reassignment.md")

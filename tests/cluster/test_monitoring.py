@@ -185,6 +185,7 @@ def test_a_leader_without_a_majority_is_not_an_active_controller(cluster: Monito
     cluster.prometheus.wait_until_clear("NoActiveController")
 
 
+@pytest.mark.long
 def test_the_alert_about_repaired_records_fires_and_clears(cluster: Monitored) -> None:
     cluster.create("rotten", assignment=[[1, 2, 3]], segment_bytes=1 << 20)
     cluster.fill("rotten")

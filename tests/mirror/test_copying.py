@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import KafkaException, TopicPartition
 
-from harness import tiered
+from harness import balancing, tiered
 from harness.cluster import DohleCluster
 from harness.mirror import (
     COMPACTED,
@@ -200,3 +200,26 @@ def test_a_throttled_mirror_shows_its_lag_until_the_throttle_is_lifted(source: N
     assert "it is at offset 1 of 4" in mirror.text("promote", "--timeout-ms", 1, status=1)
     mirror.text("resume", "--throttle", 0)
     mirror.wait_for("t-0", end_offset=4, lag=0, lag_ms=0)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_a_mirrored_partition_is_drained_with_an_open_transaction(
+    source: Node, tmp_path: Path, request: pytest.FixtureRequest, replicas: int
+) -> None:
+    cluster = DohleCluster(tmp_path / "cluster", **NODE, offsets_topic_replication_factor=2)
+    request.addfinalizer(cluster.kill)
+    create_topic(source.address, "t")
+    transaction = begin_transaction(source.address, "open")
+    send(transaction, "t", "a")
+    mirror = Mirror(source.address, cluster.start().address).create("--replication-factor", replicas)
+    mirror.wait_for("t-0", end_offset=1)
+    drained = cluster.leader("t")
+    balancing.tool(cluster, "drain", "--id", drained.id, "--wait-ms", TIMEOUT_S * 1000)
+    drained.stop()
+    send(transaction, "t", "b")
+    transaction.commit_transaction(TIMEOUT_S)
+    mirror.wait_for("t-0", end_offset=3, lag=0)
+    mirror.text("promote")
+    send(cluster.address, "t", "c")
+    assert read(cluster.address, "t") == "a b c"

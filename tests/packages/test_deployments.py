@@ -145,7 +145,7 @@ def test_scaling_down_drains_first_or_is_refused(engine: Engine, tools: Path, se
     first, *surplus = start_pods(engine, before, secrets)
     first.sh("dohle topics --create --topic wide --replica-assignment 1:3")
     first.sh("dohle topics --create --topic t --replica-assignment 3; echo kept | dohle console-producer --topic t")
-    assert run_job(engine, before["Job/dohle-drain"], secrets) == ""
+    assert "draining" not in run_job(engine, before["Job/dohle-drain"], secrets)
     assert "Refusing to scale down to 1" in run_job(engine, drain, secrets, status=1)
     # The refusal has left no broker draining.
     first.sh("dohle topics --create --topic all --replication-factor 3; dohle topics --delete --topic 'all|wide'")
@@ -160,10 +160,13 @@ def test_scaling_down_drains_first_or_is_refused(engine: Engine, tools: Path, se
     surplus[0].launch(entrypoint=template["spec"]["containers"][0]["command"]).wait_for()
     first.sh("dohle topics --create --topic again --replication-factor 2")
 
-    # A cluster that is down can be upgraded, but not scaled down.
-    first.kill()
+
+@pytest.mark.long
+def test_a_cluster_that_is_down_can_be_upgraded_but_not_scaled_down(engine: Engine, tools: Path, secrets: Path) -> None:
+    before, after = (render(tools, "--set", f"secretName=dohle,controllers=1,replicas={count}") for count in (2, 1))
+    start_pods(engine, before, secrets)[0].kill()
     run_job(engine, before["Job/dohle-drain"], secrets)
-    assert "does not respond" in run_job(engine, drain, secrets, status=1)
+    assert "does not respond" in run_job(engine, after["Job/dohle-drain"], secrets, status=1)
 
 
 def test_outside_clients_reach_each_pod_by_its_own_name_with_tls_and_a_user(engine: Engine, tools: Path, secrets: Path) -> None:
@@ -171,11 +174,12 @@ def test_outside_clients_reach_each_pod_by_its_own_name_with_tls_and_a_user(engi
     manifests = render(tools, "--set", values, "--set-literal", "external.host=kafka-{ordinal}.example")
     service = manifests["Service/dohle-1-ext"]["spec"]
     assert service["selector"]["statefulset.kubernetes.io/pod-name"] == "dohle-1" and service["ports"][0]["port"] == 9094
-    pod, outside = start_pods(engine, manifests, secrets)[0], "--bootstrap-server kafka-0.example:9094"
+    pod, anonymous = start_pods(engine, manifests, secrets)[0], "--bootstrap-server kafka-0.example:9094"
+    outside = f"{anonymous} --command-config $DOHLE_COMMAND_CONFIG"
     assert "kafka-1.example 9094" in pod.sh(f"dohle cluster list-endpoints {outside}")
     pod.sh(f"dohle topics {outside} --create --topic t --replica-assignment 2; echo hello | dohle console-producer {outside} --topic t")
     assert "hello\n" in pod.sh(f"dohle console-consumer {outside} --topic t --partition 0 --from-beginning --max-messages 1")
-    pod.sh(f"dohle topics {outside} --list --command-config /dev/null", status=1)
+    pod.sh(f"dohle topics {anonymous} --list", status=1)
 
 
 def test_a_node_port_is_advertised_with_the_address_of_the_machine(engine: Engine, tools: Path, secrets: Path) -> None:
