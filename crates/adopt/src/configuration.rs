@@ -6,7 +6,8 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_adopt_plan::{Finding, Plan, Properties, settings};
-use dohle_node::config::{ConfigError, NodeConfig, Overrides, Voters, not_enforced, parse_voters};
+use dohle_client_core::LoginModules;
+use dohle_node::config::{ConfigError, Endpoint, NodeConfig, Overrides, Voters, not_enforced, parse_voters};
 use dohle_protocol::id::BrokerId;
 use dohle_text::properties;
 
@@ -187,6 +188,9 @@ impl Configuration {
         };
         self.set("controller.listener.names", name);
         self.set(PROTOCOL_MAP, format!("{map},{name}:{protocol}"));
+        if let Some(module) = own_kerberos_module(model).filter(|_| protocol.contains("SASL")) {
+            self.set(&format!("listener.name.{}.gssapi.sasl.jaas.config", name.to_lowercase()), module);
+        }
         let prefix = format!("listener.name.{}.", model.to_lowercase());
         for (key, text) in &old {
             if let Some(rest) = key.strip_prefix(&prefix) {
@@ -238,6 +242,9 @@ impl Configuration {
                 self.findings.extend(unenforced_settings(config.values.as_map()));
                 if self.voters.len() > 1 && !node.is_kraft() {
                     self.findings.extend(disk_replacement(&config));
+                }
+                if let Some(address) = self.voters.get(&u64::from(node_id.0.unsigned_abs())).filter(|_| !node.is_kraft()) {
+                    self.findings.extend(controller_without_principal(&config, address));
                 }
             }
             Err(error) => {
@@ -361,6 +368,30 @@ fn escaped(text: &str, special: &str) -> String {
         }
     }
     escaped
+}
+
+/// The `Krb5LoginModule` in the JAAS section that applies only to this listener, as a value of `sasl.jaas.config`.
+fn own_kerberos_module(listener: &str) -> Option<String> {
+    let modules = LoginModules::find(None, &[&format!("{}.KafkaServer", listener.to_lowercase())]).ok()?;
+    let module = modules.kerberos("sasl.jaas.config").ok()?;
+    let options = Vec::from_iter(module.options.iter().map(|(name, value)| format!("{name}={value:?}")));
+    Some(format!("{} required {};", module.class, options.join(" ")))
+}
+
+/// Other nodes derive a controller's principal from its host. With a wrong one, no quorum would form once Kafka is down.
+fn controller_without_principal(config: &NodeConfig, address: &str) -> Option<Finding> {
+    let (listeners, mechanism) = (&config.listeners, config.values.optional("sasl.mechanism.controller.protocol"));
+    let listener = listeners
+        .controllers
+        .first()
+        .filter(|_| mechanism.is_none_or(|name| name == "GSSAPI"))?;
+    let (host, expected) = (Endpoint::parse(address)?.host, listener.kerberos_host()?);
+    let worked = listeners
+        .clients
+        .iter()
+        .any(|it| it.name == listeners.inter_broker && it.reachable().host == host);
+    let text = format!("--controllers names this node {host}, but its Kerberos principal is for {expected}. Use that name.");
+    (!worked && !host.eq_ignore_ascii_case(&expected)).then(|| Finding::refused("controllers", text))
 }
 
 #[cfg(test)]

@@ -50,7 +50,9 @@ impl ZooKeeper {
                 .map(|digest| ("digest".to_owned(), Some(Bytes::from(digest))))
                 .into_iter()
                 .collect(),
-            kerberos: Kerberos::from_environment().map_err(anyhow::Error::msg)?,
+            kerberos: Kerberos::from_environment()
+                .inspect_err(|reason| output::warn(&[format!("connecting to ZooKeeper without SASL: {reason}")]))
+                .unwrap_or_default(),
             ..Options::default()
         };
         let session = Session::open(ensemble.without_chroot(), options);

@@ -20,13 +20,13 @@ pub(crate) fn reached_by(image: &ClusterImage, broker: &BrokerImage, connection:
     })
 }
 
-/// The local address of the connection, or the host name if the listener's certificate is valid only for that.
+/// The local address of the connection, or the host name if the listener's certificate or Kerberos principal is valid only for that.
 pub(crate) fn dialled(connection: &ConnectionInfo) -> Endpoint {
     let (listener, address) = (&connection.listener, connection.local_addr.ip().to_canonical());
     let tls = listener.security.tls.as_ref();
     let name = tls.and_then(|tls| tls.name_for(address, &listener.reachable().host));
     Endpoint {
-        host: name.unwrap_or_else(|| address.to_string()),
+        host: name.or_else(|| listener.kerberos_host()).unwrap_or_else(|| address.to_string()),
         port: connection.local_addr.port(),
     }
 }

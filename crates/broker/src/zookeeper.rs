@@ -48,7 +48,7 @@ pub(crate) async fn run(ensemble: Ensemble, node: ThisNode, stop: CancellationTo
         let options = Options {
             session_timeout: node.controller.config.zookeeper_session_timeout(),
             proofs: vec![("digest".to_owned(), Some(IDENTITY.into()))],
-            ..Options::default()
+            ..Options::from_environment()
         };
         let session = Session::open(ensemble.clone(), options);
         if stop
@@ -134,7 +134,7 @@ async fn serve(ensemble: &Ensemble, session: &Session, node: &ThisNode, is_regis
 
 /// A chroot can be created only in a session that does not have it as its root.
 async fn create_chroot(ensemble: &Ensemble) -> Result<(), SessionError> {
-    let session = Session::open(ensemble.without_chroot(), Options::default());
+    let session = Session::open(ensemble.without_chroot(), Options::from_environment());
     let path = ensemble.chroot();
     let ends = path.match_indices('/').skip(1).map(|(at, _)| at).chain([path.len()]);
     for end in ends {

@@ -84,7 +84,9 @@ pub(crate) async fn connect(ensemble: &Ensemble) -> Result<Session, SessionError
         dohle_kerberos::add_java_options(&options);
     }
     let options = Options {
-        kerberos: Kerberos::from_environment().map_err(SessionError::Login)?,
+        kerberos: Kerberos::from_environment()
+            .inspect_err(|reason| eprintln!("Connecting to ZooKeeper without SASL: {reason}"))
+            .unwrap_or_default(),
         dial_timeout: limits::ZOOKEEPER_DIAL,
         answer_timeout: limits::ZOOKEEPER_ANSWER,
         ..Options::default()

@@ -13,9 +13,6 @@ pub enum SessionError {
     Unreachable(String),
     #[error("the connection to ZooKeeper was lost before the response arrived: the request may have been applied")]
     ConnectionLost,
-    /// The Kerberos configuration is not usable.
-    #[error("cannot log in for ZooKeeper: {0}")]
-    Login(String),
     #[error("the session with ZooKeeper has expired")]
     Expired,
     /// It would not be asked about the node that is meant.

@@ -1,6 +1,6 @@
 //! A ZooKeeper session and its operations.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,6 +35,20 @@ impl Default for Options {
             answer_timeout: Duration::from_secs(10),
             proofs: Vec::new(),
             kerberos: None,
+        }
+    }
+}
+
+impl Options {
+    /// The defaults, with the process's Kerberos login if it has one. Like ZooKeeper's client, it goes on without one that is unusable.
+    pub fn from_environment() -> Options {
+        static KERBEROS: LazyLock<Option<Kerberos>> = LazyLock::new(|| {
+            let warn = |reason: &String| tracing::warn!("connecting to ZooKeeper without SASL: {reason}");
+            Kerberos::from_environment().inspect_err(warn).unwrap_or_default()
+        });
+        Options {
+            kerberos: KERBEROS.clone(),
+            ..Options::default()
         }
     }
 }

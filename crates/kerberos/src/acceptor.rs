@@ -48,17 +48,22 @@ impl Acceptor {
         })
     }
 
+    pub fn principal(&self) -> &Principal {
+        &self.keytab.principal
+    }
+
     pub(crate) fn accept(&self, token: &[u8], now_s: i64) -> Result<Accepted> {
         let request = ApRequest::decode(gss::unframe(gss::AP_REQUEST, token)?)?;
-        let service = &self.keytab.principal;
-        ensure!(
-            request.service.eq_ignore_case(service),
-            "the ticket is for {}, but this service is {service}",
-            request.service
-        );
         self.config.check_permitted(request.ticket.kind)?;
-        let ticket = self.keytab.decrypt(Usage::Ticket, &request.ticket);
-        let ticket = Ticket::decode(&ticket.map_err(|error| error.context("cannot decrypt the ticket"))?)?;
+        // The key decides, as in Java: the name is not protected, and may be an alias of this service.
+        let ticket = self
+            .keytab
+            .decrypt(Usage::Ticket, &request.ticket)
+            .map_err(|error| match self.principal() {
+                own if own.eq_ignore_case(&request.service) => error.context("cannot decrypt the ticket"),
+                own => error.context(format!("the ticket is for {}, but this service is {own}", request.service)),
+            });
+        let ticket = Ticket::decode(&ticket?)?;
         let accepted = self
             .check_ticket(&ticket, now_s)
             .and_then(|()| self.authenticate(&ticket, request.authenticator.ciphertext, now_s));
@@ -67,7 +72,7 @@ impl Acceptor {
 
     fn check_ticket(&self, ticket: &Ticket, now_s: i64) -> Result<()> {
         if ticket.start_s - now_s > self.config.clock_skew_s {
-            return Err(KerberosError::new(format!("the ticket is not valid yet, for another {} s", ticket.start_s - now_s)).transient());
+            return Err(KerberosError::new(format!("the ticket is not valid yet: it starts in {} s", ticket.start_s - now_s)).transient());
         }
         ensure!(
             now_s - ticket.end_s <= self.config.clock_skew_s,

@@ -26,7 +26,8 @@ pub struct Krb5Config {
 impl Krb5Config {
     /// The configuration of this process: see [`Krb5Config::find_with`] and [`crate::java_options`].
     pub fn find() -> Result<Krb5Config> {
-        let options = crate::java_options();
+        let [tool, launcher] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"].map(|name| std::env::var(name).unwrap_or_default());
+        let options = format!("{tool} {launcher} {}", crate::java_options());
         Krb5Config::find_with(&|name| property(&options, name))
     }
 
@@ -41,10 +42,17 @@ impl Krb5Config {
         );
         if let Some((realm, kdcs)) = realm.zip(kdcs) {
             profile.add(&["libdefaults", "default_realm"], realm);
+            let has_port = kdcs.split(':').any(|host| host.parse::<u16>().is_ok());
+            ensure!(
+                !has_port,
+                "java.security.krb5.kdc lists hosts between colons; a port can only be set in krb5.conf"
+            );
             kdcs.split(':').for_each(|host| profile.add(&["realms", realm, "kdc"], host));
         }
         if let Some(path) = property("java.security.krb5.conf") {
-            profile.include(Path::new(path))?;
+            if realm.is_none() || Path::new(path).exists() {
+                profile.include(Path::new(path))?;
+            }
             return Krb5Config::new(profile, path);
         }
         let paths = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| "/etc/krb5.conf".to_owned());
@@ -79,11 +87,11 @@ impl Krb5Config {
     }
 
     pub fn default_realm(&self) -> Option<&str> {
-        self.default("default_realm")
+        self.libdefault("default_realm")
     }
 
     /// A value of `[libdefaults]`.
-    pub(crate) fn default(&self, name: &str) -> Option<&str> {
+    pub(crate) fn libdefault(&self, name: &str) -> Option<&str> {
         self.profile.first(&["libdefaults", name])
     }
 

@@ -10,6 +10,8 @@ pub(crate) type Result<T> = std::result::Result<T, KerberosError>;
 pub struct KerberosError {
     message: String,
     is_transient: bool,
+    /// The error code, if a KDC has refused a request.
+    pub(crate) kdc_code: Option<i64>,
 }
 
 impl KerberosError {
@@ -17,6 +19,7 @@ impl KerberosError {
         KerberosError {
             message: message.into(),
             is_transient: false,
+            kdc_code: None,
         }
     }
 

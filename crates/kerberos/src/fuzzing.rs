@@ -4,7 +4,7 @@ use crate::asn1::{integer, message, string};
 use crate::config::profile::Profile;
 use crate::crypto::{EncryptionType, Key, Usage};
 use crate::keytab::{Entry, Keytab};
-use crate::messages::{ApReply, Authenticator, Credential, TICKET, VERSION, encrypted, name};
+use crate::messages::{AP_REP, ApReply, Authenticator, Credential, TICKET, VERSION, encrypted, name};
 use crate::security_layer::SENT_BY_ACCEPTOR;
 use crate::{Acceptor, Krb5Config, NameRules, Principal, SaslServer, SecurityLayer, gss, kdc, keytab, ticket_cache};
 
@@ -47,7 +47,9 @@ pub fn messages(bytes: &[u8]) {
     if !bytes.is_empty() {
         let (token, authenticator) = gss::initiate(&credential(client.clone(), key.clone(), bytes), true);
         let _ = SaslServer::default().step(&acceptor, &token);
-        let _ = ApReply::verify(bytes, &key, &authenticator);
+        for reply in [bytes, &message(AP_REP, &[(2, encrypted(&key, Usage::ApReply, bytes))])] {
+            let _ = ApReply::verify(reply, &key, &authenticator);
+        }
     }
     if let Ok(authenticator) = Authenticator::decode(bytes) {
         let _ = gss::is_mutual(&authenticator);
@@ -60,7 +62,11 @@ pub fn messages(bytes: &[u8]) {
     };
     let _ = request.read_reply(kdc::AS_REP, bytes, &|data| Ok(data.ciphertext.to_vec()));
     let _ = kdc::preauthentication_key(bytes, &[&key]);
-    let _ = SecurityLayer::new(key, SENT_BY_ACCEPTOR, 0, 0).unwrap(bytes);
+    let layer = SecurityLayer::new(key.clone(), SENT_BY_ACCEPTOR, 0, 0);
+    let _ = layer.open(bytes);
+    if let Some(header) = bytes.last_chunk::<16>() {
+        let _ = layer.open(&[&header[..], &key.encrypt(Usage::InitiatorSeal, bytes)].concat());
+    }
 }
 
 /// Reads the bytes as a keytab, a ticket cache, `krb5.conf`, a principal and name rules.

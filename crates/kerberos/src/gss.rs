@@ -31,7 +31,7 @@ pub(crate) fn frame(id: [u8; 2], message: &[u8]) -> Vec<u8> {
 pub(crate) fn unframe(id: [u8; 2], token: &[u8]) -> Result<&[u8]> {
     ensure!(is_initial_token(token), "the token is not a GSSAPI token");
     let message = content(application(0), token)?.strip_prefix(KERBEROS_OID);
-    let message = message.ok_or_else(|| KerberosError::new("the token is for another GSSAPI mechanism than Kerberos 5"))?;
+    let message = message.ok_or_else(|| KerberosError::new("the token is for a GSSAPI mechanism other than Kerberos 5"))?;
     message
         .strip_prefix(&id)
         .ok_or_else(|| KerberosError::new("the token holds an unexpected Kerberos message"))

@@ -20,14 +20,11 @@ pub fn add_java_options(options: &str) {
     ADDED_OPTIONS.lock().extend([" ", options]);
 }
 
-/// The `-Dname=value` options of this process: `user.home`, the added ones, and `KAFKA_OPTS`. The last of two values wins.
+/// The `-Dname=value` options of this process: `user.home`, `KAFKA_OPTS`, and the added ones. The last of two values wins.
 pub fn java_options() -> String {
     let home = std::env::var("HOME").map(|home| format!("-Duser.home={home}")).unwrap_or_default();
-    format!(
-        "{home}{} {}",
-        ADDED_OPTIONS.lock(),
-        std::env::var_os("KAFKA_OPTS").unwrap_or_default().display()
-    )
+    let of_kafka = std::env::var_os("KAFKA_OPTS").unwrap_or_default();
+    format!("{home} {}{}", of_kafka.display(), ADDED_OPTIONS.lock())
 }
 
 pub(crate) struct ModuleOptions<'a>(pub(crate) &'a BTreeMap<String, String>);
@@ -51,7 +48,7 @@ impl ModuleOptions<'_> {
         let missing = |option| KerberosError::new(format!("{LOGIN_MODULE} has useKeyTab=true, but no {option}"));
         let name = self
             .get("keyTab")
-            .or(config.default("default_keytab_name"))
+            .or(config.libdefault("default_keytab_name"))
             .ok_or_else(|| missing("keyTab"))?;
         Keytab::open(&files::path_of(name)?, self.principal(config)?.ok_or_else(|| missing("principal"))?)
     }

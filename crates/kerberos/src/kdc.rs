@@ -23,6 +23,8 @@ const PA_TGS_REQ: i64 = 1;
 const PA_ENC_TIMESTAMP: i64 = 2;
 const PA_ETYPE_INFO2: i64 = 19;
 
+pub(crate) const SERVICE_UNKNOWN: i64 = 7;
+pub(crate) const PREAUTH_FAILED: i64 = 24;
 const PREAUTH_REQUIRED: i64 = 25;
 const SERVICE_UNAVAILABLE: i64 = 29;
 
@@ -45,15 +47,11 @@ pub(crate) async fn log_in(config: &Krb5Config, keytab: &Keytab) -> Result<Crede
 }
 
 /// Gets a ticket for a service, with a ticket-granting ticket for its realm.
-pub(crate) async fn get_ticket(config: &Krb5Config, granting: &Credential, service: &Principal) -> Result<Credential> {
-    let request = Request::new(&granting.client, service.clone());
-    let (body, key) = (request.body(Vec::new(), &config.permitted), &granting.key);
-    let authenticator = Authenticator::now(
-        &granting.client,
-        key.kind.checksum_type(),
-        key.checksum(Usage::TgsChecksum, &[&body]),
-    );
-    let proof = ApRequest::encode(granting, &authenticator, Usage::TgsAuthenticator, false);
+pub(crate) async fn get_ticket(config: &Krb5Config, tgt: &Credential, service: &Principal) -> Result<Credential> {
+    let request = Request::new(&tgt.client, service.clone());
+    let (body, key) = (request.body(Vec::new(), &config.permitted), &tgt.key);
+    let authenticator = Authenticator::now(&tgt.client, key.kind.checksum_type(), key.checksum(Usage::TgsChecksum, &[&body]));
+    let proof = ApRequest::encode(tgt, &authenticator, Usage::TgsAuthenticator, false);
     let reply = transport::exchange(config, &service.realm, &encode(TGS_REQ, Some((PA_TGS_REQ, &proof)), &body)).await?;
     request.read_reply(TGS_REP, &reply, &|data| key.decrypt(Usage::TgsReply, data.ciphertext))
 }
@@ -149,7 +147,7 @@ fn refusal(code: i64) -> KerberosError {
     let (reason, is_transient) = match code {
         1 | 23 => ("the client's account or key has expired", false),
         6 => ("client not found in the Kerberos database", false),
-        7 => (
+        SERVICE_UNKNOWN => (
             "server not found in the Kerberos database; connect by the host name that is in the service's principal",
             false,
         ),
@@ -161,13 +159,14 @@ fn refusal(code: i64) -> KerberosError {
         18 => ("the client's account is locked or disabled", false),
         // The next attempt gets a new ticket-granting ticket.
         20 | 31..=34 | 44 => ("the ticket-granting ticket has expired or is not valid", true),
-        24 => ("preauthentication failed; the keytab may be out of date", false),
+        PREAUTH_FAILED => ("preauthentication failed; the keytab may be out of date", false),
         PREAUTH_REQUIRED => ("more preauthentication is required; FAST and PKINIT are not supported", false),
         SERVICE_UNAVAILABLE | 60 => ("it cannot serve the request", true),
         37 => ("clock skew too great", true),
         68 => ("wrong realm", false),
         _ => ("see the KDC's log", false),
     };
-    let error = KerberosError::new(format!("the KDC returned error {code}: {reason}"));
+    let mut error = KerberosError::new(format!("the KDC returned error {code}: {reason}"));
+    error.kdc_code = Some(code);
     if is_transient { error.transient() } else { error }
 }

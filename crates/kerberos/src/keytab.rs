@@ -63,9 +63,13 @@ impl Keytab {
                     );
                     *loaded = (current, entries);
                 }
-                // The next call tries again, in case the cause was not the file.
-                Err(error) if loaded.0.take().is_some() => tracing::warn!("keeping the previous keys: {error}"),
-                Err(_) => {}
+                Err(error) => {
+                    if loaded.0.is_some() || !error.is_transient() {
+                        tracing::warn!("keeping the previous keys: {error}");
+                    }
+                    // After an I/O error the next call tries again.
+                    loaded.0 = current.filter(|_| !error.is_transient());
+                }
             }
         }
         Arc::clone(&loaded.1)
@@ -86,7 +90,7 @@ impl Keytab {
             .map(|version| format!("version {version} and "))
             .unwrap_or_default();
         let (key, path) = (
-            format!("key of {} with {version}type {}", self.principal, data.kind),
+            format!("key for {} with {version}type {}", self.principal, data.kind),
             self.path.display(),
         );
         Err(match failure {
@@ -102,7 +106,9 @@ fn stamp(path: &Path) -> Stamp {
 }
 
 fn load(path: &Path, principal: &Principal) -> Result<Arc<[Entry]>> {
-    let entries = files::read(path).and_then(|bytes| parse(&bytes, principal));
+    let entries = files::read(path)
+        .map_err(KerberosError::transient)
+        .and_then(|bytes| parse(&bytes, principal));
     Ok(entries
         .map_err(|error| error.context(format!("the keytab {}", path.display())))?
         .into())
@@ -122,20 +128,24 @@ pub(crate) fn parse(mut bytes: &[u8], principal: &Principal) -> Result<Vec<Entry
             // A deleted entry.
             ..0 => {}
             _ => match read_principal(&mut record)? {
-                owner if owner != *principal => other = Some(owner),
-                _ => match read_entry(record) {
-                    Ok(entry) => entries.push(entry),
+                owner if !owner.eq_ignore_case(principal) => other = Some(owner),
+                owner => match read_entry(record) {
+                    Ok(entry) => entries.push((owner == *principal, entry)),
                     Err(error) => unusable = Some(error),
                 },
             },
         }
     }
+    // As in Java, case is ignored if need be, and the last of equal versions is the newest.
+    let has_exact = entries.iter().any(|(is_exact, _)| *is_exact);
+    let matching = entries.into_iter().rev().filter(|(is_exact, _)| *is_exact == has_exact);
+    let mut entries = Vec::from_iter(matching.map(|(_, entry)| entry));
     entries.sort_by_key(|entry| Reverse(entry.version));
     match (unusable, other) {
         _ if !entries.is_empty() => Ok(entries),
-        (Some(error), _) => Err(error.context(format!("it has no usable key of {principal}"))),
+        (Some(error), _) => Err(error.context(format!("it has no usable key for {principal}"))),
         (None, Some(other)) => Err(KerberosError::new(format!(
-            "it has no key of {principal}, only of others such as {other}"
+            "it has no key for {principal}, only for others such as {other}"
         ))),
         (None, None) => Err(KerberosError::new("it has no keys")),
     }

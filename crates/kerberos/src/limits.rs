@@ -35,3 +35,7 @@ pub(crate) const KDC_STAGGER: Duration = Duration::from_secs(1);
 
 /// The shortest time between two requests for the same ticket.
 pub(crate) const KDC_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The first and the longest wait after the KDC has rejected a key. Each such attempt counts towards locking the account.
+pub(crate) const WRONG_KEY_BACKOFF_MIN: Duration = Duration::from_secs(30);
+pub(crate) const WRONG_KEY_BACKOFF_MAX: Duration = Duration::from_secs(15 * 60);

@@ -3,6 +3,9 @@
 //! Tickets are fetched when a connection needs them. One that is used in the last fifth of its lifetime is replaced in the background, so
 //! a connection waits for the KDC only if there is no valid ticket.
 
+mod service_name;
+mod tgt;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -23,6 +26,8 @@ use crate::messages::Credential;
 use crate::principal::Principal;
 use crate::sasl_client::{Qop, SaslClient};
 use crate::{gss, kdc, now_s, ticket_cache};
+use service_name::ServiceName;
+use tgt::Tgt;
 
 /// The credentials of a client. The constructors read files, but do not contact the KDC.
 pub struct Login(Arc<Shared>);
@@ -32,7 +37,7 @@ struct Shared {
     principal: Principal,
     source: Source,
     /// The ticket-granting ticket. It is locked during a request, because many connections need the same ticket at once.
-    granting: Arc<AsyncMutex<Option<Credential>>>,
+    tgt: Arc<AsyncMutex<Tgt>>,
     tickets: Mutex<BTreeMap<Principal, Slot>>,
 }
 
@@ -76,6 +81,9 @@ impl Login {
             uses_cache,
             "Krb5LoginModule needs useKeyTab=true or useTicketCache=true; there is no prompt for a password"
         );
+        if options.is_set("renewTGT") {
+            tracing::warn!("renewTGT=true has no effect: renew the ticket cache with kinit, or use a keytab");
+        }
         let expected = options.principal(&config)?;
         let login = Login::from_cache(config, options.get("ticketCache")).map_err(|error| match keytab_error {
             Some(first) => KerberosError::new(format!("{first}; and {error}")),
@@ -97,7 +105,7 @@ impl Login {
             config,
             principal,
             source,
-            granting: Arc::default(),
+            tgt: Arc::default(),
             tickets: Mutex::default(),
         })))
     }
@@ -124,24 +132,27 @@ impl Login {
     }
 
     async fn ticket(&self, service: &str) -> Result<Arc<Credential>> {
-        let (shared, service) = (Arc::clone(&self.0), self.0.service_principal(service)?);
+        let (shared, service) = (
+            Arc::clone(&self.0),
+            ServiceName::parse(&self.0.config, service, &self.0.principal.realm)?,
+        );
         if let Some(Slot {
             ticket: Ok(ticket),
             is_suspect: false,
             ..
-        }) = shared.slot(&service)
+        }) = shared.slot(&service.principal)
             && ticket.is_valid(now_s())
         {
             if !ticket.is_fresh(now_s())
-                && let Ok(granting) = Arc::clone(&shared.granting).try_lock_owned()
+                && let Ok(tgt) = Arc::clone(&shared.tgt).try_lock_owned()
             {
-                tokio::spawn(shared.refresh(granting, service));
+                tokio::spawn(shared.refresh(tgt, service));
             }
             return Ok(ticket);
         }
-        let granting = Arc::clone(&shared.granting).lock_owned().await;
+        let tgt = Arc::clone(&shared.tgt).lock_owned().await;
         // In a task, so that a caller whose timeout is shorter than a slow KDC's response finds the ticket on its next attempt.
-        let refreshed = tokio::spawn(shared.refresh(granting, service)).await;
+        let refreshed = tokio::spawn(shared.refresh(tgt, service)).await;
         refreshed.map_err(|error| KerberosError::new(error.to_string()).transient())?
     }
 }
@@ -151,24 +162,13 @@ impl Shared {
         self.tickets.lock().get(service).cloned()
     }
 
-    /// A name without a realm is host-based. The host is not canonicalized, because DNS is not authenticated.
-    fn service_principal(&self, service: &str) -> Result<Principal> {
-        let mut principal = Principal::parse(service, self.config.default_realm().or(Some(&self.principal.realm)))?;
-        if let [_, host] = &mut principal.components[..]
-            && !service.contains('@')
-        {
-            *host = host.trim_end_matches('.').to_lowercase();
-            principal.realm = self.config.realm_of_host(host).unwrap_or(&self.principal.realm).to_owned();
-        }
-        Ok(principal)
-    }
-
-    async fn refresh(self: Arc<Self>, mut granting: OwnedMutexGuard<Option<Credential>>, service: Principal) -> Result<Arc<Credential>> {
+    async fn refresh(self: Arc<Self>, mut tgt: OwnedMutexGuard<Tgt>, name: ServiceName) -> Result<Arc<Credential>> {
+        let service = name.principal.clone();
         let previous = match self.slot(&service) {
             Some(slot) if Instant::now() < slot.retry_at => return slot.ticket,
             slot => slot.and_then(|slot| slot.ticket.ok()),
         };
-        let ticket = self.fetch(&mut granting, &service).await.map(Arc::new).or_else(|error| {
+        let ticket = self.fetch(&mut tgt, &name).await.map(Arc::new).or_else(|error| {
             let error = error.context(format!("{} cannot get a Kerberos ticket for {service}", self.principal));
             let valid = previous.filter(|ticket| ticket.is_valid(now_s())).ok_or_else(|| error.clone())?;
             tracing::warn!("{error}; the current ticket is valid for another {} s", valid.end_s - now_s());
@@ -189,27 +189,41 @@ impl Shared {
         ticket
     }
 
-    /// After a failure `kept` is empty, and the next attempt logs in again.
-    async fn fetch(&self, kept: &mut Option<Credential>, service: &Principal) -> Result<Credential> {
-        let granting = match (&self.source, kept.take()) {
-            (Source::Cache(path), _) => ticket_cache::load(path)?,
-            (Source::Keytab(_), Some(granting)) if granting.is_fresh(now_s()) => granting,
-            (Source::Keytab(keytab), _) => kdc::log_in(&self.config, keytab).await?,
+    async fn fetch(&self, cached: &mut Tgt, name: &ServiceName) -> Result<Credential> {
+        let tgt = match &self.source {
+            Source::Cache(path) => ticket_cache::load(path)?,
+            Source::Keytab(keytab) => cached.get(&self.config, keytab).await?,
         };
         ensure!(
-            granting.client.eq_ignore_case(&self.principal),
+            tgt.client.eq_ignore_case(&self.principal),
             "the ticket cache now belongs to {}",
-            granting.client
+            tgt.client
         );
-        let mut cross_realm = None;
-        if service.realm != self.principal.realm {
-            let trust = Principal::ticket_granting(&service.realm, &self.principal.realm);
-            let ticket = kdc::get_ticket(&self.config, &granting, &trust).await;
-            cross_realm = Some(ticket.map_err(|error| error.context(format!("another realm needs the direct trust {trust}")))?);
+        let ticket = self.request(&tgt, &name.principal).await;
+        match ticket.as_ref().err().and_then(|error| error.kdc_code) {
+            Some(kdc::SERVICE_UNKNOWN) => {
+                if let Some(canonical) = name.canonical(&self.config).await {
+                    return self
+                        .request(&tgt, &canonical)
+                        .await
+                        .map_err(|error| error.context(format!("also tried {canonical}")));
+                }
+            }
+            // The cause may be the ticket-granting ticket.
+            Some(_) => cached.ticket = None,
+            None => {}
         }
-        let ticket = kdc::get_ticket(&self.config, cross_realm.as_ref().unwrap_or(&granting), service).await?;
-        *kept = Some(granting);
-        Ok(ticket)
+        ticket
+    }
+
+    async fn request(&self, tgt: &Credential, service: &Principal) -> Result<Credential> {
+        if service.realm == self.principal.realm {
+            return kdc::get_ticket(&self.config, tgt, service).await;
+        }
+        let trust = Principal::ticket_granting(&service.realm, &self.principal.realm);
+        let foreign = kdc::get_ticket(&self.config, tgt, &trust).await;
+        let foreign = foreign.map_err(|error| error.context(format!("cross-realm authentication requires {trust}")))?;
+        kdc::get_ticket(&self.config, &foreign, service).await
     }
 }
 

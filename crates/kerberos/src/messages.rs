@@ -12,7 +12,7 @@ pub(crate) const TICKET: u32 = 1;
 const AUTHENTICATOR: u32 = 2;
 pub(crate) const ENC_TICKET_PART: u32 = 3;
 const AP_REQ: u32 = 14;
-const AP_REP: u32 = 15;
+pub(crate) const AP_REP: u32 = 15;
 const ENC_AP_REP_PART: u32 = 27;
 
 /// A ticket as its client holds it.
@@ -110,7 +110,7 @@ pub(crate) struct ApRequest<'a> {
 impl<'a> ApRequest<'a> {
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<ApRequest<'a>> {
         let fields = Fields::of_message(AP_REQ, bytes)?;
-        ensure!(fields.integer(0)? == VERSION, "the message is not of Kerberos version {VERSION}");
+        ensure!(fields.integer(0)? == VERSION, "unsupported Kerberos version");
         let ticket = Fields::of_message(TICKET, fields.raw(3)?)?;
         let service = ticket.principal(1)?;
         Ok(ApRequest {

@@ -95,7 +95,10 @@ impl NameRules {
     /// principal, but which another client could set to anything.
     pub fn zookeeper_id(&self, principal: &Principal, removes_host: bool, removes_realm: bool) -> Result<String> {
         let parts = parts(principal)?;
-        let Ok(mut id) = self.short_name(principal) else {
+        let short = self
+            .short_name(principal)
+            .inspect_err(|error| tracing::info!("{error}, so its id is the whole principal"));
+        let Ok(mut id) = short else {
             return Ok(principal.to_string());
         };
         if let Some(host) = parts.get(2).filter(|_| !removes_host) {

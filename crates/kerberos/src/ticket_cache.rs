@@ -1,5 +1,6 @@
 //! Reads the ticket-granting ticket from the file that `kinit` writes (MIT's format, versions 3 and 4).
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Buf;
@@ -14,11 +15,20 @@ use crate::principal::Principal;
 /// The path of the named cache, or of the user's default one.
 pub(crate) fn locate(config: &Krb5Config, name: Option<&str>) -> Result<PathBuf> {
     let variable = std::env::var("KRB5CCNAME").ok().filter(|name| !name.is_empty());
-    let name = name
-        .or(variable.as_deref())
-        .or(config.default("default_ccache_name"))
-        .unwrap_or("/tmp/krb5cc_%{uid}");
-    let path = files::path_of(&name.replace("%{uid}", &rustix::process::getuid().as_raw().to_string()));
+    let uid = rustix::process::getuid().as_raw();
+    let standard = format!("/tmp/krb5cc_{uid}");
+    // Java ignores this setting, so the standard file is often in use where it names a keyring.
+    let is_own = std::fs::metadata(&standard).is_ok_and(|file| file.uid() == uid);
+    let configured = config
+        .libdefault("default_ccache_name")
+        .filter(|name| !is_own || files::path_of(name).is_ok());
+    let name = name.or(variable.as_deref()).or(configured).unwrap_or(&standard);
+    let name = name.replace("%{euid}", "%{uid}").replace("%{uid}", &uid.to_string());
+    ensure!(
+        !name.contains("%{"),
+        "the ticket cache {name}: only %{{uid}} is expanded; set KRB5CCNAME=FILE:PATH"
+    );
+    let path = files::path_of(&name);
     path.map_err(|error| KerberosError::new(format!("the ticket cache {error} (set KRB5CCNAME=FILE:PATH, and run kinit)")))
 }
 

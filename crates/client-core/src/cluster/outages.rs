@@ -44,7 +44,8 @@ impl Outages {
                 self.0.lock().fail(address, reason);
                 self.tell(address);
             }
-            // Told by whoever gives up.
+            // Told by whoever gives up. For a caller that goes on trying, an earlier reason is no longer true.
+            Err(ClientError::Refused { message: reason, .. } | ClientError::Insecure { reason, .. }) => self.0.lock().fail(address, reason),
             Err(_) => {}
         }
         outcome

@@ -137,7 +137,7 @@ impl<'a> Search<'a> {
     async fn run(mut self, advice: &str) -> Result<Discovered> {
         let (began, mut logged) = (Instant::now(), String::new());
         loop {
-            let session = Session::open(self.ensemble.without_chroot(), Options::default());
+            let session = Session::open(self.ensemble.without_chroot(), Options::from_environment());
             let step = self.attempt(&session).await;
             session.close(limits::DISCOVERY_RETRY).await;
             let awaited = match step.map_err(anyhow::Error::downcast::<SessionError>) {

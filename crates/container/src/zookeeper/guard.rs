@@ -50,7 +50,7 @@ impl Guard {
 
     /// Checks once, before the node starts. An unreachable ZooKeeper is not an error.
     pub async fn check(&self, cluster_id: Option<&str>) -> Result<()> {
-        let session = Session::open(self.ensemble.clone(), Options::default());
+        let session = Session::open(self.ensemble.clone(), Options::from_environment());
         let read = async {
             session.connected().await?;
             Registered::read(&session, "").await
@@ -66,7 +66,7 @@ impl Guard {
         let mut confirmations = 0;
         // Two brokers can claim ZooKeeper at once, so the first confirmation is not final.
         while confirmations < 2 {
-            let session = Session::open(self.ensemble.clone(), Options::default());
+            let session = Session::open(self.ensemble.clone(), Options::from_environment());
             if let Ok(registered) = Registered::read(&session, "").await {
                 if let Some(error) = self.conflict(&registered, Some(cluster_id)) {
                     return error;

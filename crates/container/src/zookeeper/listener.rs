@@ -37,7 +37,7 @@ pub(super) fn address(config: &NodeConfig) -> Option<Endpoint> {
             || config
                 .values
                 .optional(MECHANISM)
-                .is_none_or(|mechanism| mechanism.starts_with("SCRAM"))
+                .is_some_and(|mechanism| mechanism.starts_with("SCRAM"))
         {
             return None;
         }

@@ -30,7 +30,7 @@ pub(super) async fn exchange(config: &Krb5Config, realm: &str, request: &[u8]) -
         match finished.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string()))) {
             Some(Ok(reply)) => return Ok(reply),
             Some(Err(failure)) => failures.push(failure),
-            None => return Err(KerberosError::new(format!("no KDC responds over TCP ({})", failures.join("; "))).transient()),
+            None => return Err(KerberosError::new(format!("cannot reach any KDC over TCP ({})", failures.join("; "))).transient()),
         }
     }
 }

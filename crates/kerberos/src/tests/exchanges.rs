@@ -3,14 +3,14 @@
 use proptest::prelude::*;
 
 use super::{assert_fails, principal};
-use crate::asn1::{flags, message, sequence_of, string, time};
+use crate::asn1::{Fields, flags, integer, message, sequence_of, string, time};
 use crate::crypto::{EncryptionType, Usage};
 use crate::error::Result;
 use crate::fuzzing::{self, acceptor, credential, key};
 use crate::limits::REPLAYS_PER_CLIENT_MAX;
-use crate::messages::{ApRequest, Credential, ENC_TICKET_PART, Ticket, name, typed};
+use crate::messages::{AP_REP, ApRequest, Authenticator, Credential, ENC_TICKET_PART, TICKET, Ticket, encrypted, name, typed};
 use crate::replay_cache::ReplayCache;
-use crate::security_layer::SENT_BY_ACCEPTOR;
+use crate::security_layer::{ACCEPTOR_SUBKEY, SENT_BY_ACCEPTOR};
 use crate::{Principal, Qop, SaslClient, SaslServer, SecurityLayer, ServerStep, gss, now_s};
 
 const AES: EncryptionType = EncryptionType::Aes256Sha1;
@@ -117,15 +117,65 @@ fn a_client_that_overflows_the_replay_cache_admits_no_replay_and_locks_out_nobod
 }
 
 #[test]
-fn a_truncated_or_altered_token_is_never_accepted() {
+fn no_change_to_a_used_token_gets_it_past_the_replay_cache() {
     let (token, _) = gss::initiate(&ticket(AES, &[]), false);
-    // From here on, a change outside the encrypted parts leaves a replay.
     first_step(&token).unwrap();
     for index in 0..token.len() {
         let mut altered = token.clone();
         altered[index] ^= 1;
         assert!(first_step(&token[..index]).is_err() && first_step(&altered).is_err(), "{index}");
     }
+}
+
+#[test]
+fn every_encrypted_byte_of_a_ticket_is_protected_and_its_name_may_be_an_alias() {
+    for kind in EncryptionType::ALL {
+        let mut credential = ticket(kind, &[]);
+        let (fields, length) = (Fields::of_message(TICKET, &credential.ticket).unwrap(), credential.ticket.len());
+        for index in length - fields.encrypted(3).unwrap().ciphertext.len()..length {
+            let mut altered = credential.clone();
+            altered.ticket[index] ^= 1;
+            assert_fails(authenticate(&altered), "cannot decrypt the ticket");
+        }
+        let host = credential.ticket.windows(9).position(|bytes| bytes == b"localhost").unwrap();
+        credential.ticket[host] = b'v';
+        authenticate(&credential).unwrap();
+    }
+}
+
+#[test]
+fn a_client_without_a_subkey_uses_the_session_key() {
+    let (credential, acceptor, mut server) = (ticket(AES, &[]), acceptor(key(AES)), SaslServer::default());
+    let (_, mut authenticator) = gss::initiate(&credential, false);
+    authenticator.subkey = None;
+    let request = ApRequest::encode(&credential, &authenticator, Usage::Authenticator, false);
+    server.step(&acceptor, &gss::frame(gss::AP_REQUEST, &request)).unwrap();
+    let choice = layer(0, false).wrap(&[1, 0, 0, 0]);
+    assert_eq!(server.step(&acceptor, &choice), Ok(ServerStep::Authenticated(principal("alice"))));
+}
+
+#[test]
+fn a_client_seals_with_the_subkey_of_the_server() {
+    let (credential, subkey) = (ticket(AES, &[]), key(EncryptionType::Aes128Sha256));
+    let (mut client, token) = SaslClient::begin(&credential, &[Qop::AuthConf, Qop::Auth]);
+    let request = ApRequest::decode(gss::unframe(gss::AP_REQUEST, &token).unwrap()).unwrap();
+    let sent = Authenticator::decode(&key(AES).decrypt(Usage::Authenticator, request.authenticator.ciphertext).unwrap()).unwrap();
+    let part = message(
+        27,
+        &[
+            (0, time(sent.time_s)),
+            (1, integer(sent.microseconds)),
+            (2, typed(19, subkey.bytes())),
+            (3, integer(9)),
+        ],
+    );
+    let reply = message(AP_REP, &[(2, encrypted(&key(AES), Usage::ApReply, &part))]);
+    client.step(&gss::frame(gss::AP_REPLY, &reply)).unwrap();
+    let mut server = SecurityLayer::new(subkey, SENT_BY_ACCEPTOR | ACCEPTOR_SUBKEY, 9, sent.sequence_number);
+    let choice = client.step(&server.wrap(&[7, 1, 0, 0])).unwrap();
+    assert_eq!((choice[2], server.unwrap(&choice).unwrap()[0]), (ACCEPTOR_SUBKEY, 4));
+    let sealed = client.into_security_layer().unwrap().wrap(b"row");
+    assert_eq!(server.negotiated(true, 0).unwrap(&sealed).unwrap(), b"row");
 }
 
 #[test]

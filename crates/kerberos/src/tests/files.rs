@@ -55,7 +55,7 @@ fn a_keytab_works_with_wrong_versions_and_holes_and_follows_its_file() {
     decrypt(&old, 1).unwrap();
     assert_fails(
         decrypt(&new, 2),
-        "has no key of a@EXAMPLE.TEST with version 2 and type aes256-cts-hmac-sha1-96",
+        "has no key for a@EXAMPLE.TEST with version 2 and type aes256-cts-hmac-sha1-96",
     );
     let rotated = file(&[entry("a", 2, 18, new.bytes())]);
     fs::write(&path, &rotated[..20]).unwrap();
@@ -63,6 +63,24 @@ fn a_keytab_works_with_wrong_versions_and_holes_and_follows_its_file() {
     fs::write(&path, rotated).unwrap();
     decrypt(&new, 2).unwrap();
     assert_fails(decrypt(&old, 1), "has no key");
+}
+
+#[test]
+fn the_last_entry_is_the_newest_and_another_case_is_only_a_fallback() {
+    let bytes = file(&[
+        entry("ab", 1, 17, &[1; 16]),
+        entry("ab", 1, 17, &[2; 16]),
+        entry("AB", 1, 17, &[3; 16]),
+    ]);
+    let keys = |name| {
+        Vec::from_iter(
+            keytab::parse(&bytes, &principal(name))
+                .unwrap()
+                .iter()
+                .map(|entry| entry.key.bytes()[0]),
+        )
+    };
+    assert_eq!((keys("ab"), keys("Ab")), (vec![2, 1], vec![3, 2, 1]));
 }
 
 #[test]

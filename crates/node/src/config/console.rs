@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use dohle_client_core::SecurityProtocol;
 
-use super::http_ports::{client_settings, key_store, login_methods};
+use super::http_ports::{NO_GSSAPI, client_settings, has_only_gssapi, key_store, login_methods};
 use super::security::setting;
 use super::{ConfigError, Endpoint, Listener, NodeConfig, bad_value};
 
@@ -61,6 +61,9 @@ fn cluster_listener(config: &NodeConfig) -> Result<&Listener, &'static str> {
     let best = with_logins.min_by_key(|listener| (!listener.protocol.is_encrypted(), listener.name == config.listeners.inter_broker));
     if let Some(listener) = best {
         return Ok(listener);
+    }
+    if listeners.iter().any(has_only_gssapi) {
+        return Err(NO_GSSAPI);
     }
     let knows_users = |listener: &Listener| {
         let asks = setting(&config.values, &listener.name, "ssl.client.auth").is_some_and(|asks| asks.eq_ignore_ascii_case("required"));

@@ -30,6 +30,8 @@ const TRUST_STORE: [(&str, &str); 3] = [
     ("ssl.truststore.password", "ssl.keystore.password"),
 ];
 
+pub(super) const NO_GSSAPI: &str = "HTTP clients cannot authenticate with GSSAPI, so the listener also needs PLAIN, SCRAM or OAUTHBEARER";
+
 impl NodeConfig {
     /// The listener whose TLS and authentication settings the metrics port uses.
     pub fn metrics_security(&self) -> Option<&Listener> {
@@ -45,6 +47,9 @@ pub(super) fn resolve(config: &mut NodeConfig) -> Result<Vec<String>, ConfigErro
     if let Some(name) = config.values.optional(METRICS_SECURITY) {
         let listener = config.metrics_security();
         let listener = listener.ok_or_else(|| super::bad_value(METRICS_SECURITY, name, "the name of one of this node's listeners"))?;
+        if has_only_gssapi(listener) {
+            return Err(ConfigError::Rule(format!("{METRICS_SECURITY}={name}: {NO_GSSAPI}")));
+        }
         if listener.protocol == SecurityProtocol::Plaintext {
             warnings.push(format!(
                 "{METRICS_SECURITY}={name}: that listener has neither TLS nor SASL authentication"
@@ -55,7 +60,7 @@ pub(super) fn resolve(config: &mut NodeConfig) -> Result<Vec<String>, ConfigErro
         return Ok(warnings);
     }
     let mut values = config.values.as_map().clone();
-    for (key, value) in certificate(config).into_iter().chain(cluster_settings(config)).flatten() {
+    for (key, value) in certificate(config).into_iter().chain(cluster_settings(config)?).flatten() {
         if config.values.optional(&key).is_none() {
             values.insert(key, value);
         }
@@ -101,20 +106,32 @@ fn of_proxy(values: Values) -> Values {
 }
 
 /// Cluster settings for a proxy that authenticates its callers. It does so by default if it has no other way to connect to the cluster.
-fn cluster_settings(config: &NodeConfig) -> Option<Values> {
+fn cluster_settings(config: &NodeConfig) -> Result<Option<Values>, ConfigError> {
     let (values, listeners) = (&config.values, &config.listeners.clients);
     let is_asked = has_logins(values);
     let has_other_way =
         listeners.iter().any(|listener| listener.protocol == SecurityProtocol::Plaintext) || values.optional(PROTOCOL).is_some();
     if !is_asked && (has_other_way || values.optional(METHOD).is_some()) || has_any(values, "rest.client.bootstrap.servers") {
-        return None;
+        return Ok(None);
     }
     let wanted = values.optional(PROTOCOL).and_then(SecurityProtocol::named);
     let fitting = listeners
         .iter()
         .filter(|listener| wanted.map_or(listener.protocol.has_login(), |wanted| wanted == listener.protocol));
     // Prefer a TLS listener for passwords.
-    let listener = fitting.min_by_key(|listener| (!listener.protocol.is_encrypted(), listener.name == config.listeners.inter_broker))?;
+    let best = fitting.min_by_key(|listener| {
+        (
+            has_only_gssapi(listener),
+            !listener.protocol.is_encrypted(),
+            listener.name == config.listeners.inter_broker,
+        )
+    });
+    let Some(listener) = best else { return Ok(None) };
+    if has_only_gssapi(listener) {
+        return Err(ConfigError::Rule(format!(
+            "rest.listeners: {NO_GSSAPI}. With {METHOD}=NONE, all callers share the login in rest.client.*"
+        )));
+    }
     let mut found = of_proxy(client_settings(values, listener));
     if has_any(values, "rest.client.ssl.truststore.") {
         found.retain(|key, _| !key.starts_with("rest.client.ssl."));
@@ -122,7 +139,7 @@ fn cluster_settings(config: &NodeConfig) -> Option<Values> {
     if !is_asked && listener.security.sasl.is_some() {
         found.insert(METHOD.to_owned(), login_methods(listener));
     }
-    Some(found)
+    Ok(Some(found))
 }
 
 /// The settings of a proxy that reaches the cluster at this listener, without `rest.` before them.
@@ -155,6 +172,10 @@ pub(super) fn login_methods(listener: &Listener) -> String {
     let passwords = rules.mechanisms.keys().find(is_for_passwords).map(|_| "BASIC");
     let tokens = rules.tokens.as_ref().map(|_| "OAUTHBEARER");
     Vec::from_iter(passwords.into_iter().chain(tokens)).join(",")
+}
+
+pub(super) fn has_only_gssapi(listener: &Listener) -> bool {
+    listener.security.sasl.is_some() && login_methods(listener).is_empty()
 }
 
 fn is_for_passwords(mechanism: &&Mechanism) -> bool {

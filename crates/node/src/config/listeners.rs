@@ -99,14 +99,21 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// The advertised address, or else the bound one, with this machine's name for a wildcard.
+    /// The host in the listener's Kerberos principal. Clients derive the principal from the name that they connect to.
+    pub fn kerberos_host(&self) -> Option<String> {
+        let kerberos = self.security.sasl.as_ref()?.kerberos.as_ref()?;
+        kerberos.acceptor.principal().components().get(1).cloned()
+    }
+
+    /// The advertised address, or else the bound one, with the Kerberos host or this machine's name for a wildcard.
     pub fn reachable(&self) -> Endpoint {
         if let Some(advertised) = &self.advertised {
             return advertised.clone();
         }
         let is_any = self.bind.host.is_empty() || self.bind.is_meta_address();
         let host = if is_any {
-            rustix::system::uname().nodename().to_string_lossy().into_owned()
+            self.kerberos_host()
+                .unwrap_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned())
         } else {
             self.bind.host.clone()
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dohle_metadata::config::key::ConfigKind::{Enum, Int, List, String as Text};
 use dohle_metadata::config::key::{ConfigKey, ConfigKind};
 
-use super::http_ports::{client_settings, key_store, login_methods};
+use super::http_ports::{NO_GSSAPI, client_settings, has_only_gssapi, key_store, login_methods};
 use super::{ConfigError, Listener, NodeConfig};
 
 const PREFIX: &str = "schema.registry.";
@@ -133,6 +133,8 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
     }
     let rule = if !config.roles.broker {
         format!("{LISTENERS}: a controller-only node has no schema registry; set it on a broker")
+    } else if !is_open(config) && sasl_listener(config).is_none() && config.listeners.clients.iter().any(has_only_gssapi) {
+        format!("{LISTENERS}: {NO_GSSAPI}. {METHOD}=NONE opens the registry to anyone")
     } else if config.values.optional(METHOD).is_some() && !is_open(config) && sasl_listener(config).is_none() {
         format!("{METHOD}: the cluster authenticates the registry's clients, so this node needs a listener with SASL")
     } else {

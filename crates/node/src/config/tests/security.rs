@@ -157,3 +157,27 @@ fn kafkas_own_classes_and_config_providers_cause_no_warning() {
     let (config, _) = with(&[("sasl.server.callback.handler.class", builder)]).unwrap();
     assert_eq!(config.not_enforced.len(), 1);
 }
+
+#[test]
+fn a_gssapi_listener_on_all_interfaces_is_reached_at_the_host_of_its_principal() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let entry = [
+        &b"\0\x02\0\x01R\0\x05kafka\0\x0bone.example"[..],
+        &[0; 9],
+        &[0, 17, 0, 16],
+        &[7; 16],
+    ]
+    .concat();
+    std::fs::write(&file, [&[5, 2, 0, 0, 0, entry.len() as u8], &entry[..]].concat()).unwrap();
+    let module = format!(
+        "Krb5LoginModule required useKeyTab=true keyTab='{}' principal='kafka/one.example@R';",
+        file.path().display()
+    );
+    let set = [("listeners", "PLAINTEXT://:1,SASL_PLAINTEXT://:2"), ("sasl.jaas.config", &module)];
+    let overrides = Overrides {
+        set: set.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        ..Overrides::default()
+    };
+    let (config, _) = NodeConfig::load(None, &overrides).unwrap();
+    assert_eq!(config.listeners.clients[1].reachable().to_string(), "one.example:2");
+}
