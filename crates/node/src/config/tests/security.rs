@@ -6,6 +6,7 @@ use super::with;
 use crate::config::altered::{is_security_key, must_be_in_force};
 use crate::config::not_enforced::lines;
 use crate::config::settings::{StaticValues, Values};
+use crate::config::{NodeConfig, Overrides};
 
 /// `settings` have spaces between them.
 fn file(settings: &str) -> Values {
