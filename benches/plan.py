@@ -69,6 +69,7 @@ OPTIONAL = {
     "test_keeper.py::test_keeper_start": 10,
     "test_keeper.py::test_keeper_requests": 80,
     "test_agent.py::test_agent_into_a_topic[socket]": 50,
+    "test_hbase.py::test_agent_into_hbase": 120,
     "test_mirror.py::test_cpu_beside_mirror_maker": 90,
     "test_synced.py::test_p7_p8_synced[1 MB]": 90,
     "test_steady.py::test_offered_rate[Java]": 100,

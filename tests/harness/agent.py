@@ -134,6 +134,11 @@ class Flume(Collector):
         return [ROOT / "tests/servers/flume", "run", "a1", config]
 
 
+class FlumeWithHBase(Flume):
+    def command(self, config: pathlib.Path) -> list[str | pathlib.Path]:
+        return [ROOT / "tests/servers/hbase", "flume", self.folder, "a1", config]
+
+
 class Rsyslog(Collector):
     name = "rsyslog"
     prefix = ""

@@ -1,5 +1,7 @@
 //! Character encodings. Events hold UTF-8, or whatever came in its place.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
@@ -26,6 +28,11 @@ impl Charset {
         let name = if name.eq_ignore_ascii_case("UTF8") { "UTF-8" } else { name };
         let found = Encoding::for_label(name.as_bytes())?;
         (found != UTF_16LE && found != UTF_16BE).then_some(Charset(found))
+    }
+
+    /// The text in this encoding.
+    pub(crate) fn encode(self, text: &str) -> Cow<'_, [u8]> {
+        self.0.encode(text).0
     }
 
     /// The text in UTF-8. What is said to be UTF-8 stays as it is, though some of it may not be.

@@ -23,6 +23,7 @@ mod failure;
 mod file_watch;
 mod flume_rpc;
 mod gathering;
+mod host_names;
 mod in_memory;
 mod interceptors;
 mod kafka;

@@ -145,3 +145,6 @@ pub(crate) const GATHERED_BYTES_MAX: usize = 2 * 1024 * 1024 * 1024;
 
 /// Events by which a large batch grows at a time.
 pub(crate) const GATHERED_AT_ONCE: usize = 1000;
+
+/// How long the HDFS sink reuses a delegation token. By default it is valid for a day.
+pub(crate) const DELEGATION_TOKEN_REUSED_FOR: Duration = Duration::from_secs(3600);

@@ -95,6 +95,11 @@ impl Settings {
         value
     }
 
+    /// `None` if the key is missing or its value is empty.
+    pub(crate) fn non_empty(&mut self, key: &str) -> Option<String> {
+        self.optional(key).filter(|value| !value.is_empty())
+    }
+
     /// An error, and an empty text, if it is not given.
     pub(crate) fn text(&mut self, key: &str) -> String {
         let value = self.optional(key);

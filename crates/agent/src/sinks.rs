@@ -8,6 +8,7 @@ mod exec;
 mod file_form;
 mod file_names;
 mod file_roll;
+mod hadoop;
 mod hbase;
 mod hdfs;
 mod http;

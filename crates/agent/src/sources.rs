@@ -9,7 +9,6 @@ mod exec;
 mod file_events;
 mod file_head;
 mod file_lines;
-mod host_names;
 mod http;
 mod ip_filter;
 mod kafka;

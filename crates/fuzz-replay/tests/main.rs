@@ -28,6 +28,7 @@ targets! {
     group_bytes: 10_000,
     group_machine: 2_000,
     hadoop_xml: 1_000,
+    hbase_responses: 10_000,
     java_regex: 300,
     journal: 2_000,
     jwt: 5_000,

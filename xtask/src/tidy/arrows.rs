@@ -348,8 +348,14 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("dohle-agent-config", &["dohle-text"]),
     (
+        "dohle-hbase-client",
+        &["dohle-keeper-client", "dohle-kerberos", "dohle-schema", "dohle-service"],
+    ),
+    (
         "dohle-agent",
         &[
+            "dohle-hbase-client",
+            "dohle-keeper-client",
             "dohle-kerberos",
             "dohle-remote-store",
             "dohle-registry-client",

@@ -213,7 +213,7 @@ const SINKS: &[Row] = &[
         "writes the fields of JSON bodies to HBase columns",
         &[
             ("type", "hbase2"),
-            ("restGateway", "http://HOST:8080"),
+            ("zookeeperQuorum", "HOST:2181"),
             ("table", "TABLE"),
             ("columnFamily", "FAMILY"),
             ("serializer", "json"),

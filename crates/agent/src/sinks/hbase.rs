@@ -1,221 +1,33 @@
-//! `hbase2`: events as rows of a table, written through HBase's REST gateway.
+//! `hbase`, `hbase2` and `asynchbase`: events as rows of a table, written to the region servers or through HBase's REST gateway.
 //!
 //! A row's key is made of its event's id: what is sent twice is one row. HBase assigns the time of the cells, as it does for Flume.
 
+mod cluster;
+mod gateway;
 mod json;
 mod row;
+mod rpc;
 
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use hyper::{Method, StatusCode};
-
-use super::http_client::{Answer, HttpClient};
-use crate::event::Taken;
-use crate::failure::Failure;
 use crate::settings::Settings;
-use crate::sink::{Delivered, Sink};
-use row::Rows;
+use crate::sink::Sink;
 
-struct HBase {
-    client: HttpClient,
-    path: String,
-    rows: Rows,
-    batch_size: usize,
-}
-
-const GATEWAY_PORT: u16 = 8080;
+const GATEWAY_KEY: &str = "restGateway";
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
-    let client = if settings.optional("restGateway").is_some() {
-        HttpClient::read(settings, "restGateway", GATEWAY_PORT, 60_000)
-    } else {
-        let way_out = "it is missing: rows are written through HBase's REST gateway (`hbase rest start`), such as http://localhost:8080";
-        settings.refuse("restGateway", way_out);
-        // This sink will not run, but its other keys are still checked.
-        HttpClient::of_names(settings, "restGateway", &["localhost".to_owned()], GATEWAY_PORT, 60_000)
-    };
-    for key in ["kerberosPrincipal", "kerberosKeytab"] {
-        if settings.optional(key).is_some() {
-            settings.refuse(
-                key,
-                "the gateway authenticates to HBase; this agent authenticates to the gateway with username and password",
-            );
-        }
-    }
-    // Of the way to HBase that the gateway takes, and of counters that would count what comes twice.
-    for key in [
-        "zookeeperQuorum",
-        "znodeParent",
-        "coalesceIncrements",
-        "enableWal",
-        "timeout",
-        "maxConsecutiveFails",
-    ] {
+    // Increments are always coalesced, and the client reconnects after the first failed call.
+    for key in ["coalesceIncrements", "maxConsecutiveFails"] {
         settings.optional(key);
     }
-    settings.group("async.");
     let table = settings.text("table");
-    // The gateway would respond to every row with 400.
     if table.starts_with(['-', '.']) || !table.chars().all(|letter| letter.is_alphanumeric() || "_-.:".contains(letter)) {
         settings.refuse(
             "table",
             "it must be [NAMESPACE:]NAME, of letters, digits and _-. but not starting with - or .",
         );
     }
-    let table: String = form_urlencoded::byte_serialize(table.as_bytes()).collect();
-    Some(Box::new(HBase {
-        client,
-        // The gateway wants the name of a row there, and takes the rows from the body.
-        path: format!("/{table}/rows"),
-        rows: Rows::read(settings)?,
-        batch_size: settings.number("batchSize", 1000, 1..=100_000),
-    }))
-}
-
-impl Sink for HBase {
-    fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
-        Box::pin(async move {
-            let mut refused = Vec::new();
-            let mut parts = vec![(0..batch.len()).collect::<Vec<usize>>()];
-            while let Some(mut part) = parts.pop() {
-                let rows = part.iter().map(|index| (*index, self.rows.row(&batch[*index])));
-                let mut written = Vec::new();
-                let mut body = b"{\"Row\":[".to_vec();
-                for (index, row) in rows {
-                    match row {
-                        Ok(row) => {
-                            if !written.is_empty() {
-                                body.push(b',');
-                            }
-                            body.extend_from_slice(row.to_string().as_bytes());
-                            written.push(index);
-                        }
-                        Err(reason) => refused.push((index, reason)),
-                    }
-                }
-                body.extend_from_slice(b"]}");
-                part = written;
-                if part.is_empty() {
-                    continue;
-                }
-                let answer = self
-                    .client
-                    .send(&Method::PUT, &self.path, "application/json", Bytes::from(body))
-                    .await?;
-                match answer.status {
-                    status if status.is_success() => {}
-                    // One of them spoils the request, or all are too much at once.
-                    StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE if is_about_rows(&answer) => match part[..] {
-                        [index] => refused.push((index, answer.summary())),
-                        _ => {
-                            let half = part.split_off(part.len() / 2);
-                            parts.extend([half, part]);
-                        }
-                    },
-                    _ => return Err(Failure::new(format!("HBase responded with {}", answer.summary()))),
-                }
-            }
-            Ok(Delivered::except(refused))
-        })
-    }
-
-    fn batch_size(&self) -> usize {
-        self.batch_size
-    }
-}
-
-/// The gateway maps every `RuntimeException` to 400, its own failures included, and sends the stack trace after the first line. HBase rejects an
-/// invalid row with an `IllegalArgumentException`. A 400 that does not begin like the gateway's comes from a proxy.
-fn is_about_rows(response: &Answer) -> bool {
-    let text = String::from_utf8_lossy(&response.body);
-    if response.status == StatusCode::BAD_REQUEST && !text.starts_with("Bad request") {
-        return false;
-    }
-    let class = text.lines().nth(1).and_then(|line| line.split(':').next()).unwrap_or_default();
-    !class.ends_with("Exception") || class.ends_with(".IllegalArgumentException")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::sinks::test_server::{Answers, batch, serve};
-
-    #[tokio::test]
-    async fn rows_have_the_ids_of_events_as_keys() {
-        let answers: Answers = |number, _| {
-            if number == 0 {
-                (404, "Not found".to_owned())
-            } else {
-                (200, String::new())
-            }
-        };
-        let (address, asked) = serve(answers).await;
-        let pairs = [
-            ("restGateway", address.as_str()),
-            ("table", "t:a"),
-            ("columnFamily", "d"),
-            ("serializer.rowPrefix", ""),
-            ("idHeader", "id"),
-        ];
-        let mut settings = Settings::of_pairs("a1.sinks.k1", &pairs);
-        let mut sink = make(&mut settings).unwrap();
-        assert_eq!(settings.finish(), []);
-        let mut events = batch(&["one", "two"]);
-        events[0].event.headers.insert("timestamp".to_owned(), "7".to_owned());
-        assert!(sink.deliver(&events).await.unwrap_err().to_string().contains("404"));
-        assert_eq!(sink.deliver(&events).await.unwrap(), Delivered::all());
-        let (line, body) = asked.lock()[1].clone();
-        assert_eq!(line, "PUT /t%3Aa/rows");
-        let rows: serde_json::Value = serde_json::from_str(&body).unwrap();
-        let expected = serde_json::json!({"Row": [
-            {"key": "ZXZlbnRzLTAtMA==", "Cell": [{"column": "ZDpwQ29s", "$": "b25l"}]},
-            {"key": "ZXZlbnRzLTAtMQ==", "Cell": [{"column": "ZDpwQ29s", "$": "dHdv"}]},
-        ]});
-        assert_eq!(rows, expected);
-    }
-
-    #[tokio::test]
-    async fn only_invalid_rows_are_refused() {
-        let answers: Answers = |number, body| match number {
-            0 => (
-                400,
-                "Bad request\r\njava.util.concurrent.RejectedExecutionException: shut down".to_owned(),
-            ),
-            1 => (400, "<html>The plain HTTP request was sent to HTTPS port".to_owned()),
-            // "bad" in base64.
-            _ if body.contains("YmFk") => (400, "Bad request\r\njava.lang.IllegalArgumentException: too large".to_owned()),
-            _ => (200, String::new()),
-        };
-        let (address, _) = serve(answers).await;
-        let pairs = [("restGateway", address.as_str()), ("table", "t"), ("columnFamily", "d")];
-        let mut sink = make(&mut Settings::of_pairs("a1.sinks.k1", &pairs)).unwrap();
-        let events = batch(&["one", "bad"]);
-        for words in ["shut down", "HTTPS port"] {
-            assert!(sink.deliver(&events).await.unwrap_err().to_string().contains(words));
-        }
-        let refused = sink.deliver(&events).await.unwrap().refused;
-        assert!(matches!(&refused[..], [(1, reason)] if reason.contains("too large")), "{refused:?}");
-    }
-
-    #[test]
-    fn cell_time_comes_from_a_header_only_on_request() {
-        let pairs = [("columnFamily", "d"), ("serializer.timestampHeader", "at")];
-        let rows = Rows::read(&mut Settings::of_pairs("a1.sinks.k1", &pairs)).unwrap();
-        let mut taken = batch(&["one"]).remove(0);
-        assert!(rows.row(&taken).unwrap()["Cell"][0].get("timestamp").is_none());
-        taken.event.headers.insert("at".to_owned(), "7".to_owned());
-        assert_eq!(rows.row(&taken).unwrap()["Cell"][0]["timestamp"], 7);
-        taken.event.headers.insert("at".to_owned(), "-5".to_owned());
-        assert!(rows.row(&taken).unwrap_err().contains("milliseconds"));
-    }
-
-    #[test]
-    fn each_mistake_is_reported_once() {
-        let pairs = [("table", "my table"), ("columnFamily", "d"), ("serializer", "org.example.Mine")];
-        let mut settings = Settings::of_pairs("a1.sinks.k1", &pairs);
-        make(&mut settings);
-        let problems: Vec<String> = settings.finish().iter().map(ToString::to_string).collect();
-        assert_eq!(problems.len(), 3, "{problems:?}");
-        assert!(problems[2].contains("serializer=json"), "{problems:?}");
+    let batch_size = settings.number("batchSize", 1000, 1..=100_000);
+    match settings.optional(GATEWAY_KEY) {
+        Some(_) => gateway::make(settings, &table, batch_size),
+        None => rpc::make(settings, table, batch_size),
     }
 }

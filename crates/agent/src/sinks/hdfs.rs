@@ -2,14 +2,13 @@
 //!
 //! A batch is appended to the files that its events belong to, and counts when the data nodes have it. A file has another name while it is written.
 
+mod caller;
 mod file;
 mod file_system;
 mod local;
 mod location;
 mod name_nodes;
-mod site;
 mod web;
-mod xml;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,14 +47,6 @@ struct Hdfs {
 }
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
-    for key in ["hdfs.kerberosPrincipal", "hdfs.kerberosKeytab"] {
-        if settings.optional(key).is_some() {
-            settings.refuse(
-                key,
-                "this agent does not support Kerberos; use a gateway such as Knox, with username and password",
-            );
-        }
-    }
     // Threads, replicas and attempts are the cluster's business here.
     for key in [
         "threadsPoolSize",
@@ -68,18 +59,21 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     ] {
         settings.optional(&format!("hdfs.{key}"));
     }
-    let user = location::user(settings);
+    // Only WebHDFS uses these. As in Flume, other file systems ignore them.
+    for key in ["hdfs.proxyUser", "hdfs.kerberosPrincipal", "hdfs.kerberosKeytab"] {
+        settings.optional(key);
+    }
     let (file_system, home, folder) = match Location::read(settings, &read_config) {
         Ok(Location::S3(path)) => return s3::make_as_hdfs(settings, &path),
         Ok(Location::Local(directory)) => (FileSystem::Local(LocalDisk::default()), String::new(), directory),
         Ok(Location::Hdfs { servers, directory, home }) => {
             refuse_colons(settings, &directory);
-            (FileSystem::Web(WebHdfs::read(settings, &servers, &user)), home, directory)
+            (FileSystem::Web(WebHdfs::read(settings, &servers)), home, directory)
         }
         Err(reason) => {
             settings.refuse("hdfs.path", reason);
             // The sink will not run, but its other keys are still checked.
-            let web = WebHdfs::read(settings, &["localhost".to_owned()], &user);
+            let web = WebHdfs::read(settings, &["localhost".to_owned()]);
             (FileSystem::Web(web), String::new(), String::new())
         }
     };

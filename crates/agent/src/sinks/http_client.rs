@@ -6,11 +6,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use dohle_client::http::{self, HttpError, ProxyRules};
+use dohle_service::host_port;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use hyper::{Method, Request, StatusCode, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::hadoop::spnego::Spnego;
 use crate::encryption::Encryption;
 use crate::failure::Failure;
 use crate::limits::ANSWER_BYTES_MAX;
@@ -156,6 +158,7 @@ pub(super) struct HttpClient {
     /// For `http` and for `https`.
     pools: [Option<http::HttpClient>; 2],
     encryption: Encryption,
+    spnego: Option<Spnego>,
     /// Of every request.
     pub(super) headers: HeaderMap,
     pub(super) connect_timeout: Duration,
@@ -169,6 +172,7 @@ impl HttpClient {
             current: 0,
             pools: [None, None],
             encryption: Encryption::default(),
+            spnego: None,
             headers: HeaderMap::new(),
             connect_timeout,
             answer_timeout,
@@ -205,11 +209,33 @@ impl HttpClient {
         client
     }
 
+    /// Enables Kerberos, unless the client has a password.
+    pub(super) fn with_spnego(self, spnego: Spnego, settings: &mut Settings) -> HttpClient {
+        let has_password = self.headers.contains_key(AUTHORIZATION) || self.servers.iter().any(|server| server.login.is_some());
+        if has_password && spnego.is_required {
+            settings.refuse(
+                "username",
+                "a user name, here or in a URL, cannot be combined with a Kerberos keytab",
+            );
+        }
+        HttpClient {
+            spnego: (!has_password).then_some(spnego),
+            ..self
+        }
+    }
+
     /// For a server that another one has named.
     pub(super) fn beside(&self, address: &str) -> Result<HttpClient, String> {
         let mut server = Server::parse(address, 80)?;
         server.path.clear();
+        let mut spnego = self.spnego.clone();
+        if let Some(spnego) = &mut spnego {
+            // Another server gets a ticket only if it asks for one. A data node does not, and may have no HTTP principal.
+            spnego.is_active &= server.address == self.server().address;
+            spnego.is_required = false;
+        }
         Ok(HttpClient {
+            spnego,
             headers: self.headers.clone(),
             encryption: self.encryption.clone(),
             ..HttpClient::new(vec![server], self.connect_timeout, self.answer_timeout)
@@ -223,6 +249,43 @@ impl HttpClient {
 
     /// Sends a request that may arrive twice. After a failure, or a response of 5xx, the next one goes to another server.
     pub(super) async fn send(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
+        self.send_with(method, |_| path.to_owned(), content_type, body).await
+    }
+
+    /// Like [`HttpClient::send`], with a path that depends on whether the request carries a Kerberos ticket.
+    pub(super) async fn send_with(
+        &mut self,
+        method: &Method,
+        path: impl Fn(bool) -> String,
+        content_type: &str,
+        body: Bytes,
+    ) -> Result<Answer, Failure> {
+        if self.spnego.as_ref().is_some_and(|spnego| spnego.is_required && !spnego.is_active) {
+            let probed = self.current;
+            // Authentication comes before routing, so any harmless method gets the challenge.
+            let status = self.send_once(&Method::GET, &path(true), content_type, Bytes::new()).await?.status;
+            if !self.sends_ticket() {
+                self.current = (probed + 1) % self.servers.len();
+                let address = &self.servers[probed].address;
+                return Err(Failure::new(format!(
+                    "a keytab is configured, but {address} does not ask for Kerberos: it responds with {status}"
+                )));
+            }
+        }
+        loop {
+            let had_ticket = self.sends_ticket();
+            let response = self.send_once(method, &path(had_ticket), content_type, body.clone()).await?;
+            if had_ticket || !self.sends_ticket() {
+                return Ok(response);
+            }
+        }
+    }
+
+    fn sends_ticket(&self) -> bool {
+        self.spnego.as_ref().is_some_and(|spnego| spnego.is_active)
+    }
+
+    async fn send_once(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
         let time_max = self.connect_timeout.saturating_add(self.answer_timeout);
         let outcome = tokio::time::timeout(time_max, Box::pin(self.attempt(method, path, content_type, body))).await;
         let outcome = outcome.unwrap_or_else(|_| Err(self.failure(HttpError::Stalled(time_max))));
@@ -233,19 +296,29 @@ impl HttpClient {
     }
 
     async fn attempt(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
-        let (pool, server) = (self.pool()?, self.server());
+        let (pool, server) = (self.pool()?, &self.servers[self.current]);
+        let host = host_port::split(&server.address).map_or("", |(host, _)| host);
         let request = Request::builder().method(method).uri(server.url(path)).body(Full::new(body));
         let mut request = request.map_err(|error| Failure::new(format!("{path:?} is not a valid path: {error}")))?;
         let headers = request.headers_mut();
         headers.extend(server.login.clone().map(|login| (AUTHORIZATION, login)));
         headers.extend(self.headers.clone());
         headers.insert(CONTENT_TYPE, HeaderValue::try_from(content_type)?);
+        if let Some(spnego) = &mut self.spnego {
+            headers.extend(spnego.header(host).await?.map(|ticket| (AUTHORIZATION, ticket)));
+        }
         let (head, body) = pool.send(request).await.map_err(|error| self.failure(error))?.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(|error| Failure::new(format!("the response of {} was incomplete: {error}", server.address)))?;
+        let body = body.to_bytes();
+        // WebHDFS also uses 403 for its own exceptions, such as that of a standby. Those are JSON.
+        let is_denied = head.status == StatusCode::UNAUTHORIZED || (head.status == StatusCode::FORBIDDEN && !body.starts_with(b"{"));
+        if is_denied && let Some(spnego) = &mut self.spnego {
+            spnego.on_denied(host, &head.headers)?;
+        }
         Ok(Answer {
             status: head.status,
-            body: body.to_bytes(),
+            body,
             location: head
                 .headers
                 .get(LOCATION)

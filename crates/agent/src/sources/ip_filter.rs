@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use super::host_names::HostNames;
+use crate::host_names::HostNames;
 use crate::pattern::Pattern;
 use crate::settings::Settings;
 use crate::this_machine;

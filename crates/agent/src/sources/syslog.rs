@@ -15,7 +15,6 @@ use futures_util::future::{BoxFuture, join_all};
 use tokio_util::sync::CancellationToken;
 
 use super::datagrams;
-use super::host_names::HostNames;
 use super::listener::{self, Address, Arrival};
 use super::patience::put_or_record_loss;
 use super::pieces::{Inbox, Piece};
@@ -23,6 +22,7 @@ use crate::charset::Charset;
 use crate::encryption::Encryption;
 use crate::event::Event;
 use crate::failure::Failure;
+use crate::host_names::HostNames;
 use crate::limits::LINE_BYTES_MAX;
 use crate::settings::Settings;
 use crate::source::{Collector, Source};

@@ -1,10 +1,12 @@
 //! Events as rows, as Flume's serializers make them.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::{Value, json};
+use std::io::Write;
 
+use dohle_hbase_client::Row;
+
+use super::GATEWAY_KEY;
 use super::json::JsonColumns;
+use crate::charset::Charset;
 use crate::event::{Event, Taken};
 use crate::pattern::Pattern;
 use crate::settings::Settings;
@@ -18,6 +20,8 @@ pub(super) enum Form {
         expression: Pattern,
         columns: Vec<String>,
         key: Option<usize>,
+        /// The encoding of bodies, column names and headers. As in Flume, the groups are stored in UTF-8.
+        charset: Charset,
     },
     /// A field of a JSON object in each.
     Json(JsonColumns),
@@ -31,13 +35,23 @@ enum Serializer {
 }
 
 impl Form {
-    fn read_groups(settings: &mut Settings) -> Option<Form> {
+    fn read_groups(settings: &mut Settings, uses_gateway: bool) -> Option<Form> {
         let ignores_case = settings.flag("regexIgnoreCase", false);
         let flags = if ignores_case { "(?si)" } else { "(?s)" };
         let compile = |source: &str| Pattern::whole(&format!("{flags}{source}"))?.with_groups(usize::MAX);
         let expression = Pattern::read(settings, "regex", Some("(.*)"), compile)?;
         let columns = settings.text_or("colNames", "payload");
-        let columns: Vec<String> = columns.split(',').map(|name| name.trim().to_owned()).collect();
+        let mut columns: Vec<String> = columns.split(',').map(str::to_owned).collect();
+        if uses_gateway {
+            // Existing tables have the names that releases up to 0.3.0 wrote.
+            columns.iter_mut().for_each(|name| *name = name.trim().to_owned());
+        } else {
+            // Java's `split` drops empty strings at the end.
+            columns.truncate(columns.iter().rposition(|name| !name.is_empty()).unwrap_or(0) + 1);
+            if columns.iter().any(|name| name != name.trim()) {
+                settings.warn("colNames", "as in Flume, spaces around the commas are part of the column names");
+            }
+        }
         let groups = expression.regex.group_count();
         if groups != columns.len() {
             settings.refuse(
@@ -46,11 +60,11 @@ impl Form {
             );
         }
         let key = settings.number("rowKeyIndex", -1, -1..=columns.len() as i64 - 1);
-        settings.one_of("charset", "UTF-8", &["UTF-8"]);
         Some(Form::Groups {
             expression,
             columns,
             key: usize::try_from(key).ok(),
+            charset: Charset::read(settings, "charset"),
         })
     }
 }
@@ -81,7 +95,7 @@ impl Rows {
         let serializer = settings.parsed("serializer", Serializer::Simple, allowed, |name| {
             let class = name.rsplit('.').next().unwrap_or_default();
             match name.to_ascii_lowercase().as_str() {
-                "simple" => Some(Serializer::Simple),
+                "simple" | "" => Some(Serializer::Simple),
                 "regex" => Some(Serializer::Regex),
                 "json" => Some(Serializer::Json),
                 _ if GROUPS.contains(&class) => Some(Serializer::Regex),
@@ -89,21 +103,16 @@ impl Rows {
             }
         });
         let family = settings.text("columnFamily");
+        let uses_gateway = settings.optional(GATEWAY_KEY).is_some();
         let (form, key_prefix) = settings.within("serializer.", |settings| {
             match serializer {
                 Serializer::Simple => {}
-                Serializer::Regex => return (Form::read_groups(settings), String::new()),
+                Serializer::Regex => return (Form::read_groups(settings, uses_gateway), String::new()),
                 Serializer::Json => return (Some(Form::Json(JsonColumns::read(settings))), settings.text_or("rowPrefix", "")),
             }
-            // Keys are made of ids, so that a row that is written again is the same one.
-            settings.optional("suffix");
-            if settings.optional("incrementColumn").is_some_and(|column| !column.is_empty()) {
-                settings.refuse(
-                    "incrementColumn",
-                    "counters are not supported, because retries would count events twice; count the rows instead",
-                );
+            if matches!(settings.text_or("suffix", "").as_str(), "timestamp" | "nano") {
+                settings.warn("suffix", "row keys end in the event's id instead, so that retries add no rows");
             }
-            settings.optional("incrementRow");
             let column = settings.text_or("payloadColumn", "pCol");
             (Some(Form::Simple { column }), settings.text_or("rowPrefix", "default"))
         });
@@ -127,54 +136,52 @@ impl Rows {
             .ok_or_else(|| format!("the header {name} is not a number of milliseconds since 1970"))
     }
 
-    /// The row in the form of the REST gateway, or why the event is none.
-    pub(super) fn row(&self, taken: &Taken) -> Result<Value, String> {
+    /// Replaces the content of `row` with the event's, or returns why the event has no row.
+    pub(super) fn fill(&self, taken: &Taken, row: &mut Row) -> Result<(), String> {
         let event = &taken.event;
-        let id = self.id_header.as_ref().and_then(|name| event.headers.get(name).cloned());
-        let mut key = format!("{}{}", self.key_prefix, id.unwrap_or_else(|| taken.id.to_string()));
-        let mut cells = Vec::new();
-        let time_ms = self.cell_time_ms(event)?;
-        let mut add = |column: &str, value: &[u8]| {
-            let mut cell = json!({"column": STANDARD.encode(format!("{}:{column}", self.family)), "$": STANDARD.encode(value)});
-            if let Some(time_ms) = time_ms {
-                cell["timestamp"] = time_ms.into();
-            }
-            cells.push(cell);
-        };
+        row.clear();
+        row.time_ms = self.cell_time_ms(event)?;
+        let (mut key, mut header_charset) = (None, Charset::UTF_8);
         match &self.form {
-            Form::Simple { column } => add(column, &event.body),
-            Form::Json(columns) => {
-                if let Some(own_key) = columns.write(&event.body, &mut add)? {
-                    key = format!("{}{own_key}", self.key_prefix);
-                }
-            }
+            Form::Simple { column } => row.add_cell(column.as_bytes(), &event.body),
+            Form::Json(columns) => key = columns.write(&event.body, &mut |column, value| row.add_cell(column.as_bytes(), value))?,
             Form::Groups {
                 expression,
                 columns,
                 key: key_group,
+                charset,
             } => {
-                let text = String::from_utf8_lossy(&event.body);
+                header_charset = *charset;
+                let body = charset.read_text(event.body.clone());
+                let text = String::from_utf8_lossy(&body);
                 let groups = expression.regex.captures(&text).map_err(|error| error.to_string())?;
                 let groups = groups.ok_or("the body does not match the regular expression")?;
                 for (index, column) in columns.iter().enumerate() {
                     let value = groups.get(index + 1).unwrap_or_default();
                     if *key_group == Some(index) {
-                        key = value.to_owned();
+                        key = Some(value.to_owned());
                     } else {
-                        add(column, value.as_bytes());
+                        row.add_cell(&charset.encode(column), value.as_bytes());
                     }
                 }
             }
         }
         if self.has_headers {
-            event.headers.iter().for_each(|(name, value)| add(name, value.as_bytes()));
+            for (name, value) in &event.headers {
+                row.add_cell(&header_charset.encode(name), &header_charset.encode(value));
+            }
         }
-        if key.is_empty() {
+        row.key.extend_from_slice(self.key_prefix.as_bytes());
+        match key.as_ref().or_else(|| event.headers.get(self.id_header.as_ref()?)) {
+            Some(key) => row.key.extend_from_slice(key.as_bytes()),
+            None => write!(row.key, "{}", taken.id).expect("writing to a vector cannot fail"),
+        }
+        if row.key.is_empty() {
             return Err("the row key is empty".to_owned());
         }
-        if cells.is_empty() {
+        if row.cells().next().is_none() {
             return Err("the row has no columns".to_owned());
         }
-        Ok(json!({"key": STANDARD.encode(key), "Cell": cells}))
+        Ok(())
     }
 }

@@ -3,9 +3,10 @@
 use dohle_service::host_port;
 
 use super::name_nodes;
-use super::site::{Site, listed};
-use super::xml::ReadFile;
 use crate::settings::Settings;
+use crate::sinks::hadoop::identity;
+use crate::sinks::hadoop::site::{Site, listed};
+use crate::sinks::hadoop::xml::ReadFile;
 use crate::sinks::s3;
 
 const KEY: &str = "hdfs.path";
@@ -60,22 +61,14 @@ impl Uri {
     }
 }
 
-/// The user for HDFS, chosen as Hadoop does without Kerberos.
+/// The owner of the files. For a principal, that is its first component, as by Hadoop's default name rule.
 pub(super) fn user(settings: &mut Settings) -> String {
-    let proxy_user = settings.optional("hdfs.proxyUser");
-    let outside = settings.outside();
-    let given = [
-        proxy_user.as_ref(),
-        outside.environment.get("HADOOP_USER_NAME"),
-        outside.properties.get("HADOOP_USER_NAME"),
-        outside.environment.get("USER"),
-    ];
-    given
-        .into_iter()
-        .flatten()
-        .find(|name| !name.is_empty())
-        .map_or("flume", String::as_str)
-        .to_owned()
+    let principal = settings.non_empty("hdfs.kerberosPrincipal");
+    let short_name = principal.and_then(|principal| principal.split(['/', '@']).next().map(str::to_owned));
+    settings
+        .non_empty("hdfs.proxyUser")
+        .or(short_name)
+        .unwrap_or_else(|| identity::simple_user(settings.outside()))
 }
 
 impl Location {
@@ -127,7 +120,7 @@ impl Location {
                 Err(format!("the file system in {} has no host; {NAME_THE_SERVER}", site.origin()))
             }
             "hdfs" | "webhdfs" | "swebhdfs" => {
-                warn_of_obstacles(settings, site)?;
+                warn_if_disabled(settings, site)?;
                 let servers = name_nodes::resolve(site, &uri.scheme, &uri.authority)?;
                 Ok(Location::Hdfs {
                     servers,
@@ -224,19 +217,14 @@ fn absolute(base: &str, path: &str) -> String {
     format!("{}/{path}", base.replace('%', "%%"))
 }
 
-/// These are no errors: the files may describe another cluster, or be out of date.
-fn warn_of_obstacles(settings: &mut Settings, site: &Site) -> Result<(), String> {
-    for (key, value, advice) in [
-        (
-            "hadoop.security.authentication",
-            "kerberos",
-            "this agent does not support Kerberos; use a gateway such as Knox",
-        ),
-        ("dfs.webhdfs.enabled", "false", "this agent needs WebHDFS; enable it, or use HttpFS"),
-    ] {
-        if site.get(key)?.is_some_and(|found| found.eq_ignore_ascii_case(value)) {
-            settings.warn(KEY, format!("{key} is {value} in {}, but {advice} with webhdfs=URL", site.origin()));
-        }
+/// This is not an error: the files may describe another cluster, or be out of date.
+fn warn_if_disabled(settings: &mut Settings, site: &Site) -> Result<(), String> {
+    if site
+        .get("dfs.webhdfs.enabled")?
+        .is_some_and(|found| found.eq_ignore_ascii_case("false"))
+    {
+        let advice = "this agent needs WebHDFS; enable it, or use HttpFS with webhdfs=URL";
+        settings.warn(KEY, format!("dfs.webhdfs.enabled is false in {}, but {advice}", site.origin()));
     }
     Ok(())
 }

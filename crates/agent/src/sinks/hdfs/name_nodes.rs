@@ -2,7 +2,7 @@
 
 use dohle_service::host_port;
 
-use super::site::Site;
+use crate::sinks::hadoop::site::Site;
 
 /// The default ports of the name node in Hadoop 3, then in Hadoop 2.
 pub(super) const HTTP_PORTS: [u16; 2] = [9870, 50070];

@@ -7,10 +7,12 @@ use hyper::{Method, StatusCode, Uri};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde_json::Value;
 
+use super::caller::Caller;
 use super::location::SERVERS_KEY;
 use super::name_nodes::HTTP_PORTS;
 use crate::failure::Failure;
 use crate::settings::Settings;
+use crate::sinks::hadoop::spnego::Spnego;
 use crate::sinks::http_client::{Answer, HttpClient, encode_path};
 
 /// Parts of the messages that say that no file can have this name. A data node passes most of them on without their class.
@@ -63,7 +65,7 @@ impl From<Failure> for Trouble {
 pub(super) struct WebHdfs {
     /// The first one gets the next request.
     name_nodes: Vec<Endpoint>,
-    user: String,
+    caller: Caller,
 }
 
 struct Endpoint {
@@ -87,6 +89,8 @@ impl Endpoint {
         if url.starts_with('/') {
             url.insert_str(0, &self.origin());
         }
+        // The query may hold a delegation token.
+        let location = location.split('?').next().unwrap_or_default();
         let invalid = || Failure::new(format!("{} redirects to {location:?}, which is not a URL", self.origin()));
         let uri = url.parse::<Uri>().ok().filter(|uri| uri.scheme().is_some()).ok_or_else(invalid)?;
         // With this parameter, HttpFS responds with the location once more and writes nothing.
@@ -101,6 +105,17 @@ impl Endpoint {
             is_encrypted: uri.scheme_str() == Some("https"),
         };
         Ok((endpoint, target))
+    }
+
+    /// Sends a request without content. If the delegation token has expired or was cancelled, sends it again without one.
+    async fn send_as(&mut self, caller: &mut Caller, method: &Method, target: &str) -> Result<Answer, Failure> {
+        loop {
+            let path = |has_ticket| format!("{target}{}", caller.query(has_ticket));
+            let response = self.client.send_with(method, path, "application/json", Bytes::new()).await?;
+            if !(rejects_token(&response) && caller.forget_token()) {
+                return Ok(response);
+            }
+        }
     }
 
     /// Sends a request to a location that this server has sent, and follows further redirects.
@@ -137,6 +152,12 @@ fn redirect(response: &Answer) -> Option<&str> {
     response.location.as_deref().filter(|_| repeats)
 }
 
+/// Depending on its version, Hadoop responds to an invalid token with 401, or with 403 and one of several exceptions.
+fn rejects_token(response: &Answer) -> bool {
+    let mentions_token = || response.summary().to_ascii_lowercase().contains("token");
+    response.status == StatusCode::UNAUTHORIZED || (response.status == StatusCode::FORBIDDEN && mentions_token())
+}
+
 /// Some proxies redirect to their login page with 307. Its 200 acknowledges nothing: Hadoop's has JSON or no body.
 fn is_web_page(response: &Answer) -> bool {
     let body = response.body.trim_ascii();
@@ -145,7 +166,7 @@ fn is_web_page(response: &Answer) -> bool {
 
 impl WebHdfs {
     /// `servers` are the URLs of the name nodes or gateways of one file system.
-    pub(super) fn read(settings: &mut Settings, servers: &[String], user: &str) -> WebHdfs {
+    pub(super) fn read(settings: &mut Settings, servers: &[String]) -> WebHdfs {
         let key = if settings.optional(SERVERS_KEY).is_some() {
             SERVERS_KEY
         } else {
@@ -154,13 +175,15 @@ impl WebHdfs {
         if servers.is_empty() {
             settings.refuse(key, "it must name at least one server, such as http://namenode:9870");
         }
+        let spnego = Spnego::read(settings, "hdfs.");
         let endpoint = |server: &String| Endpoint {
-            client: HttpClient::of_names(settings, key, std::slice::from_ref(server), HTTP_PORTS[0], 30_000),
+            client: HttpClient::of_names(settings, key, std::slice::from_ref(server), HTTP_PORTS[0], 30_000)
+                .with_spnego(spnego.clone(), settings),
             is_encrypted: server.starts_with("https://"),
         };
         WebHdfs {
             name_nodes: servers.iter().map(endpoint).collect(),
-            user: form_urlencoded::byte_serialize(user.as_bytes()).collect(),
+            caller: Caller::read(settings),
         }
     }
 
@@ -219,11 +242,15 @@ impl WebHdfs {
             self.name_nodes.rotate_left(1);
             return Err(Failure::new(reason).into());
         };
+        self.caller.remember_token(location);
         let response = name_node.send_to(location, method, content).await?;
         if response.status.is_success() {
             return Ok(());
         }
         let trouble = refusal(&response);
+        if rejects_token(&response) {
+            self.caller.forget_token();
+        }
         // A standby may name a data node, which then asks the same standby.
         if trouble.cause == Cause::Standby {
             self.name_nodes.rotate_left(1);
@@ -244,11 +271,11 @@ impl WebHdfs {
 
     /// Tries each name node once, until the active one responds with 200 or a redirect. That one is then the first.
     async fn request(&mut self, method: &Method, path: &str, operation: &str) -> Result<Answer, Trouble> {
-        let target = format!("/webhdfs/v1{}?op={operation}&user.name={}", encode_path(path), self.user);
+        let target = format!("/webhdfs/v1{}?op={operation}", encode_path(path));
         let mut reasons = Vec::new();
         for _ in 0..self.name_nodes.len() {
             let name_node = &mut self.name_nodes[0];
-            let reason = match name_node.client.send(method, &target, "application/json", Bytes::new()).await {
+            let reason = match name_node.send_as(&mut self.caller, method, &target).await {
                 Ok(response) if response.status == StatusCode::OK || redirect(&response).is_some() => return Ok(response),
                 Ok(response) => match refusal(&response) {
                     Trouble {

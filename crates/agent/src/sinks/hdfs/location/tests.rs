@@ -1,7 +1,7 @@
 //! Paths and Hadoop's keys, and where they lead. Nothing is contacted.
 
 use super::*;
-use crate::sinks::hdfs::site::tests::{disk, outside, xml};
+use crate::sinks::hadoop::site::tests::{disk, outside, xml};
 
 const HA: &[(&str, &str)] = &[
     ("fs.defaultFS", "hdfs://prod"),

@@ -1,4 +1,4 @@
-//! The host names of senders, by reverse DNS, cached.
+//! Host names by reverse DNS, with a cache for those of senders.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -10,11 +10,11 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use crate::limits::{HOST_NAME_CACHED_FOR, HOST_NAMES_CACHED_MAX};
 
 #[derive(Default)]
-pub(super) struct HostNames(Mutex<HashMap<IpAddr, (String, Instant)>>);
+pub(crate) struct HostNames(Mutex<HashMap<IpAddr, (String, Instant)>>);
 
 impl HostNames {
     /// The address itself if it has no name, as in Java. A cache miss blocks the calling task, but not the runtime.
-    pub(super) fn of(&self, address: IpAddr) -> String {
+    pub(crate) fn of(&self, address: IpAddr) -> String {
         if let Some((name, since)) = self.0.lock().get(&address)
             && since.elapsed() < HOST_NAME_CACHED_FOR
         {
@@ -32,6 +32,12 @@ impl HostNames {
         cache.insert(address, (name.clone(), Instant::now()));
         name
     }
+}
+
+/// The name of the host's first address, in lower case, like Java's `getCanonicalHostName`. Blocks.
+pub(crate) fn canonical(host: &str) -> Option<String> {
+    let address = dohle_service::host_port::resolve(host, 0).ok()?.first()?.ip();
+    look_up(address).map(|name| name.to_ascii_lowercase())
 }
 
 /// Whoever owns an address can give it any name, so the name counts only if it resolves to the address again.

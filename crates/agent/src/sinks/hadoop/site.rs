@@ -1,4 +1,4 @@
-//! The client configuration of a Hadoop cluster: `core-site.xml` and `hdfs-site.xml`, found where `flume-ng` and Hadoop find them.
+//! The client configuration of a Hadoop cluster: `core-site.xml` with `hdfs-site.xml` or `hbase-site.xml`, found where `flume-ng` finds them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env::split_paths;
@@ -20,22 +20,31 @@ const DEPRECATED: [(&str, &str); 4] = [
 ];
 
 #[derive(Debug, Default)]
-pub(super) struct Site {
+pub(crate) struct Site {
     /// The directories that were searched, in order.
-    pub(super) class_path: Vec<PathBuf>,
+    pub(crate) class_path: Vec<PathBuf>,
     /// The files that were found.
-    pub(super) files: Vec<PathBuf>,
+    pub(crate) files: Vec<PathBuf>,
     values: BTreeMap<String, String>,
     outside: Outside,
 }
 
 impl Site {
-    /// Missing files are no error.
-    pub(super) fn load(outside: &Outside, read: ReadFile) -> Result<Site, String> {
-        let class_path = class_path(outside, read);
+    /// Missing files are not an error.
+    pub(crate) fn load(outside: &Outside, read: ReadFile) -> Result<Site, String> {
+        Site::load_with("hdfs-site.xml", class_path(outside, read), outside, read)
+    }
+
+    /// The configuration of an HBase client. Missing files are not an error.
+    pub(crate) fn load_hbase(outside: &Outside, read: ReadFile) -> Result<Site, String> {
+        let class_path = [class_path(outside, read), installation("hbase", "hbase-site.xml", outside, read)].concat();
+        Site::load_with("hbase-site.xml", class_path, outside, read)
+    }
+
+    fn load_with(own_file: &str, class_path: Vec<PathBuf>, outside: &Outside, read: ReadFile) -> Result<Site, String> {
         let mut reader = Reader::new(read, &class_path);
         let (mut files, mut values, mut finals) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
-        for resource in ["core-site.xml", "hdfs-site.xml"] {
+        for resource in ["core-site.xml", own_file] {
             let Some((file, properties)) = reader.resource(resource)? else {
                 continue;
             };
@@ -58,8 +67,13 @@ impl Site {
         })
     }
 
+    /// Overrides the files.
+    pub(crate) fn set(&mut self, key: &str, value: String) {
+        self.values.insert(key.to_owned(), value);
+    }
+
     /// The trimmed value with its variables expanded; `None` if it is missing or blank.
-    pub(super) fn get(&self, key: &str) -> Result<Option<String>, String> {
+    pub(crate) fn get(&self, key: &str) -> Result<Option<String>, String> {
         let Some(mut value) = self.values.get(key).cloned() else {
             return Ok(None);
         };
@@ -77,7 +91,7 @@ impl Site {
     }
 
     /// The items of a comma-separated value.
-    pub(super) fn list(&self, key: &str) -> Result<Vec<String>, String> {
+    pub(crate) fn list(&self, key: &str) -> Result<Vec<String>, String> {
         let value = self.get(key)?.unwrap_or_default();
         Ok(value
             .split(',')
@@ -88,12 +102,12 @@ impl Site {
     }
 
     /// The keys that begin with `prefix`, without it.
-    pub(super) fn keys_after<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn keys_after<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
         self.values.keys().filter_map(move |key| key.strip_prefix(prefix))
     }
 
     /// The files, for messages.
-    pub(super) fn origin(&self) -> String {
+    pub(crate) fn origin(&self) -> String {
         listed(&self.files, " or ")
     }
 
@@ -118,7 +132,7 @@ impl Site {
     }
 }
 
-pub(super) fn listed(paths: &[PathBuf], separator: &str) -> String {
+pub(crate) fn listed(paths: &[PathBuf], separator: &str) -> String {
     let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     paths.join(separator)
 }
@@ -138,27 +152,37 @@ fn first_variable(value: &str) -> Option<(&str, &str, &str)> {
 
 /// Flume's own entries, then the configuration directory of the Hadoop installation.
 fn class_path(outside: &Outside, read: ReadFile) -> Vec<PathBuf> {
-    let variable = |name: &str| outside.environment.get(name).filter(|value| !value.is_empty());
-    let paths = |name: &str| variable(name).into_iter().flat_map(split_paths);
-    let mut class_path: Vec<PathBuf> = outside.class_path.iter().cloned().chain(paths("FLUME_CLASSPATH")).collect();
-    if let Some(directory) = variable("HADOOP_CONF_DIR") {
-        class_path.push(directory.into());
-        return class_path;
+    let of_flume = outside.class_path.iter().cloned().chain(paths_in(outside, "FLUME_CLASSPATH"));
+    of_flume.chain(installation("hadoop", "core-site.xml", outside, read)).collect()
+}
+
+/// The configuration directory of `program`, recognized by `file`. If there is none, all directories that were searched.
+fn installation(program: &str, file: &str, outside: &Outside, read: ReadFile) -> Vec<PathBuf> {
+    let variable = |suffix: &str| {
+        let value = outside.environment.get(&format!("{}_{suffix}", program.to_ascii_uppercase()));
+        value.filter(|value| !value.is_empty()).map(PathBuf::from)
+    };
+    if let Some(directory) = variable("CONF_DIR") {
+        return vec![directory];
     }
-    let home = variable("HADOOP_HOME").or_else(|| variable("HADOOP_PREFIX")).map(PathBuf::from);
-    let home = home.or_else(|| {
-        let script = paths("PATH").find_map(|directory| directory.join("hadoop").canonicalize().ok().filter(|path| path.is_file()))?;
+    let home = variable("HOME").or_else(|| variable("PREFIX")).or_else(|| {
+        let script =
+            paths_in(outside, "PATH").find_map(|directory| directory.join(program).canonicalize().ok().filter(|path| path.is_file()))?;
         script.ancestors().nth(2).map(PathBuf::from)
     });
-    let of_home = home.iter().flat_map(|home| [home.join("etc/hadoop"), home.join("conf")]);
-    let candidates: Vec<PathBuf> = of_home.chain(["/etc/hadoop/conf".into()]).collect();
-    // Hadoop has one directory: the files of two installations are never mixed.
-    match candidates.iter().find(|directory| read(&directory.join("core-site.xml")).is_ok()) {
-        Some(directory) => class_path.push(directory.clone()),
-        None => class_path.extend(candidates),
+    let of_home = home.iter().flat_map(|home| [home.join("etc").join(program), home.join("conf")]);
+    let candidates: Vec<PathBuf> = of_home.chain([format!("/etc/{program}/conf").into()]).collect();
+    // The files of two installations are never mixed.
+    match candidates.iter().find(|directory| read(&directory.join(file)).is_ok()) {
+        Some(directory) => vec![directory.clone()],
+        None => candidates,
     }
-    class_path
+}
+
+fn paths_in(outside: &Outside, variable: &str) -> impl Iterator<Item = PathBuf> {
+    let value = outside.environment.get(variable).filter(|value| !value.is_empty());
+    value.into_iter().flat_map(split_paths)
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+pub(crate) mod tests;

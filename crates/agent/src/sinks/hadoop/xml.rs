@@ -16,7 +16,7 @@ const INCLUDED_FILES_MAX: usize = 64;
 const DEPTH_MAX: usize = 200;
 
 /// Returns the content of a file.
-pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
+pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Vec<u8>>;
 
 #[derive(Debug)]
 pub(super) struct Property {

@@ -8,7 +8,7 @@ use proptest::test_runner::RngSeed;
 
 use super::*;
 
-pub(in crate::sinks::hdfs) fn xml(properties: &[(&str, &str)]) -> String {
+pub(crate) fn xml(properties: &[(&str, &str)]) -> String {
     let property = |(name, value): &(&str, &str)| format!("<property><name>{name}</name><value>{value}</value></property>");
     format!(
         "<configuration>{}</configuration>",
@@ -16,7 +16,7 @@ pub(in crate::sinks::hdfs) fn xml(properties: &[(&str, &str)]) -> String {
     )
 }
 
-pub(in crate::sinks::hdfs) fn outside(variables: &[(&str, &str)]) -> Outside {
+pub(crate) fn outside(variables: &[(&str, &str)]) -> Outside {
     Outside {
         environment: variables
             .iter()
@@ -26,7 +26,7 @@ pub(in crate::sinks::hdfs) fn outside(variables: &[(&str, &str)]) -> Outside {
     }
 }
 
-pub(in crate::sinks::hdfs) fn disk<T: AsRef<[u8]>>(files: &[(&str, T)]) -> impl Fn(&Path) -> io::Result<Vec<u8>> {
+pub(crate) fn disk<T: AsRef<[u8]>>(files: &[(&str, T)]) -> impl Fn(&Path) -> io::Result<Vec<u8>> {
     move |path: &Path| {
         let file = files.iter().find(|(name, _)| Path::new(name) == path);
         file.map(|(_, content)| content.as_ref().to_vec())

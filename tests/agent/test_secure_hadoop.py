@@ -1,0 +1,128 @@
+"""The HBase and HDFS sinks against real servers that require Kerberos."""
+
+import getpass
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from harness.destinations import Hdfs
+from harness.hbase import HBaseCluster, payloads, write_site
+from harness.kdc import Kdc
+from harness.ports import free_port, free_ports
+from harness.sink_driver import Drive
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+
+LEVELS = ["authentication", "integrity", "privacy"]
+TICKET_LIFE_S = 10
+
+
+@pytest.fixture
+def kdc(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kdc]:
+    with Kdc(tmp_path / "kdc") as kdc:
+        kdc.keytab("flume")
+        kdc.admin(f"modprinc -maxlife {TICKET_LIFE_S}s flume")
+        for name, value in {**kdc.environment, "JAVA_TOOL_OPTIONS": kdc.java_option}.items():
+            monkeypatch.setenv(name, str(value))
+        yield kdc
+
+
+def secure_hbase(kdc: Kdc, folder: Path, gateway_port: int) -> HBaseCluster:
+    keytab = kdc.keytab("hbase/localhost", "HTTP/localhost")
+    core = {"hadoop.security.authentication": "kerberos", "hadoop.proxyuser.hbase.hosts": "*", "hadoop.proxyuser.hbase.users": "*"}
+    write_site(folder / "conf/core-site.xml", core | {"hadoop.security.authorization": "true"})
+    site = {
+        "hbase.security.authentication": "kerberos",
+        "hbase.security.authorization": "true",
+        "hbase.rpc.protection": ",".join(LEVELS),
+        "hbase.rest.host": "127.0.0.1",
+        "hbase.rest.port": gateway_port,
+        "hbase.rest.info.port": -1,
+        "hbase.rest.authentication.type": "kerberos",
+        "hbase.rest.authentication.kerberos.principal": f"HTTP/localhost@{kdc.realm}",
+        "hbase.rest.authentication.kerberos.keytab": keytab,
+    }
+    for role, host in {"master": "localhost", "regionserver": "_HOST", "rest": "localhost"}.items():
+        site |= {f"hbase.{role}.kerberos.principal": f"hbase/{host}@{kdc.realm}", f"hbase.{role}.keytab.file": keytab}
+    for role in ("master", "regionserver", "region"):
+        site[f"hbase.coprocessor.{role}.classes"] = "org.apache.hadoop.hbase.security.access.AccessController"
+    return HBaseCluster(folder, site)
+
+
+def test_secure_hbase_at_each_protection_level_and_through_its_gateway(kdc: Kdc, drive: Drive, tmp_path: Path) -> None:
+    port = free_port()
+    with secure_hbase(kdc, tmp_path / "hbase", port) as cluster:
+        cluster.do("create", "events", "d")
+        drive(cluster.sink("events")).expect_held_back("the cluster uses Kerberos", "anonymous")
+        sink = cluster.sink("events") | {"kerberosPrincipal": "flume", "kerberosKeytab": kdc.keytab("flume")}
+        ways = {level: {"hbase.rpc.protection": level} for level in LEVELS} | {"gateway": {"restGateway": f"http://localhost:{port}"}}
+        drivers = {name: drive(sink | keys, environment=cluster.environment) for name, keys in ways.items()}
+        for name, driver in drivers.items():
+            driver.expect_held_back("Insufficient permissions", name)
+        cluster.do("grant", "events", "flume")
+        for name, driver in drivers.items():
+            driver.deliver(*[name * 20] * 1000)
+        # The next connections need new tickets.
+        time.sleep(TICKET_LIFE_S)
+        cluster.do("move", "events")
+        for name, driver in drivers.items():
+            driver.deliver(name)
+        assert payloads(cluster.rows("events")) == sorted(body for name in ways for body in [name] * 2 + [name * 20] * 1000)
+
+
+@pytest.fixture
+def hdfs(kdc: Kdc, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hdfs]:
+    """Two name nodes and HttpFS. Everybody may write to /logs."""
+    service, web = f"{getpass.getuser()}/localhost", f"HTTP/localhost@{kdc.realm}"
+    keytab = kdc.keytab(service, "HTTP/localhost")
+    site = {
+        "hadoop.security.authentication": "kerberos",
+        "dfs.block.access.token.enable": "true",
+        "ignore.secure.ports.for.testing": "true",
+        "httpfs.hadoop.authentication.type": "kerberos",
+        "httpfs.hadoop.authentication.kerberos.principal": f"{service}@{kdc.realm}",
+        "httpfs.hadoop.authentication.kerberos.keytab": keytab,
+    }
+    for role in ("namenode", "datanode"):
+        site |= {f"dfs.{role}.kerberos.principal": f"{service}@{kdc.realm}", f"dfs.{role}.keytab.file": keytab}
+    for prefix in ("hadoop.http.authentication", "dfs.web.authentication", "httpfs.authentication"):
+        site |= {f"{prefix}.type": "kerberos", f"{prefix}.kerberos.principal": web, f"{prefix}.kerberos.keytab": keytab}
+    for prefix in ("hadoop", "httpfs"):
+        site |= {f"{prefix}.proxyuser.flume.hosts": "*", f"{prefix}.proxyuser.flume.users": "etl"}
+    monkeypatch.setenv("HDFS_PROPERTIES", "\n".join(f"{key} {value}" for key, value in site.items()))
+    monkeypatch.setenv("KRB5CCNAME", str(kdc.kinit(service)))
+    hdfs = Hdfs(tmp_path / "hdfs")
+    hdfs.port = free_ports(7)
+    try:
+        hdfs.do("up-ha", str(hdfs.port))
+        hdfs.do("dfs", "-Dfs.permissions.umask-mode=000", "-mkdir", "/logs")
+        yield hdfs
+    finally:
+        hdfs.kill()
+
+
+def test_secure_hdfs_through_a_kdc_outage_and_a_failover(kdc: Kdc, hdfs: Hdfs, drive: Drive, capfd: pytest.CaptureFixture[str]) -> None:
+    keytab = {"hdfs.kerberosPrincipal": f"flume@{kdc.realm}", "hdfs.kerberosKeytab": kdc.keytab("flume")}
+    proxy = keytab | {"hdfs.proxyUser": "etl"}
+    ways = {"cache": {}, "httpfs": proxy | {"webhdfs": f"http://localhost:{hdfs.port + 6}"}, "keytab": keytab, "proxy": proxy}
+    environment = {"HADOOP_CONF_DIR": str(hdfs.folder / "conf")}
+    sink = {"type": "hdfs", "hdfs.fileType": "DataStream", "hdfs.rollCount": 2}
+    drivers = {name: drive(sink | keys | {"hdfs.path": f"/logs/{name}"}, environment=environment) for name, keys in ways.items()}
+    for name, driver in drivers.items():
+        driver.deliver(f"{name} 0")
+        driver.deliver(f"{name} 1")
+    kdc.stop()
+    time.sleep(TICKET_LIFE_S)
+    drivers["keytab"].expect_held_back("KDC", "keytab waited")
+    kdc.start()
+    hdfs.do("admin", "-transitionToStandby", "nn1")
+    hdfs.do("admin", "-transitionToActive", "nn2")
+    for name, driver in drivers.items():
+        driver.deliver(f"{name} 2")
+        assert driver.agent.stop() == 0 and driver.agent.dead_letters() == []
+    assert sorted(hdfs.text("/logs/*/*[0-9]")) == sorted(["keytab waited", *(f"{name} {number}" for name in ways for number in range(3))])
+    capfd.readouterr()
+    hdfs.do("dfs", "-stat", "%u", "/logs/*")
+    assert capfd.readouterr().out.split() == [getpass.getuser(), "etl", "flume", "etl"]
