@@ -144,6 +144,9 @@ pub(crate) async fn run(world: &mut World, shared: &Shared, plan: MirrorPlan) {
     (back.is_failback, back.settings.topics) = (true, vec![EVENTS.to_owned()]);
     world.wait_for("the failback", async || call(&first, &back).await).await;
     verify(world, &first).await;
+    if shared.plan.balancing.is_some() {
+        crate::balancing::settle(world, &first, &shared.plan).await;
+    }
     move_leaders(world, &first).await;
     if events(world, shared, false).await != events(world, shared, true).await {
         trace::fail("the logs differ after a failback".to_owned());
