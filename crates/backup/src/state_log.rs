@@ -42,6 +42,8 @@ pub struct Restored {
     /// Offsets, in the same form, with a restored commit behind one that is not: it was made outside a transaction, or the coordinators'
     /// clocks differed.
     pub overtaken: Vec<String>,
+    /// Offsets, in the same form, whose right commit compaction may have removed before it was copied. They have an older one.
+    pub outdated: Vec<String>,
     /// What cannot be decoded and is left out, by its offset in the old log.
     pub unreadable: Vec<String>,
 }
@@ -109,6 +111,22 @@ fn content(batch: &RecordBatch) -> Result<(Option<EndTxnMarker>, Vec<Record>), R
         decompressed_bytes_max: BATCH_BYTES_DECOMPRESSED_MAX,
     };
     Ok((None, batch.records(limits)?.collect::<Result<_, _>>()?))
+}
+
+/// Where compaction has removed records from the copy. Each gap maps to the first offset of its chunk.
+fn compaction_gaps(copy: &[Bytes]) -> BTreeMap<Offset, Offset> {
+    let (mut gaps, mut next) = (BTreeMap::new(), Offset::ZERO);
+    for chunk in copy {
+        let chunk_start = next;
+        for RecordBatch { header, .. } in batch::batches(chunk.clone()).flatten() {
+            let end = header.last_offset() + 1;
+            if next + i64::from(header.record_count) < end {
+                gaps.insert(next, chunk_start);
+            }
+            next = end;
+        }
+    }
+    gaps
 }
 
 impl LogEnds {
@@ -186,10 +204,14 @@ impl Restored {
                 records.insert(key, record);
             }
         });
+        let gaps = compaction_gaps(copy);
         for (key, offset) in reversed {
+            // A chunk is read at one time. Had it lost a commit of this key, it would have lost the earlier ones too.
+            let gapped_chunk = gaps.range(..offset).next_back().map(|(_, chunk_start)| *chunk_start);
             match latest.get(&key) {
                 None => self.dropped.extend(offset_name(key)),
                 Some(kept) if kept.offset > offset && kept.value.is_some() => self.overtaken.extend(offset_name(key)),
+                Some(kept) if gapped_chunk > Some(kept.offset) => self.outdated.extend(offset_name(key)),
                 Some(_) => {}
             }
         }

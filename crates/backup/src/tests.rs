@@ -187,6 +187,21 @@ fn a_group_goes_back_across_producers_or_is_named() {
 }
 
 #[test]
+fn a_group_is_named_if_its_commit_was_compacted_between_two_backups() {
+    let (mut log, mut cut) = (Log::default(), Cut::default());
+    for offset in [10, 20, 30] {
+        log.write(Some(1), commit("app", offset));
+        log.end(1, true, offset);
+    }
+    cut_of(&log.0[5..], &mut cut);
+    for (second_chunk, kept, outdated) in [(2, "app 20", ""), (3, "app 10", "app t-0")] {
+        let copy = [joined(&log.0[..2]), joined(&log.0[second_chunk..])];
+        let restored = restore_log(CONSUMER_OFFSETS, &copy, &cut, &ends(30), 1);
+        assert_eq!([commits(&restored).concat(), restored.outdated.concat()], [kept, outdated]);
+    }
+}
+
+#[test]
 fn each_restore_skips_schema_ids_in_every_context() {
     let mut log = Log::default();
     let key = r#"{"keytype":"SCHEMA","subject":":.c:s","version":1,"magic":1}"#;

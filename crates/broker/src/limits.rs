@@ -101,3 +101,9 @@ pub(crate) const TIERED_SEGMENT_BYTES_MAX: u32 = 128 << 20;
 
 /// How often a log that failed to open for lack of space, files or memory is tried again.
 pub(crate) const OFFLINE_LOG_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// With a remote store, offset commits stay uncompacted for this many backup intervals.
+pub(crate) const OFFSETS_COMPACTION_LAG_BACKUPS: i64 = 3;
+
+/// Caps that time, because a new coordinator reads all uncompacted commits.
+pub(crate) const OFFSETS_COMPACTION_LAG_MS_MAX: i64 = 10 * 60 * 1000;

@@ -369,7 +369,8 @@ impl Plan {
                 .collect(),
             ends: self.tiered.iter().map(end).collect(),
         };
-        let (mut counts, mut lowered, mut dropped, mut overtaken) = (BTreeMap::new(), 0, Vec::new(), Vec::new());
+        let (mut counts, mut lowered) = (BTreeMap::new(), 0);
+        let (mut dropped, mut overtaken, mut outdated) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, index) in self.partitions(|name, is_tiered| !is_tiered && STATE_TOPICS.contains(&name)) {
             let known_epoch = topic.partitions.get(&index).map_or(0, |partition| partition.leader_epoch.0);
             let copy = survey::log_copy(store, (topic.id, index), known_epoch, &self.origin).await?;
@@ -401,6 +402,7 @@ impl Plan {
             lowered += restored.lowered;
             dropped.extend(restored.dropped);
             overtaken.extend(restored.overtaken);
+            outdated.extend(restored.outdated);
             self.logs.push(RestoredLog {
                 topic: topic.name.to_string(),
                 partition: index.0,
@@ -411,11 +413,11 @@ impl Plan {
         let notes = &mut self.report.notes;
         notes.extend(counts.iter().map(|(topic, count)| format!("Records of {topic}: {count}.")));
         notes.extend((lowered > 0).then(|| format!("Group offsets that move back to the restored end: {lowered}.")));
-        self.name_groups(&dropped, &overtaken);
+        self.name_groups(&dropped, &overtaken, &outdated);
         Ok(())
     }
 
-    fn name_groups(&mut self, dropped: &[String], overtaken: &[String]) {
+    fn name_groups(&mut self, dropped: &[String], overtaken: &[String], outdated: &[String]) {
         for (offsets, problem) in [
             (
                 dropped,
@@ -424,6 +426,10 @@ impl Plan {
             (
                 overtaken,
                 "have a commit from after aborted transactions, and would skip their input",
+            ),
+            (
+                outdated,
+                "may have lost their last commit before the aborted transactions to compaction, and would repeat input",
             ),
         ] {
             if !offsets.is_empty() {

@@ -9,6 +9,7 @@ use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::topic_config::{self, TopicCompression, TopicConfig};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
+use dohle_metadata::topic_name::CONSUMER_OFFSETS;
 use dohle_node::config::{NodeConfig, Settings};
 use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_replica::limits::FLUSH_INTERVAL_MAX;
@@ -16,7 +17,7 @@ use dohle_replica::{FlushPolicy, ReplicationSettings, TopicAssignment, TopicSett
 use dohle_replication::Assignment;
 use dohle_storage::{CompressionSetting, LogConfig};
 
-use crate::limits::TIERED_SEGMENT_BYTES_MAX;
+use crate::limits::{OFFSETS_COMPACTION_LAG_BACKUPS, OFFSETS_COMPACTION_LAG_MS_MAX, TIERED_SEGMENT_BYTES_MAX};
 
 /// Translates one version of the metadata.
 pub(crate) struct Assignments<'a> {
@@ -25,6 +26,8 @@ pub(crate) struct Assignments<'a> {
     view: BrokerView<'a>,
     producer_id_expiration_ms: i64,
     replica_lag_time_ms_max: i64,
+    /// `None` without a remote store.
+    backup_interval_ms: Option<i64>,
     /// The settings of every topic that has no configuration of its own.
     default_settings: OnceCell<TopicSettings>,
 }
@@ -33,12 +36,18 @@ impl<'a> Assignments<'a> {
     pub(crate) fn new(image: &'a ClusterImage, config: &'a NodeConfig) -> Assignments<'a> {
         let me = BrokerId(config.node_id);
         let expiration = Settings::of(image, me, &config.values).producer_id_expiration;
+        let has_store = config
+            .values
+            .as_map()
+            .get("remote.log.storage.url")
+            .is_some_and(|url| !url.is_empty());
         Assignments {
             image,
             me,
             view: BrokerView::of(image, me, config.values.as_map()),
             producer_id_expiration_ms: i64::try_from(expiration.as_millis()).unwrap_or(i64::MAX),
             replica_lag_time_ms_max: config.values.number("replica.lag.time.max.ms"),
+            backup_interval_ms: has_store.then(|| config.values.number("remote.log.backup.interval.ms")),
             default_settings: OnceCell::new(),
         }
     }
@@ -100,6 +109,16 @@ impl<'a> Assignments<'a> {
             // Records are deleted when the source deletes them, and kept if the source is lost.
             let log = Arc::make_mut(&mut settings.log);
             (log.mirrored, log.delete, log.retention_ms, log.retention_bytes) = (true, true, -1, -1);
+            return settings;
+        }
+        if let Some(interval_ms) = self.backup_interval_ms.filter(|_| topic == CONSUMER_OFFSETS) {
+            let mut settings = self.resolve(overrides);
+            // A restore may have to go back to any commit, so the backup has to see each before compaction removes it.
+            let lag_ms = interval_ms
+                .saturating_mul(OFFSETS_COMPACTION_LAG_BACKUPS)
+                .min(OFFSETS_COMPACTION_LAG_MS_MAX);
+            let log = Arc::make_mut(&mut settings.log);
+            log.min_compaction_lag_ms = log.min_compaction_lag_ms.max(lag_ms.min(log.max_compaction_lag_ms));
             return settings;
         }
         if overrides.is_empty() {
@@ -173,5 +192,25 @@ fn flush_policy(policy: topic_config::FlushPolicy, config: &TopicConfig) -> Flus
                 records_max: config.flush_messages,
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dohle_node::config::Overrides;
+
+    use super::*;
+
+    #[test]
+    fn offset_commits_stay_uncompacted_until_backups_have_seen_them() {
+        let lags = |url: Option<&str>| {
+            let overrides = Overrides {
+                set: Vec::from_iter(url.map(|url| ("remote.log.storage.url".to_owned(), url.to_owned()))),
+                ..Overrides::default()
+            };
+            let (image, (config, _)) = (ClusterImage::default(), NodeConfig::load(None, &overrides).unwrap());
+            [CONSUMER_OFFSETS, "other"].map(|topic| Assignments::new(&image, &config).settings(topic).log.min_compaction_lag_ms)
+        };
+        assert_eq!([lags(None), lags(Some("s3://bucket"))], [[0, 0], [180_000, 0]]);
     }
 }
