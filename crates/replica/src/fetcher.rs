@@ -196,7 +196,7 @@ impl Fetcher {
             for (_, replica) in due {
                 match self
                     .throttled_until(&replica, 0, now)
-                    .max(self.move_throttle.exceeded_until(key(&replica), now))
+                    .or_else(|| self.move_throttle.try_resume(key(&replica), now))
                 {
                     Some(later) => self.paused.push((later, replica)),
                     // A newer replica of the partition may be queued already.

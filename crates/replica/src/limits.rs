@@ -86,6 +86,9 @@ pub(crate) const CREATED_LOGS_STALE_LINES_MAX: usize = 4096;
 /// An unused replication throttle adds up for this long.
 pub(crate) const REPLICATION_THROTTLE_BURST: Duration = Duration::from_secs(1);
 
+/// A fetcher resumes one of the balancer's paused moves in this time.
+pub(crate) const MOVE_RESUME_INTERVAL: Duration = Duration::from_millis(10);
+
 /// A throttled replica is checked again after this long at the latest.
 pub(crate) const REPLICATION_THROTTLE_RECHECK: Duration = Duration::from_millis(500);
 

@@ -12,6 +12,7 @@ use dohle_node::config::NodeConfig;
 use dohle_replication::PartitionId;
 use tokio::time::Instant;
 
+use crate::limits::MOVE_RESUME_INTERVAL;
 use crate::throttle::Throttle;
 
 /// One fetcher's view. Clones share the broker's budget.
@@ -23,6 +24,8 @@ pub struct MoveThrottle {
     bytes_per_second: u64,
     /// The smallest lag so far, in offsets, of each replica that is arriving here.
     least_lags: BTreeMap<PartitionId, i64>,
+    /// When the next paused replica may resume.
+    next_resume: Option<Instant>,
 }
 
 impl MoveThrottle {
@@ -68,7 +71,20 @@ impl MoveThrottle {
         self.exceeded_until(partition, now)
     }
 
-    pub(crate) fn exceeded_until(&self, partition: PartitionId, now: Instant) -> Option<Instant> {
+    /// Lets a paused replica resume, or returns when to ask again. They resume one by one, because the in-sync replicas that share a fetch
+    /// with them wait for all its bytes.
+    pub(crate) fn try_resume(&mut self, partition: PartitionId, now: Instant) -> Option<Instant> {
+        if !self.applies_to(partition) {
+            return None;
+        }
+        let later = self.exceeded_until(partition, now).max(self.next_resume.filter(|at| *at > now));
+        if later.is_none() {
+            self.next_resume = Some(now + MOVE_RESUME_INTERVAL);
+        }
+        later
+    }
+
+    fn exceeded_until(&self, partition: PartitionId, now: Instant) -> Option<Instant> {
         self.applies_to(partition)
             .then(|| self.budget.exceeded_until(self.bytes_per_second, now))?
     }
@@ -83,6 +99,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn paused_replicas_resume_one_by_one() {
+        let [first, second, other] = [0, 1, 2].map(|index| (TopicId::default(), PartitionIndex(index)));
+        let mut throttle = MoveThrottle {
+            least_lags: [(first, 1), (second, 1)].into(),
+            ..MoveThrottle::default()
+        };
+        let now = Instant::now();
+        let next = now + MOVE_RESUME_INTERVAL;
+        assert_eq!(
+            [first, second, other].map(|it| throttle.try_resume(it, now)),
+            [None, Some(next), None]
+        );
+        assert_eq!(throttle.try_resume(second, next), None);
+    }
+
+    #[test]
     fn the_backlog_is_copied_at_the_rate_however_fast_the_partition_is_written() {
         for written_per_ms in [0, 1, 20] {
             let (partition, begin) = ((TopicId::default(), PartitionIndex(0)), Instant::now());
@@ -94,7 +126,7 @@ mod tests {
             let (mut copied, mut is_paused) = (0, false);
             let arrival_ms = (0..20_000).find(|ms| {
                 let (now, end) = (begin + Duration::from_millis(*ms as u64), 10_000 + ms * written_per_ms);
-                if !is_paused || throttle.exceeded_until(partition, now).is_none() {
+                if !is_paused || throttle.try_resume(partition, now).is_none() {
                     let count = (end - copied).min(100);
                     is_paused = throttle
                         .record(partition, copied..copied + count, count as usize, end, now)
