@@ -6,7 +6,7 @@ mod progress;
 use crate::build::{self, ci_binary, release_binary};
 use crate::process::{self, cargo, command, output};
 use crate::pytest::Pytest;
-use crate::{fuzz, instructions, oracles, released, setup};
+use crate::{fuzz, instructions, oracles, package, released, setup};
 use anyhow::{Result, bail, ensure};
 use progress::Progress;
 use std::collections::BTreeSet;
@@ -167,6 +167,9 @@ pub(crate) fn applications(options: &[String]) -> Result<()> {
 
 /// The tests of a suite that are marked `long`.
 fn marked_tests(suite: &str) -> Result<()> {
+    if suite == "packages" {
+        package::run(&[])?;
+    }
     process::run(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))?;
     pytest(&release_binary()?, &[&format!("tests/{suite}"), "-m", "long"]).run()
 }
