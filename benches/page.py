@@ -63,6 +63,11 @@ class Page:
             "records are counted, 8 members accept records of 100 bytes from 4 partitions, with `share.acquire.mode=record_limit`. For "
             "Kafka's sake `fetch.max.bytes` just holds one poll, and `share.partition.max.record.locks` is 4,000.",
         )
+        self.balancer = Table(
+            "The balancer",
+            "Four nodes share one disk, and the moved replicas are not in the page cache. The producer writes 100 records/s to all four. "
+            "In the planned cluster, a tenth of the brokers is new, and one in a hundred each is lost or draining.",
+        )
         self.mirror = Table(
             "Mirrors",
             "The source is a Dohle node, whose CPU does not count. Kafka stands for MirrorMaker 2 and its destination broker. Neither "

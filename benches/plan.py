@@ -71,6 +71,8 @@ OPTIONAL = {
     "test_agent.py::test_agent_into_a_topic[socket]": 50,
     "test_hbase.py::test_agent_into_hbase": 120,
     "test_mirror.py::test_cpu_beside_mirror_maker": 90,
+    "test_balancer.py::test_filling_a_new_broker": 80,
+    "test_balancer.py::test_planning_time": 15,
     "test_synced.py::test_p7_p8_synced[1 MB]": 90,
     "test_steady.py::test_offered_rate[Java]": 100,
     "test_peers.py::test_p18_compressed[lz4]": 60,

@@ -103,6 +103,8 @@ fn measure(folder: &str, options: &[&str]) -> Result<()> {
     let binary = shipped_binary()?;
     let peers = ["--package", "dohle-floor", "--package", "dohle-load"];
     run_command(cargo(&[&["build", "--release", "--locked"], &peers[..]].concat()))?;
+    let planner = ["--package", "dohle-balancer", "--example", "plan_time"];
+    run_command(cargo(&[&["build", "--release", "--locked"], &planner[..]].concat()))?;
     let pytest = Pytest::new(&binary, TIME_MAX).arguments(&["benches", "-s", "--page", folder]);
     pytest.arguments(options).run()
 }

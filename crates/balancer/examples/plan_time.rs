@@ -61,7 +61,10 @@ fn measure(brokers: usize, replicas: usize) -> (Duration, usize) {
         )
     });
     let (time, moves) = runs.min().unwrap_or_default();
-    println!("{brokers} brokers, {replicas} replicas: {moves} moves in {time:.1?}");
+    println!(
+        "{brokers} brokers, {replicas} replicas: {moves} moves in {:.2} ms",
+        time.as_secs_f64() * 1e3
+    );
     (time, moves)
 }
 
