@@ -15,7 +15,7 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.security import make_acl
 
-from harness.gss_acceptor import Acceptor, GssError
+from harness.gss import Acceptor, GssError
 from harness.hbase import payloads, write_site
 from harness.kdc import LOGIN_MODULE, Kdc
 from harness.keeper import Ensemble
@@ -27,13 +27,11 @@ TICKET_LIFE_S = 3
 
 
 @pytest.fixture
-def kdc(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kdc]:
-    """Its variables are set for the scripted servers in this process, and so for agents."""
-    with Kdc(tmp_path / "kdc") as kdc:
-        keytab = kdc.keytab("hbase/localhost", "HTTP/localhost")
-        for name, value in {**kdc.environment, "KRB5_KTNAME": keytab, "KRB5RCACHEDIR": tmp_path}.items():
-            monkeypatch.setenv(name, str(value))
-        yield kdc
+def kdc(kdc: Kdc, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Kdc:
+    """With keys for the scripted servers in this process."""
+    monkeypatch.setenv("KRB5_KTNAME", str(kdc.keytab("hbase/localhost", "HTTP/localhost")))
+    monkeypatch.setenv("KRB5RCACHEDIR", str(tmp_path))
+    return kdc
 
 
 def login(kdc: Kdc, prefix: str = "") -> dict[str, object]:
@@ -47,6 +45,8 @@ class Web(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), WebHandler)
         self.url = f"http://localhost:{self.server_port}"
         self.is_secure = True
+        # Requests for this host name get the response of a standby.
+        self.standby: str | None = None
         self.bodies: list[bytes] = []
         self.principals: set[str] = set()
         # The query of each request that was issued a token. A token is its index, and only the latest is valid.
@@ -73,7 +73,7 @@ class WebHandler(BaseHTTPRequestHandler):
             return 403, {"RemoteException": {"exception": "InvalidToken", "message": "token is expired"}}
         if self.path.startswith("/datanode"):
             assert "Authorization" not in self.headers
-        elif self.server.is_secure:
+        elif self.server.is_secure and "delegation" not in query:
             try:
                 self.server.principals.add(Acceptor(base64.b64decode(self.headers["Authorization"].split()[1])).client)
             except (AttributeError, GssError):
@@ -81,6 +81,8 @@ class WebHandler(BaseHTTPRequestHandler):
         if not self.path.startswith("/webhdfs"):
             self.server.bodies.append(body)
             return 200, {}
+        if self.headers["Host"].split(":")[0] == self.server.standby:
+            return 403, {"RemoteException": {"exception": "StandbyException", "message": "standby"}}
         if "delegation" not in query:
             tokens.append(query)
         return 200, {"boolean": True, "Location": f"http://127.0.0.1:{self.server.server_port}/datanode?delegation={len(tokens) - 1}"}
@@ -115,7 +117,9 @@ def test_the_sink_accepts_no_weaker_security_than_configured(kdc: Kdc, hbase: Sc
     kdc.keytab("other/localhost")
     drive(sink | {"hbase.regionserver.kerberos.principal": "other/_HOST"}).expect_held_back("rejected the Kerberos ticket", "secret")
     kdc.kinit("ann")
-    drive(hbase.sink | {"restGateway": web.url.replace("//", "//ann:wrong@")}).expect_held_back("401 Unauthorized", "secret")
+    with_password = drive(hbase.sink | {"restGateway": web.url.replace("//", "//ann:wrong@")})
+    with_password.expect_held_back("401 Unauthorized", "secret")
+    with_password.agent.kill()
     web.is_secure = False
     drive(hdfs_sink(web) | login(kdc, "hdfs.")).expect_held_back("does not ask for Kerberos", "secret")
     assert hbase.users == web.bodies == []
@@ -150,10 +154,11 @@ def test_sinks_outlive_their_tickets_and_a_kdc_outage(kdc: Kdc, hbase: ScriptedH
     assert b"".join(body for body in web.bodies if b"Row" not in body) == b"a\nb\nc\n" and sum(b"Row" in body for body in web.bodies) == 3
 
 
-def test_hdfs_reuses_a_delegation_token_until_it_is_rejected(kdc: Kdc, web: Web, drive: Drive) -> None:
-    driver = drive(hdfs_sink(web) | login(kdc, "hdfs.") | {"hdfs.proxyUser": "etl"})
-    for body in "abc":
-        driver.deliver(body)
+def test_hdfs_reuses_a_delegation_token_across_a_failover_until_it_is_rejected(kdc: Kdc, web: Web, drive: Drive) -> None:
+    driver = drive(hdfs_sink(web) | login(kdc, "hdfs.") | {"hdfs.proxyUser": "etl", "webhdfs": f"{web.url} 127.0.0.1:{web.server_port}"})
+    driver.deliver("a", "b")
+    web.standby = "localhost"
+    driver.deliver("c")
     web.tokens.append({"doas": "somebody else"})
     driver.deliver("d")
     assert [query["doas"] for query in web.tokens] == ["etl", "somebody else", "etl"]

@@ -20,13 +20,12 @@ TICKET_LIFE_S = 10
 
 
 @pytest.fixture
-def kdc(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kdc]:
-    with Kdc(tmp_path / "kdc") as kdc:
-        kdc.keytab("flume")
-        kdc.admin(f"modprinc -maxlife {TICKET_LIFE_S}s flume")
-        for name, value in {**kdc.environment, "JAVA_TOOL_OPTIONS": kdc.java_option}.items():
-            monkeypatch.setenv(name, str(value))
-        yield kdc
+def kdc(kdc: Kdc, monkeypatch: pytest.MonkeyPatch) -> Kdc:
+    """With short tickets for the agent, and known to JVMs."""
+    kdc.keytab("flume")
+    kdc.admin(f"modprinc -maxlife {TICKET_LIFE_S}s flume")
+    monkeypatch.setenv("JAVA_TOOL_OPTIONS", kdc.java_option)
+    return kdc
 
 
 def secure_hbase(kdc: Kdc, folder: Path, gateway_port: int) -> HBaseCluster:

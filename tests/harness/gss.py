@@ -1,9 +1,13 @@
-"""Tokens from MIT's GSSAPI library, for tests that send them in their own way. It uses the ticket cache of the environment."""
+"""Tokens from MIT's GSSAPI library, for tests that send or accept them in their own way. It uses the ticket cache of the environment."""
 
 import ctypes
-from ctypes import byref, c_size_t, c_uint32, c_void_p
+from ctypes import byref, c_int, c_size_t, c_uint32, c_void_p
 
 INTEGRITY = 32
+
+
+class GssError(Exception):
+    pass
 
 
 class Buffer(ctypes.Structure):
@@ -22,7 +26,8 @@ class Buffer(ctypes.Structure):
 def call(function: str, *arguments: object) -> None:
     minor = c_uint32()
     major = getattr(ctypes.CDLL("libgssapi_krb5.so.2"), function)(byref(minor), *arguments)
-    assert major == 0, f"{function}: {major:#x}, {minor.value}"
+    if major:
+        raise GssError(f"{function}: {major:#x}, {minor.value}")
 
 
 class Context:
@@ -41,3 +46,26 @@ class Context:
         assert bytes(message)[0] == 1
         call("gss_wrap", self._handle, 0, 0, byref(Buffer.of(b"\1\0\0\0" + authorization_id)), None, byref(token))
         return bytes(token)
+
+
+class Acceptor:
+    """The security context for a client's first token, which may be wrapped in SPNEGO. The keys are in `KRB5_KTNAME`."""
+
+    def __init__(self, token: bytes) -> None:
+        self.context, name, reply, text = c_void_p(), c_void_p(), Buffer(), Buffer()
+        call(
+            "gss_accept_sec_context", byref(self.context), None, byref(Buffer.of(token)), None, byref(name), None, byref(reply), *[None] * 3
+        )
+        call("gss_display_name", name, byref(text), None)
+        self.reply, self.client = bytes(reply), bytes(text).decode()
+
+    def wrap(self, message: bytes, encrypt: bool) -> bytes:
+        token = Buffer()
+        call("gss_wrap", self.context, int(encrypt), 0, byref(Buffer.of(message)), None, byref(token))
+        return bytes(token)
+
+    def unwrap(self, token: bytes, expect_encrypted: bool) -> bytes:
+        message, is_encrypted = Buffer(), c_int()
+        call("gss_unwrap", self.context, byref(Buffer.of(token)), byref(message), byref(is_encrypted), None)
+        assert bool(is_encrypted.value) == expect_encrypted
+        return bytes(message)

@@ -14,7 +14,7 @@ from google.protobuf.empty_pb2 import Empty
 from google.protobuf.unknown_fields import UnknownFieldSet
 from kazoo.client import KazooClient
 
-from harness.gss_acceptor import Acceptor, GssError
+from harness.gss import Acceptor, GssError
 from harness.hbase import Rows
 
 # The bits of RFC 4752.

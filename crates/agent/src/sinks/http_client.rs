@@ -262,8 +262,8 @@ impl HttpClient {
     ) -> Result<Answer, Failure> {
         if self.spnego.as_ref().is_some_and(|spnego| spnego.is_required && !spnego.is_active) {
             let probed = self.current;
-            // Authentication comes before routing, so any harmless method gets the challenge.
-            let status = self.send_once(&Method::GET, &path(true), content_type, Bytes::new()).await?.status;
+            // Authentication comes before routing, so any harmless method gets the challenge. A delegation token in the path would not.
+            let status = self.send_once(&Method::GET, &path(false), content_type, Bytes::new()).await?.status;
             if !self.sends_ticket() {
                 self.current = (probed + 1) % self.servers.len();
                 let address = &self.servers[probed].address;
