@@ -42,6 +42,7 @@ def fill_disk(path: pathlib.Path, share: float) -> None:
     (path / "filler").write_bytes(bytes(int((share - used(path)) * shutil.disk_usage(path).total)))
 
 
+@pytest.mark.long
 @needs_root
 def test_five_nodes_grow_heal_relieve_a_disk_and_roll_without_a_failed_write(tmp_path: pathlib.Path, own: Own) -> None:
     cluster = own(DohleCluster(tmp_path, cluster_balancer_mode="continuous", cluster_balancer_node_timeout_ms=8000, **QUICK))
