@@ -114,7 +114,7 @@ fn of_the_cluster() -> Vec<MetadataRecord> {
     vec![
         ClusterRecord {
             cluster_id: "MkU3OEVBNTcwNTJENDM2Qk".to_owned(),
-            unknown_tagged_fields: TaggedFields::default(),
+            ..ClusterRecord::default()
         }
         .into(),
         FeatureLevelRecord {
