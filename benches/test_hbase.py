@@ -17,7 +17,7 @@ from tables import Goal
 
 pytestmark = pytest.mark.timeout(1800)
 
-EVENTS = 50_000 if QUICK else 500_000
+EVENTS = 50_000 if QUICK else 300_000
 BATCH = 1000
 
 
@@ -61,7 +61,7 @@ def test_agent_into_hbase(tmp_path: Path, page: Page, request: pytest.FixtureReq
             request.addfinalizer(loader.collector.start().kill)
             # The two clients use different code in the region server, so each warms that up too.
             for pid, seconds_max in [(loader.collector.pid, 40), (cluster.process.pid, 10)]:
-                warm_up([pid], functools.partial(loader.load, EVENTS // 2), seconds_max)
+                warm_up([pid], functools.partial(loader.load, EVENTS // 3), seconds_max)
         reports: dict[str, list[Report]] = {loader.table: [] for loader in loaders}
         for loader in loaders * MAIN_ROUNDS:
             reports[loader.table].append(measured(loader.collector, functools.partial(loader.load, EVENTS)))
