@@ -93,7 +93,8 @@ impl Planner<'_> {
         let may_give = |broker: usize| {
             let (count, total, _) = self.rank(pass, broker);
             let is_skewed = pass.topic.is_some() && count > pass.count_max;
-            count > 1 && (is_skewed || total > lowest + 1) && self.cluster.brokers[broker].is_available()
+            let has_surplus = total > lowest + 1 && (pass.topic.is_none() || total as f64 > pass.mean);
+            count > 1 && (is_skewed || has_surplus) && self.cluster.brokers[broker].is_available()
         };
         let mut holdings = BTreeMap::<usize, VecDeque<_>>::new();
         for at in pass
@@ -117,7 +118,13 @@ impl Planner<'_> {
     /// For a topic, only as many of the emptiest brokers as can matter, so that its pass takes time in proportion to its size.
     fn ranked_targets(&self, pass: &Pass, movable: usize) -> Vec<BTreeSet<Rank>> {
         let enough = pass.topic.map_or(usize::MAX, |topic| self.topics[topic].counts.len() + movable);
-        let racks = self.racks.iter().map(|rack| rack.targets.iter().take(enough));
+        let is_skewed = |topic: usize| self.topics[topic].counts.values().any(|count| *count > pass.count_max);
+        let total_limit = if pass.topic.is_none_or(is_skewed) {
+            usize::MAX
+        } else {
+            pass.mean.ceil() as usize
+        };
+        let racks = self.racks.iter().map(|rack| rack.targets.range(..(total_limit, 0)).take(enough));
         racks
             .map(|targets| targets.map(|(_, broker)| self.rank(pass, *broker)).collect())
             .collect()
