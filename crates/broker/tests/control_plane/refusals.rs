@@ -178,6 +178,7 @@ pub(crate) fn at_controllers() -> Vec<Row> {
         IncrementalAlterConfigsRequest { resources: loggers() } in .. => |it| it.responses[0].error_code, [cluster(ClusterAction)];
         DescribeClusterRequest { endpoint_type: 2 } in 1.. => |it| it.error_code, [cluster(Alter)];
         ForwardToControllerRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
+        AlterMirrorRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
         ReportLoadRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
         PeerRpcRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
     }
@@ -188,7 +189,6 @@ fn between_nodes() -> Vec<Row> {
     attach(&NodeQuestion::default(), &mut question).unwrap();
     rows! {
         AllocateProducerIdsRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
-        AlterMirrorRequest {} in .. => |it| it.error_code, [cluster(ClusterAction)];
         AlterPartitionRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
         BrokerHeartbeatRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
         BrokerRegistrationRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(ClusterAction)];
