@@ -85,7 +85,8 @@ class WebHandler(BaseHTTPRequestHandler):
             return 403, {"RemoteException": {"exception": "StandbyException", "message": "standby"}}
         if "delegation" not in query:
             tokens.append(query)
-        return 200, {"boolean": True, "Location": f"http://127.0.0.1:{self.server.server_port}/datanode?delegation={len(tokens) - 1}"}
+        other_host = "127.0.0.1" if self.headers["Host"].startswith("localhost") else "localhost"
+        return 200, {"boolean": True, "Location": f"http://{other_host}:{self.server.server_port}/datanode?delegation={len(tokens) - 1}"}
 
 
 @pytest.fixture

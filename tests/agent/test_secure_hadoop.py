@@ -121,7 +121,9 @@ def test_secure_hdfs_through_a_kdc_outage_and_a_failover(kdc: Kdc, hdfs: Hdfs, d
     for name, driver in drivers.items():
         driver.deliver(f"{name} 2")
         assert driver.agent.stop() == 0 and driver.agent.dead_letters() == []
-    assert sorted(hdfs.text("/logs/*/*[0-9]")) == sorted(["keytab waited", *(f"{name} {number}" for name in ways for number in range(3))])
+    assert sorted(hdfs.text("/logs/*/*[0-9a-f]")) == sorted(
+        ["keytab waited", *(f"{name} {number}" for name in ways for number in range(3))]
+    )
     capfd.readouterr()
     hdfs.do("dfs", "-stat", "%u", "/logs/*")
     assert capfd.readouterr().out.split() == [getpass.getuser(), "etl", "flume", "etl"]
