@@ -243,10 +243,16 @@ proptest! {
         let mut bytes = [at(10, "a=1 b=2").bytes, at(12, "c=3").bytes].concat();
         changes.into_iter().for_each(|(position, byte)| bytes[position] = byte);
         bytes.truncate(length);
+        let (mut log_end, mut rest) = (AT_10.end, &bytes[..]);
         for (end, piece) in on_records(AT_10, &response(&[&bytes])).unwrap_or_default().pieces {
-            prop_assert_eq!(end, AT_10.end);
-            prop_assert!(bytes.starts_with(&piece));
-            prop_assert!(batch::batches(piece).all(|batch| batch.unwrap().header.base_offset >= end));
+            prop_assert_eq!(end, log_end);
+            prop_assert!(rest.starts_with(&piece));
+            rest = &rest[piece.len()..];
+            for batch in batch::batches(piece) {
+                let header = batch.unwrap().header;
+                prop_assert!(header.base_offset >= log_end);
+                log_end = header.next_offset();
+            }
         }
     }
 }
