@@ -27,6 +27,7 @@ const SERVICES: &[(&str, &[&str], &[&str])] = &[
             "tests/packages",
             "tests/clients/test_console_calls.py",
             "tests/clients/test_group_tools.py",
+            "tests/clients/test_kerberos.py",
             "tests/clients/test_login_sources.py",
             "tests/clients/test_quickstart.py",
             "tests/clients/test_rest.py",

@@ -269,6 +269,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
          other nodes.",
     ),
     key(
+        "log.background.io.min.bytes.per.second",
+        ConfigKind::long_from(1 << 20),
+        Some("16777216"),
+        "Bytes per second that each log directory leaves to cold reads, the scrub, the cleaner, uploads and replica copies while its syncs are slow.",
+    )
+    .dynamic(Dynamic::ClusterWide),
+    key(
         "log.cleaner.backoff.ms",
         ConfigKind::long_from(0),
         Some("15000"),
@@ -346,13 +353,6 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         ConfigKind::long_from(-1),
         Some("604800000"),
         "How often all logs are read from the disk to verify their checksums; first within an hour of the start. 0 or -1: never.",
-    )
-    .dynamic(Dynamic::ClusterWide),
-    key(
-        "log.background.io.min.bytes.per.second",
-        ConfigKind::long_from(1 << 20),
-        Some("16777216"),
-        "Bytes per second that each log directory leaves to cold reads, the scrub, the cleaner, uploads and replica copies while its syncs are slow.",
     )
     .dynamic(Dynamic::ClusterWide),
     key(

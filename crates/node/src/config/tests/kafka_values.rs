@@ -100,6 +100,12 @@ fn only_keys_that_kafka_lacks_are_dynamic_here_alone() {
     names.retain(|name| DYNAMIC_IN_KAFKA.lines().all(|line| line != *name));
     names.sort_unstable();
     let expected = [
+        "cluster.balancer.interval.ms",
+        "cluster.balancer.max.disk.percent",
+        "cluster.balancer.max.moves",
+        "cluster.balancer.mode",
+        "cluster.balancer.node.timeout.ms",
+        "cluster.balancer.throttled.rate",
         "leader.imbalance.per.broker.percentage",
         "log.background.io.min.bytes.per.second",
         "log.flush.policy",
