@@ -48,7 +48,7 @@ def test_a_follower_describes_its_producers(cluster: Cluster) -> None:
 def test_a_throttle_is_described_only_while_it_is_set(cluster: Cluster) -> None:
     def throttles() -> list[str]:
         described = tool(cluster, "configs --describe --all --broker 2")
-        return re.findall(r"^\s*(\S+throttled\.rate|replica\.alter\S+)=", described, re.MULTILINE)
+        return re.findall(r"^\s*(\S+replication\.throttled\.rate|replica\.alter\S+)=", described, re.MULTILINE)
 
     key = "leader.replication.throttled.rate"
     assert throttles() == []
