@@ -7,7 +7,20 @@ import pytest
 
 from harness.kafka import tool
 from peers import evict
-from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, ROUNDS, column, load, measured, measured_to_disk, per_gb, rate_mb, sample, warm_page_cache
+from rounds import (
+    DEAR_ROUNDS,
+    MAIN_ROUNDS,
+    QUICK,
+    ROUNDS,
+    column,
+    load,
+    measured,
+    measured_to_disk,
+    per_gb,
+    rate_mb,
+    sample,
+    warm_page_cache,
+)
 from stage import KIB, RECORDS, against_kafka, consume, latency, produce
 from tables import Goal
 
