@@ -59,6 +59,9 @@ pub(crate) async fn run(link: Arc<Link>) {
 /// Returns the warnings. One group's error does not hold up the others.
 pub(crate) async fn copy(link: &Link, metadata: &ClusterMetadata, promoted: Option<&[String]>) -> Result<Vec<String>> {
     let _guard = link.offsets_lock.lock().await;
+    if promoted.is_some() {
+        link.source().await?.reconnect();
+    }
     let copier = Copier {
         link,
         promoted: promoted.map(BTreeSet::from_iter),
@@ -74,6 +77,13 @@ pub(crate) async fn copy(link: &Link, metadata: &ClusterMetadata, promoted: Opti
             Ok(group) => groups.push(group),
             Err(error) => errors.push(format!("Cannot read group offsets at the source: {error:#}")),
         }
+    }
+    let distinct = BTreeSet::from_iter(groups.iter().map(|group| &group.listed.group_id)).len();
+    if distinct < groups.len() {
+        link.source().await?.reconnect();
+        errors.push(
+            "Two brokers of the source list the same group: a coordinator is moving, or their addresses lead to one broker".to_owned(),
+        );
     }
     // After the offsets, so that a partition which has diverged by now does not get those of another history.
     let names = BTreeSet::from_iter(groups.iter().flat_map(|group| &group.topics).map(|topic| topic.name.clone()));

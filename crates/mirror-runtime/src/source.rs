@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use dohle_client_core::cluster_metadata::ClusterMetadata;
 use dohle_client_core::config::ClientConfig;
-use dohle_client_core::connection::Connection;
+use dohle_client_core::connection::{Connection, ExpectedNode};
 use dohle_client_core::error::ClientError;
 use dohle_mirror::PartitionKey;
 use dohle_mirror::promotion::Offsets;
@@ -162,14 +162,17 @@ impl SourceConnection {
     }
 }
 
+/// An address, and the broker that has to be there, if that matters.
+type Target = (String, Option<i32>);
+
 pub(crate) struct Source {
     pub(crate) config: ClientConfig,
     /// Empty until the first connection of a new mirror.
     cluster_id: Mutex<String>,
     /// The brokers' addresses in the latest metadata.
     addresses: Mutex<BTreeMap<i32, String>>,
-    /// For all requests but the fetchers', by address.
-    shared: Mutex<BTreeMap<String, Arc<SourceConnection>>>,
+    /// For all requests but the fetchers'.
+    shared: Mutex<BTreeMap<Target, Arc<SourceConnection>>>,
     /// Counts the calls of [`Source::any`], so that one broker with stale metadata is not asked forever.
     turn: Mutex<usize>,
 }
@@ -189,8 +192,12 @@ impl Source {
         self.cluster_id.lock().clone()
     }
 
-    async fn connect(&self, address: &str) -> Result<SourceConnection> {
-        let connection = SourceConnection(Box::pin(Connection::open(address, &self.config)).await?);
+    async fn connect(&self, (address, broker): &Target) -> Result<SourceConnection> {
+        let node = broker.map(|node_id| ExpectedNode {
+            cluster_id: self.cluster_id(),
+            node_id,
+        });
+        let connection = SourceConnection(Box::pin(Connection::open_to(address, node, (&self.config).into())).await?);
         ensure!(
             connection.fetch_version() >= FETCH_BY_NAME,
             "{address} is too old: a source needs Kafka 2.8 or later"
@@ -221,21 +228,26 @@ impl Source {
 
     /// A connection that nobody else uses.
     pub(crate) async fn dedicated(&self, broker: i32) -> Result<SourceConnection> {
-        self.connect(&self.address(broker)?).await
+        self.connect(&(self.address(broker)?, Some(broker))).await
     }
 
     pub(crate) async fn broker(&self, broker: i32) -> Result<Arc<SourceConnection>> {
-        self.shared(self.address(broker)?).await
+        self.shared((self.address(broker)?, Some(broker))).await
     }
 
-    async fn shared(&self, address: String) -> Result<Arc<SourceConnection>> {
-        if let Some(open) = self.shared.lock().get(&address).filter(|it| !it.is_closed()) {
+    /// Resolves the brokers' names again. Without KIP-1242, a connection made while DNS was stale may lead to the wrong broker.
+    pub(crate) fn reconnect(&self) {
+        self.shared.lock().clear();
+    }
+
+    async fn shared(&self, target: Target) -> Result<Arc<SourceConnection>> {
+        if let Some(open) = self.shared.lock().get(&target).filter(|it| !it.is_closed()) {
             return Ok(Arc::clone(open));
         }
-        let opened = Arc::new(self.connect(&address).await?);
+        let opened = Arc::new(self.connect(&target).await?);
         let mut shared = self.shared.lock();
         shared.retain(|_, connection| !connection.is_closed());
-        Ok(Arc::clone(shared.entry(address).or_insert(opened)))
+        Ok(Arc::clone(shared.entry(target).or_insert(opened)))
     }
 
     pub(crate) async fn any(&self) -> Result<Arc<SourceConnection>> {
@@ -249,7 +261,7 @@ impl Source {
         let attempts = Vec::from_iter((0..).zip(addresses).map(|(position, address)| {
             let attempt = async move {
                 tokio::time::sleep(NEXT_ADDRESS_AFTER * position).await;
-                self.shared(address).await
+                self.shared((address, None)).await
             };
             attempt.boxed()
         }));

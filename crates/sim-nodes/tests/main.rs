@@ -84,3 +84,8 @@ fn a_mirror_is_promoted_without_loss_and_fails_back() {
     let text = simulate("--plan tests/plans/mirror-leader-loses-power.json --reduce 0", 0);
     assert!(text.contains("mirror: failed back"), "{text}");
 }
+
+#[test]
+fn a_mirror_copies_all_groups_after_brokers_of_its_source_have_swapped_addresses() {
+    simulate("--plan tests/plans/mirror-source-swaps-addresses.json --reduce 0", 0);
+}
