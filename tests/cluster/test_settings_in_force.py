@@ -43,10 +43,10 @@ def test_a_replicated_topic_shows_the_flush_policy_in_force(cluster: DohleCluste
         assert f'dohle_flush_policy{{topic="{topic}",policy="{policy}"}} 1' in page
 
 
-@pytest.mark.parametrize("side", ["leader", "follower"])
-def test_a_throttle_holds_back_a_new_replica_until_it_is_removed(cluster: DohleCluster, tmp_path: Path, side: str) -> None:
-    topic, leader, broker = f"{side}-throttled", cluster.members[1], "1" if side == "leader" else "3"
-    cluster.create(topic, assignment=[[1, 2]], **{f"{side}.replication.throttled.replicas": f"0:{broker}"})
+@pytest.mark.parametrize(("side", "policy"), [("leader", "os"), ("follower", "os"), ("follower", "commit")])
+def test_a_throttle_holds_back_a_new_replica_until_it_is_removed(cluster: DohleCluster, tmp_path: Path, side: str, policy: str) -> None:
+    topic, leader, broker = f"{side}-throttled-{policy}", cluster.members[1], "1" if side == "leader" else "3"
+    cluster.create(topic, assignment=[[1, 2]], flush_policy=policy, **{f"{side}.replication.throttled.replicas": f"0:{broker}"})
     alter(leader.address, "--broker", broker, "--add-config", f"{side}.replication.throttled.rate=1")
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
     for _ in range(40):

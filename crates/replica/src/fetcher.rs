@@ -1,4 +1,4 @@
-//! The replica fetchers: one task per leader fetches all partitions that this broker follows from it, one request at a time.
+//! The replica fetchers: for each leader, one task fetches the partitions that have caught up and another the rest, one request at a time.
 //!
 //! `local_replica/following.rs` applies the responses to the logs; the design is in docs/internals/replication.md.
 
@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::fetcher_queues::LeaderQueue;
+use crate::fetcher_queues::{FetcherId, FetcherKind, LeaderQueue};
 use crate::limits;
 use crate::local_replica::{LocalReplica, NextFetch};
 use crate::move_throttle::MoveThrottle;
@@ -31,17 +31,17 @@ use crate::replica_node::ReplicaNode;
 use crate::throttle;
 use crate::throttle::Throttle;
 
-/// Runs a fetcher for each leader, until `stop`.
+/// Runs a fetcher for each queue, until `stop`.
 pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     let mut fetchers = JoinSet::new();
-    let mut leaders = HashMap::new();
+    let mut ids = HashMap::new();
     let throttle = Arc::new(Throttle::default());
     loop {
-        for (leader, queue) in broker.services.followed.take_new() {
-            let fetcher = Fetcher::new(&broker, leader, queue, &throttle);
+        for (id, queue) in broker.services.followed.take_new() {
+            let fetcher = Fetcher::new(&broker, id, queue, &throttle);
             let stop = stop.clone();
             let task = fetchers.spawn(async move { stop.run_until_cancelled(fetcher.work()).await });
-            leaders.insert(task.id(), leader);
+            ids.insert(task.id(), id);
         }
         tokio::select! {
             () = stop.cancelled() => break,
@@ -49,8 +49,8 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
             Some(Err(error)) = fetchers.join_next() => {
                 tracing::error!(%error, "replica fetcher failed; restarting it");
                 tokio::time::sleep(limits::REPLICA_FAILURE_BACKOFF).await;
-                if let Some(leader) = leaders.remove(&error.id()) {
-                    follow_again(&broker, leader);
+                if let Some(id) = ids.remove(&error.id()) {
+                    follow_again(&broker, id);
                 }
             }
         }
@@ -59,8 +59,8 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
 }
 
 /// Requeues all partitions of a leader whose fetcher has panicked and lost its state.
-fn follow_again(broker: &ReplicaNode, leader: BrokerId) {
-    broker.services.followed.forget(leader);
+fn follow_again(broker: &ReplicaNode, (leader, kind): FetcherId) {
+    broker.services.followed.forget((leader, kind));
     for topic in broker.replicas.topics() {
         topic.replicas().for_each(|replica| replica.follow_again(leader));
     }
@@ -71,6 +71,7 @@ type PendingFetch = dohle_replication::PendingFetch<Arc<LocalReplica>>;
 struct Fetcher {
     broker: Arc<ReplicaNode>,
     leader: BrokerId,
+    kind: FetcherKind,
     queue: Arc<LeaderQueue>,
     throttle: Arc<Throttle>,
     move_throttle: MoveThrottle,
@@ -100,10 +101,11 @@ struct Fetcher {
 }
 
 impl Fetcher {
-    fn new(broker: &Arc<ReplicaNode>, leader: BrokerId, queue: Arc<LeaderQueue>, throttle: &Arc<Throttle>) -> Fetcher {
+    fn new(broker: &Arc<ReplicaNode>, (leader, kind): FetcherId, queue: Arc<LeaderQueue>, throttle: &Arc<Throttle>) -> Fetcher {
         Fetcher {
             broker: Arc::clone(broker),
             leader,
+            kind,
             queue,
             throttle: Arc::clone(throttle),
             move_throttle: broker.move_throttle.clone(),
@@ -133,17 +135,23 @@ impl Fetcher {
                 self.finish_truncations(dropped).await;
             }
             if !self.session.is_asking() {
+                // Its next use may be days away.
+                if self.kind == FetcherKind::CatchUp && self.paused.is_empty() {
+                    self.disconnect();
+                }
                 continue;
             }
             let queue = Arc::clone(&self.queue);
             let may_abandon = self.may_abandon_fetch();
+            let is_overdue = async {
+                queue.urgent().await;
+                tokio::time::sleep(limits::REPLICA_BATCHING_DELAY).await;
+            };
             let result = tokio::select! {
                 result = self.fetch() => result,
                 // A new partition must be fetched, and the leader would complete the pending request first.
-                () = queue.urgent(), if may_abandon => {
+                () = is_overdue, if may_abandon => {
                     self.disconnect();
-                    // When a broker fails, many partitions move to the next leader at once.
-                    tokio::time::sleep(limits::REPLICA_BATCHING_DELAY).await;
                     continue;
                 }
             };
@@ -179,17 +187,10 @@ impl Fetcher {
     /// Waits until there is something to fetch, and no sync worth waiting for.
     async fn gather(&mut self) {
         loop {
-            if self.queue.is_urgent() {
-                self.expects_moves_until = Instant::now() + limits::REPLICA_MOVES_EXPECTED_FOR;
+            if self.kind == FetcherKind::CatchUp {
+                self.broker.services.followed.expect_handovers(self.leader);
             }
-            for replica in self.queue.take() {
-                self.syncing.remove(&key(&replica));
-                if let Some(due) = self.paused_after_sync.remove(&key(&replica)) {
-                    self.paused.push((due, replica));
-                } else {
-                    self.ready.insert(key(&replica), replica);
-                }
-            }
+            self.take_queued();
             let now = Instant::now();
             let due: Vec<_> = self.paused.extract_if(.., |(due, _)| *due <= now).collect();
             self.move_throttle.update(&self.broker.quorum.image(), &self.broker.config);
@@ -216,6 +217,27 @@ impl Fetcher {
             tokio::select! {
                 () = self.queue.added() => {}
                 () = tokio::time::sleep_until(next.unwrap_or(now)), if next.is_some() => {}
+            }
+        }
+    }
+
+    fn take_queued(&mut self) {
+        let is_urgent = self.queue.is_urgent();
+        if is_urgent {
+            self.expects_moves_until = Instant::now() + limits::REPLICA_MOVES_EXPECTED_FOR;
+        }
+        let queued = self.queue.take();
+        // A sync in the background queues its replica, which must not end a pause.
+        let paused: BTreeSet<_> = match is_urgent || queued.is_empty() {
+            true => BTreeSet::new(),
+            false => self.paused.iter().map(|(_, replica)| Arc::as_ptr(replica)).collect(),
+        };
+        for replica in queued {
+            self.syncing.remove(&key(&replica));
+            if let Some(due) = self.paused_after_sync.remove(&key(&replica)) {
+                self.paused.push((due, replica));
+            } else if !paused.contains(&Arc::as_ptr(&replica)) {
+                self.ready.insert(key(&replica), replica);
             }
         }
     }
@@ -260,7 +282,7 @@ impl Fetcher {
     fn update_session(&mut self) -> Vec<Arc<LocalReplica>> {
         let mut to_discard = Vec::new();
         for (partition, replica) in std::mem::take(&mut self.ready) {
-            let next = replica.next_fetch(self.leader);
+            let next = replica.next_fetch((self.leader, self.kind));
             if let NextFetch::Fetch { position, log_start } = next {
                 self.session.ask(
                     partition,
@@ -276,8 +298,13 @@ impl Fetcher {
             if asked.is_some_and(|question| Arc::ptr_eq(&question.replica, &replica)) {
                 self.session.withdraw(partition);
             }
-            if matches!(next, NextFetch::DiscardLog) {
-                to_discard.push(replica);
+            match next {
+                NextFetch::DiscardLog => to_discard.push(replica),
+                NextFetch::HandOver(to) => {
+                    self.broker.services.followed.expect_handovers(self.leader);
+                    self.broker.services.followed.add(to, &replica, false);
+                }
+                _ => {}
             }
         }
         to_discard
@@ -294,10 +321,13 @@ impl Fetcher {
 
     /// How long the leader may hold the next request.
     fn fetch_wait_max(&self, now: Instant) -> Duration {
-        // A partition that moves here has to wait for a fetch that cannot be abandoned.
-        let wait_max = match now < self.expects_moves_until && !self.may_abandon_fetch() {
-            true => limits::REPLICA_FETCH_BACKOFF,
-            false => limits::REPLICA_FETCH_WAIT_MAX,
+        let wait_max = if self.queue.expects_handovers(now) {
+            limits::REPLICA_HANDOVER_WAIT_MAX
+        } else if now < self.expects_moves_until && !self.may_abandon_fetch() {
+            // A partition that moves here has to wait for a fetch that cannot be abandoned.
+            limits::REPLICA_FETCH_BACKOFF
+        } else {
+            limits::REPLICA_FETCH_WAIT_MAX
         };
         self.next_due().map_or(wait_max, |due| due.duration_since(now).min(wait_max))
     }
@@ -332,8 +362,12 @@ impl Fetcher {
             tracing::info!("replica fetcher: fetching from broker {} again", self.leader);
         }
         let now = Instant::now();
-        let partitions = response.responses.iter().map(|topic| topic.partitions.len()).sum();
-        let (mut truncated, out_of_range) = bulk::run(partitions, || self.apply_all(response, now));
+        let items = match self.kind {
+            FetcherKind::Tail => response.responses.iter().map(|topic| topic.partitions.len()).sum(),
+            // Writing megabytes holds a worker as long as many partitions do.
+            FetcherKind::CatchUp => bulk::ITEMS_MIN,
+        };
+        let (mut truncated, out_of_range) = bulk::run(items, || self.apply_all(response, now));
         // Last, because these need further requests, which must not delay the other partitions.
         for question in out_of_range {
             let result = self.bounds(&question).await;
@@ -380,10 +414,11 @@ impl Fetcher {
             let fetched = question.position.offset.0..replica.inspect(|log| log.log_end_offset().0);
             paced = paced.max(self.move_throttle.record(key(&replica), fetched, bytes, high_watermark.0, now));
         }
-        if let (FetcherStep::AwaitSync, Some(due)) = (step, paced) {
+        let resume_at = throttled.max(paced);
+        if let (FetcherStep::AwaitSync, Some(due)) = (step, resume_at) {
             self.paused_after_sync.insert(key(&replica), due);
         }
-        match (step, throttled.max(paced)) {
+        match (step, resume_at) {
             (FetcherStep::Truncated, _) => return Some(replica),
             (FetcherStep::Continue, Some(due)) => self.paused.push((due, replica)),
             (step, _) => self.schedule_next(replica, step, now),

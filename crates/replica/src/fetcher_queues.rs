@@ -1,4 +1,4 @@
-//! Queues of partitions that are ready to fetch, one per leader.
+//! Queues of partitions that are ready to fetch, one per fetcher.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,8 +7,21 @@ use std::sync::{Arc, Weak};
 use dohle_protocol::id::BrokerId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
+use crate::limits::REPLICA_MOVES_EXPECTED_FOR;
 use crate::local_replica::LocalReplica;
+
+/// Each leader has up to two fetchers with a connection each, so that no acknowledgement waits behind the copy of a backlog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FetcherKind {
+    /// For replicas that have reached the leader's high watermark.
+    Tail,
+    CatchUp,
+}
+
+/// The leader, and which of its fetchers.
+pub(crate) type FetcherId = (BrokerId, FetcherKind);
 
 /// Filled by the replicas, drained by the fetchers. Only brokers that are followed have a queue.
 #[derive(Debug, Default)]
@@ -19,9 +32,9 @@ pub(crate) struct FetcherQueues {
 
 #[derive(Debug, Default)]
 struct Leaders {
-    queues: BTreeMap<BrokerId, Arc<LeaderQueue>>,
+    queues: BTreeMap<FetcherId, Arc<LeaderQueue>>,
     /// Those that have no fetcher yet.
-    new: Vec<(BrokerId, Arc<LeaderQueue>)>,
+    new: Vec<(FetcherId, Arc<LeaderQueue>)>,
 }
 
 /// The partitions to fetch from one leader.
@@ -31,22 +44,13 @@ pub(crate) struct LeaderQueue {
     /// Some of them should not wait for the request in flight.
     is_urgent: AtomicBool,
     added: Notify,
+    /// When the leader's catch-up fetcher last had a replica.
+    catching_up_at: Mutex<Option<Instant>>,
 }
 
 impl FetcherQueues {
-    pub(crate) fn add(&self, leader: BrokerId, replica: &Arc<LocalReplica>, is_urgent: bool) {
-        let queue = {
-            let mut leaders = self.leaders.lock();
-            if let Some(queue) = leaders.queues.get(&leader) {
-                Arc::clone(queue)
-            } else {
-                let queue = Arc::<LeaderQueue>::default();
-                leaders.queues.insert(leader, Arc::clone(&queue));
-                leaders.new.push((leader, Arc::clone(&queue)));
-                self.leader_added.notify_one();
-                queue
-            }
-        };
+    pub(crate) fn add(&self, fetcher: FetcherId, replica: &Arc<LocalReplica>, is_urgent: bool) {
+        let queue = self.queue(fetcher);
         queue.ready.lock().push(Arc::downgrade(replica));
         if is_urgent {
             queue.is_urgent.store(true, Ordering::Release);
@@ -54,13 +58,29 @@ impl FetcherQueues {
         queue.added.notify_one();
     }
 
-    /// Drops a leader's queue, so that the next `add` starts a new fetcher.
-    pub(crate) fn forget(&self, leader: BrokerId) {
-        self.leaders.lock().queues.remove(&leader);
+    /// Keeps the requests of the leader's tail fetcher short for a while. Producers wait for a replica that has just caught up, and
+    /// abandoning a request for each one would starve the others on a slow link.
+    pub(crate) fn expect_handovers(&self, leader: BrokerId) {
+        *self.queue((leader, FetcherKind::Tail)).catching_up_at.lock() = Some(Instant::now());
     }
 
-    /// The leaders that have been added since the last call.
-    pub(crate) fn take_new(&self) -> Vec<(BrokerId, Arc<LeaderQueue>)> {
+    fn queue(&self, fetcher: FetcherId) -> Arc<LeaderQueue> {
+        let Leaders { queues, new } = &mut *self.leaders.lock();
+        Arc::clone(queues.entry(fetcher).or_insert_with(|| {
+            let queue = Arc::default();
+            new.push((fetcher, Arc::clone(&queue)));
+            self.leader_added.notify_one();
+            queue
+        }))
+    }
+
+    /// Drops a queue, so that the next `add` starts a new fetcher.
+    pub(crate) fn forget(&self, fetcher: FetcherId) {
+        self.leaders.lock().queues.remove(&fetcher);
+    }
+
+    /// The queues that have been added since the last call.
+    pub(crate) fn take_new(&self) -> Vec<(FetcherId, Arc<LeaderQueue>)> {
         std::mem::take(&mut self.leaders.lock().new)
     }
 
@@ -78,6 +98,10 @@ impl LeaderQueue {
 
     pub(crate) async fn added(&self) {
         self.added.notified().await;
+    }
+
+    pub(crate) fn expects_handovers(&self, now: Instant) -> bool {
+        self.catching_up_at.lock().is_some_and(|at| now < at + REPLICA_MOVES_EXPECTED_FOR)
     }
 
     pub(crate) fn is_urgent(&self) -> bool {

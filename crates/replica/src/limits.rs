@@ -114,6 +114,9 @@ pub(crate) const REPLICA_FETCH_BACKOFF: Duration = Duration::from_millis(50);
 /// Leaderships move in batches. After one, a fetcher expects the next for this long.
 pub(crate) const REPLICA_MOVES_EXPECTED_FOR: Duration = Duration::from_secs(2);
 
+/// How long a leader holds a fetch while replicas that have caught up are likely to join it.
+pub(crate) const REPLICA_HANDOVER_WAIT_MAX: Duration = Duration::from_millis(20);
+
 /// How long a fetcher tries to reach its leader before it checks which partitions still have that leader.
 pub(crate) const REPLICA_RECONNECT_MAX: Duration = Duration::from_secs(2);
 
@@ -147,7 +150,7 @@ pub(crate) const REPLICA_FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 /// After running out of disk space a broker stays inactive for this long, then tries again.
 pub(crate) const DISK_FULL_BACKOFF: Duration = Duration::from_secs(5);
 
-/// When a new partition must be fetched, the fetcher waits this long for others that may come with it.
+/// When a new partition must be fetched, the fetcher waits this long for the response in flight, and for other new partitions.
 pub(crate) const REPLICA_BATCHING_DELAY: Duration = Duration::from_millis(5);
 
 /// A fetch in flight is abandoned for a new partition only if the session has at most this many. Rebuilding a larger one costs more than the wait.

@@ -35,6 +35,7 @@ use tokio::time::Instant;
 
 use crate::ack_ticket::AckTicket;
 use crate::fetch_wait::FetchTicket;
+use crate::fetcher_queues::FetcherKind;
 use crate::future_log::FutureLog;
 use crate::limits;
 use crate::log_directory::LogDirectory;
@@ -92,6 +93,10 @@ struct State {
     unlogged_loss: Option<String>,
     /// Set while the log has to be restarted behind the tiered records.
     restart: Option<Restart>,
+    /// The only fetcher that may fetch for this follower.
+    fetcher: FetcherKind,
+    /// The one that takes over before the next fetch. Only a response changes it, so the two never fetch at once.
+    next_fetcher: FetcherKind,
 }
 
 /// The parameters of an append.
@@ -192,6 +197,8 @@ impl LocalReplica {
                 damage: None,
                 unlogged_loss: None,
                 restart: None,
+                fetcher: FetcherKind::Tail,
+                next_fetcher: FetcherKind::Tail,
             };
             LocalReplica {
                 this: Weak::clone(this),

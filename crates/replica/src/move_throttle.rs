@@ -10,20 +10,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::NodeConfig;
 use dohle_replication::PartitionId;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::MOVE_RESUME_INTERVAL;
 use crate::throttle::Throttle;
 
-/// One fetcher's view. Clones share the broker's budget.
+/// One fetcher's view. Clones share all but `next_resume`, because a replica changes fetchers as it catches up.
 #[derive(Clone, Default)]
 pub struct MoveThrottle {
     /// The rate in the active controller's configuration; 0 until it is known.
     cluster_rate: Arc<AtomicU64>,
     budget: Arc<Throttle>,
-    bytes_per_second: u64,
+    bytes_per_second: Arc<AtomicU64>,
     /// The smallest lag so far, in offsets, of each replica that is arriving here.
-    least_lags: BTreeMap<PartitionId, i64>,
+    least_lags: Arc<Mutex<BTreeMap<PartitionId, i64>>>,
     /// When the next paused replica may resume.
     next_resume: Option<Instant>,
 }
@@ -34,45 +35,49 @@ impl MoveThrottle {
     }
 
     /// Takes the current moves and their rate from the metadata.
-    pub(crate) fn update(&mut self, image: &ClusterImage, config: &NodeConfig) {
+    pub(crate) fn update(&self, image: &ClusterImage, config: &NodeConfig) {
         let arriving = image.balancer().moves.iter().filter(|(_, change)| change.to.0 == config.node_id);
-        self.least_lags = arriving
-            .map(|(key, _)| (*key, self.least_lags.get(key).copied().unwrap_or(i64::MAX)))
+        let mut lags = self.least_lags.lock();
+        *lags = arriving
+            .map(|(key, _)| (*key, lags.get(key).copied().unwrap_or(i64::MAX)))
             .collect();
-        if !self.least_lags.is_empty() {
-            self.bytes_per_second = match self.cluster_rate.load(Ordering::Relaxed) {
+        if !lags.is_empty() {
+            let rate = match self.cluster_rate.load(Ordering::Relaxed) {
                 rate @ 1.. if image.balancer().job.bytes_per_second == 0 => rate,
                 _ => config.balancer(image).bytes_per_second.unsigned_abs(),
             };
+            self.bytes_per_second.store(rate, Ordering::Relaxed);
         }
     }
 
     pub(crate) fn applies_to(&self, partition: PartitionId) -> bool {
-        self.least_lags.contains_key(&partition)
+        self.least_lags.lock().contains_key(&partition)
     }
 
     /// Counts a response with these offsets. Returns when to check again if the replica has to pause.
     pub(crate) fn record(
-        &mut self,
+        &self,
         partition: PartitionId,
         fetched: Range<i64>,
         bytes: usize,
         high_watermark: i64,
         now: Instant,
     ) -> Option<Instant> {
-        let least = self.least_lags.get_mut(&partition)?;
+        let mut lags = self.least_lags.lock();
+        let least = lags.get_mut(&partition)?;
         let (before, after) = ((*least).min(high_watermark - fetched.start), (high_watermark - fetched.end).max(0));
         if after >= before {
             return None;
         }
         *least = after;
+        drop(lags);
         let share = (before - after) as f64 / (fetched.end - fetched.start) as f64;
-        self.budget.record((bytes as f64 * share) as usize, self.bytes_per_second, now);
+        self.budget
+            .record((bytes as f64 * share) as usize, self.bytes_per_second.load(Ordering::Relaxed), now);
         self.exceeded_until(partition, now)
     }
 
-    /// Lets a paused replica resume, or returns when to ask again. They resume one by one, because the in-sync replicas that share a fetch
-    /// with them wait for all its bytes.
+    /// Lets a paused replica resume, or returns when to ask again. They resume one by one, so that the disks and the network see no bursts.
     pub(crate) fn try_resume(&mut self, partition: PartitionId, now: Instant) -> Option<Instant> {
         if !self.applies_to(partition) {
             return None;
@@ -86,7 +91,7 @@ impl MoveThrottle {
 
     fn exceeded_until(&self, partition: PartitionId, now: Instant) -> Option<Instant> {
         self.applies_to(partition)
-            .then(|| self.budget.exceeded_until(self.bytes_per_second, now))?
+            .then(|| self.budget.exceeded_until(self.bytes_per_second.load(Ordering::Relaxed), now))?
     }
 }
 
@@ -102,7 +107,7 @@ mod tests {
     fn paused_replicas_resume_one_by_one() {
         let [first, second, other] = [0, 1, 2].map(|index| (TopicId::default(), PartitionIndex(index)));
         let mut throttle = MoveThrottle {
-            least_lags: [(first, 1), (second, 1)].into(),
+            least_lags: Arc::new(Mutex::new([(first, 1), (second, 1)].into())),
             ..MoveThrottle::default()
         };
         let now = Instant::now();
@@ -119,8 +124,8 @@ mod tests {
         for written_per_ms in [0, 1, 20] {
             let (partition, begin) = ((TopicId::default(), PartitionIndex(0)), Instant::now());
             let mut throttle = MoveThrottle {
-                bytes_per_second: 1_000,
-                least_lags: [(partition, i64::MAX)].into(),
+                bytes_per_second: Arc::new(1_000.into()),
+                least_lags: Arc::new(Mutex::new([(partition, i64::MAX)].into())),
                 ..MoveThrottle::default()
             };
             let (mut copied, mut is_paused) = (0, false);

@@ -16,6 +16,7 @@ use crate::tests::{ME, node};
 use crate::{FlushPolicy, LogDirectory};
 
 const LEADER: BrokerId = BrokerId(2);
+const TAIL: FetcherId = (LEADER, FetcherKind::Tail);
 
 /// Much shorter than a back-off.
 const MOMENT: Duration = Duration::from_millis(5);
@@ -45,7 +46,7 @@ async fn following() -> (Fetcher, Arc<LocalReplica>) {
 }
 
 fn next_fetch(replica: &Arc<LocalReplica>) -> PendingFetch {
-    let NextFetch::Fetch { position, log_start } = replica.next_fetch(LEADER) else {
+    let NextFetch::Fetch { position, log_start } = replica.next_fetch(TAIL) else {
         panic!("the replica has nothing to fetch");
     };
     PendingFetch {
@@ -86,9 +87,9 @@ async fn only_an_urgent_partition_interrupts_the_connection_retries() {
     let services = Arc::clone(&fetcher.broker.services);
     tokio::spawn(fetcher.work());
     assert!(is_visited_within(&replica, MOMENT).await);
-    services.followed.add(LEADER, &replica, false);
+    services.followed.add(TAIL, &replica, false);
     assert!(!is_visited_within(&replica, REPLICA_RECONNECT_MAX / 2).await);
-    services.followed.add(LEADER, &replica, true);
+    services.followed.add(TAIL, &replica, true);
     assert!(is_visited_within(&replica, MOMENT).await);
     assert!(!is_visited_within(&replica, REPLICA_RECONNECT_MAX / 2).await);
 }
@@ -117,8 +118,42 @@ async fn fetches_stay_short_for_a_while_after_the_last_move() {
 
     sleep(REPLICA_MOVES_EXPECTED_FOR / 2).await;
     for (is_urgent, expected) in [(false, REPLICA_FETCH_WAIT_MAX), (true, REPLICA_FETCH_BACKOFF)] {
-        fetcher.broker.services.followed.add(LEADER, &replica, is_urgent);
+        fetcher.broker.services.followed.add(TAIL, &replica, is_urgent);
         fetcher.gather().await;
         assert_eq!(fetcher.fetch_wait_max(end), expected, "urgent: {is_urgent}");
+    }
+}
+
+#[tokio::test]
+async fn fetches_are_short_while_a_replica_is_catching_up() {
+    let (mut tail, replica) = following().await;
+    let behind = FetchResult::Records {
+        high_watermark: Offset(1),
+        log_start: Offset::ZERO,
+    };
+    tail.apply(next_fetch(&replica), behind, Bytes::new(), Instant::now());
+    tail.update_session();
+    assert!(!tail.session.is_asking());
+    assert_eq!(tail.fetch_wait_max(Instant::now()), limits::REPLICA_HANDOVER_WAIT_MAX);
+    sleep(REPLICA_MOVES_EXPECTED_FOR).await;
+    assert_eq!(tail.fetch_wait_max(Instant::now()), REPLICA_FETCH_WAIT_MAX);
+
+    let (id, queue) = tail.broker.services.followed.take_new().remove(0);
+    let mut catch_up = Fetcher::new(&tail.broker, id, queue, &Arc::default());
+    catch_up.gather().await;
+    catch_up.update_session();
+    assert!(catch_up.session.is_asking());
+    assert_eq!(tail.fetch_wait_max(Instant::now()), limits::REPLICA_HANDOVER_WAIT_MAX);
+}
+
+#[tokio::test]
+async fn only_an_urgent_event_ends_a_pause() {
+    let (mut fetcher, replica) = following().await;
+    fetcher.queue.take();
+    fetcher.paused.push((Instant::now() + MOMENT, Arc::clone(&replica)));
+    for is_urgent in [false, true] {
+        fetcher.broker.services.followed.add(TAIL, &replica, is_urgent);
+        fetcher.take_queued();
+        assert_eq!(fetcher.ready.len(), usize::from(is_urgent));
     }
 }

@@ -9,7 +9,8 @@ use tokio::time::Instant;
 
 use super::damage::Damage;
 use super::storage::FetchedRecords;
-use super::{LocalReplica, Restart, State};
+use super::{Effect, LocalReplica, Restart, State};
+use crate::fetcher_queues::{FetcherId, FetcherKind};
 
 /// What the fetcher for one leader fetches for a partition.
 #[derive(Debug)]
@@ -22,7 +23,9 @@ pub(crate) enum NextFetch {
     NotYet,
     /// The log is corrupt, and has to be emptied first ([`LocalReplica::discard_log`]).
     DiscardLog,
-    /// That broker no longer leads the partition, or the log cannot be written.
+    /// The leader's other fetcher takes over.
+    HandOver(FetcherId),
+    /// Another fetcher has the partition, or the log cannot be written.
     Nothing,
 }
 
@@ -30,8 +33,11 @@ impl LocalReplica {
     /// Adds the partition to the queue of its leader's fetcher.
     pub(super) fn queue_fetch(&self, is_urgent: bool) {
         let Some(this) = self.this.upgrade() else { return };
-        let leader = self.lock().role().leader_id();
-        self.services.followed.add(leader, &this, is_urgent);
+        let fetcher = {
+            let state = self.lock();
+            (state.role().leader_id(), state.fetcher)
+        };
+        self.services.followed.add(fetcher, &this, is_urgent);
     }
 
     /// Replaces the pending fetch, if there may be one.
@@ -48,12 +54,18 @@ impl LocalReplica {
         }
     }
 
-    /// Called by the fetcher for `leader`.
-    pub(crate) fn next_fetch(&self, leader: BrokerId) -> NextFetch {
+    pub(crate) fn next_fetch(&self, (leader, kind): FetcherId) -> NextFetch {
         let state = &mut *self.lock();
-        // The fetcher for another leader may have a fetch in flight, which must stay valid.
-        if !state.replica.can_fetch_from(&state.storage, leader) || matches!(state.restart, Some(Restart::Leader(_))) {
+        // Another fetcher may have a fetch in flight, which must stay valid.
+        if kind != state.fetcher
+            || !state.replica.can_fetch_from(&state.storage, leader)
+            || matches!(state.restart, Some(Restart::Leader(_)))
+        {
             return NextFetch::Nothing;
+        }
+        if state.next_fetcher != kind {
+            state.fetcher = state.next_fetcher;
+            return NextFetch::HandOver((leader, state.fetcher));
         }
         if let Some(damage) = state.damage.filter(|damage| *damage >= Damage::Within) {
             state.replica.forget_fetch();
@@ -79,11 +91,23 @@ impl LocalReplica {
         records: Bytes,
         now: Instant,
     ) -> FetcherStep {
-        let records = (!records.is_empty()).then_some(FetchedRecords { records, now });
+        let has_records = !records.is_empty();
+        let records = has_records.then_some(FetchedRecords { records, now });
         let mut effects = Vec::new();
         let step = {
-            let State { replica, storage, .. } = &mut *self.lock();
-            replica.on_fetch_response(storage, token, result, records, &mut effects)
+            let state = &mut *self.lock();
+            let step = state
+                .replica
+                .on_fetch_response(&mut state.storage, token, result, records, &mut effects);
+            if let (FetchResult::Records { high_watermark, .. }, FetcherStep::Continue | FetcherStep::AwaitSync) = (result, step) {
+                let is_behind = state.storage.log.log_end_offset() < high_watermark;
+                state.next_fetcher = if is_behind { FetcherKind::CatchUp } else { FetcherKind::Tail };
+                if is_behind && has_records && step == FetcherStep::Continue {
+                    // The kernel would write the whole backlog at once, and stall every other sync on the disk. Nothing waits for this one.
+                    effects.push(Effect::Sync);
+                }
+            }
+            step
         };
         self.carry_out(effects);
         step

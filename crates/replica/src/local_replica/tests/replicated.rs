@@ -6,6 +6,7 @@ use dohle_replication::{EpochEnd, FetchPosition, FetchResult, FetcherStep, Follo
 use dohle_storage::disk::Operation;
 
 use super::*;
+use crate::fetcher_queues::FetcherKind::{CatchUp, Tail};
 
 pub(super) const ME: BrokerId = BrokerId(1);
 pub(super) const OTHER: BrokerId = BrokerId(2);
@@ -27,7 +28,7 @@ pub(super) fn batch(offset: i64, epoch: i32) -> Bytes {
 }
 
 pub(super) fn ask(cell: &LocalReplica) -> FetchPosition {
-    match cell.next_fetch(OTHER) {
+    match cell.next_fetch((OTHER, Tail)) {
         NextFetch::Fetch { position, .. } => position,
         other => panic!("it does not ask: {other:?}"),
     }
@@ -59,7 +60,13 @@ fn end(cell: &LocalReplica) -> i64 {
 #[test]
 fn a_follower_keeps_what_it_is_sent_and_serves_what_is_committed() {
     let cell = following_cell(FlushPolicy::Os, 5, 3);
-    let new: Vec<BrokerId> = cell.services.followed.take_new().into_iter().map(|(leader, _)| leader).collect();
+    let new: Vec<BrokerId> = cell
+        .services
+        .followed
+        .take_new()
+        .into_iter()
+        .map(|((leader, _), _)| leader)
+        .collect();
     assert_eq!(new, [OTHER]);
     let position = ask(&cell);
     assert_eq!(
@@ -73,7 +80,7 @@ fn a_follower_keeps_what_it_is_sent_and_serves_what_is_committed() {
     let view = |from_leader| look(&cell, 0, from_leader);
     assert_eq!(view(false).unwrap().0.high_watermark, Offset(2));
     assert_eq!(view(true).unwrap_err(), ErrorCode::NotLeaderOrFollower);
-    assert!(matches!(cell.next_fetch(BrokerId(3)), NextFetch::Nothing));
+    assert!(matches!(cell.next_fetch((BrokerId(3), Tail)), NextFetch::Nothing));
 }
 
 #[test]
@@ -83,13 +90,42 @@ fn after_a_fetcher_has_ended_by_a_bug_the_next_one_asks_about_all_that_it_follow
     let old = followed.take_new().remove(0).1;
     assert_eq!(old.take().len(), 1);
     let lost = ask(&cell).token;
-    followed.forget(OTHER);
+    followed.forget((OTHER, Tail));
     cell.follow_again(BrokerId(3));
     assert!(followed.take_new().is_empty());
     cell.follow_again(OTHER);
-    let (leader, new) = followed.take_new().remove(0);
+    let ((leader, _), new) = followed.take_new().remove(0);
     assert_eq!((leader, new.take().len(), old.take().len()), (OTHER, 1, 0));
     assert!(ask(&cell).token > lost);
+}
+
+#[test]
+fn a_follower_belongs_to_the_catch_up_fetcher_while_it_is_below_the_high_watermark() {
+    let replica = following_cell(FlushPolicy::Os, 5, 0);
+    let copy = |kind, other, offset| {
+        let NextFetch::Fetch { position, .. } = replica.next_fetch((OTHER, kind)) else {
+            panic!("{kind:?} does not fetch offset {offset}");
+        };
+        assert!(matches!(replica.next_fetch((OTHER, other)), NextFetch::Nothing));
+        let step = replica.on_fetch_response(position.token, records(3), batch(offset, 5), Instant::now());
+        assert_eq!(step, FetcherStep::Continue);
+    };
+    copy(Tail, CatchUp, 0);
+    assert!(matches!(replica.next_fetch((OTHER, Tail)), NextFetch::HandOver((OTHER, CatchUp))));
+    copy(CatchUp, Tail, 1);
+    copy(CatchUp, Tail, 2);
+    assert!(matches!(replica.next_fetch((OTHER, CatchUp)), NextFetch::HandOver((OTHER, Tail))));
+    copy(Tail, CatchUp, 3);
+}
+
+#[test]
+fn a_backlog_is_synced_as_it_is_copied_whatever_the_flush_policy() {
+    let replica = following_cell(FlushPolicy::Os, 5, 0);
+    for (offset, high_watermark, synced) in [(0, 0, 0), (1, 9, 2)] {
+        let step = replica.on_fetch_response(ask(&replica).token, records(high_watermark), batch(offset, 5), Instant::now());
+        replica.directory().committer().drain();
+        assert_eq!((step, replica.positions().recovery_point), (FetcherStep::Continue, Offset(synced)));
+    }
 }
 
 /// Alone in sync, it commits what it holds of earlier epochs at once.
@@ -240,7 +276,7 @@ fn the_next_leader_is_not_asked_before_the_checkpoint_of_a_cut_log_is_corrected(
         FetcherStep::Ignore,
         "the other fetcher has nothing to wait for"
     );
-    assert!(matches!(cell.next_fetch(third), NextFetch::Fetch { .. }));
+    assert!(matches!(cell.next_fetch((third, Tail)), NextFetch::Fetch { .. }));
 }
 
 #[test]
@@ -450,32 +486,32 @@ fn what_has_lost_records_says_so_and_is_taken_from_the_leader_anew() {
     assert_eq!(ask(&cell).offset, Offset(3));
     cell.report_damage(&"a segment is gone");
     assert!(
-        matches!(cell.next_fetch(OTHER), NextFetch::NotYet),
+        matches!(cell.next_fetch((OTHER, Tail)), NextFetch::NotYet),
         "the leader would take it for one in sync"
     );
     assert_eq!((cell.report().condition, cell.report().log_end), (DAMAGED_WITHIN, 3));
     for waits in [Standing::CountedOn, Standing::Unled] {
         assert!(cell.is_damaged_still(waits));
-        assert!(matches!(cell.next_fetch(OTHER), NextFetch::NotYet));
+        assert!(matches!(cell.next_fetch((OTHER, Tail)), NextFetch::NotYet));
     }
     // Its leader does not answer and is gone before the copy is dropped; this one leads, and is counted on later.
     for counted_on in [Standing::Unled, Standing::Best, Standing::CountedOn] {
         assert!(cell.is_damaged_still(Standing::Spare));
         assert!(
-            matches!(cell.next_fetch(OTHER), NextFetch::NotYet),
+            matches!(cell.next_fetch((OTHER, Tail)), NextFetch::NotYet),
             "the leader may be damaged, too"
         );
         assert_eq!((cell.discard_log(OTHER), end(&cell)), (FetcherStep::Ignore, 3));
         cell.allow_replacement(cell.repair_source().unwrap().epoch);
-        assert!(matches!(cell.next_fetch(OTHER), NextFetch::DiscardLog));
+        assert!(matches!(cell.next_fetch((OTHER, Tail)), NextFetch::DiscardLog));
         assert!(cell.is_damaged_still(counted_on));
-        assert!(matches!(cell.next_fetch(OTHER), NextFetch::NotYet), "{counted_on:?}");
+        assert!(matches!(cell.next_fetch((OTHER, Tail)), NextFetch::NotYet), "{counted_on:?}");
         assert_eq!((cell.discard_log(OTHER), end(&cell)), (FetcherStep::Ignore, 3));
     }
     assert!(cell.is_damaged_still(Standing::Spare));
     cell.allow_replacement(LeaderEpoch(4));
     assert!(
-        matches!(cell.next_fetch(OTHER), NextFetch::NotYet),
+        matches!(cell.next_fetch((OTHER, Tail)), NextFetch::NotYet),
         "an earlier leader was verified"
     );
     cell.allow_replacement(cell.repair_source().unwrap().epoch);
@@ -564,5 +600,5 @@ fn a_follower_whose_truncation_fails_half_way_fetches_nothing() {
     });
     let step = cell.on_fetch_response(ask(&cell).token, diverging, Bytes::new(), Instant::now());
     assert_eq!((step, end(&cell)), (FetcherStep::WriteFailed, 2));
-    assert!(matches!(cell.next_fetch(OTHER), NextFetch::Nothing));
+    assert!(matches!(cell.next_fetch((OTHER, Tail)), NextFetch::Nothing));
 }
