@@ -193,6 +193,18 @@ def test_schemas_follow_and_the_registry_is_read_only_until_a_promote(start: Cal
     assert ours.register("other", numbered(2)) > first
 
 
+def test_a_backlog_of_many_fetches_arrives_byte_for_byte(source: Node, target: Node, mirror: Mirror) -> None:
+    """Each fetch is sent before the last response is appended. Some partitions share a connection."""
+    partitions, records = 6, 40
+    create_topic(source.address, "t", partitions)
+    for index in range(partitions):
+        send(source.address, "t", " ".join(f"{index}-{number}".ljust(100_000, "x") for number in range(records)), index)
+    mirror.create()
+    for name in (f"t-{index}" for index in range(partitions)):
+        mirror.wait_for(name, end_offset=records, lag=0)
+        assert log_bytes(target.data, name) == log_bytes(source.data, name)
+
+
 def test_a_throttled_mirror_shows_its_lag_until_the_throttle_is_lifted(source: Node, mirror: Mirror) -> None:
     create_topic(source.address, "t").write(range(4))
     behind = mirror.create("--throttle", 10).wait_for("t-0", end_offset=1, lag=3, percent=25)

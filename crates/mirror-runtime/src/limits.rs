@@ -7,11 +7,13 @@ use dohle_service::backoff::Backoff;
 
 /// Fetch connections to each broker of the source. Each has one request in flight, so several keep a long link busy.
 pub(crate) const LANES_PER_BROKER: usize = 4;
-/// The fetch responses of one mirror that a broker holds, unless there are more lanes than mebibytes.
-pub(crate) const FETCH_MEMORY_BYTES: usize = 128 << 20;
+/// The fetch responses of one mirror that a broker holds: two per lane, of at least the smallest size.
+pub(crate) const FETCH_MEMORY_BYTES: usize = 256 << 20;
 /// A fetch begins at the smallest size, which doubles while full responses take less than [`FETCH_TIME_TARGET`].
 pub(crate) const FETCH_BYTES: RangeInclusive<usize> = (1 << 20)..=(32 << 20);
 pub(crate) const FETCH_TIME_TARGET: Duration = Duration::from_secs(1);
+/// After a response of this size, the next fetch is sent before it is appended.
+pub(crate) const PREFETCH_BYTES_MIN: usize = 512 << 10;
 pub(crate) const FETCH_WAIT_MS: i32 = 500;
 /// How long a large append waits for the followers to replicate the one before it.
 pub(crate) const REPLICATION_WAIT_MAX: Duration = Duration::from_secs(1);

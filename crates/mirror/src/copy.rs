@@ -53,6 +53,10 @@ impl Position {
     pub fn has_never_held_a_record(self) -> bool {
         self.start == self.end && self.last_epoch.is_none()
     }
+
+    fn advance(&mut self, batch: &BatchHeader) {
+        (self.end, self.last_epoch) = (batch.next_offset(), self.last_epoch.max(batch.partition_leader_epoch));
+    }
 }
 
 /// The whole batches of a response.
@@ -99,9 +103,20 @@ pub fn on_records(position: Position, data: &PartitionData) -> Result<Append, Re
             (piece_start, size) = (next.end, 0);
         }
         let Some(header) = header else { return Ok(append) };
-        (next.end, next.last_epoch) = (header.next_offset(), next.last_epoch.max(header.partition_leader_epoch));
+        next.advance(&header);
         size += header.size_in_bytes();
     }
+}
+
+/// The log as it will be once the response is appended.
+pub fn position_after(mut position: Position, data: &PartitionData) -> Result<Position, Rejection> {
+    check(position, data)?;
+    let mut rest = data.records.as_deref().unwrap_or_default();
+    while let Some(header) = next_batch(position, rest)? {
+        position.advance(&header);
+        rest = &rest[header.size_in_bytes()..];
+    }
+    Ok(position)
 }
 
 /// The first batch of `bytes`, if it is whole and continues the log.

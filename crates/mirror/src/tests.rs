@@ -10,7 +10,7 @@ use dohle_protocol::messages::mirror::{PartitionStatus, TopicStatus};
 use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
 use uuid::Uuid;
 
-use crate::copy::{Failure, Position, Rejection, on_gap, on_last_batch, on_out_of_range, on_records};
+use crate::copy::{Failure, Position, Rejection, on_gap, on_last_batch, on_out_of_range, on_records, position_after};
 use crate::promotion::{Offsets, check_source, pending};
 use crate::summary::Summary;
 use crate::{Comparison, Difference, FetchSession, Progress};
@@ -58,6 +58,14 @@ fn whole_batches_are_appended_unchanged_and_a_gap_is_noted() {
     let append = on_records(AT_10, &response(&[&first, &second, &first[..30]])).unwrap();
     assert_eq!(append.pieces, [(Offset(10), first), (Offset(12), second)]);
     assert_eq!(append.gap, Some(Offset(12)));
+}
+
+#[test]
+fn a_prefetch_begins_after_the_last_whole_batch_and_never_after_a_rejected_one() {
+    let (first, second) = (at(10, "a=1 b=2").bytes, in_epoch(4, 20, "c=3").bytes);
+    let next = position_after(AT_10, &response(&[&first, &second, &first[..30]])).unwrap();
+    assert_eq!((next.end, next.last_epoch), (Offset(21), LeaderEpoch(4)));
+    assert!(position_after(AT_10, &response(&[&first, &in_epoch(13, 12, "c=3").bytes])).is_err());
 }
 
 #[test]

@@ -9,6 +9,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::limits::{RESPONSE_BYTES_MAX, RESPONSE_BYTES_RESERVED};
 
+/// Doubling would copy a large fetch response once more, into memory that has to be faulted in.
+const GROWTH_FACTOR: usize = 64;
+
 /// Writes a frame that carries its length already.
 pub(super) async fn write(to: &mut (impl AsyncWrite + Unpin), frame: &Rope) -> io::Result<()> {
     for chunk in &frame.chunks {
@@ -26,6 +29,9 @@ pub(super) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Byte
     let mut frame = BytesMut::with_capacity(length.min(RESPONSE_BYTES_RESERVED));
     let mut limited = from.take(length as u64);
     while frame.len() < length {
+        if frame.len() == frame.capacity() {
+            frame.reserve((length - frame.len()).min(frame.len() * GROWTH_FACTOR));
+        }
         if limited.read_buf(&mut frame).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }

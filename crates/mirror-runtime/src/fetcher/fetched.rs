@@ -1,0 +1,179 @@
+//! One partition of a fetcher: what to ask the source for, and how its response is appended.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use dohle_mirror::FetchSession;
+use dohle_mirror::copy::{self, Position, Rejection};
+use dohle_protocol::batch::BatchHeader;
+use dohle_protocol::id::Offset;
+use dohle_protocol::messages::fetch::{FetchPartition, PartitionData};
+use dohle_replica::ProduceWait;
+use dohle_service::clock;
+use dohle_storage::ReadRequest;
+
+use crate::limits;
+use crate::partition::{Lease, Partition, local_error};
+
+pub(super) struct Fetched {
+    pub(super) lease: Lease,
+    pub(super) position: Position,
+    /// The last batch of the log, until the source has shown the same.
+    pub(super) unconfirmed: Option<BatchHeader>,
+    /// The source's high watermark is below that batch. Only a fetch from the end shows whether its log is that short too.
+    pub(super) is_ahead: bool,
+    /// In the latest response that had this partition.
+    pub(super) source_end: Option<i64>,
+    /// The offset in the prefetch, at which the log must end after the current append.
+    pub(super) prefetch_offset: Option<Offset>,
+}
+
+pub(super) fn retry(error: impl std::fmt::Display) -> Rejection {
+    Rejection::Retry(format!("{error:#}"))
+}
+
+pub(super) fn reject(lease: &Lease, rejection: Rejection) {
+    lease.update(|state| match rejection {
+        Rejection::Fail(failure) => lease.partition.fail(state, &failure),
+        Rejection::Retry(reason) => state.error = Some(reason),
+        Rejection::OutOfRange => {}
+    });
+}
+
+/// Restarts the log at `start` if it ends before, and reads its last batch if that is on the local disk. Blocks.
+pub(super) fn prepare(partition: &Partition, start: Offset) -> Result<(Position, Option<BatchHeader>)> {
+    let (end, replica) = (partition.position()?.end, &partition.replica);
+    let stored = partition.state.lock().stored.clone();
+    let start = start.max(Offset(stored.start_offset.max(stored.restart_offset)));
+    if start > end {
+        replica.restart_mirror(partition.epoch, end, start).map_err(local_error)?;
+        // Tiered records are still there.
+        partition.state.lock().source_start = Some(start).filter(|_| replica.is_tiered());
+    }
+    let (position, log) = (partition.position()?, replica.inspect(|log| log.read_view()));
+    if position.end <= log.log_start_offset() {
+        return Ok((position, None));
+    }
+    let read = log.read(ReadRequest {
+        offset: position.end - 1,
+        upper_bound: position.end,
+        max_bytes: 1,
+        min_one_batch: true,
+    })?;
+    let last = BatchHeader::parse(&read.records).ok();
+    if let Some(last) = last.as_ref().filter(|it| it.max_timestamp <= clock::now_ms()) {
+        let since_ms = &mut partition.state.lock().behind_since_ms;
+        *since_ms = last.max_timestamp.max(*since_ms);
+    }
+    Ok((position, last))
+}
+
+impl Fetched {
+    pub(super) fn ask(&self, session: &mut FetchSession, position: Position) {
+        let (key, route) = (&self.lease.partition.key, self.lease.route);
+        let (offset, bytes) = match &self.unconfirmed {
+            Some(last) if !self.is_ahead => (last.last_offset(), last.size_in_bytes()),
+            _ => (position.end, *limits::FETCH_BYTES.end()),
+        };
+        let wanted = FetchPartition {
+            partition: key.1,
+            current_leader_epoch: route.leader_epoch,
+            fetch_offset: offset.0,
+            last_fetched_epoch: position.last_epoch.0,
+            partition_max_bytes: i32::try_from(bytes).unwrap_or(i32::MAX),
+            ..Default::default()
+        };
+        session.set(key, route.topic_id, wanted);
+    }
+
+    /// The source holds `start..end`, and has refused the fetch offset.
+    pub(super) fn restart_offset(&self, start: Offset, end: Offset, is_purged: bool) -> Result<Offset, Rejection> {
+        let (partition, position) = (&self.lease.partition, self.position);
+        let mut state = partition.state.lock();
+        state.progress.advance(partition.log().map_or(-1, |log| log.high_watermark.0));
+        let is_first_copy = state.wanted.synced_ms < 0 && state.progress.synced_ms().is_none();
+        let is_new = is_first_copy && position.has_never_held_a_record();
+        // A first copy begins in the segment that the source deletes next.
+        let is_overtaken = is_first_copy && self.source_end.is_some() && state.stored.rewind_offset < 0;
+        let is_accepted = state.stored.skips_hole && state.stored.end_offset == position.end.0;
+        let start = copy::on_out_of_range(position, start, end, is_new || is_purged || is_overtaken || is_accepted)?;
+        if !is_new && !is_purged {
+            let (mirror, from) = (&partition.topic.mirror, position.end);
+            tracing::warn!("mirror {mirror}: {partition} drops its records, and skips from offset {from} to {start}");
+            state.wanted.has_skipped = true;
+        }
+        state.wanted.restart_offset = start.0;
+        Ok(start)
+    }
+
+    /// Returns whether the response shows that the partition has everything. One that is behind is healthy only after a fetch from its end.
+    fn confirm(&mut self, data: &PartitionData) -> Result<bool, Rejection> {
+        let Some(last) = self.unconfirmed.as_ref().filter(|_| !self.is_ahead) else {
+            copy::on_records(self.position, data)?;
+            return Err(retry("the source's high watermark was behind this copy"));
+        };
+        match copy::on_last_batch(self.position, last, data) {
+            Ok(is_confirmed) => self.unconfirmed.take_if(|_| is_confirmed),
+            Err(behind @ Rejection::Retry(_)) if data.error_code == 0 && data.high_watermark < self.position.end.0 => {
+                self.is_ahead = true;
+                reject(&self.lease, behind);
+                return Ok(false);
+            }
+            Err(rejection) => return Err(rejection),
+        };
+        Ok(self.unconfirmed.is_none() && data.error_code == 0 && data.high_watermark == self.position.end.0)
+    }
+
+    /// Returns the bytes that were appended.
+    pub(super) async fn apply(&mut self, data: &PartitionData, asked_ms: i64, replication: &Arc<ProduceWait>) -> Result<usize, Rejection> {
+        let (partition, mut append) = (Arc::clone(&self.lease.partition), copy::Append::default());
+        if self.unconfirmed.is_some() {
+            if !self.confirm(data)? {
+                return Ok(0);
+            }
+        } else {
+            // The log start offset may have moved since.
+            self.position.start = partition.position().map_err(retry)?.start;
+            append = copy::on_records(self.position, data)?;
+        }
+        self.source_end = Some(data.high_watermark);
+        if !self
+            .lease
+            .update(|state| state.progress.observe(data.high_watermark, asked_ms, limits::CONTACT_VALID_MS))
+        {
+            return Err(retry("the lease is revoked"));
+        }
+        let mut bytes = 0;
+        for (end, records) in append.pieces {
+            if append.gap == Some(end) && !partition.admit_gap(end).map_err(Rejection::Fail)? {
+                return Err(retry("the source has compacted records that were not copied yet"));
+            }
+            partition.state.lock().appends_since_ms.get_or_insert(asked_ms);
+            if bytes > 0 {
+                tokio::task::yield_now().await;
+            }
+            bytes += records.len();
+            partition
+                .replica
+                .append_mirrored(partition.epoch, end, records)
+                .map_err(|error| retry(local_error(error)))?;
+        }
+        self.position = partition.position().map_err(retry)?;
+        if self.prefetch_offset.take().is_some_and(|offset| offset != self.position.end) {
+            return Err(retry("the log does not end where the next fetch begins"));
+        }
+        if bytes >= *limits::FETCH_BYTES.start() / 2 {
+            // An error shows at the next append.
+            let _ = partition
+                .replica
+                .park_until_acknowledged(partition.epoch, self.position.end, || replication.ticket(0).into());
+        }
+        self.lease.update(|state| {
+            let floor = self.position.start.max(Offset(state.stored.keeps_below));
+            state.source_start = Some(Offset(data.log_start_offset)).filter(|start| *start > floor);
+            (state.error, state.retries) = (None, 0);
+        });
+        partition.follow_log_start();
+        Ok(bytes)
+    }
+}
