@@ -117,7 +117,7 @@ impl Login {
     /// Begins an exchange with `service`, which is `name/host` or `name/host@REALM`, and returns the first token. `qops` are the
     /// acceptable ones, in the order of preference.
     pub async fn sasl_client(&self, service: &str, qops: &[Qop]) -> Result<(SaslClient, Vec<u8>)> {
-        Ok(SaslClient::begin(&*self.ticket(service).await?, qops))
+        Ok(SaslClient::begin(&*self.ticket(service).await?, qops, &self.0.config.permitted))
     }
 
     /// The value of the `Authorization` header for one request to the service `HTTP/host` (RFC 4559).

@@ -1,6 +1,6 @@
 //! The client side of SASL GSSAPI (RFC 4752). It always authenticates the server too.
 
-use crate::crypto::Key;
+use crate::crypto::{EncryptionType, Key};
 use crate::error::{KerberosError, Result};
 use crate::gss;
 use crate::messages::{ApReply, Authenticator, Credential};
@@ -21,6 +21,7 @@ pub enum Qop {
 #[derive(Debug)]
 pub struct SaslClient {
     qops: Vec<Qop>,
+    permitted: Vec<EncryptionType>,
     state: State,
 }
 
@@ -33,12 +34,13 @@ enum State {
 }
 
 impl SaslClient {
-    pub(crate) fn begin(credential: &Credential, qops: &[Qop]) -> (SaslClient, Vec<u8>) {
+    pub(crate) fn begin(credential: &Credential, qops: &[Qop], permitted: &[EncryptionType]) -> (SaslClient, Vec<u8>) {
         let (token, authenticator) = gss::initiate(credential, true);
         let state = State::AwaitingReply(credential.key.clone(), authenticator);
         (
             SaslClient {
                 qops: qops.to_vec(),
+                permitted: permitted.to_vec(),
                 state,
             },
             token,
@@ -53,6 +55,12 @@ impl SaslClient {
                 let reply = reply.map_err(|error| error.context("the server did not prove its identity"))?;
                 let flags = if reply.subkey.is_some() { ACCEPTOR_SUBKEY } else { 0 };
                 let key = reply.subkey.or(sent.subkey).unwrap_or(session_key);
+                if !self.permitted.contains(&key.kind) {
+                    let kind = key.kind;
+                    return Err(KerberosError::new(format!(
+                        "the session's key type {kind} is not among the permitted_enctypes"
+                    )));
+                }
                 self.state = State::AwaitingOffer(SecurityLayer::new(key, flags, sent.sequence_number, reply.sequence_number));
                 Ok(Vec::new())
             }

@@ -33,7 +33,7 @@ fn ticket(kind: EncryptionType, changes: &[(u32, Vec<u8>)]) -> Credential {
 
 fn authenticate(credential: &Credential) -> Result<Principal> {
     let (acceptor, mut server) = (acceptor(credential.key.clone()), SaslServer::default());
-    let (mut client, mut token) = SaslClient::begin(credential, &[Qop::Auth]);
+    let (mut client, mut token) = SaslClient::begin(credential, &[Qop::Auth], &EncryptionType::ALL);
     loop {
         match server.step(&acceptor, &token)? {
             ServerStep::Challenge(challenge) => token = client.step(&challenge)?,
@@ -157,7 +157,7 @@ fn a_client_without_a_subkey_uses_the_session_key() {
 #[test]
 fn a_client_seals_with_the_subkey_of_the_server() {
     let (credential, subkey) = (ticket(AES, &[]), key(EncryptionType::Aes128Sha256));
-    let (mut client, token) = SaslClient::begin(&credential, &[Qop::AuthConf, Qop::Auth]);
+    let (mut client, token) = SaslClient::begin(&credential, &[Qop::AuthConf, Qop::Auth], &EncryptionType::ALL);
     let request = ApRequest::decode(gss::unframe(gss::AP_REQUEST, &token).unwrap()).unwrap();
     let sent = Authenticator::decode(&key(AES).decrypt(Usage::Authenticator, request.authenticator.ciphertext).unwrap()).unwrap();
     let part = message(
@@ -195,14 +195,21 @@ fn an_authorization_id_gains_nothing_and_only_the_offered_layer_can_be_chosen() 
 }
 
 #[test]
+fn a_client_refuses_a_key_of_a_type_that_is_not_permitted() {
+    let (mut client, token) = SaslClient::begin(&ticket(AES, &[]), &[Qop::Auth], &[EncryptionType::Aes128Sha256]);
+    let reply = acceptor(key(AES)).accept(&token, now_s()).unwrap().reply.unwrap();
+    assert_fails(client.step(&reply), "permitted_enctypes");
+}
+
+#[test]
 fn a_client_refuses_a_server_without_the_key_or_with_weaker_protection() {
     let (credential, acceptor) = (ticket(AES, &[]), acceptor(key(AES)));
-    let (mut client, token) = SaslClient::begin(&credential, &[Qop::AuthConf]);
+    let (mut client, token) = SaslClient::begin(&credential, &[Qop::AuthConf], &EncryptionType::ALL);
     let mut accepted = acceptor.accept(&token, now_s()).unwrap();
     let reply = accepted.reply.unwrap();
     for forged in [&[][..], &token, &reply] {
         assert_fails(
-            SaslClient::begin(&credential, &[Qop::Auth]).0.step(forged),
+            SaslClient::begin(&credential, &[Qop::Auth], &EncryptionType::ALL).0.step(forged),
             "did not prove its identity",
         );
     }
