@@ -104,6 +104,12 @@ impl Endpoint {
             client: self.client.beside(&url).map_err(Failure::new)?,
             is_encrypted: uri.scheme_str() == Some("https"),
         };
+        if self.is_encrypted && !endpoint.is_encrypted && target.split(['?', '&']).any(|pair| pair.starts_with("delegation=")) {
+            return Err(Failure::new(format!(
+                "{} redirects to {location:?}, which would send the delegation token without TLS",
+                self.origin()
+            )));
+        }
         Ok((endpoint, target))
     }
 
@@ -312,4 +318,28 @@ fn refusal(answer: &Answer) -> Trouble {
     };
     let failure = Failure::new(format!("Hadoop responded with {}: {message:.500}", answer.status));
     Trouble { failure, cause }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::sinks::http_client::Server;
+
+    #[test]
+    fn a_delegation_token_does_not_follow_a_redirect_out_of_tls() {
+        let name_node = Endpoint {
+            client: HttpClient::new(vec![Server::parse("https://localhost", 1).unwrap()], Duration::ZERO, Duration::ZERO),
+            is_encrypted: true,
+        };
+        assert!(name_node.follow("https://localhost/f?op=CREATE&delegation=secret").is_ok());
+        assert!(name_node.follow("http://localhost/f?op=CREATE").is_ok());
+        let error = name_node
+            .follow("http://localhost/f?op=CREATE&delegation=secret")
+            .err()
+            .unwrap()
+            .to_string();
+        assert!(error.contains("without TLS") && !error.contains("secret"), "{error}");
+    }
 }
