@@ -3,34 +3,38 @@
 python produce_latency.py ADDRESS TOPIC RECORD_BYTES RECORDS_PER_S SECONDS
 """
 
+import functools
 import os
 import statistics
 import sys
 import time
 
-from confluent_kafka import KafkaError, Producer
+from confluent_kafka import KafkaError, Message, Producer
+
+WAIT_S = 60
 
 
 def main(address: str, topic: str, size: int, rate: int, seconds: float) -> None:
     producer, value = Producer({"bootstrap.servers": address, "linger.ms": 0, "acks": "all"}), os.urandom(size)
-    errors: list[KafkaError | None] = []
+    taken: list[float] = []
 
-    def write() -> float:
-        begin = time.perf_counter()
-        producer.produce(topic, value, partition=0, on_delivery=lambda error, _: errors.append(error))
-        while not errors:
-            producer.poll(1)
-        assert (error := errors.pop()) is None, error
-        return time.perf_counter() - begin
+    def on_delivery(sent: float, error: KafkaError | None, _: Message) -> None:
+        assert error is None, error
+        taken.append(time.perf_counter() - sent)
 
-    write()
-    start, taken, behind = time.perf_counter(), [], 0.0
+    def send() -> None:
+        producer.produce(topic, value, partition=0, on_delivery=functools.partial(on_delivery, time.perf_counter()))
+
+    send()
+    assert producer.flush(WAIT_S) == 0
+    start = time.perf_counter()
+    # Records are sent on schedule, so a stall counts for all that were due meanwhile.
     for number in range(int(rate * seconds)):
-        time.sleep(max(0.0, start + number / rate - time.perf_counter()))
-        # A stall also counts for the records that were due meanwhile.
-        taken.append(behind + write())
-        behind = max(0.0, taken[-1] - 1 / rate)
-    print(statistics.quantiles(taken, n=100)[98] * 1000)
+        while (left := start + number / rate - time.perf_counter()) > 0:
+            producer.poll(max(left, 0.001))
+        send()
+    assert producer.flush(WAIT_S) == 0
+    print(statistics.quantiles(taken[1:], n=100)[98] * 1000)
 
 
 if __name__ == "__main__":

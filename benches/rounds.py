@@ -41,9 +41,9 @@ class Disturbances:
 
 
 def busy_s():
-    """Processor time that anybody has used so far."""
-    user, nice, system, _idle, _wait, irq, softirq, *_ = map(int, open("/proc/stat").readline().split()[1:])
-    return (user + nice + system + irq + softirq) / TICKS_PER_S
+    """Processor time that anybody has used so far. Linux times idleness, but samples the rest at a tick that a steady load falls in step with."""
+    _user, _nice, _system, idle, wait, _irq, _softirq, steal, *_ = map(int, open("/proc/stat").readline().split()[1:])
+    return time.monotonic() * CORES - (idle + wait + steal) / TICKS_PER_S
 
 
 def broker_s(peer):

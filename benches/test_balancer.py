@@ -55,7 +55,8 @@ def test_filling_a_new_broker(page: Page, tmp_path: pathlib.Path, request: pytes
     least, seconds = PARTITIONS * 3 // 4, 0.6 * TOPIC_MIB / RATE_MIB
     # A warm-up, in which the nodes create their journals.
     p99_ms(cluster, 7)
-    before, fenced = p99_ms(cluster, seconds), cluster.times_logged(" is fenced: ")
+    # A chance stall of the disk must not flatter the ratio.
+    before, fenced = min(p99_ms(cluster, seconds / 2) for _ in range(3)), cluster.times_logged(" is fenced: ")
     configure(cluster, f"cluster.balancer.mode=continuous,cluster.balancer.throttled.rate={RATE_MIB * MIB}")
     cluster.wait("the moves begin", lambda: counts(cluster, "bulk")[4], WAIT_S)
     during = p99_ms(cluster, seconds)

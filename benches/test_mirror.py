@@ -1,5 +1,6 @@
 """What a mirror costs: beside MirrorMaker 2, over a long distance, and when it is idle."""
 
+import os
 import socket
 import time
 from collections.abc import Callable
@@ -21,7 +22,7 @@ from harness.tiered import LATEST, Partition
 from jvm import warm_up
 from page import Page
 from peers import ApacheKafka, Dohle, cpu_s
-from rounds import DEAR_ROUNDS, QUICK, column, measured, per_gb
+from rounds import DEAR_ROUNDS, QUICK, column, measured, per_gb, warm_page_cache
 from tables import Goal
 
 Own = Callable[[Any], Any]
@@ -82,7 +83,7 @@ def copy_rounds(name: str, source: str, target: str, pids: list[int]) -> list[di
         wait_for_records(copies, sum(it.offset(LATEST) for it in originals))
         return {"bytes": RECORDS * RECORD_BYTES, "seconds": time.monotonic() - begin}
 
-    warm_up(pids, work, seconds_max=45)
+    warm_up(pids, work, seconds_max=120)
     return [measured(SimpleNamespace(name=name, pids=pids), work) for _ in range(DEAR_ROUNDS)]
 
 
@@ -137,7 +138,9 @@ def test_a_distant_source(page: Page, own: Own, tmp_path: Path) -> None:
     }
     create_topic(source.start().address, "t", PARTITIONS)
     produce(source.address, "t", records)
+    os.sync()
     raw, copies = raw_rate_mb(own, records * RECORD_BYTES), partitions_of(target.address, "t")
+    warm_page_cache(tmp_path, records * RECORD_BYTES)
     Mirror(f"{HOST}:{link.port}", target.address).text("create")
     wait_for_records(copies, 1)
     begin, copied = time.monotonic(), sum(it.offset(LATEST) for it in copies)

@@ -78,3 +78,12 @@ def test_dohle_beside_kafka(broker: Node, kafka: Kafka, tmp_path: pathlib.Path) 
     text = (tmp_path / "results.md").read_text()
     assert "CPU is not measured (no --kafka-metrics)" in text and text.count("| Produce 1 KiB: rate") == 2
     assert topics(broker.address) == [OTHER_TOPIC] and topics(kafka.address) == []
+
+
+@pytest.mark.long
+def test_the_compiler_threads_of_a_jvm_are_found(broker: Node, kafka: Kafka) -> None:
+    """Otherwise a cold JVM would be measured, and no row would say so."""
+    program = "import jvm, sys; print(*(sum(jvm.compiler_times([pid]).values()) > 0 for pid in sys.argv[1:]))"
+    pids = [(kafka.folder / "node1/pid").read_text().strip(), str(broker.process.pid)]
+    environment = os.environ | {"PYTHONPATH": f"{ROOT}/benches:{ROOT}/tests"}
+    assert subprocess.check_output([sys.executable, "-c", program, *pids], env=environment, text=True) == "True False\n"
