@@ -13,6 +13,7 @@ import pytest
 
 from harness import gss, rest
 from harness.agent import Agent, append_lines, pipeline, tailing
+from harness.certificates import Authority
 from harness.cluster import Member
 from harness.java import SHORT_LIVED, folder_from
 from harness.jute import frame_from, framed
@@ -112,6 +113,19 @@ def test_librdkafka_and_the_tools_log_in_with_each_encryption_type(kdc: Kdc, sta
     broker.kcat("-P", stdin="one\n")
     assert broker.kcat("-Cc1") == "one\n"
     assert broker.topics(kdc.client_config(FROM_CACHE)) == broker.topics(kdc.client_config(kdc.module("alice"))) == "t"
+
+
+def test_librdkafka_and_the_tools_log_in_over_tls(kdc: Kdc, start: Start, tmp_path: Path) -> None:
+    authority = Authority(tmp_path / "tls")
+    keys = {"ssl.keystore.type": "PEM", "ssl.keystore.location": authority.sign("broker")}
+    broker = start(**keys, **{"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_SSL"})
+    config = Path(kdc.client_config(kdc.module("alice")))
+    trust = f"SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={authority.path}"
+    config.write_text(config.read_text().replace("SASL_PLAINTEXT", trust))
+    assert broker.topics(str(config)) == "t"
+    kdc.kinit("alice")
+    broker.kcat("-P", "-Xsecurity.protocol=SASL_SSL", f"-Xssl.ca.location={authority.path}", stdin="one\n")
+    assert broker.values() == ["one"]
 
 
 def test_java_gets_its_name_by_the_rules(kdc: Kdc, start: Start, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -110,6 +110,20 @@ def test_schedule_4_after_an_unclean_election_the_store_wins(cluster: TieredClus
     cluster.wait_until_exact(topic)
 
 
+def test_leader_changes_do_not_put_off_an_upload(cluster: TieredCluster, topic: str) -> None:
+    cluster.create_tiered(topic, [1, 2, 3], segment_ms=8000)
+    cluster.led(topic).write([0], size=10)
+
+    def is_uploaded_in_a_short_term() -> bool:
+        cluster.leader(topic).stop()
+        cluster.recover()
+        cluster.wait_in_sync(topic)
+        time.sleep(1)  # The length of a term.
+        return bool(cluster.objects(topic))
+
+    wait("the record is uploaded", is_uploaded_in_a_short_term)
+
+
 def test_schedule_6_a_node_without_the_store_deletes_nothing(cluster: TieredCluster, topic: str) -> None:
     member = cluster.members[3]
     member.stop()
