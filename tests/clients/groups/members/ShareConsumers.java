@@ -108,8 +108,19 @@ public class ShareConsumers implements AutoCloseable {
         Map<String, Object> config = Map.of("share.acquire.mode", "record_limit", "max.poll.records", 3);
         var first = join(config);
         expect(describe(poll(first)), List.of("0#1", "1#1", "2#1"));
-        expect(describe(poll(join(config))), List.of("3#1", "4#1", "5#1"));
-        expect(describe(poll(first)), List.of("6#1", "7#1", "8#1"));
+        // A member may have fetched ahead, so it is open which of the two gets which of the other records.
+        List<String> deliveries = new ArrayList<>(List.of(String.join(" ", describe(poll(join(config))))));
+        await("all records", () -> {
+            for (var member : members) {
+                List<ConsumerRecord<String, String>> records = new ArrayList<>();
+                member.poll(Duration.ofMillis(200)).forEach(records::add);
+                if (!records.isEmpty()) {
+                    deliveries.add(String.join(" ", describe(records)));
+                }
+            }
+            return deliveries.size() >= 3;
+        });
+        expect(deliveries.stream().sorted().toList(), List.of("3#1 4#1 5#1", "6#1 7#1 8#1", "9#1"));
     }
 
     void readCommitted() throws Exception {
