@@ -22,6 +22,8 @@ pub struct Leader {
     /// Where the log ended when this replica became leader.
     epoch_start: Offset,
     log: LogEnd,
+    /// A client may have been told that the records below are deleted. Retention does not raise it, or a follower might never catch up.
+    deleted_before: Option<Offset>,
     isr: Isr,
     remotes: Vec<Remote>,
     is_moving_sole_replica: bool,
@@ -41,6 +43,7 @@ impl Leader {
             high_watermark: high_watermark.min(log.written),
             epoch_start: log.written,
             log,
+            deleted_before: None,
             isr: Isr::new(assignment),
             remotes: Vec::new(),
             is_moving_sole_replica: false,
@@ -123,9 +126,12 @@ impl Leader {
             .map(|remote| remote.id)
     }
 
-    /// What no replica that is there holds any more, given where this log begins.
+    /// What no replica holds any more that is there or may be in sync, given where this log begins.
     pub fn low_watermark(&self, log_start: Offset, is_there: impl Fn(BrokerId) -> bool) -> Offset {
-        let others = self.remotes.iter().filter(|remote| is_there(remote.id));
+        let others = self
+            .remotes
+            .iter()
+            .filter(|remote| is_there(remote.id) || self.isr.may_contain(remote.id));
         others.map(|remote| remote.log_start).fold(log_start, Offset::min)
     }
 
@@ -184,6 +190,10 @@ impl Leader {
         self.advance()
     }
 
+    pub(crate) fn on_deletion(&mut self, log_start: Offset) {
+        self.deleted_before = Some(log_start);
+    }
+
     pub(crate) fn skip_to(&mut self, start: Offset) {
         self.high_watermark = self.high_watermark.max(start);
         self.log.synced = self.log.synced.max(start);
@@ -233,11 +243,13 @@ impl Leader {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         remote.on_fetch(fetch, leader_end, self.now_ms);
+        // Earlier leaders may have deleted anything below the start. Tiered storage can lower the start.
+        self.deleted_before = Some(self.deleted_before.map_or(log_start, |offset| offset.min(log_start)));
         Ok(FollowerFetchResult::Read)
     }
 
     /// Proposes a follower that has caught up (KIP-320): it must have everything that is committed, which may be everything up to where
-    /// this epoch began.
+    /// this epoch began. It must also have deleted what clients had deleted, or its election would bring those records back.
     pub(crate) fn expand(&mut self, id: BrokerId) -> Option<IsrProposal> {
         let remote = self.remotes.iter().find(|remote| remote.id == id)?;
         if self.isr.has_pending() || self.isr.committed().contains(&id) || !remote.is_eligible {
@@ -246,8 +258,9 @@ impl Leader {
         let has_all = remote
             .end
             .is_some_and(|end| end >= self.high_watermark && (end >= self.epoch_start || mutant_is(Mutant::ExpandTooEarly)));
+        let has_deleted = self.deleted_before <= Some(remote.log_start.max(Offset::ZERO));
         let members: Vec<BrokerId> = self.isr.committed().iter().copied().chain([id]).collect();
-        has_all.then(|| self.propose(&members))
+        (has_all && has_deleted).then(|| self.propose(&members))
     }
 
     /// What to send to the controller: an undecided proposal once more, or one without the followers that lag.

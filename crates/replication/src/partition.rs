@@ -381,7 +381,8 @@ impl<P, F: ParkedFetch> Partition<P, F> {
     }
 
     /// Records were deleted at the beginning of the log: followers do the same when they hear of it.
-    pub(crate) fn on_log_start(&self) {
+    pub(crate) fn on_deletion(&mut self, log_start: Offset) {
+        self.leading().on_deletion(log_start);
         self.fetches.tell_followers();
     }
 

@@ -17,6 +17,8 @@ use crate::{store, trace};
 pub(crate) const DATA_DIR: &str = "/dohle-simulated-disk";
 pub(crate) const CLIENT_PORT: u16 = 9092;
 const CONTROLLER_PORT: u16 = 9093;
+/// Unless there is only one broker.
+pub(crate) const MIN_INSYNC_REPLICAS: usize = 2;
 pub(crate) const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Few partitions and short intervals, so that a minute holds many rounds of each background task.
@@ -70,7 +72,7 @@ pub(crate) fn config(plan: &Plan, id: MachineId, data_dir: &str) -> NodeConfig {
         ("process.roles", roles.join(",")),
         ("listeners", listeners.join(",")),
         ("controller.quorum.voters", voters.join(",")),
-        ("min.insync.replicas", brokers.count().min(2).to_string()),
+        ("min.insync.replicas", brokers.count().min(MIN_INSYNC_REPLICAS).to_string()),
     ];
     set.extend(plan.balancing.iter().flat_map(|balancing| balancing.settings()));
     set.extend(plan.flush_policy.clone().map(|policy| ("log.flush.policy", policy)));

@@ -8,11 +8,13 @@ use dohle_client::admin::configs::{ConfigChange, Resource};
 use dohle_client::admin::elections::Election;
 use dohle_client::admin::entity_configs::EntityType;
 use dohle_client::cluster::Topics;
-use dohle_client::cluster_metadata::Partition;
+use dohle_client::cluster_metadata::{ClusterMetadata, Leader, Partition};
 use dohle_client::{Admin, TopicPartition};
 use dohle_protocol::ErrorCode;
+use dohle_protocol::messages::metadata::MetadataRequest;
 
 use crate::clients::{SHARE_GROUP, Shared};
+use crate::node::MIN_INSYNC_REPLICAS;
 use crate::plan::{Operation, Plan};
 use crate::topics::{self, ARCHIVE, EVENTS, SCRATCH};
 use crate::{balancing, os, trace};
@@ -81,11 +83,15 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
         Operation::DeleteRecords => {
             let before = os::below(shared.history.borrow().acknowledged_in(ARCHIVE).len() + 1) as i64;
             raise(&mut shared.history.borrow_mut().archive_start_max, before);
-            let results = admin
-                .delete_records(&BTreeMap::from([(TopicPartition::new(ARCHIVE, 0), before)]))
-                .await;
+            let partition = TopicPartition::new(ARCHIVE, 0);
+            let leader = admin.cluster().leader(&partition).await?;
+            let results = admin.delete_records(&BTreeMap::from([(partition, before)])).await;
             results.into_values().try_for_each(|result| result.map(drop))?;
-            raise(&mut shared.history.borrow_mut().archive_start_min, before);
+            // Otherwise a replica that has missed the deletion may be elected.
+            if is_at_min_isr(&admin, &shared.plan, leader).await? {
+                raise(&mut shared.history.borrow_mut().archive_start_min, before);
+                trace::count("operator: deleted records for good");
+            }
         }
         Operation::DisableTiering => {
             shared.history.borrow_mut().archive_start_max = i64::MAX;
@@ -96,6 +102,18 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
     trace::line(format_args!("{operation:?} has succeeded"));
     trace::count(&format!("operator: {operation:?}"));
     Ok(())
+}
+
+/// Whether `leader` still leads the archive, with enough replicas in sync. The metadata of other brokers may be outdated.
+async fn is_at_min_isr(admin: &Admin, plan: &Plan, leader: Leader) -> Result<bool> {
+    let request = MetadataRequest {
+        topics: None,
+        ..MetadataRequest::default()
+    };
+    let metadata = ClusterMetadata::empty().updated(admin.cluster().call_node(leader.node, &request).await?);
+    let partition = metadata.topic(ARCHIVE).and_then(|topic| topic.partitions.first());
+    let min = plan.brokers.min(MIN_INSYNC_REPLICAS);
+    Ok(partition.is_some_and(|partition| partition.leader_epoch == leader.epoch && partition.in_sync.len() >= min))
 }
 
 fn raise(bound: &mut i64, to: i64) {

@@ -42,7 +42,7 @@ impl LocalReplica {
         state.replica.is_log_ahead_of_epoch(&state.storage)
     }
 
-    /// The lowest log start offset among the replicas whose brokers are alive.
+    /// The lowest log start offset among the replicas that may be in sync, or whose brokers are alive.
     pub fn low_watermark(&self, is_alive: impl Fn(BrokerId) -> bool) -> Result<Offset, ErrorCode> {
         let state = self.lock();
         let leader = state.role().leader(LeaderEpoch::NONE)?;

@@ -111,6 +111,9 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         let log_start = leader_log_start.min(log.log_end().written);
         if log_start > log.log_start() {
             log.delete_records_before(log_start);
+        }
+        // Also if this replica's own retention came first: the leader waits to be told.
+        if log_start > self.checkpointed_log_start {
             log.schedule_checkpoint(CheckpointReason::Deletion);
         }
         Ok(())

@@ -132,7 +132,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         let log_start = log.delete_records_before(offset);
-        self.role.on_log_start();
+        self.role.on_deletion(log_start);
         Ok(log_start)
     }
 }

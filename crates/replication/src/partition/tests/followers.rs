@@ -239,17 +239,43 @@ fn kip_392_a_consumer_is_sent_to_the_best_replica_in_sync_nearby() {
 }
 
 #[test]
-fn the_low_watermark_is_that_of_the_slowest_that_is_there() {
-    let mut partition = leader_of_three(&[1, 2, 3], 1);
-    let with_start = |replica, start| FollowerFetch {
-        log_start: Offset(start),
-        ..fetch(replica, 10)
+fn the_low_watermark_is_that_of_the_slowest_that_is_there_or_may_be_in_sync() {
+    let mut partition = leader_of_three(&[1, 2], 1);
+    let low_watermark = |partition: &TestPartition, is_there: bool| {
+        let leader = partition.leader(LeaderEpoch::NONE).unwrap();
+        leader.low_watermark(Offset(5), |_| is_there)
     };
-    serve(&mut partition, with_start(2, 3), 0);
-    serve(&mut partition, with_start(3, 1), 0);
-    let leader = partition.leader(LeaderEpoch::NONE).unwrap();
-    assert_eq!(leader.low_watermark(Offset(5), |_| true), Offset(1));
-    assert_eq!(leader.low_watermark(Offset(5), |id| id == BrokerId(2)), Offset(3));
+    serve(&mut partition, with_start(fetch(2, 10), 3), 0);
+    serve(&mut partition, with_start(fetch(3, 9), 1), 0);
+    assert_eq!(low_watermark(&partition, true), Offset(1));
+    assert_eq!(low_watermark(&partition, false), Offset(3));
+    serve(&mut partition, with_start(fetch(3, 10), 1), 0);
+    assert_eq!(low_watermark(&partition, false), Offset(1), "3 is proposed");
+}
+
+fn with_start(fetch: FollowerFetch, log_start: i64) -> FollowerFetch {
+    let log_start = Offset(log_start);
+    FollowerFetch { log_start, ..fetch }
+}
+
+/// Whether replica 2 is proposed after a fetch at the log end.
+fn joins(partition: &mut TestPartition, leader_start: i64, follower_start: i64) -> bool {
+    let fetch = with_start(fetch(2, 10), follower_start);
+    let (_, effects) = partition.on_follower_fetch(&fetch, Offset(leader_start), |_| None, 0).unwrap();
+    effects.iter().any(|effect| matches!(effect, Effect::ProposeIsr(_)))
+}
+
+#[test]
+fn a_follower_joins_only_after_it_has_deleted_what_clients_have() {
+    let mut partition = leader_of_three(&[1], 1);
+    assert!(!joins(&mut partition, 3, 0), "an earlier leader may have deleted these");
+    partition.on_deletion(Offset(6));
+    assert!(!joins(&mut partition, 6, 3));
+    assert!(joins(&mut partition, 8, 6), "retention has moved on");
+
+    let mut partition = leader_of_three(&[1], 1);
+    assert!(!joins(&mut partition, 6, 2));
+    assert!(joins(&mut partition, 2, 2), "the tiered records begin earlier than the local ones");
 }
 
 #[test]
