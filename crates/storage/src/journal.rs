@@ -18,6 +18,7 @@
 
 mod background;
 mod format;
+mod progress;
 mod reader;
 mod recovery;
 mod ring;
@@ -40,6 +41,7 @@ use crate::trouble::Trouble;
 
 use background::Job;
 use format::Entry;
+use progress::Progress;
 use ring::Ring;
 
 pub use recovery::{ReplayMode, Replayed, check, incomplete_segments, replay};
@@ -73,7 +75,10 @@ struct State {
     logs: BTreeMap<Arc<str>, JournaledLog>,
     jobs: VecDeque<Job>,
     has_worker: bool,
-    is_checkpointing: bool,
+    /// The checkpoint that is running.
+    checkpoint: Option<Progress>,
+    /// Of the ring, after the last frame.
+    used_percent: u64,
     has_logged_fallback: bool,
     /// [`Disk::dirty_close_count`] before the last `syncfs`.
     synced_dirty_closes: u64,

@@ -5,9 +5,11 @@
 use std::io;
 use std::sync::Arc;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
+use super::progress::{self, Progress};
 use super::ring::Ring;
 use super::{FILE_NAME, Journal, JournaledLog, NEW_FILE_NAME, Phase, State, recovery};
 use crate::disk::{Disk, DiskFile};
@@ -42,17 +44,18 @@ impl JournaledLog {
 impl State {
     /// Begins a checkpoint when the ring is half full. If many files are left at three quarters, one `syncfs` replaces their syncs.
     pub(super) fn plan_checkpoint(&mut self, ring: &Ring) {
-        if ring.used_percent() >= 50 && !self.is_checkpointing {
+        self.used_percent = ring.used_percent();
+        if self.used_percent >= progress::BEGIN_PERCENT && self.checkpoint.is_none() {
             let unsynced = self.logs.values_mut().filter(|log| log.unsynced_bytes > 0);
             self.jobs.extend(unsynced.map(JournaledLog::sync_job));
-        } else if ring.used_percent() >= 75 && self.jobs.len() >= limits::SYNCFS_FROM_LOGS {
+        } else if self.used_percent >= progress::SYNCFS_PERCENT && self.jobs.len() >= limits::SYNCFS_FROM_LOGS {
             self.jobs.clear();
             self.jobs.push_back(Job::SyncFileSystem);
         } else {
             return;
         }
-        self.is_checkpointing = true;
         self.jobs.push_back(Job::Complete(self.checkpoint_at_end(ring)));
+        self.checkpoint = Some(Progress::new(self.jobs.len()));
     }
 
     fn checkpoint_at_end(&self, ring: &Ring) -> Checkpoint {
@@ -100,7 +103,12 @@ impl Journal {
             return self.defer_job();
         }
         let journal = Arc::downgrade(self);
-        let work = move || while journal.upgrade().is_some_and(|journal| journal.run_job()) {};
+        let work = move || {
+            while let Some(pause) = journal.upgrade().and_then(|journal| journal.run_job()) {
+                #[expect(clippy::disallowed_methods, reason = "a rate limit waits for a time")]
+                thread::sleep(pause);
+            }
+        };
         if thread::Builder::new().name("checkpointer".into()).spawn(work).is_err() {
             // The next sync tries again.
             self.state.lock().has_worker = false;
@@ -110,20 +118,21 @@ impl Journal {
     fn defer_job(self: &Arc<Self>) {
         let (scheduler, journal) = (self.disk.scheduler().expect("only a simulation defers"), Arc::clone(self));
         scheduler.defer(Box::new(move || {
-            if journal.run_job() {
+            if journal.run_job().is_some() {
                 journal.defer_job();
             }
         }));
     }
 
-    /// False if there was no job.
-    fn run_job(&self) -> bool {
+    /// Returns the pause before the next job, or `None` if there was no job.
+    fn run_job(&self) -> Option<Duration> {
         let mut state = self.state.lock();
         let Some(job) = state.jobs.pop_front() else {
             state.has_worker = false;
-            return false;
+            return None;
         };
         drop(state);
+        let started = Instant::now();
         // A failure takes the directory offline, after which no checkpoint completes.
         match job {
             Job::Create => self.continue_creation(),
@@ -131,10 +140,12 @@ impl Journal {
             Job::SyncFileSystem => drop(self.sync_file_system()),
             Job::Complete(checkpoint) => {
                 let _ = self.sync_closed_segments().and_then(|()| self.complete(checkpoint));
-                self.state.lock().is_checkpointing = false;
+                self.state.lock().checkpoint = None;
             }
         }
-        true
+        let state = &mut *self.state.lock();
+        let checkpoint = state.checkpoint.as_mut();
+        Some(checkpoint.map_or(Duration::ZERO, |progress| progress.advance(started.elapsed(), state.used_percent)))
     }
 
     fn complete(&self, checkpoint: Checkpoint) -> io::Result<()> {
