@@ -202,7 +202,9 @@ impl<W: SessionWatch> FetchSession<W> {
             self.forgotten.push(key.clone());
             return true;
         };
-        let is_news = self.at(place).learn(response);
+        // A follower may have dropped the response with the log start offset, and cannot join the ISR without it.
+        let is_behind = self.is_follower && self.partitions[&place].wanted.log_start_offset.0.max(0) < response.log_start_offset;
+        let is_news = self.at(place).learn(response) || is_behind;
         self.open.remove(&place);
         let place = match has_records(response).then(|| self.partitions.remove(&place)).flatten() {
             Some(remembered) => self.append(remembered),

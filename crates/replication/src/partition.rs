@@ -381,9 +381,13 @@ impl<P, F: ParkedFetch> Partition<P, F> {
     }
 
     /// Records were deleted at the beginning of the log: followers do the same when they hear of it.
+    pub(crate) fn on_log_start(&self) {
+        self.fetches.tell_followers();
+    }
+
+    /// A client has deleted the records below `log_start`.
     pub(crate) fn on_deletion(&mut self, log_start: Offset) {
         self.leading().on_deletion(log_start);
-        self.fetches.tell_followers();
     }
 
     /// The fetch does not wait any longer, or was woken by another partition.

@@ -107,7 +107,7 @@ impl LocalReplica {
     pub fn trim_mirror(&self, leader_epoch: LeaderEpoch, start: Offset) -> Result<(), ErrorCode> {
         let state = &mut *self.lock();
         state.check_mirror_leader(leader_epoch)?;
-        state.replica.delete_records(&mut state.storage, Some(start))?;
+        state.replica.trim(&mut state.storage, Some(start))?;
         state.storage.schedule_checkpoint(CheckpointReason::Deletion);
         Ok(())
     }

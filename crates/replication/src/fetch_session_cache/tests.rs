@@ -116,6 +116,29 @@ fn trap_32_an_error_is_always_sent_and_so_is_the_answer_after_it() {
 }
 
 #[test]
+fn a_follower_is_told_the_log_start_offset_until_it_reports_it() {
+    let deleted = [PartitionData {
+        log_start_offset: 5,
+        ..answer(10)
+    }];
+    for is_follower in [true, false] {
+        let mut cache = FetchSessionCache::new(10);
+        let mut is_sent = |session_id, epoch, log_start| {
+            let mut request = SessionRequest {
+                is_follower,
+                ..request(session_id, epoch, &[0], &[])
+            };
+            request.partitions[0].log_start_offset = Offset(log_start);
+            let plan = cache.begin(request, || (), 0).unwrap();
+            cache.finish(&plan, &deleted, 7, 0).is_sent.is_none_or(|is_sent| is_sent[0])
+        };
+        assert!(is_sent(0, 0, 0));
+        assert_eq!(is_sent(7, 1, 0), is_follower);
+        assert!(!is_sent(7, 2, 5));
+    }
+}
+
+#[test]
 fn trap_32_partitions_come_and_go() {
     let mut cache = opened(10);
     let plan = cache.begin(request(7, 1, &[5, 1], &[0]), || (), 0).unwrap();

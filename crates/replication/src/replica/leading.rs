@@ -124,15 +124,20 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         self.transition(log, |role| role.on_isr_response(sent, response))
     }
 
-    /// Raises the log start offset to `offset`, or to the high watermark if there is none. Returns the log start offset.
+    /// Like [`Replica::trim`], for a client. A follower has to delete these records before it joins the ISR.
     pub fn delete_records(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
+        self.trim(log, offset).inspect(|log_start| self.role.on_deletion(*log_start))
+    }
+
+    /// Raises the log start offset to `offset`, or to the high watermark if there is none. Returns the log start offset.
+    pub fn trim(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
         let high_watermark = self.role.leader(LeaderEpoch::NONE)?.high_watermark();
         let offset = offset.unwrap_or(high_watermark);
         if offset < Offset::ZERO || offset > high_watermark {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         let log_start = log.delete_records_before(offset);
-        self.role.on_deletion(log_start);
+        self.role.on_log_start();
         Ok(log_start)
     }
 }
