@@ -20,6 +20,11 @@ class Page:
             "keys, and one consumer follows. Latency counts from when a record was due. Dohle syncs every record and Kafka none. The "
             "baseline is Dohle without syncing. Disk writes are those of the whole device, including the write-back after each round.",
         )
+        self.disk = Table(
+            "The disk alone",
+            "No broker runs. A loop writes 4 KiB with `O_DIRECT` and `O_DSYNC`, as the journal does, for records that are due at 3,000 a "
+            "second. Syncing adds at least this much to a latency.",
+        )
         self.rates = Table(
             "Latency against the offered rate",
             "![End-to-end p99 against the offered rate](benchmarks-rates.svg)\n\nThe steady load on 100 partitions. Dohle syncs every "

@@ -52,6 +52,7 @@ HEADLINES = [
 # These always run, with three rounds.
 MAIN = [
     RDKAFKA,
+    "test_disk.py::test_the_disk_alone",
     "test_steady.py::test_offered_rate[librdkafka]",
     JAVA,
     BULK,

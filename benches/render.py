@@ -8,7 +8,7 @@ from goals import verdict_table, verdicts
 from page import Page
 from plan import HEADLINES, Headline
 from plot import latency_by_rate, shares_of_kafka
-from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, Row, factor, markdown_table, median, number
+from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, STEAL_SHARE_MAX, Row, factor, markdown_table, median, number
 
 LINE_MAX = 150
 
@@ -29,7 +29,9 @@ WARM_UPS = {
 - Each JVM runs the workload until its JIT compiler takes under {COMPILER_SHARE_MAX:.0%} of its CPU time, or until a time limit.
   The column JIT is that share during the measurement. Rows above it say "JVM not warm", and overstate the JVM's cost.
   Starts, failovers, rebalances and idle memory have no warm-up of their own.
-- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. Its latencies and rates then depend on the clients too.""",
+- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. Its latencies and rates then depend on the clients too.
+- A latency says "CPU steal" if the hypervisor withheld at least {STEAL_SHARE_MAX:.0%} of the machine's time. A host with a CPU quota may pause the
+  whole machine when the emulation of its disk exceeds it, which affects only a broker that syncs.""",
 }
 
 METHOD = """## Method

@@ -1,6 +1,7 @@
 """What is measured counts only if nobody else took much of the machine meanwhile; otherwise it is measured again."""
 
 import os
+import pathlib
 import time
 from typing import Any
 
@@ -44,6 +45,11 @@ def busy_s():
     """Processor time that anybody has used so far. Linux times idleness, but samples the rest at a tick that a steady load falls in step with."""
     _user, _nice, _system, idle, wait, _irq, _softirq, steal, *_ = map(int, open("/proc/stat").readline().split()[1:])
     return time.monotonic() * CORES - (idle + wait + steal) / TICKS_PER_S
+
+
+def stolen_s() -> float:
+    """Processor time so far that a hypervisor has withheld from this machine."""
+    return int(pathlib.Path("/proc/stat").read_text().split()[8]) / TICKS_PER_S
 
 
 def broker_s(peer):
@@ -90,10 +96,11 @@ def measured(peer, work, attempts=ATTEMPTS):
     """What `work` reports, with the processor time of the broker and the conditions of a Sample."""
     for attempt in range(attempts):
         compiler = CompilerMeter(pids(peer))
-        broker, known, busy, begin = broker_s(peer), known_s(peer), busy_s(), time.monotonic()
+        broker, known, busy, stolen, begin = broker_s(peer), known_s(peer), busy_s(), stolen_s(), time.monotonic()
         report = work()
         report["broker_cpu_s"] = broker_s(peer) - broker
-        report["conditions"] = {"busy": (busy_s() - busy) / ((time.monotonic() - begin) * CORES)}
+        available_s = (time.monotonic() - begin) * CORES
+        report["conditions"] = {"busy": (busy_s() - busy) / available_s, "steal": (stolen_s() - stolen) / available_s}
         if (share := compiler.share()) is not None:
             report["conditions"]["compiler"] = share
         foreign = busy_s() - busy - (known_s(peer) - known)

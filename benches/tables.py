@@ -15,12 +15,14 @@ GOAL_NUMBER = re.compile(r"^P\d+b? | \(P\d+\)")
 COMPILER_SHARE_MAX = 0.05
 # If the machine is busier during a measurement, the broker and its clients wait for cores.
 BUSY_SHARE_MAX = 0.8
+# If a hypervisor withholds more of the time, its pauses decide a p99.
+STEAL_SHARE_MAX = 0.01
 
 median = statistics.median
 
 
 class Sample(float):
-    """A value with the conditions of its measurement: the shares `busy` of the machine and, for a JVM, `compiler` of its CPU time."""
+    """A value with the conditions of its measurement: the shares `busy` and `steal` of the machine and, for a JVM, `compiler` of its CPU time."""
 
     conditions: dict[str, float]
 
@@ -90,6 +92,8 @@ class Row:
     def caveats(self) -> str:
         """Why this row may say more about the machine or the warm-up than about the programs."""
         limits = {"JVM not warm": ("compiler", COMPILER_SHARE_MAX), "short of cores": ("busy", BUSY_SHARE_MAX)}
+        if self.unit == "ms":
+            limits["CPU steal"] = ("steal", STEAL_SHARE_MAX)
         found = []
         for text, (condition, limit) in limits.items():
             if names := [COLUMNS[name] for name, share in self.shares(condition).items() if share >= limit]:

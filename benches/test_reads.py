@@ -5,7 +5,7 @@ import operator
 import os
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -59,23 +59,27 @@ def test_p3_at_the_tail(stage: Stage, page: Page) -> None:
 
 
 @contextlib.contextmanager
-def cold_reader(peer: Any, topic: str) -> Iterator[list[Report]]:
-    """Reads the topic from disk again and again. The client stands for another machine, and inherits this thread's low priority."""
-    done, passes = threading.Event(), []
+def repeated_in_background(work: Callable[[], Any]) -> Iterator[list[Any]]:
+    """Collects the results of `work`. It stands for another machine, so its thread and the programs that it starts have a low priority."""
+    done, results = threading.Event(), []
 
-    def read() -> None:
+    def repeat() -> None:
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), 19)
         while not done.is_set():
-            evict(peer.data / f"{topic}-0")
-            passes.append(consume(peer, topic, KIB, records=RECORDS[KIB]))
+            results.append(work())
 
     with ThreadPoolExecutor(1) as threads:
-        reader = threads.submit(read)
+        repeating = threads.submit(repeat)
         try:
-            yield passes
+            yield results
         finally:
             done.set()
-        reader.result()
+        repeating.result()
+
+
+def consume_from_disk(peer: Any, topic: str) -> Report:
+    evict(peer.data / f"{topic}-0")
+    return consume(peer, topic, KIB, records=RECORDS[KIB])
 
 
 def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None:
@@ -89,7 +93,7 @@ def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None
             produce(peer, topic, KIB, records=100_000)
             os.sync()
             alone = timed()
-            with cold_reader(peer, backlog) as passes:
+            with repeated_in_background(lambda: consume_from_disk(peer, backlog)) as passes:
                 beside = timed()
         p99_us = beside["delivery_us"]["p99"]
         read = {name: sum(report[name] for report in passes) for name in ("bytes", "seconds")}

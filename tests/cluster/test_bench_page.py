@@ -81,6 +81,14 @@ def test_the_readme_has_the_like_for_like_column_and_the_caveats(clone: pathlib.
     assert "| 30.0% | JVM not warm" in page and "| 2.0% |  |" in page
 
 
+def test_cpu_steal_is_a_caveat_of_latencies_only(clone: pathlib.Path, run: Run) -> None:
+    for each in run["rows"][:2]:
+        each["conditions"] = {"steal": {"dohle": [0.05] * 3, "kafka": [0.001] * 3}}
+    run["rows"][0]["unit"] = "ms"
+    assert publish(clone, json.dumps(run)).returncode == 0
+    assert re.findall(r"CPU steal[^|]*", (clone / "README.md").read_text()) == ["CPU steal: Dohle "]
+
+
 def test_latency_is_plotted_against_the_offered_rate(clone: pathlib.Path, run: Run) -> None:
     run["rows"] += [row("rates", "a", "offered Java 1000", dohle=[2], kafka=[30]), row("rates", "b", "offered Java 9000", dohle=[5])]
     assert publish(clone, json.dumps(run)).returncode == 0

@@ -1,0 +1,58 @@
+"""The floor of synced latencies: what the disk takes for a write like the journal's, without any broker."""
+
+import mmap
+import os
+import statistics
+import time
+from pathlib import Path
+
+from page import Page
+from peers import evict
+from rounds import MAIN_ROUNDS, QUICK
+from test_reads import repeated_in_background
+
+BLOCK_BYTES, MIB = 4096, 1 << 20
+RING_MIB, BACKLOG_MIB = 32, 256
+RATE, SECONDS = 3000, 1 if QUICK else 4
+
+
+def fill(path: Path, mebibytes: int) -> Path:
+    block = os.urandom(MIB)
+    with path.open("wb") as file:
+        file.writelines(block for _ in range(mebibytes))
+    os.sync()
+    return path
+
+
+def percentiles_ms(ring: Path) -> list[float]:
+    """From when a record is due until it is durable. All records that are due share a write."""
+    latencies: list[float] = []
+    with open(os.open(ring, os.O_WRONLY | os.O_DIRECT | os.O_DSYNC), "wb") as file, mmap.mmap(-1, BLOCK_BYTES) as block:
+        begin, position = time.monotonic(), 0
+        while len(latencies) < RATE * SECONDS:
+            time.sleep(max(0, begin + len(latencies) / RATE - time.monotonic()))
+            due = int((time.monotonic() - begin) * RATE) + 1
+            os.pwrite(file.fileno(), block, position)
+            position, elapsed = (position + BLOCK_BYTES) % (RING_MIB * MIB), time.monotonic() - begin
+            latencies += [(elapsed - number / RATE) * 1000 for number in range(len(latencies), due)]
+    return statistics.quantiles(latencies, n=100)
+
+
+def read_cold(backlog: Path) -> None:
+    evict(backlog.parent)
+    with backlog.open("rb", buffering=0) as file:
+        buffer = bytearray(MIB)
+        while file.readinto(buffer):
+            pass
+
+
+def test_the_disk_alone(tmp_path: Path, page: Page) -> None:
+    ring, backlog = fill(tmp_path / "ring", RING_MIB), fill(tmp_path / "backlog.log", BACKLOG_MIB)
+    alone, beside = [], []
+    for _ in range(MAIN_ROUNDS):
+        alone.append(percentiles_ms(ring))
+        with repeated_in_background(lambda: read_cold(backlog)):
+            beside.append(percentiles_ms(ring))
+    for what, rounds in (("synced write", alone), ("synced write beside a cold read at full speed", beside)):
+        for percent in (50, 99):
+            page.disk.add(f"{what}: p{percent}", "ms", {"floor": [percentiles[percent - 1] for percentiles in rounds]})
