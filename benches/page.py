@@ -96,11 +96,6 @@ class Page:
     def tables(self) -> dict[str, Table]:
         return {name: table for name, table in vars(self).items() if isinstance(table, Table)}
 
-    @property
-    def method(self) -> int:
-        """See plan.METHOD."""
-        return self.facts.get("method", 1)
-
     def find(self, key: str) -> Row | None:
         return next((row for table in self.tables.values() for row in table.rows if row.key == key), None)
 

@@ -5,7 +5,7 @@ from typing import NamedTuple
 # The optional tests end by then, counted from the start of the run.
 MINUTES = 45
 HEADLINE_ROUNDS = 3
-# Recorded with each run, so that its page describes it correctly. Runs of method 1 had a fixed warm-up and no steady load.
+# Recorded with each run, because the page describes only this method.
 METHOD = 2
 
 # The partitions and records per second at which syncing is compared with not syncing.
@@ -25,7 +25,6 @@ class Headline(NamedTuple):
     test: str
     # The row of "Neither syncs" with the same load, unless this row's baseline is that.
     unsynced: str | None = None
-    since_method: int = 1
 
 
 BULK, TAIL = "test_peers.py::test_p1_p3_p4_bulk", "test_reads.py::test_p3_at_the_tail"
@@ -34,12 +33,12 @@ ZSTD, THREE = "test_peers.py::test_p18_compressed[zstd]", "test_cluster.py::test
 RDKAFKA, JAVA = "test_steady.py::test_steady_load[librdkafka]", "test_steady.py::test_steady_load[Java]"
 
 HEADLINES = [
-    Headline(steady_key("p99", "Java"), "100 partitions, Java: end-to-end p99", JAVA, since_method=2),
-    Headline(steady_key("p99", "librdkafka"), "100 partitions, librdkafka: end-to-end p99", RDKAFKA, since_method=2),
-    Headline(steady_key("p99", "Java", 1000), "1,000 partitions, Java: end-to-end p99", JAVA, since_method=2),
-    Headline(steady_key("p99", "librdkafka", 1000), "1,000 partitions, librdkafka: end-to-end p99", RDKAFKA, since_method=2),
-    Headline(steady_key("cpu", "librdkafka"), "100 partitions, librdkafka: broker CPU per record", RDKAFKA, since_method=2),
-    Headline("three steady p99", "100 partitions, three nodes: end-to-end p99", THREE, since_method=2),
+    Headline(steady_key("p99", "Java"), "100 partitions, Java: end-to-end p99", JAVA),
+    Headline(steady_key("p99", "librdkafka"), "100 partitions, librdkafka: end-to-end p99", RDKAFKA),
+    Headline(steady_key("p99", "Java", 1000), "1,000 partitions, Java: end-to-end p99", JAVA),
+    Headline(steady_key("p99", "librdkafka", 1000), "1,000 partitions, librdkafka: end-to-end p99", RDKAFKA),
+    Headline(steady_key("cpu", "librdkafka"), "100 partitions, librdkafka: broker CPU per record", RDKAFKA),
+    Headline("three steady p99", "100 partitions, three nodes: end-to-end p99", THREE),
     Headline("produce cpu", "Produce: broker CPU", BULK, "produce 1 KiB: broker CPU"),
     Headline("produce time", "Produce: time at full speed", BULK, "produce 1 KiB: rate"),
     Headline("latency", "Produce: p99 latency at 1,000 records/s", LATENCY, "produce latency at 1,000 records/s, 1 KiB: p99"),

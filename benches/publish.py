@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from page import Page
-from plan import HEADLINE_ROUNDS
-from render import headlines, page_files, readme_figures
+from plan import HEADLINE_ROUNDS, HEADLINES, METHOD
+from render import page_files, readme_figures
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = "docs/reference"
@@ -35,9 +35,11 @@ def objections(page: Page) -> list[str]:
     found = objections_at_start(facts)
     if facts["is_quick"] or not facts["is_for_page"]:
         found.append("it was made with --quick, --all or --only")
+    if facts.get("method") != METHOD:
+        found.append("it was measured by another method than the page describes")
     if not facts["is_finished"]:
         found.append("it did not finish")
-    for headline in headlines(page):
+    for headline in HEADLINES:
         row = page.find(headline.key)
         if not row or row.ratio("kafka") is None or any(len(row.values[name]) < HEADLINE_ROUNDS for name in ("dohle", "kafka")):
             found.append(f"it lacks {HEADLINE_ROUNDS} rounds of `{headline.label}`")

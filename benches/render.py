@@ -16,25 +16,9 @@ CONDITIONS = (
     "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
     "and syncs none. In the like-for-like column neither syncs. Lower is better in every row."
 )
-# By the method of a run.
-LOADS = {
-    1: "The load goes to one partition.",
-    2: "Rows that name partitions have 3,000 keyed records/s, or 1,000 on three nodes. The others use one partition.",
-}
-WARM_UPS = {
-    1: """Its JIT compiler had a fixed warm-up, except where start time or idle memory is measured.
-  This run did not measure the compiler's share of any JVM's CPU time, nor mark rows that were short of cores.
-  **On three nodes that warm-up is too short**: the compiler is still at work, so those rows overstate Kafka's CPU time and latency.""",
-    2: f"""The Java client of the steady load has the serial collector and only the C1 compiler.
-- Each JVM runs the workload until its JIT compiler takes under {COMPILER_SHARE_MAX:.0%} of its CPU time, or until a time limit.
-  The column JIT is that share during the measurement. Rows above it say "JVM not warm", and overstate the JVM's cost.
-  Starts, failovers, rebalances and idle memory have no warm-up of their own.
-- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. Its latencies and rates then depend on the clients too.
-- A latency says "CPU steal" if the hypervisor withheld at least {STEAL_SHARE_MAX:.0%} of the machine's time. A host with a CPU quota may pause the
-  whole machine when the emulation of its disk exceeds it, which affects only a broker that syncs.""",
-}
+LOAD = "Rows that name partitions have 3,000 keyed records/s, or 1,000 on three nodes. The others use one partition."
 
-METHOD = """## Method
+METHOD = f"""## Method
 
 - The programs take turns, each on a new topic. A cell shows the median of the rounds, with the minimum and maximum in brackets.
   A row of one round gives only the order of magnitude. Compare within a row: the speed of a machine varies over a run.
@@ -46,7 +30,13 @@ METHOD = """## Method
 - CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
   0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
   of 64 MiB can still hold the end of it.
-- Kafka runs with a heap of 1 GiB and the G1 collector. {warm_up}
+- Kafka runs with a heap of 1 GiB and the G1 collector. The Java client of the steady load has the serial collector and only the C1 compiler.
+- Each JVM runs the workload until its JIT compiler takes under {COMPILER_SHARE_MAX:.0%} of its CPU time, or until a time limit.
+  The column JIT is that share during the measurement. Rows above it say "JVM not warm", and overstate the JVM's cost.
+  Starts, failovers, rebalances and idle memory have no warm-up of their own.
+- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. Its latencies and rates then depend on the clients too.
+- A latency says "CPU steal" if the hypervisor withheld at least {STEAL_SHARE_MAX:.0%} of the machine's time. A host with a CPU quota may pause the
+  whole machine when the emulation of its disk exceeds it, which affects only a broker that syncs.
 - Before Dohle is measured with `commit`, it takes 150 MB, so that its write buffers are in use.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
   how much of a cost is the kernel's.
@@ -89,13 +79,9 @@ def paragraph(text: str) -> str:
     return textwrap.fill(text, LINE_MAX, break_long_words=False, break_on_hyphens=False) + "\n"
 
 
-def headlines(page: Page) -> list[Headline]:
-    return [headline for headline in HEADLINES if headline.since_method <= page.method]
-
-
 def headline_rows(page: Page) -> list[tuple[Headline, Row]]:
     """Those that were measured for both."""
-    found = [(headline, page.find(headline.key)) for headline in headlines(page)]
+    found = [(headline, page.find(headline.key)) for headline in HEADLINES]
     return [(headline, row) for headline, row in found if row and row.ratio("kafka") is not None]
 
 
@@ -136,7 +122,7 @@ def origin(page: Page) -> str:
 def conditions(page: Page) -> str:
     packaged = "the static release build of the packages; one built with cargo takes more memory when idle"
     build = packaged if page.facts.get("is_packaged", True) else "built with cargo"
-    return f"The binary is `{page.facts['binary']}`, {build}. {CONDITIONS} {LOADS[page.method]}"
+    return f"The binary is `{page.facts['binary']}`, {build}. {CONDITIONS} {LOAD}"
 
 
 def readme_figures(page: Page) -> str:
@@ -191,7 +177,7 @@ def users_page(page: Page) -> str:
             headline_table(page),
         ]
     tables = [table.markdown() for table in page.tables.values() if table.rows and table is not page.floor]
-    return "\n".join([*parts, METHOD.format(warm_up=WARM_UPS[page.method]), *tables, this_run(page), REPEATING])
+    return "\n".join([*parts, METHOD, *tables, this_run(page), REPEATING])
 
 
 def goals_report(page: Page) -> str:

@@ -105,6 +105,7 @@ def test_latency_is_plotted_against_the_offered_rate(clone: pathlib.Path, run: R
         (lambda run: run.update(file_system="tmpfs"), "a sync does nothing"),
         (lambda run: run.update(is_quick=True), "--quick"),
         (lambda run: run.update(is_for_page=False), "--only"),
+        (lambda run: run.pop("method"), "another method"),
         (lambda run: run.update(is_finished=False), "did not finish"),
         (lambda run: run["rows"].pop(0), "lacks 3 rounds of `100 partitions, Java"),
         (lambda run: run["rows"][0]["values"].pop("kafka"), "lacks 3 rounds"),
