@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 # The optional tests end by then, counted from the start of the run.
-MINUTES = 45
+MINUTES = 75
 HEADLINE_ROUNDS = 3
 # Recorded with each run, because the page describes only this method.
 METHOD = 2
@@ -32,13 +32,13 @@ LATENCY, IDLE = "test_peers.py::test_p6_latency[1000]", "test_partitions.py::tes
 ZSTD, THREE = "test_peers.py::test_p18_compressed[zstd]", "test_cluster.py::test_three_nodes"
 RDKAFKA, JAVA = "test_steady.py::test_steady_load[librdkafka]", "test_steady.py::test_steady_load[Java]"
 
+# No row of three nodes: three JVMs on two cores are short of cores even at a light load, which would flatter Dohle.
 HEADLINES = [
     Headline(steady_key("p99", "Java"), "100 partitions, Java: end-to-end p99", JAVA),
     Headline(steady_key("p99", "librdkafka"), "100 partitions, librdkafka: end-to-end p99", RDKAFKA),
     Headline(steady_key("p99", "Java", 1000), "1,000 partitions, Java: end-to-end p99", JAVA),
     Headline(steady_key("p99", "librdkafka", 1000), "1,000 partitions, librdkafka: end-to-end p99", RDKAFKA),
     Headline(steady_key("cpu", "librdkafka"), "100 partitions, librdkafka: broker CPU per record", RDKAFKA),
-    Headline("three steady p99", "100 partitions, three nodes: end-to-end p99", THREE),
     Headline("produce cpu", "Produce: broker CPU", BULK, "produce 1 KiB: broker CPU"),
     Headline("produce time", "Produce: time at full speed", BULK, "produce 1 KiB: rate"),
     Headline("latency", "Produce: p99 latency at 1,000 records/s", LATENCY, "produce latency at 1,000 records/s, 1 KiB: p99"),

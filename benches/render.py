@@ -16,7 +16,7 @@ CONDITIONS = (
     "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
     "and syncs none. In the like-for-like column neither syncs. Lower is better in every row."
 )
-LOAD = "Rows that name partitions have 3,000 keyed records/s, or 1,000 on three nodes. The others use one partition."
+LOAD = "Rows that name partitions have 3,000 keyed records/s. The others use one partition."
 
 METHOD = f"""## Method
 
@@ -48,7 +48,7 @@ REPEATING = """## Run it yourself
 
 | Command | Result |
 |---|---|
-| `cargo xtask bench` | Measures for 45 minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
+| `cargo xtask bench` | Measures for 75 minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
 | `cargo xtask bench --all` | Every measurement, with more rounds. Takes hours, and writes to `target/bench`. |
 | `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name. Writes to `target/bench`. |
 | `cargo xtask bench --only cost_of_syncing` | `commit` against `os` and beside a cold reader, in three minutes, without Kafka. |

@@ -43,7 +43,7 @@ usage: cargo xtask NAME
   cross-check [TARGET...]
                     cargo check for macOS and Linux on aarch64; installs the targets with rustup
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
-  bench             measure speed and memory for 45 minutes, and rewrite docs/reference/benchmarks.md and the README's figures
+  bench             measure speed and memory for 75 minutes, and rewrite docs/reference/benchmarks.md and the README's figures
   bench [--all | --only NAME] [--quick]
                     every measurement or some, or one round with smaller counts; writes to target/bench
   bench --from FILE rewrite the page from the benchmarks.json of a finished run
