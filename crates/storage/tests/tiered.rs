@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_storage::{Disk, FaultyDisk, LogConfig, PartitionLog};
 
-use crate::fixture::{NOW_MS, append, batch, new_log, producer_batch, reopen_crashed};
+use crate::fixture::{NOW_MS, append, batch, context, new_log, producer_batch, reopen_crashed};
 
 /// Three closed segments of ten offsets. The offsets 5 to 20 are tiered.
 fn tiered(disk: &FaultyDisk, timestamp: i64) -> PartitionLog {
@@ -56,4 +56,20 @@ fn the_producers_of_the_tiered_records_survive_a_power_cut() {
         let log = reopen_crashed(&disk.crash(seed), LogConfig::default(), Offset::ZERO);
         assert_eq!(log.producers().to_snapshot(), producers, "seed {seed}");
     }
+}
+
+#[test]
+fn the_leader_epochs_of_deleted_local_segments_survive_a_crash() {
+    let disk = FaultyDisk::new();
+    let mut log = tiered(&disk, NOW_MS);
+    log.sync().unwrap();
+    for _ in 0..2 {
+        log.append_as_leader(batch(10, 10, NOW_MS), context(7)).unwrap();
+        log.roll(NOW_MS).unwrap();
+    }
+    log.set_tiered(Offset(5)..Offset(40));
+    assert_eq!(log.delete_local_before(Offset(40), NOW_MS).unwrap(), 4);
+    let log = reopen_crashed(&disk, LogConfig::clone(log.config()), Offset(30));
+    assert_eq!(log.log_end_offset(), Offset(50));
+    assert_eq!(log.epochs().epoch_at(Offset(39)), Some(LeaderEpoch(7)));
 }

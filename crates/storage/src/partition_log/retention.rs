@@ -48,11 +48,25 @@ impl PartitionLog {
         if expired == self.segments.len() {
             self.roll(now_ms)?;
         }
+        self.save_tiered_epochs()
+            .map_err(|source| self.error("writing the leader epochs of", source))?;
         self.remove_segments(0..expired, now_ms)?;
         let first = self.segments.first_offset();
         self.raise_local_start(first);
         tracing::info!(dir = %self.dir.path().display(), segments = expired, log_start = self.log_start.0, "deleted old segments");
         Ok(expired)
+    }
+
+    /// Recovery cannot read the epochs of deleted segments. With outdated ones, an elected replica would take its log for one that diverges
+    /// from the tiered records, and discard it.
+    fn save_tiered_epochs(&self) -> io::Result<()> {
+        if self.tiered.is_empty() || self.durability.are_epochs_synced() {
+            return Ok(());
+        }
+        let ((path, content), disk) = (self.epoch_checkpoint(), self.dir.disk());
+        disk.write(&path, &content)?;
+        disk.file(path).sync_data()?;
+        disk.sync_dir(self.dir.path())
     }
 
     /// How many of the oldest segments are to go.
