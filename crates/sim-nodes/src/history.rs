@@ -65,6 +65,8 @@ pub(crate) struct History {
     /// The start of [`ARCHIVE`] is between what DeleteRecords has confirmed and what operators have allowed.
     pub(crate) archive_start_min: i64,
     pub(crate) archive_start_max: i64,
+    /// The highest offset in any DeleteRecords request.
+    pub(crate) archive_deletion_max: i64,
     /// Earlier records of [`SCRATCH`] may have gone to a topic that was being deleted.
     pub(crate) scratch_kept_from: RecordId,
 }

@@ -83,6 +83,7 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
         Operation::DeleteRecords => {
             let before = os::below(shared.history.borrow().acknowledged_in(ARCHIVE).len() + 1) as i64;
             raise(&mut shared.history.borrow_mut().archive_start_max, before);
+            raise(&mut shared.history.borrow_mut().archive_deletion_max, before);
             let partition = TopicPartition::new(ARCHIVE, 0);
             let leader = admin.cluster().leader(&partition).await?;
             let results = admin.delete_records(&BTreeMap::from([(partition, before)])).await;

@@ -68,7 +68,9 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
     world.kill_clients(|_| true);
     // Other replicas must have the same contents, and other coordinators must load the same state.
     if let Some((_, log)) = logs.iter().find(|(partition, _)| *partition.topic == *ARCHIVE) {
-        shared.history.borrow_mut().archive_start_max = log.start;
+        let history = &mut *shared.history.borrow_mut();
+        // A deletion that failed may have reached only a follower.
+        history.archive_start_max = log.start.max(history.archive_deletion_max);
     }
     world
         .wait_for("a reassignment", async || operator::prefer_followers(&admin).await)
