@@ -194,6 +194,11 @@ impl EpochCache {
                 line,
                 reason: "more entries than declared",
             }),
+            // The file is overwritten in place, so a power cut can end it within the last offset.
+            None if !text.ends_with('\n') => Err(EpochCheckpointError {
+                line: count + 2,
+                reason: "the line is incomplete",
+            }),
             None => Ok(cache),
         }
     }
@@ -297,6 +302,14 @@ mod tests {
         assert_eq!(cache.to_checkpoint(), "0\n2\n0 0\n3 1000000000000\n");
         assert_eq!(EpochCache::from_checkpoint(&cache.to_checkpoint()), Ok(cache));
         assert_eq!(EpochCache::from_checkpoint("0\n0\n"), Ok(EpochCache::default()));
+    }
+
+    #[test]
+    fn a_torn_checkpoint_is_refused_wherever_it_ends() {
+        let text = cache(&[(0, 0), (3, 1234)]).to_checkpoint();
+        for length in 0..text.len() {
+            assert!(EpochCache::from_checkpoint(&text[..length]).is_err(), "{:?}", &text[..length]);
+        }
     }
 
     #[test]

@@ -58,18 +58,53 @@ fn the_producers_of_the_tiered_records_survive_a_power_cut() {
     }
 }
 
-#[test]
-fn the_leader_epochs_of_deleted_local_segments_survive_a_crash() {
-    let disk = FaultyDisk::new();
-    let mut log = tiered(&disk, NOW_MS);
+/// The offsets 30 to 50 have the leader epoch 7, which is not in the checkpoint yet. Those up to 40 are tiered.
+fn with_unsynced_epoch(disk: &FaultyDisk) -> PartitionLog {
+    let mut log = tiered(disk, NOW_MS);
     log.sync().unwrap();
     for _ in 0..2 {
         log.append_as_leader(batch(10, 10, NOW_MS), context(7)).unwrap();
         log.roll(NOW_MS).unwrap();
     }
     log.set_tiered(Offset(5)..Offset(40));
+    log
+}
+
+#[test]
+fn the_leader_epochs_of_deleted_local_segments_survive_a_crash() {
+    let disk = FaultyDisk::new();
+    let mut log = with_unsynced_epoch(&disk);
     assert_eq!(log.delete_local_before(Offset(40), NOW_MS).unwrap(), 4);
     let log = reopen_crashed(&disk, LogConfig::clone(log.config()), Offset(30));
     assert_eq!(log.log_end_offset(), Offset(50));
     assert_eq!(log.epochs().epoch_at(Offset(39)), Some(LeaderEpoch(7)));
+}
+
+#[test]
+fn tiered_segments_are_deleted_from_a_disk_that_has_no_room_for_their_epochs() {
+    let disk = FaultyDisk::new();
+    let mut log = with_unsynced_epoch(&disk);
+    disk.set_free_bytes(Some(0));
+    assert_eq!(log.delete_local_before(Offset(40), NOW_MS).unwrap(), 4);
+    disk.set_free_bytes(None);
+    let log = reopen_crashed(&disk, LogConfig::clone(log.config()), Offset(30));
+    assert_eq!([39, 40].map(|at| log.epochs().epoch_at(Offset(at))), [None, Some(LeaderEpoch(7))]);
+}
+
+#[test]
+fn an_outdated_epoch_of_deleted_segments_does_not_contradict_the_store() {
+    let disk = FaultyDisk::new();
+    let mut log = with_unsynced_epoch(&disk);
+    let older = log.epochs().epoch_at(Offset(29)).unwrap();
+    assert_eq!(
+        log.epoch_at_tiered_end(Offset(30), LeaderEpoch(7)),
+        Some(older),
+        "the record is local"
+    );
+    log.delete_local_before(Offset(40), NOW_MS).unwrap();
+    let outdated = format!("0\n1\n{older} 0\n");
+    disk.write(&log.dir().join("leader-epoch-checkpoint"), outdated.as_bytes()).unwrap();
+    let log = reopen_crashed(&disk, LogConfig::clone(log.config()), Offset(30));
+    let against = |tiered| log.epoch_at_tiered_end(Offset(40), LeaderEpoch(tiered));
+    assert_eq!([6, 7, 8].map(against), [None, None, Some(older)]);
 }

@@ -47,8 +47,8 @@ impl HeldBack {
 
 /// Whether the log has to be restarted at the tiered end.
 fn diverges(log: &PartitionLog, pointer: &TierPointerRecord, assignment: &Assignment) -> bool {
+    let local_epoch = log.epoch_at_tiered_end(Offset(pointer.end_offset), LeaderEpoch(pointer.last_epoch));
     // After an unclean election the leader is alone in the ISR.
-    let local_epoch = log.epochs().epoch_at(Offset(pointer.end_offset) - 1);
     pointer.diverges(log.log_end_offset(), local_epoch.filter(|_| assignment.isr.len() == 1))
 }
 

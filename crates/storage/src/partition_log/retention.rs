@@ -7,6 +7,8 @@ use dohle_protocol::id::Offset;
 use super::{LogError, PartitionLog};
 use crate::file_name;
 use crate::segment::Segment;
+use crate::sync_target::unless_deleted;
+use crate::trouble::Trouble;
 
 impl PartitionLog {
     /// Moves the log start up: records below `offset` are not read any more. Their segments go with the next [`PartitionLog::apply_retention`].
@@ -57,15 +59,17 @@ impl PartitionLog {
         Ok(expired)
     }
 
-    /// Recovery cannot read the epochs of deleted segments. With outdated ones, an elected replica would take its log for one that diverges
-    /// from the tiered records, and discard it.
+    /// Recovery cannot read the epochs of deleted segments, and outdated ones would make followers and consumers truncate.
     fn save_tiered_epochs(&self) -> io::Result<()> {
         if self.tiered.is_empty() || self.durability.are_epochs_synced() {
             return Ok(());
         }
         let ((path, content), disk) = (self.epoch_checkpoint(), self.dir.disk());
-        disk.write(&path, &content)?;
-        disk.file(path).sync_data()?;
+        match disk.write(&path, &content).and_then(|()| disk.file(path.clone()).sync_data()) {
+            // Only the deletion can free space. Unknown epochs are safe, and the next sync writes them.
+            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => drop(unless_deleted(disk.remove_file(&path))?),
+            saved => saved?,
+        }
         disk.sync_dir(self.dir.path())
     }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::{LogError, PartitionLog};
 use crate::epoch_cache::EpochStart;
@@ -43,6 +43,15 @@ impl PartitionLog {
     /// here whose tombstone is gone there.
     pub fn supersede_local_before(&mut self, offset: Offset) {
         self.raise_local_start(offset.min(self.tiered.end).min(self.log_end));
+    }
+
+    /// This log's leader epoch at the last tiered offset, where the store has `tiered_epoch`. `None` if it is unknown.
+    ///
+    /// Once that record is deleted here, only the checkpoint has its epoch, and 0.3.0 left outdated checkpoints after a crash. So an older
+    /// epoch does not count if the first local record continues the tiered ones.
+    pub fn epoch_at_tiered_end(&self, end: Offset, tiered_epoch: LeaderEpoch) -> Option<LeaderEpoch> {
+        let continues = self.segments.first_offset() == end && self.epochs.epoch_at(end) >= Some(tiered_epoch);
+        self.epochs.epoch_at(end - 1).filter(|epoch| *epoch >= tiered_epoch || !continues)
     }
 
     /// Oldest first; the last is the active segment.
