@@ -1,5 +1,6 @@
 """One MinIO for the tests of a process. Each test has its own proxy and its own prefix."""
 
+import pathlib
 import uuid
 from collections.abc import Iterator
 
@@ -25,3 +26,9 @@ def proxy(store: Store) -> Iterator[StoreProxy]:
 @pytest.fixture
 def prefix() -> str:
     return uuid.uuid4().hex[:12]
+
+
+@pytest.fixture
+def directory(tmp_path: pathlib.Path) -> pathlib.Path:
+    (tmp_path / "store").mkdir()
+    return tmp_path / "store"

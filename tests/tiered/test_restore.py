@@ -6,9 +6,7 @@ import pathlib
 import re
 import shutil
 import struct
-import subprocess
 import time
-from collections.abc import Callable, Iterable
 
 import pytest
 import requests
@@ -19,68 +17,15 @@ from harness import cluster_view, tiered
 from harness.cluster import DohleCluster
 from harness.node import Node, dohle
 from harness.ports import free_port
+from harness.restore import NEVER_MS, NODE, MakeNode, commit, files, fill, in_directory, restore, row, wait_for_backup
 from harness.secure import SecureNode
 from harness.store import Store
 from harness.store_proxy import StoreProxy
 from harness.tiered import LATEST, LATEST_TIERED, TIMEOUT_S, Partition, wait
 
 SECRET = "remote.log.backup.secret"
-NODE = tiered.NODE | {"remote.log.backup.interval.ms": 200, "offsets.topic.num.partitions": 2, "transaction.state.log.num.partitions": 2}
 # Transactions that are this much older than the last backup are known to it.
 CLOCK_SKEW_MS = 2000
-# Markers are years newer than the records, which must not close a segment.
-NEVER_MS = 1 << 50
-MakeNode = Callable[..., Node]
-
-
-@pytest.fixture
-def directory(tmp_path: pathlib.Path) -> pathlib.Path:
-    (tmp_path / "store").mkdir()
-    return tmp_path / "store"
-
-
-def in_directory(directory: pathlib.Path) -> dict[str, object]:
-    return NODE | {"remote.log.storage.url": f"file://{directory}"}
-
-
-def files(directory: pathlib.Path) -> list[str]:
-    return [str(path) for path in directory.rglob("*") if "#" not in path.name]
-
-
-def wait_for_backup(names: Callable[[], Iterable[str]], brokers: int = 1, after_ms: int = 0) -> None:
-    """A report is named after the time at which its backup ended. So only the second one is sure to have begun after this call."""
-    since_ms = time.time() * 1000 + after_ms
-
-    def reported() -> bool:
-        reports = [found for name in names() if (found := re.search(r"backup/progress/[^/]+/(\d+)/(\d+)$", name))]
-        counts = collections.Counter(found[1] for found in reports if int(found[2]) > since_ms)
-        return sum(count >= 2 for count in counts.values()) == brokers
-
-    wait("each broker has made a backup", reported)
-
-
-def restore(node: Node, *options: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-    settings = [word for key, value in node.settings.items() for word in ("--set", f"{key}={value}")]
-    finished: subprocess.CompletedProcess[str] = dohle("restore", "--data-dir", str(node.data), *settings, *options, check=check)
-    return finished
-
-
-def row(report: str, partition: str) -> list[str]:
-    """Start, end, lost offsets and aborted transactions."""
-    (cells,) = [line.split() for line in report.splitlines() if line.startswith(f"{partition} ")]
-    return [cells[1], cells[2], cells[4], cells[5]]
-
-
-def commit(address: str, group: str, topic: str, offset: int) -> None:
-    consumer = Consumer(cluster_view.client_settings(address) | {"group.id": group})
-    wait("the offset is committed", lambda: consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False))
-    consumer.close()
-
-
-def fill(partition: Partition, first: int, count: int) -> None:
-    """Leaves the last record in the active segment, and waits until the others are in the store."""
-    partition.write(range(first, first + count))
-    wait("the closed segments are uploaded", lambda: partition.offset(LATEST_TIERED) == partition.offset(LATEST) - 2)
 
 
 def test_a_node_comes_back_with_records_settings_users_offsets_and_schemas(
@@ -660,7 +605,13 @@ def test_three_nodes_are_restored_onto_three_and_outlive_one(tmp_path: pathlib.P
         options = ["--accept", "running"]
         for member in cluster.all():
             shutil.rmtree(member.data)
-            report = dohle("restore", str(member.folder / "server.properties"), "--execute", *options).stdout
+            command = ["restore", str(member.folder / "server.properties"), "--execute", *options]
+            if "--cluster-id" in options:
+                refused = dohle(*command, "--set", "log.retention.bytes=1", check=False)
+                assert "retention.bytes=1 may delete records of events" in refused.stdout and "--accept retention" in refused.stderr
+                # The topic has its own retention.ms, and a longer lag keeps more.
+                command += ["--set", "log.retention.hours=1", "--set", "log.cleaner.min.compaction.lag.ms=1"]
+            report = dohle(*command).stdout
             options = ["--cluster-id", found[1]] if (found := re.search(r"--cluster-id (\S+)", report)) else options
         cluster = DohleCluster(tmp_path, quorum_ports=cluster._quorum_ports, **in_directory(directory)).start()
         cluster.wait_in_sync("events")
@@ -725,3 +676,22 @@ def test_an_unknown_retention_needs_consent_before_any_record_has_expired(make_n
         assert f"archive-0 (later, by {limit})" in refused.stdout and "--accept retention" in refused.stderr and not new.data.exists()
     restore(new, *forever)
     restore(new, "--execute", "--accept", "retention")
+
+
+@pytest.mark.parametrize(
+    ("entity", "setting"),
+    [("--topic events", "retention.ms=-1"), ("--topic events", "cleanup.policy=delete"), ("--broker-defaults", "log.retention.bytes=-1")],
+)
+def test_a_change_of_retention_is_backed_up_at_once(make_node: MakeNode, directory: pathlib.Path, entity: str, setting: str) -> None:
+    old, new = (make_node(name, **in_directory(directory) | {"remote.log.backup.interval.ms": NEVER_MS}) for name in ("old", "new"))
+    Partition(old.start().address, "events").create(retention_ms=1000, cleanup_policy="compact")
+    dohle("cluster", "flush", "--bootstrap-server", old.address)
+    dohle("configs", "--bootstrap-server", old.address, *entity.split(), "--alter", "--add-config", setting)
+    record = re.compile(setting.replace("=", ".").encode(), re.DOTALL)
+    wait(
+        "it is backed up",
+        lambda: any(record.search(pathlib.Path(name).read_bytes()) for name in files(*directory.glob("backup/metadata/*"))),
+    )
+    old.kill()
+    restore(new, "--execute", "--accept", "running")
+    assert setting in dohle("configs", "--bootstrap-server", new.start().address, *entity.split(), "--describe").stdout

@@ -12,12 +12,14 @@ use dohle_service::clock::now_ms;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::limits::{
-    FAILURE_LOG_INTERVAL, FAILURES_REPORTED_FROM, INCOMPLETE_REPORTED_AFTER, LAST_ROUND_TIME_MAX, RETRY_DELAY_MAX, RETRY_DELAY_MIN,
+    EARLY_ROUND_GAP_MIN, FAILURE_LOG_INTERVAL, FAILURES_REPORTED_FROM, INCOMPLETE_REPORTED_AFTER, LAST_ROUND_TIME_MAX, RETRY_DELAY_MAX,
+    RETRY_DELAY_MIN,
 };
+use crate::retention_changes;
 use crate::rounds::{Round, Rounds, led_by};
 
 /// A broker's backups, as far as others ask about them.
@@ -35,8 +37,8 @@ struct Status {
     requested: u64,
     attempted: u64,
     completed: u64,
-    /// The wait before the requested round.
-    delay: Duration,
+    /// Whether the last request is a flush, and not a shutdown.
+    is_flush: bool,
     /// The rounds that have failed in a row, and the last error.
     failures: u32,
     error: Option<String>,
@@ -91,7 +93,7 @@ impl Backups {
 
     /// Requests a round that is late enough for a restore to keep the transactions that have ended by now.
     pub fn flush(&self) {
-        self.request(Duration::from_millis(CLOCK_SKEW_MS_MAX.cast_unsigned() + 1));
+        self.request(true);
     }
 
     /// What a flush is waiting for, apart from the uploads of this broker's tiered partitions.
@@ -111,7 +113,7 @@ impl Backups {
         if !self.is_running() {
             return;
         }
-        self.request(Duration::ZERO);
+        self.request(false);
         let mut status = self.status.subscribe();
         if timeout(LAST_ROUND_TIME_MAX, status.wait_for(|status| status.attempted == status.requested))
             .await
@@ -124,9 +126,9 @@ impl Backups {
         }
     }
 
-    fn request(&self, delay: Duration) {
+    fn request(&self, is_flush: bool) {
         self.status
-            .send_modify(|status| (status.requested, status.delay) = (status.requested + 1, delay));
+            .send_modify(|status| (status.requested, status.is_flush) = (status.requested + 1, is_flush));
     }
 
     /// Runs until `stop`. `writable_store` gives the store only while this cluster owns it.
@@ -137,12 +139,13 @@ impl Backups {
         stop: CancellationToken,
     ) {
         let interval = node.config.values.milliseconds("remote.log.backup.interval.ms");
-        let (mut rounds, mut changes) = (Rounds::new(node, interval), self.status.subscribe());
+        let (mut rounds, mut changes) = (Rounds::new(Arc::clone(&node), interval), self.status.subscribe());
         self.status.send_modify(|status| status.completed_ms = now_ms());
         let (mut logged_at, mut retry_delay, mut request) = (None::<Instant>, RETRY_DELAY_MIN, 0);
         let running = async {
+            let mut was_early = false;
             loop {
-                let began_ms = now_ms();
+                let (began_ms, image) = (now_ms(), node.quorum.image());
                 let outcome = rounds.run(&writable_store, began_ms).await.map_err(|error| format!("{error:#}"));
                 if let Err(error) = &outcome
                     && logged_at.is_none_or(|at| at.elapsed() >= FAILURE_LOG_INTERVAL)
@@ -160,12 +163,22 @@ impl Backups {
                 };
                 let requested = async {
                     let status = changes.wait_for(|status| status.requested > request).await.ok()?;
-                    Some((status.requested, status.delay))
+                    Some((status.requested, status.is_flush))
                 };
-                let requested = timeout(wait, requested).await;
-                if let Ok(Some((number, delay))) = requested {
+                let early_from = Instant::now() + EARLY_ROUND_GAP_MIN * u32::from(was_early);
+                let changed = async { tokio::join!(sleep_until(early_from), retention_changes::since(&node, image)) };
+                let requested = tokio::select! {
+                    biased;
+                    requested = timeout(wait, requested) => Some(requested),
+                    _ = changed => None,
+                };
+                was_early = requested.is_none();
+                if let Some(Ok(Some((number, is_flush)))) = requested {
                     (request, retry_delay) = (number, RETRY_DELAY_MIN);
-                    sleep(delay).await;
+                    if is_flush {
+                        rounds.request_presence_check();
+                        sleep(Duration::from_millis(CLOCK_SKEW_MS_MAX.cast_unsigned() + 1)).await;
+                    }
                 }
             }
         };

@@ -10,6 +10,7 @@ mod log_copy;
 mod metadata;
 mod progress;
 mod pruning;
+mod retention_changes;
 mod rounds;
 
 pub use backups::Backups;

@@ -40,3 +40,9 @@ pub(crate) const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Between two searches for the files of interrupted uploads, which walk the whole store.
 pub(crate) const CLEANING_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+
+/// Between two checks that the store still has what this broker has written, which list one folder per state log.
+pub(crate) const PRESENCE_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// From the end of a round that a change of retention has caused until the next such round.
+pub(crate) const EARLY_ROUND_GAP_MIN: Duration = Duration::from_millis(500);

@@ -14,7 +14,7 @@ use dohle_remote_store::Store;
 use dohle_replica::{LocalReplica, PartitionView};
 use dohle_service::clock::now_ms;
 
-use crate::limits::{GENERATION_CHUNKS_MAX, GENERATION_EXCESS_BYTES_MAX};
+use crate::limits::{GENERATION_CHUNKS_MAX, GENERATION_EXCESS_BYTES_MAX, LISTED_MAX};
 use crate::{batches, pruning};
 
 #[derive(Debug)]
@@ -27,6 +27,7 @@ pub(crate) struct LogCopy {
     base_chunks: Option<u32>,
     /// A write may take effect after it has failed, so its name is only used again for the same content.
     unconfirmed: Option<(bytes::Bytes, Offset)>,
+    has_lost_chunks: bool,
 }
 
 impl LogCopy {
@@ -38,7 +39,7 @@ impl LogCopy {
         view: &PartitionView,
     ) -> Result<Offset> {
         let local_bytes = replica.inspect(|log| log.size_in_bytes());
-        let replaced = slot.take_if(|copy| copy.is_too_long(local_bytes));
+        let replaced = slot.take_if(|copy| copy.has_lost_chunks || copy.is_too_long(local_bytes));
         // The new generation has to sort last even if the clock was set back.
         let began_ms = now_ms().max(replaced.map_or(0, |copy| copy.next.generation.began_ms + 1));
         let copy = slot.get_or_insert_with(|| LogCopy::new(view, began_ms));
@@ -74,6 +75,20 @@ impl LogCopy {
         Ok(copy.end)
     }
 
+    /// Makes the next [`LogCopy::extend`] begin a new generation if a chunk has vanished.
+    pub(crate) async fn check_presence(&mut self, store: &Store, folder: &str) -> Result<()> {
+        if self.next.number == 0 {
+            return Ok(());
+        }
+        let listed = store.list(folder, None, LISTED_MAX).await?;
+        let ids = listed.iter().filter_map(|object| ChunkId::from_name(&object.name));
+        if ids.filter(|id| id.generation == self.next.generation && *id < self.next).count() < self.next.number as usize {
+            tracing::warn!("objects in {} have vanished; copying the log again", store.url_of(folder));
+            self.has_lost_chunks = true;
+        }
+        Ok(())
+    }
+
     fn new(view: &PartitionView, began_ms: i64) -> LogCopy {
         let generation = Generation {
             leader_epoch: view.leader_epoch,
@@ -85,6 +100,7 @@ impl LogCopy {
             bytes: 0,
             base_chunks: None,
             unconfirmed: None,
+            has_lost_chunks: false,
         }
     }
 

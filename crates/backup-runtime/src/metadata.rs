@@ -11,16 +11,34 @@ use dohle_service::clock::now_ms;
 use dohle_service::system;
 use uuid::Uuid;
 
-use crate::limits::LEFTOVER_AGE_MS_MAX;
+use crate::limits::{LEFTOVER_AGE_MS_MAX, LISTED_MAX};
 use crate::pruning;
 
 #[derive(Default)]
 pub(crate) struct MetadataWriter {
     written: Option<Arc<ClusterImage>>,
+    /// Of the last backup that this broker has written.
+    pub(crate) name: String,
     has_warned: bool,
 }
 
 impl MetadataWriter {
+    /// Makes the next [`MetadataWriter::write`] replace a backup that has vanished, unless another broker has written a later one.
+    pub(crate) async fn check_presence(&mut self, store: &Store) -> Result<()> {
+        let Some(image) = &self.written else { return Ok(()) };
+        let folder = names::metadata_folder(image.cluster_id().unwrap_or_default());
+        if store
+            .list(&folder, None, LISTED_MAX)
+            .await?
+            .last()
+            .is_none_or(|newest| newest.name < self.name)
+        {
+            tracing::warn!("{} has vanished; backing up the metadata again", store.url_of(&self.name));
+            self.written = None;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn write(&mut self, store: &Store, image: &Arc<ClusterImage>, secret: Option<&str>) -> Result<()> {
         if self.written.as_ref().is_some_and(|written| Arc::ptr_eq(written, image)) {
             return Ok(());
@@ -38,7 +56,7 @@ impl MetadataWriter {
                 "backups leave out SCRAM credentials, delegation tokens and passwords: set {SECRET_KEY} to include them, encrypted"
             );
         }
-        pruning::rotate(store, &names::metadata_folder(image.cluster_id().unwrap_or_default()), bytes).await?;
+        self.name = pruning::rotate(store, &names::metadata_folder(image.cluster_id().unwrap_or_default()), bytes).await?;
         if self.written.replace(Arc::clone(image)).is_none() {
             let is_leftover = |object: &Listed| taken_ms - object.modified_ms > LEFTOVER_AGE_MS_MAX;
             // Other clusters need their reports to be restored, and this one its plan.

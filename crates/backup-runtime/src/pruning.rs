@@ -11,13 +11,13 @@ use dohle_service::clock::now_ms;
 
 use crate::limits::{LISTED_MAX, REPLACED_GENERATION_AGE_MS_MAX, VERSIONS_KEPT};
 
-/// Writes the newest object of a folder, and deletes all but the few before it.
-pub(crate) async fn rotate(store: &Store, folder: &str, bytes: Bytes) -> Result<()> {
+/// Writes the newest object of a folder, and deletes all but the few before it. Returns its name.
+pub(crate) async fn rotate(store: &Store, folder: &str, bytes: Bytes) -> Result<String> {
     let mut listed = store.list(folder, None, LISTED_MAX).await?;
     let name = names::next_in(folder, listed.last().map(|object| &*object.name), now_ms());
     store.create(&name, vec![bytes]).await?;
     listed.truncate((listed.len() + 1).saturating_sub(VERSIONS_KEPT));
-    delete(store, listed).await
+    delete(store, listed).await.map(|()| name)
 }
 
 /// Deletes the copies of a log from before the `current` one. One that was replaced lately stays: the log may have lost its records.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use dohle_backup::{Object, PartitionProgress, Progress, RETENTION_KEYS, SECRET_KEY, STATE_TOPICS, names, topic_default};
+use dohle_backup::{Object, PartitionProgress, Progress, SECRET_KEY, STATE_TOPICS, names, topic_defaults};
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::tiering::is_tiered;
 use dohle_metadata::image::ClusterImage;
@@ -15,7 +15,7 @@ use dohle_replica::{LocalReplica, PartitionView, ReplicaNode};
 use dohle_service::clock::now_ms;
 use tokio::time::Instant;
 
-use crate::limits::{CLEANING_INTERVAL, LISTED_MAX};
+use crate::limits::{CLEANING_INTERVAL, LISTED_MAX, PRESENCE_CHECK_INTERVAL};
 use crate::log_copy::LogCopy;
 use crate::metadata::MetadataWriter;
 use crate::progress::CommitScan;
@@ -45,6 +45,8 @@ pub(crate) struct Rounds {
     has_last_report: bool,
     /// When this broker last deleted what interrupted writes have left.
     cleaned_at: Option<Instant>,
+    /// When it last found its backups in the store.
+    checked_at: Option<Instant>,
 }
 
 impl Rounds {
@@ -58,7 +60,27 @@ impl Rounds {
             reported: BTreeMap::new(),
             has_last_report: false,
             cleaned_at: None,
+            checked_at: None,
         }
+    }
+
+    /// The next round checks that the store still has what the earlier ones wrote.
+    pub(crate) fn request_presence_check(&mut self) {
+        self.checked_at = None;
+    }
+
+    async fn check_presence(&mut self, store: &Store) -> Result<()> {
+        if self.checked_at.is_some_and(|at| at.elapsed() < PRESENCE_CHECK_INTERVAL) {
+            return Ok(());
+        }
+        self.metadata.check_presence(store).await?;
+        for ((topic, index, _), led) in &mut self.led {
+            if let Some(copy) = &mut led.copy {
+                copy.check_presence(store, &names::log_folder(*topic, *index)).await?;
+            }
+        }
+        self.checked_at = Some(Instant::now());
+        Ok(())
     }
 
     /// A partition that fails does not hold up the others.
@@ -68,6 +90,7 @@ impl Rounds {
         let Some(store) = &writable_store().await else {
             return Ok(Round::WaitsFor("the store, or for dohle.metadata=3".to_owned()));
         };
+        let checked = self.check_presence(store).await;
         let (node, image) = (Arc::clone(&self.node), self.node.quorum.image());
         let (me, mut outcome, mut has_metadata) = (node.services.me, Ok(()), false);
         if image.brokers().iter().filter(|broker| !broker.fenced).map(|broker| broker.id).min() == Some(me) {
@@ -111,7 +134,8 @@ impl Rounds {
             has_metadata,
             interval_ms: self.interval.as_millis() as i64,
             partitions: self.reported.values().cloned().collect(),
-            topic_defaults: RETENTION_KEYS.map(|key| format!("{key}={}", topic_default(broker, key))).into(),
+            topic_defaults: topic_defaults(broker),
+            metadata_name: self.metadata.name.clone(),
             ..Progress::default()
         };
         pruning::rotate(&writable_store().await.context(FENCED)?, &folder, progress.to_bytes()?).await?;
@@ -123,7 +147,7 @@ impl Rounds {
         }
         let advice = "Look for an open transaction, or too few in-sync replicas";
         let missing = led_by(&image, me).find(|partition| !examined.contains(partition));
-        outcome.map(|()| {
+        outcome.and(checked).map(|()| {
             missing.map_or(Round::Complete, |(topic, index)| {
                 Round::WaitsFor(format!("{topic}-{index}. {advice}"))
             })

@@ -89,6 +89,9 @@ pub struct Progress {
     /// This broker's defaults for the [`crate::RETENTION_KEYS`], as `KEY=VALUE`. Empty from 0.3.0.
     #[field(tag = 0)]
     pub topic_defaults: Vec<String>,
+    /// The name of the last backup of the metadata that this broker has written. Empty if there is none, and from 0.3.0.
+    #[field(tag = 1)]
+    pub metadata_name: String,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -124,6 +127,9 @@ pub struct RestorePlan {
     /// As `ID@HOST:PORT`.
     pub voters: Vec<String>,
     pub logs: Vec<RestoredLog>,
+    /// The first node's, as in [`Progress`]. The restore has checked only that those delete no records.
+    #[field(tag = 0)]
+    pub topic_defaults: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -28,4 +28,4 @@ pub use metadata_backup::{Encryption, SECRET_KEY, SecretsError};
 pub use new_cluster::{NewCluster, RESTORED_BROKER_EPOCH};
 pub use rollback::{MarkerScan, Rollback};
 pub use state_log::{LogEnds, Restored, STATE_TOPICS, restore_log};
-pub use topic_defaults::{RETENTION_KEYS, topic_default};
+pub use topic_defaults::{RETENTION_KEYS, topic_default, topic_defaults};

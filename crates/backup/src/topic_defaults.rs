@@ -17,3 +17,8 @@ pub fn topic_default(broker: BrokerView<'_>, key: &str) -> String {
     // A broker takes any negative retention for none, and a topic only -1.
     if value.starts_with('-') { "-1".to_owned() } else { value }
 }
+
+/// All of them, as `KEY=VALUE`.
+pub fn topic_defaults(broker: BrokerView<'_>) -> Vec<String> {
+    RETENTION_KEYS.map(|key| format!("{key}={}", topic_default(broker, key))).into()
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use dohle_backup::{Encryption, MetadataBackup, NewCluster, Object, RestorePlan, SECRET_KEY, names};
+use dohle_backup::{Encryption, MetadataBackup, NewCluster, Object, RestorePlan, SECRET_KEY, names, topic_defaults};
 use dohle_controller_client::{QuorumMembership, identity};
 use dohle_metadata::record::{MetadataRecord, TierOwnerRecord};
 use dohle_node::config::{NodeConfig, Overrides, Secured, Voters, may_be_secret};
@@ -18,7 +18,7 @@ use crate::arguments::{Arguments, Risk};
 use crate::limits::{FENCING_TIME, TAKEOVERS_MAX};
 use crate::plan::{self, Plan};
 use crate::report::{Report, say, some_of};
-use crate::{heads, node_files, survey};
+use crate::{defaults, heads, node_files, survey};
 
 struct Restore<'a> {
     arguments: &'a Arguments,
@@ -116,15 +116,12 @@ impl Restore<'_> {
         let mut records = cluster.records(&plan.records);
         records.extend(pointers.into_iter().chain([owner.into()]));
         let salt = Uuid::new_v4().into_bytes();
+        let encryption = self.secret().map(|secret| Encryption { secret, salt });
         let stored = RestorePlan {
-            metadata: MetadataBackup::new(
-                &records,
-                now_ms(),
-                may_be_secret,
-                self.secret().map(|secret| Encryption { secret, salt }),
-            )?,
+            metadata: MetadataBackup::new(&records, now_ms(), may_be_secret, encryption)?,
             voters: voters.iter().map(|(id, address)| format!("{id}@{address}")).collect(),
             logs: plan.logs,
+            topic_defaults: topic_defaults(defaults::view_of(&self.config, &plan.image)),
             ..RestorePlan::default()
         };
         let id = &cluster.cluster_id;
@@ -236,6 +233,10 @@ impl Restore<'_> {
             stored.voters.join(","),
             Vec::from_iter(image.brokers().iter().map(|broker| broker.id.0))
         );
+        let deviations = defaults::deviations(&self.config, &image, &stored.topic_defaults);
+        report.risks.extend(deviations.into_iter().map(|text| (Risk::Retention, text)));
+        report.print();
+        report.check(&self.arguments.accept)?;
         if !self.arguments.execute {
             say(format!(
                 "Nothing was written. With --execute, this becomes node {me} of cluster {cluster_id}."

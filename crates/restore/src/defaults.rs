@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_backup::{RETENTION_KEYS, topic_default};
 use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::config::tiering::is_tiered;
 use dohle_metadata::config::topic_config::TopicConfig;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::TopicImage;
@@ -11,6 +12,7 @@ use dohle_node::config::NodeConfig;
 use dohle_protocol::id::BrokerId;
 use dohle_tier::Policy;
 
+use crate::report::some_of;
 use crate::survey::Reports;
 
 /// The settings that decide which records a restored topic keeps.
@@ -26,7 +28,7 @@ pub(crate) struct Retention {
 impl Retention {
     pub(crate) fn of(topic: &TopicImage, image: &ClusterImage, reports: &Reports, node: &NodeConfig) -> Retention {
         let (mut own, none) = (image.topic_config(&topic.name).clone(), BTreeMap::new());
-        let new = BrokerView::of(image, BrokerId(node.node_id), node.values.as_map());
+        let new = view_of(node, image);
         let unconfigured = BrokerView::of(image, BrokerId::NONE, &none);
         let (mut pinned, mut unknown) = (BTreeMap::new(), Vec::new());
         for key in RETENTION_KEYS.into_iter().filter(|key| !own.contains_key(*key)) {
@@ -73,5 +75,32 @@ impl Retention {
             retention_bytes: limit("retention.bytes", self.config.retention_bytes),
             ..Policy::default()
         }
+    }
+}
+
+pub(crate) fn view_of<'a>(node: &'a NodeConfig, image: &'a ClusterImage) -> BrokerView<'a> {
+    BrokerView::of(image, BrokerId(node.node_id), node.values.as_map())
+}
+
+/// Describes each default that tiered topics inherit, and with which a further broker may keep less than the `first` node of the restore.
+pub(crate) fn deviations(node: &NodeConfig, image: &ClusterImage, first: &[String]) -> Vec<String> {
+    let describe = |key: &str| {
+        let expected = first.iter().find_map(|setting| setting.strip_prefix(key)?.strip_prefix('='))?;
+        let own = topic_default(view_of(node, image), key);
+        let inherits = |name: &String| is_tiered(image.topic_config(name)) && !image.topic_config(name).contains_key(key);
+        let topics = Vec::from_iter(image.topics().iter().map(|topic| topic.name.to_string()).filter(inherits));
+        (node.roles.broker && may_keep_less(&own, expected) && !topics.is_empty()).then(|| {
+            let (topics, expected) = (some_of(&topics), expected.escape_debug());
+            format!("this node's default {key}={own} may delete records of {topics}. Give it the first node's, which is {expected}.")
+        })
+    };
+    RETENTION_KEYS.into_iter().filter_map(describe).collect()
+}
+
+/// For all numeric keys a higher value keeps more, and -1, which is the highest as an unsigned number, everything.
+fn may_keep_less(value: &str, other: &str) -> bool {
+    match [value, other].map(|text| text.parse().map(i64::cast_unsigned)) {
+        [Ok(value), Ok(other)] => value < other,
+        _ => value != other,
     }
 }

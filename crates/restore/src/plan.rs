@@ -45,7 +45,7 @@ pub(crate) struct Options<'a> {
 pub(crate) struct Plan {
     /// The old cluster's.
     pub(crate) records: Vec<MetadataRecord>,
-    image: ClusterImage,
+    pub(crate) image: ClusterImage,
     origin: Origin,
     retention: BTreeMap<TopicId, Retention>,
     /// The empty pointers of partitions that have objects, but are not tiered in the backup.
@@ -93,8 +93,9 @@ impl Plan {
     /// Only reads.
     pub(crate) async fn new(store: &Store, options: &Options<'_>) -> Result<Plan> {
         let (mut report, mut damage) = (Report::default(), Vec::new());
-        let backup = survey::metadata(store, options.cluster_id, &mut damage).await?;
+        // In this order, so that the reports of a running cluster name no later backup.
         let reports = survey::reports(store, options.cluster_id, &mut damage).await?;
+        let backup = survey::metadata(store, options.cluster_id, &reports, &mut damage).await?;
         let (records, image) = records_of(&backup, options.secret, &mut report)?;
         if reports.newest_ms.saturating_sub(reports.metadata_due_ms.max(backup.taken_ms)) > BACKUP_LAG_MS_MAX {
             let text = "although the cluster went on: later changes of topics, configurations and ACLs are missing";

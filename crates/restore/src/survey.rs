@@ -54,8 +54,15 @@ pub(crate) async fn clusters(store: &Store) -> Result<BTreeMap<String, i64>> {
 }
 
 /// The newest readable backup of a cluster.
-pub(crate) async fn metadata(store: &Store, cluster_id: &str, damage: &mut Vec<String>) -> Result<MetadataBackup> {
-    for name in names_in(store, &names::metadata_folder(cluster_id)).await?.iter().rev() {
+pub(crate) async fn metadata(store: &Store, cluster_id: &str, reports: &Reports, damage: &mut Vec<String>) -> Result<MetadataBackup> {
+    let names = names_in(store, &names::metadata_folder(cluster_id)).await?;
+    if names.last().is_some_and(|newest| *newest < reports.metadata_name) {
+        let url = store.url_of(&reports.metadata_name.escape_debug().to_string());
+        damage.push(format!(
+            "the newest backup of the metadata, {url}, is missing. The retention and compaction in an older one may delete records"
+        ));
+    }
+    for name in names.iter().rev() {
         match load::<MetadataBackup>(store, name).await? {
             Ok(backup) => return Ok(backup),
             Err(problem) => damage.push(problem),
@@ -79,6 +86,8 @@ pub(crate) struct Reports {
     pub(crate) newest_ms: i64,
     /// When a broker last found the backup of the metadata up to date, plus the rounds that it may miss.
     pub(crate) metadata_due_ms: i64,
+    /// The newest backup of the metadata that a report names.
+    metadata_name: String,
     /// Until then any cluster that runs need not have written another.
     pub(crate) next_due_ms: i64,
 }
@@ -146,6 +155,7 @@ pub(crate) async fn reports(store: &Store, cluster_id: &str, damage: &mut Vec<St
         if progress.taken_ms >= reports.newest_ms {
             (reports.newest_ms, reports.ended_ms, reports.newest_defaults) = (progress.taken_ms, due_ms, Arc::clone(&defaults));
         }
+        reports.metadata_name = progress.metadata_name.max(reports.metadata_name);
         if progress.has_metadata {
             reports.metadata_due_ms = reports.metadata_due_ms.max(due_ms);
         }
