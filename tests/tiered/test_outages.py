@@ -160,6 +160,18 @@ def test_status_names_failing_backups_and_reads_until_the_store_is_back(node: No
     wait("all is well, without another fetch", lambda: "The cluster is well" in status(node))
 
 
+def test_status_names_a_deleted_topic_until_its_objects_are_gone(node: Node, proxy: StoreProxy, objects: Objects) -> None:
+    log = Partition(node.start().address, "t").create()
+    log.write(range(11))
+    log.wait_until_tiered(10)
+    proxy.inject("fail", "DELETE", "topics/", status=403)
+    log.delete()
+    wait("the topic is named", lambda: "deleted topic" in status(node))
+    proxy.heal()
+    wait("all is well", lambda: "The cluster is well" in status(node))
+    assert not objects()
+
+
 def test_a_search_for_a_local_record_needs_no_store(node: Node, proxy: StoreProxy) -> None:
     log = Partition(node.start().address, "t").create()
     log.write(range(11))

@@ -68,6 +68,14 @@ pub(crate) const SWEEP_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 pub(crate) const SWEEPS_MAX: usize = 2;
 /// Objects in one listing or deletion.
 pub(crate) const LIST_PAGE: usize = 1000;
+/// Partitions whose objects are checked at once: for the local retention, and as many for a flush.
+pub(crate) const PRESENCE_CHECKS_MAX: usize = 16;
+/// Up to so many objects are checked with a read each, which costs less than a listing.
+pub(crate) const UNLISTED_CHECKS_MAX: usize = 4;
+/// How long the local retention waits for that check. Then the store counts as down.
+pub(crate) const PRESENCE_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
+/// A leader skips it for an object that it has just written.
+pub(crate) const UPLOAD_TRUSTED_FOR: Duration = Duration::from_secs(1);
 /// Objects of a partition that wait for their deletion. A sweep finds any beyond these.
 pub(crate) const PENDING_DELETIONS_MAX: usize = 10_000;
 /// Configured intervals are cut to this, so that deadlines cannot overflow.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dohle_protocol::id::TopicId;
 use dohle_protocol::node_report::{TieredSize, TieredTopic};
 use dohle_replica::LocalReplica;
 use dohle_tier::{total_bytes, untiered_bytes};
@@ -25,16 +26,18 @@ pub(crate) enum Operation {
     Delete,
     Restart,
     Compact,
+    Check,
 }
 
 impl Operation {
-    const ALL: [Operation; 6] = [
+    const ALL: [Operation; 7] = [
         Operation::Upload,
         Operation::Read,
         Operation::Retention,
         Operation::Delete,
         Operation::Restart,
         Operation::Compact,
+        Operation::Check,
     ];
 
     /// The label, and the words for a log message.
@@ -46,6 +49,7 @@ impl Operation {
             Operation::Delete => ("delete", "delete from tiered storage"),
             Operation::Restart => ("restart", "restart the log behind the tiered records"),
             Operation::Compact => ("compact", "compact the tiered records"),
+            Operation::Check => ("check", "find the tiered records in the store"),
         }
     }
 }
@@ -63,6 +67,8 @@ pub(crate) struct Health {
     lag_seconds: TopicGauge,
     read_memory_bytes: Gauge,
     store_error: Mutex<Option<String>>,
+    /// A deleted topic whose objects could not be deleted at the last attempt, and why.
+    pub(crate) removal_failure: Mutex<Option<(TopicId, String)>>,
     /// The last error of each operation that has not succeeded since, and when one was logged.
     failures: Mutex<BTreeMap<(PartitionId, Operation), (String, Instant)>>,
 }
@@ -183,12 +189,23 @@ impl TieredStorage {
         self.health.store_error.lock().clone()
     }
 
-    /// The tiered topics of which this broker leads partitions, or waits to. Blocks.
+    /// A deleted topic whose objects this broker fails to delete. No topic can have its name.
+    pub fn undeleted_topic(&self) -> Option<TieredTopic> {
+        let (id, error) = self.health.removal_failure.lock().clone()?;
+        Some(TieredTopic {
+            name: format!("deleted topic {id}"),
+            error: Some(error),
+            ..TieredTopic::default()
+        })
+    }
+
+    /// The tiered topics of which this broker leads partitions, waits to, or keeps records that the store has lost. Blocks.
     pub fn topics(&self) -> Vec<TieredTopic> {
         let mut topics: BTreeMap<String, TieredTopic> = BTreeMap::new();
         for inbox in self.inboxes() {
             let is_led = |replica: &LocalReplica| replica.is_tiered() && (replica.check_leader().is_ok() || replica.needs_tier_seed());
-            let Some(replica) = inbox.replica.upgrade().filter(|replica| is_led(replica)) else {
+            let keeps_lost = inbox.only_local.lock().is_some();
+            let Some(replica) = inbox.replica.upgrade().filter(|replica| keeps_lost || is_led(replica)) else {
                 continue;
             };
             let topic = topics.entry(replica.topic.to_string()).or_default();

@@ -2,7 +2,6 @@
 //! uploads, applies retention, compacts, and deletes objects.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -15,9 +14,7 @@ use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replica::{LocalReplica, LocalTier};
 use dohle_service::clock;
 use dohle_tier::limits::OBJECT_BYTES;
-use dohle_tier::{
-    Chain, Change, LocalLog, LocalSegment, ObjectId, Pointer, Policy, Upload, deletable_segments, next_upload, untiered_bytes,
-};
+use dohle_tier::{Chain, Change, LocalLog, LocalSegment, ObjectId, Pointer, Policy, Upload, next_upload, untiered_bytes};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, OwnedSemaphorePermit};
 use tokio::time::Instant;
@@ -25,9 +22,10 @@ use tokio::time::Instant;
 use crate::bucket::object_name;
 use crate::cleaner::{self, Round};
 use crate::error::TierError;
+use crate::flush::FlushCheck;
 use crate::metrics::Operation;
 use crate::service::TieredStorage;
-use crate::{PartitionId, blocking, limits, pointer, seed, upload};
+use crate::{PartitionId, blocking, limits, local_retention, pointer, seed, upload};
 
 /// What others tell a partition's task.
 #[derive(Debug)]
@@ -41,8 +39,13 @@ pub(crate) struct Inbox {
     needs_sweep: AtomicBool,
     /// Since when an upload has been due without one completing.
     pub(crate) upload_due_since: Mutex<Option<Instant>>,
+    /// The first offset of this broker's last upload, and when it was committed.
+    pub(crate) last_upload: Mutex<Option<(Offset, Instant)>>,
     /// The records below this offset are uploaded without delay.
     pub(crate) flush_to: Mutex<Offset>,
+    pub(crate) flush_check: Mutex<FlushCheck>,
+    /// The first local offset whose object the store has lost.
+    pub(crate) only_local: Mutex<Option<Offset>>,
     /// The offsets of the last read that has failed.
     pub(crate) unreadable: Mutex<Option<Range<Offset>>>,
 }
@@ -56,7 +59,10 @@ impl Inbox {
             obsolete: Mutex::default(),
             needs_sweep: AtomicBool::new(false),
             upload_due_since: Mutex::default(),
+            last_upload: Mutex::default(),
             flush_to: Mutex::new(Offset::ZERO),
+            flush_check: Mutex::default(),
+            only_local: Mutex::default(),
             unreadable: Mutex::default(),
         }
     }
@@ -174,10 +180,10 @@ impl PartitionTask {
     pub(crate) async fn run(mut self) {
         while let Some(replica) = self.inbox.replica.upgrade().filter(|replica| !replica.is_closed()) {
             self.next_round = Instant::now() + self.tier.interval("remote.log.manager.task.interval.ms");
-            let tier = Arc::clone(&self.tier);
+            let (tier, inbox) = (Arc::clone(&self.tier), Arc::clone(&self.inbox));
             let has_failed = tokio::select! {
                 is_ok = self.round(&replica) => !is_ok,
-                never = keep_deleting_segments(&tier, &replica) => match never {},
+                never = local_retention::keep_applying(&tier, &inbox, &replica) => match never {},
             };
             drop(replica);
             if has_failed {
@@ -211,7 +217,7 @@ impl PartitionTask {
         };
     }
 
-    /// Returns whether all steps have succeeded. A failed one does not keep the others from running.
+    /// Returns false if the task should back off. A failed step does not keep the others from running.
     async fn round(&mut self, replica: &Arc<LocalReplica>) -> bool {
         let tier = Arc::clone(&self.tier);
         let config = topic_config(&tier, replica);
@@ -221,7 +227,8 @@ impl PartitionTask {
             Ok(()) => tier.health.note_success((replica.topic_id, replica.partition), operation),
             Err(error) => {
                 tier.health.note_failure(replica, operation, &error);
-                is_ok = false;
+                // A lost object stays lost until an operator acts, and a back-off would slow down the uploads.
+                is_ok &= error.is_damage() && matches!(operation, Operation::Retention | Operation::Check);
             }
         };
         // First, so that an upload does not keep other partitions from sweeping.
@@ -229,7 +236,7 @@ impl PartitionTask {
             Some(_) => self.delete_garbage(replica, policy.is_some(), &config).await,
             None => Ok(()),
         };
-        let deleted = delete_segments(replica, policy.as_ref()).await;
+        let deleted = local_retention::apply(&tier, &self.inbox, replica, policy.as_ref()).await;
         let restarted = self.restart(replica).await;
         if self.takes_turns && self.turn.is_none() {
             self.turn = Some(Arc::clone(&self.inbox.turn).lock_owned().await);
@@ -247,9 +254,11 @@ impl PartitionTask {
             Ok(()) => self.delete_garbage(replica, policy.is_some(), &config).await,
             failed => failed,
         };
+        let checked = tier.check_for_flush(&self.inbox, replica).await;
         let results = [
             (Operation::Restart, restarted),
             (Operation::Upload, uploaded),
+            (Operation::Check, checked),
             (Operation::Retention, deleted.and(expired)),
             (Operation::Compact, compacted),
             (Operation::Delete, collected),
@@ -398,6 +407,7 @@ impl PartitionTask {
             self.sweeps_after_commit |= tiers.pointer.is_abandoned_by(&next);
             self.commit(epoch, change).await?;
             self.first_upload = None;
+            *self.inbox.last_upload.lock() = Some((tiers.pointer.end, Instant::now()));
         }
         if let Some(missing) = missing {
             let (topic, index, last) = (&replica.topic, replica.partition.0, missing.end - 1);
@@ -532,36 +542,13 @@ impl PartitionTask {
     }
 }
 
-/// Applies the local retention, which needs no store.
-async fn delete_segments(replica: &Arc<LocalReplica>, policy: Option<&Policy>) -> Result<(), TierError> {
-    let Some(policy) = policy else { return Ok(()) };
-    let Some(tiers) = tiers(replica).await? else { return Ok(()) };
-    let deletable = &tiers.segments[..deletable_segments(&tiers.pointer, &tiers.log(), policy, clock::now_ms())];
-    // Compaction in the store moves the local start too.
-    let superseded = replica.inspect(|log| log.log_start_offset());
-    let start = deletable.last().map_or(superseded, |last| last.end_offset.max(superseded));
-    let replica = Arc::clone(replica);
-    Ok(blocking(move || replica.delete_local_before(start)).await?)
-}
-
-/// Runs beside a round, which may wait for the store for minutes.
-async fn keep_deleting_segments(tier: &TieredStorage, replica: &Arc<LocalReplica>) -> Infallible {
-    loop {
-        tokio::time::sleep(tier.interval("remote.log.manager.task.interval.ms")).await;
-        let policy = policy(&topic_config(tier, replica)).filter(|_| replica.is_tiered());
-        if let Err(error) = delete_segments(replica, policy.as_ref()).await {
-            tier.health.note_failure(replica, Operation::Retention, &error);
-        }
-    }
-}
-
 pub(crate) fn topic_config(tier: &TieredStorage, replica: &LocalReplica) -> TopicConfig {
     let (node, image) = (&tier.node, tier.node.quorum.image());
     let broker = BrokerView::of(&image, node.services.me, node.config.values.as_map());
     TopicConfig::resolve(image.topic_config(&replica.topic), broker)
 }
 
-async fn tiers(replica: &Arc<LocalReplica>) -> Result<Option<Tiers>, TierError> {
+pub(crate) async fn tiers(replica: &Arc<LocalReplica>) -> Result<Option<Tiers>, TierError> {
     let replica = Arc::clone(replica);
     blocking(move || Tiers::of(&replica)).await
 }

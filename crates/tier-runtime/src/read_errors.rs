@@ -9,7 +9,7 @@ use dohle_tier::limits::SLICE_BYTES_MIN;
 use crate::error::TierError;
 use crate::metrics::Operation;
 use crate::service::TieredStorage;
-use crate::{PartitionId, limits};
+use crate::{PartitionId, limits, pointer};
 
 impl TieredStorage {
     /// Ignores the error if the records were deleted meanwhile.
@@ -49,7 +49,10 @@ impl TieredStorage {
 
     async fn verify(&self, replica: &LocalReplica, offsets: &Range<Offset>) -> Result<(), TierError> {
         let mut offset = offsets.start.max(replica.inspect(|log| log.earliest_offset()));
-        while offset < offsets.end {
+        // Disabling tiered storage empties the chain, although the local log may have these offsets.
+        let tiered = pointer::applied(replica)?;
+        offset = offset.max(tiered.start);
+        while offset < offsets.end.min(tiered.end) {
             let footer = self.footer_at(replica, offset).await?;
             let slice = footer.slice(offset, SLICE_BYTES_MIN);
             self.bucket.slice((replica.topic_id, replica.partition), &footer, &slice).await?;

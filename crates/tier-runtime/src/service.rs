@@ -38,6 +38,8 @@ pub struct TieredStorage {
     pub(crate) used_token: watch::Sender<Option<Uuid>>,
     pub(crate) slices: SliceCache,
     pub(crate) searches: Semaphore,
+    pub(crate) retention_checks: Semaphore,
+    pub(crate) flush_checks: Semaphore,
     pub(crate) sweeps: Arc<Semaphore>,
     pub(crate) upload_memory: Semaphore,
     /// Its one permit stands for the memory of a cleaning round's keys.
@@ -72,6 +74,8 @@ impl TieredStorage {
             used_token: watch::Sender::default(),
             slices: SliceCache::new(node.config.values.number("remote.log.reader.memory.bytes").cast_unsigned()),
             searches: Semaphore::new(limits::SEARCHES_MAX),
+            retention_checks: Semaphore::new(limits::PRESENCE_CHECKS_MAX),
+            flush_checks: Semaphore::new(limits::PRESENCE_CHECKS_MAX),
             sweeps: Arc::new(Semaphore::new(limits::SWEEPS_MAX)),
             upload_memory: Semaphore::new(memory::budget(limits::UPLOAD_MEMORY_BYTES as usize).max(OBJECT_BYTES as usize)),
             cleaner: Arc::new(Semaphore::new(1)),

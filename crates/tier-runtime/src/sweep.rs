@@ -82,7 +82,7 @@ impl TieredStorage {
         loop {
             let image = self.node.quorum.image();
             let first = || image.brokers().iter().find(|broker| broker.is_active()).map(|broker| broker.id);
-            let mut has_failed = false;
+            let mut failure = None;
             for topic in image
                 .tiers()
                 .removed_topics()
@@ -93,9 +93,11 @@ impl TieredStorage {
                     if delay == limits::RETRY_DELAY_MIN {
                         tracing::warn!("cannot delete the objects of the deleted topic {topic}; retrying: {error}");
                     }
-                    has_failed = true;
+                    failure = Some((topic, error.to_string()));
                 }
             }
+            let has_failed = failure.is_some();
+            *self.health.removal_failure.lock() = failure;
             if has_failed {
                 tokio::time::sleep(delay).await;
                 delay = limits::RETRY_DELAY_MAX.min(delay * 2);

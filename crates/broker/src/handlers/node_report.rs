@@ -31,6 +31,7 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
     }
     let tier = Arc::clone(&broker.tier);
     report.tiered_topics = system::spawn_blocking(move || tier.topics()).await.unwrap_or_default();
+    report.tiered_topics.extend(broker.tier.undeleted_topic());
     report.tier_error = broker.tier.store_error();
     report.backup_error = broker.backups.error();
     report.store_state = match broker.tier.has_store() {
