@@ -1,15 +1,11 @@
 //! `cargo xtask simulate`: builds and runs the simulator of whole nodes.
 
-use crate::build::ci_cargo;
-use crate::process::{self, root};
+use crate::process::{self, cargo};
 use anyhow::Result;
-use std::process::Command;
 
-/// `options` are the simulator's. It shares the build of the tests, which keeps debug assertions and overflow checks.
+/// `options` are the simulator's.
 pub(crate) fn run(options: &[String]) -> Result<()> {
-    // The example selects the same features as the tests do.
-    process::run(ci_cargo(&["build", "--bin", "dohle-sim-nodes", "--example", "write_and_read"]))?;
-    let mut simulator = Command::new(root().join("target/ci/dohle-sim-nodes"));
+    let mut simulator = cargo(&["run", "--profile=simulation", "--locked", "--package=dohle-sim-nodes", "--"]);
     simulator.args(options);
     process::run(simulator)
 }

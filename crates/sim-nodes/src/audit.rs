@@ -8,7 +8,7 @@ use dohle_client::admin::offsets::at;
 use dohle_client::config::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
 use dohle_client::consumer::StartAt;
 use dohle_client::{Admin, TopicPartition};
-use dohle_protocol::node_report::NodeQuestion;
+use dohle_protocol::node_report::{NodeQuestion, flush_step};
 
 use crate::clients::{POLL_TIMEOUT, Shared, id_of};
 use crate::history::{Log, Logs};
@@ -35,12 +35,31 @@ pub(crate) async fn health(admin: &Admin, plan: &Plan) -> Result<()> {
             .context("no node report")?;
         ensure!(report.damaged_replicas == 0, "node {id} reports damaged replicas");
         ensure!(report.tier_error.is_none(), "node {id} reports {:?}", report.tier_error);
+        ensure!(report.backup_error.is_none(), "node {id} reports {:?}", report.backup_error);
         for topic in report.tiered_topics {
             ensure!(
                 topic.error.is_none() && topic.upload_lag_ms < STALL_MAX.as_millis() as i64,
                 "node {id} reports {topic:?}"
             );
         }
+    }
+    Ok(())
+}
+
+/// One step of `dohle cluster flush`, which completes only if the store has every object that a pointer names.
+pub(crate) async fn flush(admin: &Admin, plan: &Plan, step: i8) -> Result<()> {
+    let question = NodeQuestion {
+        flush_step: step,
+        ..NodeQuestion::default()
+    };
+    for id in plan.broker_ids() {
+        let report = admin.node_report(id as i32, &question).await?.context("no node report")?;
+        ensure!(report.is_flush_accepted, "node {id} does not flush");
+        ensure!(
+            step != flush_step::POLL || report.flush_pending.is_none(),
+            "node {id}: {:?}",
+            report.flush_pending
+        );
     }
     Ok(())
 }

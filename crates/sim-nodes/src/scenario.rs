@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use dohle_client::Admin;
+use dohle_protocol::node_report::flush_step;
 
 use crate::clients::{CONSUMER_GROUP, COPIER_GROUP, STREAMS_GROUP, Shared};
 use crate::history::Logs;
@@ -81,6 +82,14 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
     let logs = check_contents(world, &shared, &admin).await;
     if plan.clients.contains(&Client::Copier) {
         shared.check(|history| history.check_copy(&logs));
+    }
+    for step in [flush_step::UPLOAD, flush_step::BACK_UP].into_iter().filter(|_| plan.tiered) {
+        world
+            .wait_for("a flush to begin", async || audit::flush(&admin, plan, step).await)
+            .await;
+        world
+            .wait_for("a flush", async || audit::flush(&admin, plan, flush_step::POLL).await)
+            .await;
     }
     world.wait_for("a healthy status", async || audit::health(&admin, plan).await).await;
     trace::finish()
