@@ -176,7 +176,8 @@ impl<'a> Checker<'a> {
         let mut start = damage.bytes.start;
         loop {
             let end = (start + 1).next_multiple_of(SECTOR_BYTES);
-            if end > damage.bytes.end {
+            // A lost sector can end in the leading zeros of the next base offset, which leaves that batch intact.
+            if start >= damage.bytes.end || end > self.size {
                 return Ok(false);
             }
             if end - start >= BASE_OFFSET_BYTES && self.is_zeroed(start..end)? {
@@ -186,17 +187,16 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Whether a sector ends within the base offset of the damaged batch, and that is the expected one but for zeros in this sector.
+    /// Whether a sector ends within the base offset of the damaged batch, and has zeros where that offset cannot.
     fn has_lost_start_of_base_offset(&mut self, damage: &Damage) -> io::Result<bool> {
         let start = damage.bytes.start;
         let lost_bytes = start.next_multiple_of(SECTOR_BYTES) - start;
         if !(1..BASE_OFFSET_BYTES).contains(&lost_bytes) {
             return Ok(false);
         }
-        let expected = damage.offsets.start.0;
-        let left = expected & ((1 << (8 * (BASE_OFFSET_BYTES - lost_bytes))) - 1);
-        let header = BatchHeader::parse(&self.read(start, HEADER_BYTES)?);
-        Ok(left != expected && header.is_ok_and(|header| header.base_offset.0 == left))
+        // The batch may have begun at a higher offset, if it was copied from a compacted log.
+        let lost_digits = damage.offsets.start.0 >> (8 * (BASE_OFFSET_BYTES - lost_bytes));
+        Ok(lost_digits != 0 && self.is_zeroed(start..self.size.min(start + lost_bytes))?)
     }
 
     fn is_zeroed(&mut self, range: Range<u64>) -> io::Result<bool> {

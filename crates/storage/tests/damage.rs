@@ -280,6 +280,35 @@ fn d2_what_follows_a_lost_write_leaves_the_log_and_stays_on_the_disk() {
 }
 
 #[test]
+fn an_unsynced_sector_is_a_lost_write_wherever_it_ends_within_a_batch() {
+    for (first, gap) in [(0, 0), (1000, 0), (1000, 5), (1 << 40, 5)] {
+        for value_bytes in 0..512 {
+            let disk = FaultyDisk::new();
+            let mut log = new_log(&disk, LogConfig::default());
+            log.truncate_fully_and_start_at(Offset(first)).unwrap();
+            for value_bytes in [value_bytes, 600, 600, 10] {
+                let mut bytes = batch(1, value_bytes, NOW_MS).to_vec();
+                patch_base_offset(&mut bytes, log.log_end_offset() + gap);
+                patch_leader_epoch(&mut bytes, LeaderEpoch(0));
+                log.append_as_follower(bytes.into(), LeaderEpoch(0), NOW_MS).unwrap();
+            }
+            log.close_clean().unwrap();
+            disk.sync_file_system(log.dir()).unwrap();
+            let second = batch(1, value_bytes, NOW_MS).len();
+            for lost in [0..512, 512..1024, second..second.next_multiple_of(512)] {
+                let disk = disk.crash(0);
+                disk.tamper(&path(&files(&disk, ".log")[0]), |bytes| bytes[lost.clone()].fill(0));
+                let log = reopen_crashed(&disk, LogConfig::default(), Offset(first));
+                assert!(
+                    !log.has_damage(),
+                    "offset {first}, gap {gap}, second batch at {second}, lost {lost:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
 fn a_transaction_keeps_its_outcome_when_its_marker_is_damaged() {
     // Magic, producer id, the type of the marker. Only an abort is known without its header.
     for (committed, byte) in [(false, 16), (false, 50), (false, 69), (true, 69)] {
