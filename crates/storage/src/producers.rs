@@ -16,6 +16,7 @@ use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 use crate::segment_list::{self, SegmentList};
 use crate::sync_target::unless_deleted;
+use crate::trouble::Trouble;
 use crate::txn_index::AbortedTxn;
 
 /// Size of a batch with a transaction marker.
@@ -33,7 +34,6 @@ pub(crate) struct Producers {
 pub(crate) struct Replay<'a> {
     pub(crate) dir: &'a PartitionDir,
     pub(crate) segments: &'a SegmentList,
-    pub(crate) log_start: Offset,
     pub(crate) now_ms: i64,
     /// No snapshot beyond this offset is trusted; what they hold is removed.
     pub(crate) snapshots_up_to: Offset,
@@ -137,6 +137,18 @@ impl Producers {
         Ok(())
     }
 
+    /// Call it before the segments below `offset` are deleted: the log cannot rebuild the snapshot there afterwards.
+    pub(crate) fn sync_snapshot(&self, dir: &PartitionDir, offset: Offset) -> io::Result<()> {
+        if self.state.is_empty() {
+            return Ok(());
+        }
+        match unless_deleted(dir.disk().file(dir.file(offset, file_name::SNAPSHOT)).sync_data()).and_then(|_| dir.sync()) {
+            // Only the deletion can free space.
+            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => Ok(()),
+            synced => synced,
+        }
+    }
+
     /// No segment begins at `offset` any more, so no truncation will want to know the producers of then.
     pub(crate) fn drop_snapshot(&self, dir: &PartitionDir, offset: Offset) {
         if self.newest_snapshot != Some(offset) {
@@ -198,7 +210,8 @@ impl Producers {
         if from.is_none() && snapshots.is_empty() && replay.trust_absence {
             return Ok(());
         }
-        self.replay(from.unwrap_or(replay.log_start), replay)
+        // Also below the log start offset: a producer may repeat a batch that is tiered or deleted.
+        self.replay(from.unwrap_or(segments.first_offset()), replay)
     }
 
     /// Takes the batches from `from` on into the state, and aborted transactions into the indexes that want them.
@@ -363,7 +376,6 @@ mod tests {
             let replay = Replay {
                 dir: &self.dir,
                 segments: &self.segments,
-                log_start: Offset::ZERO,
                 now_ms: 0,
                 snapshots_up_to,
                 txn_index_from: None,

@@ -1,9 +1,10 @@
 //! A log whose older records are in tiered storage.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use dohle_protocol::id::{LeaderEpoch, Offset};
-use dohle_storage::{Disk, FaultyDisk, LogConfig, PartitionLog};
+use dohle_storage::{Disk, FaultyDisk, LogConfig, OpenState, PartitionLog};
 
 use crate::fixture::{NOW_MS, append, batch, context, new_log, producer_batch, reopen_crashed};
 
@@ -107,4 +108,27 @@ fn an_outdated_epoch_of_deleted_segments_does_not_contradict_the_store() {
     let log = reopen_crashed(&disk, LogConfig::clone(log.config()), Offset(30));
     let against = |tiered| log.epoch_at_tiered_end(Offset(40), LeaderEpoch(tiered));
     assert_eq!([6, 7, 8].map(against), [None, None, Some(older)]);
+}
+
+#[test]
+fn the_producers_of_deleted_local_segments_survive_a_power_cut() {
+    let disk = FaultyDisk::new();
+    let mut log = tiered(&disk, NOW_MS);
+    append(&mut log, producer_batch(1, 0, 0, 10));
+    disk.sync_file_system(Path::new("/")).unwrap();
+    log.set_tiered(Offset(5)..Offset(40));
+    assert_eq!(log.delete_local_before(Offset(40), NOW_MS).unwrap(), 4);
+    let state = OpenState {
+        log_start: Some(Offset(40)),
+        ..OpenState::default()
+    };
+    for seed in 0..100 {
+        if seed == 50 {
+            // Until now the deleted segments have come back.
+            disk.sync_dir(log.dir()).unwrap();
+        }
+        let (disk, config) = (Arc::new(disk.crash(seed)), Arc::new(LogConfig::clone(log.config())));
+        let reopened = PartitionLog::open(disk, log.dir().to_owned(), log.identity().clone(), config, state, NOW_MS).unwrap();
+        assert_eq!(reopened.producers().to_snapshot(), log.producers().to_snapshot(), "seed {seed}");
+    }
 }

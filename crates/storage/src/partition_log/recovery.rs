@@ -113,7 +113,6 @@ impl PartitionLog {
         let replay = Replay {
             dir: &self.dir,
             segments: &self.segments,
-            log_start: self.log_start,
             now_ms: self.seen_ms,
             // The snapshot at the first segment describes only deleted records, which a crash cannot take back.
             snapshots_up_to: synced.max(self.segments.first_offset()),

@@ -52,6 +52,9 @@ impl PartitionLog {
         }
         self.save_tiered_epochs()
             .map_err(|source| self.error("writing the leader epochs of", source))?;
+        self.producers
+            .sync_snapshot(&self.dir, self.segments[expired].base_offset())
+            .map_err(|source| self.error("syncing the producer snapshot of", source))?;
         self.remove_segments(0..expired, now_ms)?;
         let first = self.segments.first_offset();
         self.raise_local_start(first);

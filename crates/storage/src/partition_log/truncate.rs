@@ -47,7 +47,6 @@ impl PartitionLog {
         let replay = Replay {
             dir: &self.dir,
             segments: &self.segments,
-            log_start: self.log_start,
             now_ms: self.seen_ms,
             snapshots_up_to: end,
             txn_index_from: None,
