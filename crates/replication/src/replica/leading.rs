@@ -126,7 +126,14 @@ impl<P, F: ParkedFetch> Replica<P, F> {
 
     /// Like [`Replica::trim`], for a client. A follower has to delete these records before it joins the ISR.
     pub fn delete_records(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
-        self.trim(log, offset).inspect(|log_start| self.role.on_deletion(*log_start))
+        let log_start = self.trim(log, offset)?;
+        self.role.on_deletion(log_start);
+        // In an empty log the epoch would replace that of the last record, and the next leader would have it truncated.
+        if self.replica_count > 1 && !log.is_mirrored() && log_start < log.log_end().written {
+            // If all replicas crash before the next append, this log has to rank above those that have missed the deletion.
+            log.begin_epoch(self.role.leader_epoch());
+        }
+        Ok(log_start)
     }
 
     /// Raises the log start offset to `offset`, or to the high watermark if there is none. Returns the log start offset.

@@ -602,3 +602,15 @@ fn a_follower_whose_truncation_fails_half_way_fetches_nothing() {
     assert_eq!((step, end(&cell)), (FetcherStep::WriteFailed, 2));
     assert!(matches!(cell.next_fetch((OTHER, Tail)), NextFetch::Nothing));
 }
+
+#[test]
+fn a_leader_that_has_deleted_some_of_its_records_reports_its_own_epoch_for_an_election() {
+    for (start, epoch) in [(Offset(2), 6), (Offset(3), 5)] {
+        let cell = following_cell(FlushPolicy::Os, 5, 3);
+        cell.on_fetch_response(ask(&cell).token, records(3), Bytes::new(), Instant::now());
+        cell.assign(&of_two(ME, 6, &[ME, OTHER]));
+        assert_eq!(cell.report().last_epoch, 5);
+        assert_eq!(cell.delete_records(Some(start)), Ok(start));
+        assert_eq!(cell.report().last_epoch, epoch);
+    }
+}
