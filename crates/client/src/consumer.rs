@@ -15,7 +15,7 @@ use dohle_protocol::record::{Header, RecordError};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
@@ -124,7 +124,8 @@ pub struct Consumer {
     avoids_skipping: bool,
     /// The group's assignment may have been made for a topic that has been recreated with other partitions.
     needs_rebalance: bool,
-    lookups: FuturesUnordered<BoxFuture<'static, Lookup>>,
+    /// Tasks, because a lookup takes several requests, and `poll` returns at once while other partitions have records.
+    lookups: JoinSet<Lookup>,
     next_lookup: u64,
     sessions: BTreeMap<i32, NodeFetch>,
     in_flight: FuturesUnordered<BoxFuture<'static, Answer>>,
@@ -152,7 +153,7 @@ impl Consumer {
             topics: BTreeMap::new(),
             avoids_skipping: false,
             needs_rebalance: false,
-            lookups: FuturesUnordered::new(),
+            lookups: JoinSet::new(),
             next_lookup: 0,
             sessions: BTreeMap::new(),
             in_flight: FuturesUnordered::new(),
@@ -184,7 +185,7 @@ impl Consumer {
         self.topics.clear();
         self.sessions.clear();
         self.in_flight.clear();
-        self.lookups.clear();
+        self.lookups = JoinSet::new();
         self.fetched.clear();
     }
 
@@ -264,6 +265,9 @@ impl Consumer {
             self.follow_group()?;
             self.reconcile()?;
             self.auto_commit();
+            while let Some(lookup) = self.lookups.try_join_next() {
+                self.take_lookup(lookup)?;
+            }
             self.start_lookups();
             self.start_fetches();
             if !self.is_giving_up() {
@@ -278,7 +282,7 @@ impl Consumer {
             tokio::select! {
                 Some(answer) = self.in_flight.next() => self.take_answer(answer)?,
                 Some(refreshed) = self.refreshing.next() => self.take_refreshed(refreshed)?,
-                Some(lookup) = self.lookups.next() => self.take_lookup(lookup)?,
+                Some(lookup) = self.lookups.join_next() => self.take_lookup(lookup)?,
                 () = group_changed(&mut self.group) => {}
                 () = tokio::time::sleep_until(wake) => {
                     self.clear_passed_back_offs();

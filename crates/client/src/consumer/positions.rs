@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tokio::task::JoinError;
+
 use super::gap::Gap;
 use super::group::Coordinator;
 use super::offsets::Offsets;
@@ -63,13 +65,18 @@ impl Consumer {
         let cluster = self.cluster.clone();
         let isolation = self.config.isolation;
         let coordinator = self.group.as_ref().map(|group| (group.coordinator.clone(), group.tenure()));
-        self.lookups.push(Box::pin(async move {
+        self.lookups.spawn(Box::pin(async move {
             let found = look_up(cluster, coordinator, wanted, by_group, isolation).await;
             Lookup { number, found }
         }));
     }
 
-    pub(super) fn take_lookup(&mut self, lookup: Lookup) -> Result<(), ConsumeError> {
+    pub(super) fn take_lookup(&mut self, joined: Result<Lookup, JoinError>) -> Result<(), ConsumeError> {
+        let lookup = match joined {
+            Ok(lookup) => lookup,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            Err(_) => return Err(ClientError::Incomplete("the runtime is shutting down".to_owned()).into()),
+        };
         let number = lookup.number;
         let Found {
             topics,

@@ -35,7 +35,10 @@ pub(crate) fn answer(asked: &Asked, state: &mut State) -> Rope {
             node_id: state.coordinator,
             ..Default::default()
         }),
-        ApiKey::ListOffsets => asked.answer(&offsets(&asked.read())),
+        ApiKey::ListOffsets => {
+            state.offset_listings += 1;
+            asked.answer(&offsets(&asked.read()))
+        }
         ApiKey::Fetch => asked.answer(&fetch(&asked.read())),
         ApiKey::JoinGroup => asked.answer(&join(asked, &asked.read(), state)),
         ApiKey::SyncGroup => asked.answer(&sync(asked, &asked.read(), state)),

@@ -15,6 +15,7 @@ use std::time::Duration;
 use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets, RebalanceListener, StartAt};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, Properties, TopicPartition};
 use dohle_protocol::ErrorCode;
+use futures_util::FutureExt;
 use parking_lot::Mutex;
 use server::{RECORDS, Server, TOPIC};
 
@@ -529,4 +530,14 @@ async fn each_partition_without_an_offset_is_told() {
         consumer.seek(&expected, StartAt::Earliest).unwrap();
     }
     read(&mut consumer, 2 * RECORDS).await;
+}
+
+#[tokio::test]
+async fn a_position_is_looked_up_while_the_application_works() {
+    let server = Server::start(1, &[]).await;
+    let mut consumer = unsubscribed(&server, &[]).await;
+    consumer.assign([(TopicPartition::new(TOPIC, 0), StartAt::Earliest)]);
+    // It waits for nothing, like a poll that has records of another partition.
+    assert!(consumer.poll(CLOSE).now_or_never().is_none());
+    server.wait_until("the lookup", |state| state.offset_listings == 1).await;
 }

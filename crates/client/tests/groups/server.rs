@@ -59,6 +59,7 @@ pub(crate) struct State {
     pub(crate) stale_epoch: Option<i32>,
     /// ShareAcknowledge responses list no partitions.
     pub(crate) omits_partitions: bool,
+    pub(crate) offset_listings: usize,
     pub(crate) members_made: i32,
     pub(crate) committed: BTreeMap<i32, i64>,
     pub(crate) events: Vec<String>,
