@@ -1,7 +1,7 @@
 //! Detects stray logs: those of partitions that were deleted or reassigned while this node was down.
 
 use dohle_metadata::image::ClusterImage;
-use dohle_protocol::id::{BrokerId, Offset};
+use dohle_protocol::id::{BrokerId, Offset, TopicId};
 use dohle_quorum::MetadataVersion;
 use dohle_storage::{LogIdentity, RememberedMetadata};
 
@@ -32,6 +32,11 @@ pub(crate) fn is_stray(log: &LogIdentity, remembered: &RememberedMetadata, versi
     }
 }
 
+/// Whether the directory is known to have been in use without a log of the topic. A log that failed to open may have been one without an id.
+pub(crate) fn is_new_here(topic: TopicId, remembered: &RememberedMetadata) -> bool {
+    *remembered != RememberedMetadata::default() && !remembered.topics.contains(&topic) && !remembered.topics.contains(&TopicId::ZERO)
+}
+
 /// Whether these metadata are a continuation of the remembered ones. After metadata loss the cluster may have its old id, but no topic or
 /// registration matches; metadata restored from a backup have a lower offset.
 fn continues(image: &ClusterImage, offset: Offset, remembered: &RememberedMetadata) -> bool {
@@ -45,7 +50,7 @@ mod tests {
     use std::sync::Arc;
 
     use dohle_metadata::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
-    use dohle_protocol::id::{PartitionIndex, TopicId};
+    use dohle_protocol::id::PartitionIndex;
     use uuid::Uuid;
 
     use super::*;

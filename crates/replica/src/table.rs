@@ -690,7 +690,7 @@ impl ReplicaTable {
     }
 
     /// The log that was found for a partition at startup. A log with another topic id is set aside; so is one without a topic id if the
-    /// partition is new, since that cannot have a log yet.
+    /// partition is new here: a power cut may have cost the unsynced log of a deleted topic its id.
     fn take_found(
         &self,
         assignment: &TopicAssignment,
@@ -703,7 +703,11 @@ impl ReplicaTable {
         };
         let (found, directory) = self.best_copy(assignment, (found, directory));
         let found_id = found.identity.topic_id;
-        if found_id == assignment.id || (at_start && found_id.is_zero()) {
+        let is_new = || {
+            let may_have_lost_id = !directory.files().clean_shutdown() && self.was_created((assignment.id, partition)) != Some(true);
+            !at_start || may_have_lost_id && stray_logs::is_new_here(assignment.id, &directory.files().remembered())
+        };
+        if found_id == assignment.id || (found_id.is_zero() && !is_new()) {
             return Ok(Some((found, directory)));
         }
         let aside = directory.files().set_aside(&found.dir).map_err(|error| {
@@ -713,7 +717,7 @@ impl ReplicaTable {
             OpenFailure::of_io(format!("{}: {error}", found.dir.display()), &error, &directory)
         })?;
         directory.checkpoint_is_wrong();
-        tracing::warn!(dir = %found.dir.display(), aside = %aside.display(), "set aside a stray log that has the same topic name but another topic id");
+        tracing::warn!(dir = %found.dir.display(), aside = %aside.display(), "set aside a stray log that has the same topic name but another topic id, or none");
         Ok(None)
     }
 

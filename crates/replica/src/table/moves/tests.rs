@@ -40,17 +40,24 @@ fn topic() -> TopicAssignment {
 
 /// As a broker with this disk starts.
 fn start(disk: &FaultyDisk) -> ReplicaTable {
+    start_with(disk, topic())
+}
+
+fn version() -> MetadataVersion {
+    MetadataVersion {
+        image: Arc::new(ClusterImage::default()),
+        offset: Offset(1),
+    }
+}
+
+fn start_with(disk: &FaultyDisk, topic: TopicAssignment) -> ReplicaTable {
     let directories = ["/a", "/b"].map(|path| {
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         LogDirectory::new(LogDir::open(disk, Path::new(path), "cluster", ME).unwrap())
     });
     let table = ReplicaTable::new(services());
     table.attach(directories.into(), Vec::new());
-    let version = MetadataVersion {
-        image: Arc::new(ClusterImage::default()),
-        offset: Offset(1),
-    };
-    table.start(&[topic()], &version, Duration::ZERO);
+    table.start(&[topic], &version(), Duration::ZERO);
     table.settle();
     table
 }
@@ -416,4 +423,22 @@ fn a_partition_that_comes_later_is_created_where_it_was_wished_for() {
     assert_eq!(set_preferred, Err(ErrorCode::UnknownTopicOrPartition));
     table.add(&later);
     assert!(table.replica("u", 0).unwrap().is_in(&crowded));
+}
+
+#[test]
+fn a_log_that_has_lost_its_topic_id_is_not_taken_for_a_later_topic_of_that_name() {
+    for (id, records) in [(topic().id, 3), (TopicId(uuid::Uuid::from_u128(8)), 0)] {
+        let disk = FaultyDisk::new();
+        let table = start(&disk);
+        append(&replica(&table), 3);
+        acknowledged(&replica(&table));
+        table.remember(&replica(&table).directory(), &version());
+        let disk = disk.crash(0);
+        disk.remove_file(&log_dirs(&disk)[0].join("partition.metadata")).unwrap();
+        assert_eq!(read_all(&replica(&start_with(&disk, TopicAssignment { id, ..topic() }))), records);
+        assert_eq!(
+            log_dirs(&disk).iter().any(|dir| dir.to_string_lossy().ends_with("-stray")),
+            records == 0
+        );
+    }
 }
