@@ -387,7 +387,7 @@ impl LocalReplica {
         state.storage.schedule_tail_eviction(context.now);
         self.watch_transactions(state, context.now);
         state.storage.schedule_checkpoint(CheckpointReason::Progress);
-        if state.storage.has_records_to_flush() || info.rolled {
+        if state.storage.has_records_to_flush() || state.storage.log.wants_sync_after(&info) {
             effects.push(Effect::Sync);
         }
         if info.rolled {

@@ -153,3 +153,6 @@ pub const PATCH_BYTES_MAX: u64 = 32 << 20;
 /// A batch is recent, and read without verifying its checksum, if it was written no longer ago and lies no further from the end of the log.
 pub const RECENT_MS_MAX: i64 = 10_000;
 pub const RECENT_BYTES_MAX: u64 = 2 << 20;
+
+/// A compacted log is synced in the background after so many bytes, because the append that closes its segment waits for the rest.
+pub const COMPACTED_SYNC_STEP_BYTES: u64 = 8 << 20;

@@ -16,7 +16,6 @@ use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 use crate::segment_list::{self, SegmentList};
 use crate::sync_target::unless_deleted;
-use crate::trouble::Trouble;
 use crate::txn_index::AbortedTxn;
 
 /// Size of a batch with a transaction marker.
@@ -135,18 +134,6 @@ impl Producers {
         dir.disk().replace(&dir.file(offset, file_name::SNAPSHOT), &snapshot)?;
         (self.state, self.newest_snapshot) = (state, Some(offset));
         Ok(())
-    }
-
-    /// Call it before the segments below `offset` are deleted: the log cannot rebuild the snapshot there afterwards.
-    pub(crate) fn sync_snapshot(&self, dir: &PartitionDir, offset: Offset) -> io::Result<()> {
-        if self.state.is_empty() {
-            return Ok(());
-        }
-        match unless_deleted(dir.disk().file(dir.file(offset, file_name::SNAPSHOT)).sync_data()).and_then(|_| dir.sync()) {
-            // Only the deletion can free space.
-            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => Ok(()),
-            synced => synced,
-        }
     }
 
     /// No segment begins at `offset` any more, so no truncation will want to know the producers of then.

@@ -552,3 +552,56 @@ fn a_large_default_index_interval_needs_no_index_for_small_logs() {
         330
     );
 }
+
+#[test]
+fn a_power_cut_after_unsynced_rolls_leaves_a_prefix_of_the_log() {
+    for compact in [false, true] {
+        let (disk, config) = (
+            FaultyDisk::new(),
+            LogConfig {
+                compact,
+                ..LogConfig::default()
+            },
+        );
+        disk.create_dir(path("segment").parent().unwrap()).unwrap();
+        disk.sync_file_system(Path::new("/")).unwrap();
+        let mut log = new_log(&disk, config.clone());
+        for _ in 0..3 {
+            append(&mut log, keyed_batch(10));
+            log.roll(NOW_MS).unwrap();
+        }
+        for seed in 0..200 {
+            let log = reopen_crashed(&disk.crash(seed), config.clone(), Offset(0));
+            assert_eq!(log.log_start_offset(), Offset(0), "seed {seed}, compact {compact}");
+            assert_eq!(
+                read_offsets(&log.read_view(), 0).len() as i64,
+                log.log_end_offset().0,
+                "seed {seed}, compact {compact}"
+            );
+        }
+    }
+}
+
+#[test]
+fn only_a_compacted_log_asks_for_syncs_before_its_segment_is_full() {
+    for (compact, expected) in [(false, 0), (true, 2)] {
+        let mut log = new_log(
+            &FaultyDisk::new(),
+            LogConfig {
+                compact,
+                ..LogConfig::default()
+            },
+        );
+        let syncs = (0..20).filter(|_| {
+            let info = log.append_as_leader(keyed_batch(1_000_000), context(0)).unwrap();
+            log.wants_sync_after(&info)
+        });
+        assert_eq!(syncs.count(), expected);
+    }
+}
+
+fn keyed_batch(value_bytes: usize) -> bytes::Bytes {
+    let mut batch = RecordBatchBuilder::new();
+    batch.append(NOW_MS, Some(b"key"), Some(&vec![1; value_bytes]), &[]);
+    batch.build()
+}

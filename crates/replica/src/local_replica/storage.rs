@@ -302,7 +302,7 @@ impl ReplicaLog for ReplicaStorage {
         if info.rolled {
             self.on_segment_rolled();
         }
-        Ok(self.has_records_to_flush() || info.rolled)
+        Ok(self.has_records_to_flush() || self.log.wants_sync_after(&info))
     }
 
     fn truncate(&mut self, truncation: Truncation) -> Result<(), WriteError> {

@@ -1,5 +1,6 @@
 //! Appends batches: validates them, detects duplicates, assigns offsets, and writes once.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,8 +12,10 @@ use dohle_protocol::record::RecordError;
 
 use super::{LogError, PartitionLog};
 use crate::batch_validator::{self, NewBatch, RecordRejection, ValidationContext, ValidationError};
+use crate::limits;
 use crate::producer_state::{Admission, ProducerError};
 use crate::segment::AppendFailure;
+use crate::sync_target::SyncError;
 
 /// Who appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +54,7 @@ pub struct AppendInfo {
     pub log_start_offset: Offset,
     /// The batch was in the log already: the offsets are those of then, and nothing has been written.
     pub duplicate: bool,
-    /// A segment has been closed: worth a sync even if nobody waits for one.
+    /// A segment has been closed.
     pub rolled: bool,
     /// The batches as written; empty for a duplicate.
     pub bytes: Bytes,
@@ -296,7 +299,7 @@ impl PartitionLog {
     }
 
     /// Whether the active segment is old, measured by the time of its records where they have one, or its index is full.
-    fn is_due(&self, newest: i64, now_ms: i64) -> std::io::Result<bool> {
+    fn is_due(&self, newest: i64, now_ms: i64) -> io::Result<bool> {
         let active = self.segments.active();
         if active.size() == 0 {
             return Ok(false);
@@ -343,6 +346,7 @@ impl PartitionLog {
             return Ok(());
         }
         active.finish().map_err(|source| self.error("closing a segment of", source))?;
+        self.sync_before_roll()?;
         // From here on there is always one, so that recovery never has to read more than what was not synced.
         self.producers
             .write_snapshot(&self.dir, base_offset)
@@ -353,6 +357,33 @@ impl PartitionLog {
         self.durability.on_name_change();
         self.rolled_at_ms = now_ms;
         Ok(())
+    }
+
+    /// A power cut may keep the next segment and lose this one, or its end. Recovery notices that by the gap, but it takes a missing first
+    /// segment for retention, and a gap in a compacted log for compaction. The replica would then rejoin the ISR without those records.
+    fn sync_before_roll(&mut self) -> Result<(), LogError> {
+        if self.may_have_gaps() && self.durability.synced() < self.log_end {
+            let synced = self.segments.active().log().stored().sync_data();
+            synced.map_err(|error| match SyncError::of_sync(error) {
+                SyncError::Postponed(source) => self.error("syncing", source),
+                // Only the text is kept, so that no caller takes the error for a transient one.
+                SyncError::Failed(source) => self.torn_by("syncing", io::Error::other(source.to_string())),
+            })?;
+        }
+        if (self.may_have_gaps() || self.segments.len() == 1) && !self.durability.are_names_synced() {
+            self.dir.sync().map_err(|source| self.error("syncing", source))?;
+        }
+        Ok(())
+    }
+
+    fn may_have_gaps(&self) -> bool {
+        self.config.compact || self.cleaned_to().is_some()
+    }
+
+    /// Whether to start a sync after `append`, even if nobody waits for one: for a closed segment, or to keep the sync before a roll short.
+    pub fn wants_sync_after(&self, append: &AppendInfo) -> bool {
+        let has_completed_step = || self.segments.active().size() % limits::COMPACTED_SYNC_STEP_BYTES < append.bytes.len() as u64;
+        append.rolled || self.may_have_gaps() && has_completed_step()
     }
 }
 

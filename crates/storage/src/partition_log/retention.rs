@@ -52,14 +52,28 @@ impl PartitionLog {
         }
         self.save_tiered_epochs()
             .map_err(|source| self.error("writing the leader epochs of", source))?;
-        self.producers
-            .sync_snapshot(&self.dir, self.segments[expired].base_offset())
-            .map_err(|source| self.error("syncing the producer snapshot of", source))?;
+        match self.sync_new_start(self.segments[expired].base_offset()) {
+            // Only the deletion can free space.
+            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => {}
+            synced => synced.map_err(|source| self.error("syncing", source))?,
+        }
         self.remove_segments(0..expired, now_ms)?;
         let first = self.segments.first_offset();
         self.raise_local_start(first);
         tracing::info!(dir = %self.dir.path().display(), segments = expired, log_start = self.log_start.0, "deleted old segments");
         Ok(expired)
+    }
+
+    /// Once the segment at `offset` is the first, recovery can neither rebuild its producer snapshot nor notice that its name is lost.
+    fn sync_new_start(&self, offset: Offset) -> io::Result<()> {
+        if !self.producers().is_empty() {
+            unless_deleted(self.dir.disk().file(self.dir.file(offset, file_name::SNAPSHOT)).sync_data())?;
+        }
+        if self.durability.are_names_synced() {
+            Ok(())
+        } else {
+            self.dir.sync()
+        }
     }
 
     /// Recovery cannot read the epochs of deleted segments, and outdated ones would make followers and consumers truncate.
