@@ -43,11 +43,20 @@ def warm_up(pids: Sequence[int], work: Callable[[], object], seconds_max: float 
 
     Returns its share in the last turn. Without a JVM, and in a quick run, there is one turn.
     """
-    begin = time.monotonic()
-    while True:
+
+    def turn() -> float | None:
         meter = CompilerMeter(pids)
         work()
-        share, elapsed = meter.share(), time.monotonic() - begin
+        return meter.share()
+
+    return repeat_until_warm(turn, seconds_max)
+
+
+def repeat_until_warm(turn: Callable[[], float | None], seconds_max: float = 60) -> float | None:
+    """As `warm_up`, for a turn that measures the compiler's share itself."""
+    begin = time.monotonic()
+    while True:
+        share, elapsed = turn(), time.monotonic() - begin
         if share is None:
             return None
         print(f"warm-up: the JIT compiler takes {share:.0%} after {elapsed:.0f} s", flush=True)

@@ -20,9 +20,13 @@ TOPICS = {
     "dohle": {"flush_policy": "os"},
     "lazy": {"flush_policy": "os", "strict_validation": "false"},
     "synced": {"flush_policy": "commit"},
+    "unjournaled": {"flush_policy": "commit"},
     "kafka": {},
     "kafka synced": {"flush_messages": 1},
 }
+NODE_SETTINGS = {"unjournaled": {"log_journal_enable": "false"}}
+# A new node has created its journal after this much of a light load.
+JOURNAL_WARM_UP_S = 3
 # For one workload, on a Kafka that has run others.
 WARM_UP_S = 25
 names = (f"t{number}" for number in itertools.count())
@@ -43,13 +47,13 @@ def consume(peer, topic, size, *arguments, records=None, **settings):
     )  # fmt: skip
 
 
-def latency(peer, topic, rate, seconds=5):
+def latency(peer, topic, rate, seconds=5, warm_up_seconds=1):
     """Single records of 1 KiB at a fixed rate, with a consumer that follows.
 
     Five requests are in flight, as in Java's producer. Without a limit librdkafka sends each record alone, however slow the responses are, and
     Kafka, which takes a connection's requests one after the other, would show the length of that queue.
     """
-    arguments = ["--topic", topic, "--rate", rate, "--seconds", seconds, "--warm-up-seconds", 1]
+    arguments = ["--topic", topic, "--rate", rate, "--seconds", seconds, "--warm-up-seconds", warm_up_seconds]
     return load("latency", "--bootstrap-server", peer.address, *arguments, max_in_flight=5)
 
 
@@ -126,7 +130,7 @@ class Stage:
         elif kind == "floor" or kind in FLOOR_MODES:
             peer = Floor(self.folder / str(next(self.numbers)), None if kind == "floor" else kind).start()
         else:
-            peer = Dohle(self.folder / str(next(self.numbers)), config["flush_policy"], **settings).start()
+            peer = Dohle(self.folder / str(next(self.numbers)), config["flush_policy"], **NODE_SETTINGS.get(kind, {}), **settings).start()
         try:
             peer.create(topic, partitions, **config)
             if warm and kind == "synced":

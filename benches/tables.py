@@ -158,7 +158,7 @@ class Table:
 
     def markdown(self, with_goals: bool = False) -> str:
         columns = [name for name in COLUMNS if any(name in row.values for row in self.rows)]
-        others = [name for name in columns if name != "dohle"]
+        others = [name for name in columns if name != "dohle" and "dohle" in columns]
         head = ["Measure", "Unit", *(COLUMNS[name] for name in columns), *(f"Dohle / {COLUMNS[name]}" for name in others), "Rounds"]
         notes = {title: cell for title, cell in (("JIT", Row.compiler_cell), ("Caveats", Row.caveats)) if any(map(cell, self.rows))}
         head += notes

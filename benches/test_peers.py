@@ -1,17 +1,20 @@
 """P1 to P6 and P18: Dohle beside the floor and beside Apache Kafka 4, with the same clients."""
 
+import os
 import re
 import subprocess
 
 import pytest
 
 from harness.kafka import tool
-from peers import evict
+from jvm import repeat_until_warm
+from peers import Peer, evict
 from rounds import (
     DEAR_ROUNDS,
     MAIN_ROUNDS,
     QUICK,
     ROUNDS,
+    Report,
     column,
     load,
     measured,
@@ -19,13 +22,16 @@ from rounds import (
     per_gb,
     rate_mb,
     sample,
+    wait_until_quiet,
     warm_page_cache,
 )
-from stage import KIB, RECORDS, against_kafka, consume, latency, produce
+from stage import JOURNAL_WARM_UP_S, KIB, RECORDS, against_kafka, consume, latency, produce
 from tables import Goal
 
 PEERS = ("floor", "dohle", "kafka")
 LABELS = {KIB: "1 KiB", 100: "100 B"}
+# A virtual disk stalls for 100 ms now and then. In a shorter round, one such stall decides the p99.
+HEADLINE_LATENCY_S = 5 if QUICK else 20
 
 
 @pytest.mark.timeout(900)
@@ -33,6 +39,14 @@ def test_p1_p3_p4_bulk(stage, page):
     """Each turn writes half a gigabyte, and reads it: as the writing has left it, again, and after it has been evicted."""
     steps = {step: {} for step in ("written", "first", "cached", "cold")}
     stage.warm_up(lambda peer, topic: (produce(peer, topic, KIB), read_through(peer, topic, KIB)))
+
+    def compiler_share_of_first_read() -> float:
+        """That read is so short that the compiler may take much of it, and little of a whole turn."""
+        with stage.on("kafka", warm=False) as (peer, topic):
+            produce(peer, topic, KIB)
+            return first_read(peer, topic)["conditions"]["compiler"]
+
+    repeat_until_warm(compiler_share_of_first_read)
     for _ in range(ROUNDS):
         for kind in ("sink", "floor", "dohle", "synced", "kafka"):
             with stage.on(kind) as (peer, topic):
@@ -51,6 +65,13 @@ def test_p1_p3_p4_bulk(stage, page):
         table.add("consume a cold backlog, 1 KiB: rate", "MB/s", against_kafka(column(cold, rate_mb), kind), more_is_better=True)
 
 
+def first_read(peer: Peer, topic: str) -> Report:
+    # What the producer has made a JVM compile does not count for the consumer.
+    wait_until_quiet(peer)
+    # Only this once: a second attempt would find the records cached.
+    return measured(peer, lambda: consume(peer, topic, KIB), attempts=1)
+
+
 def write_and_read(peer, topic, kind):
     def read_cold():
         evict(peer.data / f"{topic}-0")
@@ -58,8 +79,7 @@ def write_and_read(peer, topic, kind):
 
     reports = {"written": measured_to_disk(peer, lambda: produce(peer, topic, KIB))}
     if kind in ("synced", "kafka"):
-        # Only this once: a second attempt would find the records cached.
-        reports["first"] = measured(peer, lambda: consume(peer, topic, KIB), attempts=1)
+        reports["first"] = first_read(peer, topic)
     if kind in PEERS:
         reports["cached"] = measured(peer, lambda: read_through(peer, topic, KIB))
     if kind in ("dohle", "synced", "kafka"):
@@ -178,16 +198,19 @@ def test_p5_small_requests(stage, page, depth):
 def test_p6_latency(stage, page, rate):
     def work(peer, topic):
         warm_page_cache(peer.folder, 128 << 20)
-        return measured(peer, lambda: latency(peer, topic, rate))
+        # Otherwise a broker that syncs waits for what the previous one has left unsynced.
+        os.sync()
+        return measured(peer, lambda: latency(peer, topic, rate, HEADLINE_LATENCY_S if rate == 1000 else 5, JOURNAL_WARM_UP_S))
 
-    reports = stage.turns((*PEERS, "synced"), work, warm=False)
+    reports = stage.turns((*PEERS, "synced", "unjournaled"), work, warm=False)
     for key, name in (("delivery_us", "produce latency"), ("end_to_end_us", "end-to-end latency")):
         for quantile, of_floor in (("p50", [Goal(1.4, "floor")]), ("p99", [Goal(2, "floor")]), ("p999", [])):
             values = column(reports, lambda report: report[key][quantile] / 1000)
             what = f"{name} at {rate:,} records/s, 1 KiB: {quantile.replace('999', '99.9')}"
             page.beside.add(what, "ms", values, [*of_floor, Goal(1, "kafka")])
             is_headline = (rate, key, quantile) == (1000, "delivery_us", "p99")
-            page.durable.add(what, "ms", against_kafka(values, "synced"), key="latency" if is_headline else None)
+            synced = against_kafka(values, "synced") | {"base": values["unjournaled"]}
+            page.durable.add(f"{what}; base: without the journal", "ms", synced, key="latency" if is_headline else None)
 
 
 @pytest.mark.timeout(900)

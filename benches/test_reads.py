@@ -14,7 +14,7 @@ import pytest
 from page import Page
 from peers import evict
 from rounds import MAIN_ROUNDS, QUICK, Report, column, measured, per_gb, rate_mb, sample, warm_page_cache
-from stage import KIB, RECORDS, Stage, against_kafka, consume, latency, more_topics, produce, synced_columns
+from stage import JOURNAL_WARM_UP_S, KIB, RECORDS, Stage, against_kafka, consume, latency, more_topics, produce, synced_columns
 from tables import Goal
 
 pytestmark = pytest.mark.timeout(900)
@@ -24,7 +24,7 @@ TAIL_RECORDS_PER_S = 100_000_000 // KIB
 TAIL_RECORDS = TAIL_RECORDS_PER_S * (1 if QUICK else 2)
 # For the consumer to connect and send its first fetch.
 HEAD_START_S = 0.2
-LATENCY_RATE = 1000
+LATENCY_RATE, LATENCY_S = 1000, 4 if QUICK else 12
 
 
 def cost_of_slice(peer: Any, topic: str, is_followed: bool) -> Report:
@@ -85,12 +85,13 @@ def consume_from_disk(peer: Any, topic: str) -> Report:
 def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None:
     def work(peer: Any, topic: str) -> dict[str, float]:
         def timed() -> Report:
-            return measured(peer, lambda: latency(peer, topic, LATENCY_RATE, seconds=4))
+            return measured(peer, lambda: latency(peer, topic, LATENCY_RATE, LATENCY_S))
 
         with more_topics(peer, 1) as (backlog,):
             produce(peer, backlog, KIB)
             # Also what pushes the backlog out of Dohle's cache of recent batches.
             produce(peer, topic, KIB, records=100_000)
+            latency(peer, topic, LATENCY_RATE, JOURNAL_WARM_UP_S)
             os.sync()
             alone = timed()
             with repeated_in_background(lambda: consume_from_disk(peer, backlog)) as passes:
