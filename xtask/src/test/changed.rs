@@ -294,7 +294,7 @@ mod tests {
         let grep = [
             "grep",
             "-lE",
-            "(rest[._]listeners|console[._]listener)|harness.(rest|console)",
+            "(rest[._]listeners|console[._]listener)|harness.(rest|console)([^a-z]|$)",
             "tests/*/test_*.py",
         ];
         let listed = ["python", "upgrade"].map(|part| selected("crates/rest/src/lib.rs", part).unwrap());
