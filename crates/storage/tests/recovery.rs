@@ -605,3 +605,20 @@ fn keyed_batch(value_bytes: usize) -> bytes::Bytes {
     batch.append(NOW_MS, Some(b"key"), Some(&vec![1; value_bytes]), &[]);
     batch.build()
 }
+
+#[test]
+fn a_synced_abort_survives_a_power_cut_after_the_roll_of_an_idle_log() {
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, small());
+    append(&mut log, transactional_batch(1, 0, 3));
+    log.sync().unwrap();
+    disk.sync_file_system(Path::new("/")).unwrap();
+    append_marker(&mut log, 1, false);
+    log.sync().unwrap();
+    log.roll(NOW_MS).unwrap();
+    let recovery_point = log.sync().unwrap();
+    for seed in 0..50 {
+        let log = reopen_crashed(&disk.crash(seed), small(), recovery_point);
+        assert_eq!(log.read_view().aborted_transactions(Offset(0), Offset(4)).len(), 1, "seed {seed}");
+    }
+}

@@ -266,6 +266,10 @@ impl PartitionLog {
             if let Some(aborted) = self.producers.apply(&batch.header, marker.as_ref(), now_ms) {
                 // The journal does not cover the transaction index.
                 self.bypass_journal();
+                if self.segments.active().aborted().entries().is_empty() {
+                    // This creates the file. No sync follows the roll of a synced log, and recovery then skips the segment.
+                    self.durability.on_name_change();
+                }
                 let noted = self.segments.active().aborted().append(aborted);
                 // The batches are in the log, but readers would not be told what was aborted: recovery has to put that right.
                 noted.map_err(|source| self.torn_by("appending to the transaction index of", source))?;
