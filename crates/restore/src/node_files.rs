@@ -103,8 +103,7 @@ fn write_logs(
                 .map(seed::of_head)
                 .filter(|seed| seed.end > Offset::ZERO)
             {
-                log.truncate_fully_and_start_at(seed.end)?;
-                log.continue_tiered(&seed.epochs, &seed.producers, now_ms())?;
+                log.continue_tiered(seed.end, &seed.epochs, &seed.producers, now_ms())?;
             }
             log.close_clean()?;
             positions[turn].push(LogPositions {

@@ -260,6 +260,12 @@ impl PartitionLog {
         if !durability.are_names_synced() {
             let dir = self.dir.path();
             dirs.push(dir.to_owned());
+            if !self.producers().is_empty() {
+                // Recovery does not rebuild a snapshot below the recovery point.
+                let starts = self.segments.iter().rev().map(|segment| segment.base_offset());
+                let unsynced = starts.take_while(|start| *start >= durability.synced() && *start > Offset::ZERO);
+                files.extend(unsynced.map(|start| self.dir.disk().file(self.dir.file(start, file_name::SNAPSHOT))));
+            }
             if durability.is_dir_new() {
                 dirs.extend(dir.parent().map(Path::to_owned));
                 if !self.identity.topic_id.is_zero() {

@@ -16,6 +16,7 @@ use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 use crate::segment_list::{self, SegmentList};
 use crate::sync_target::unless_deleted;
+use crate::trouble::Trouble;
 use crate::txn_index::AbortedTxn;
 
 /// Size of a batch with a transaction marker.
@@ -128,12 +129,9 @@ impl Producers {
         self.newest_snapshot = Some(offset);
     }
 
-    /// Takes the state of a log that is continued at `offset`. This snapshot is synced, because the log cannot rebuild it.
-    pub(crate) fn seed(&mut self, dir: &PartitionDir, state: ProducerState, offset: Offset) -> io::Result<()> {
-        let snapshot = producer_snapshot::encode(&state.to_snapshot());
-        dir.disk().replace(&dir.file(offset, file_name::SNAPSHOT), &snapshot)?;
+    /// Takes a state that has been written as the snapshot at `offset`.
+    pub(crate) fn seed(&mut self, state: ProducerState, offset: Offset) {
         (self.state, self.newest_snapshot) = (state, Some(offset));
-        Ok(())
     }
 
     /// No segment begins at `offset` any more, so no truncation will want to know the producers of then.
@@ -205,6 +203,9 @@ impl Producers {
     fn replay(&mut self, from: Offset, replay: Replay<'_>) -> io::Result<()> {
         let first = segment_list::segment_of(replay.segments, from);
         for segment in &replay.segments[first..] {
+            if segment.base_offset() > from {
+                self.rewrite_snapshot(replay.dir, segment.base_offset())?;
+            }
             let position = if segment.base_offset() < from {
                 segment.lookup(from)?.position
             } else {
@@ -255,6 +256,22 @@ impl Producers {
             self.restore_aborts(segment, &aborts[..in_damage], replay.now_ms)?;
         }
         Ok(())
+    }
+
+    /// Writes the snapshot at the start of a segment if it is missing. Once the segments below are deleted, nothing else has their producers.
+    fn rewrite_snapshot(&mut self, dir: &PartitionDir, offset: Offset) -> io::Result<()> {
+        let path = dir.file(offset, file_name::SNAPSHOT);
+        if self.state.is_empty() || dir.disk().len(&path)?.is_some() {
+            return Ok(());
+        }
+        match dir.disk().replace(&path, &producer_snapshot::encode(&self.state.to_snapshot())) {
+            // A log has to open on a full disk.
+            Err(error) if Trouble::of(&error).is_some() => {
+                tracing::warn!(path = %path.display(), %error, "cannot rewrite a producer snapshot");
+                Ok(())
+            }
+            written => written.map(|()| self.newest_snapshot = Some(offset)),
+        }
     }
 
     /// Aborts those of the transactions that are still open, because their markers were damaged.

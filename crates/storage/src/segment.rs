@@ -320,6 +320,11 @@ impl Segment {
         self.indexes().map(drop)
     }
 
+    /// For indexes that may not have been synced: one that has lost whole entries passes every check.
+    pub(crate) fn rebuild_indexes(&self) -> io::Result<()> {
+        self.rebuild(&mut self.indexes.lock())
+    }
+
     /// Reads the indexes off the intact batches of the log. If the log cannot be read, they stay as they are.
     fn rebuild(&self, indexes: &mut Indexes) -> io::Result<()> {
         let mut rebuilt = indexes.emptied();
@@ -447,7 +452,7 @@ impl Segment {
             files.extend([Arc::clone(indexes.offsets.file()), Arc::clone(indexes.times.file())]);
         }
         let aborted = self.aborted.lock();
-        if !aborted.entries().is_empty() {
+        if aborted.needs_sync() {
             files.push(Arc::clone(aborted.file()));
         }
     }

@@ -12,6 +12,7 @@ use crate::txn_index::{self, AbortedTxn, ENTRY_BYTES};
 pub(crate) struct TxnFile {
     file: Arc<dyn DiskFile>,
     entries: Vec<AbortedTxn>,
+    was_truncated: bool,
     /// See [`TxnFile::remember_outcomes`].
     previous: Option<Vec<AbortedTxn>>,
 }
@@ -22,6 +23,7 @@ impl TxnFile {
         TxnFile {
             file,
             entries: Vec::new(),
+            was_truncated: false,
             previous: None,
         }
     }
@@ -32,6 +34,11 @@ impl TxnFile {
 
     pub(crate) fn entries(&self) -> &[AbortedTxn] {
         &self.entries
+    }
+
+    /// Also if it is empty now: a power cut would bring its entries back.
+    pub(crate) fn needs_sync(&self) -> bool {
+        self.was_truncated || !self.entries.is_empty()
     }
 
     /// Reads the file, which exists. What makes no sense is an error of kind `InvalidData`.
@@ -53,6 +60,7 @@ impl TxnFile {
         if kept < self.entries.len() {
             self.file.set_len((kept * ENTRY_BYTES) as u64)?;
             self.entries.truncate(kept);
+            self.was_truncated = true;
         }
         Ok(())
     }
@@ -74,6 +82,7 @@ impl TxnFile {
     /// Forgets everything, also what an unreadable file holds.
     pub(crate) fn reset(&mut self) -> io::Result<()> {
         self.entries.clear();
+        self.was_truncated = true;
         self.file.set_len(0)
     }
 }

@@ -185,3 +185,36 @@ fn offsets_without_records_are_skipped() {
     log.skip_to(Offset(50), NOW_MS).unwrap();
     assert_eq!(append(&mut log, batch(1, 10, NOW_MS)), 100);
 }
+
+#[test]
+fn the_producers_and_epochs_of_tiered_records_survive_a_move_and_a_power_cut() {
+    let config = LogConfig { tiered: true, ..small() };
+    for local_batches in [0, 2] {
+        let disk = FaultyDisk::new();
+        let mut log = new_log(&disk, config.clone());
+        log.append_as_leader(producer_batch(5, 0, 0, 2), context(3)).unwrap();
+        log.set_tiered(Offset(0)..Offset(2));
+        log.delete_local_before(Offset(2), NOW_MS).unwrap();
+        (0..local_batches).for_each(|_| append_in(&mut log, 4, 1));
+        let mut future = open_at(&disk, FUTURE, OpenState::default());
+        future.truncate_fully_and_start_at(Offset(2)).unwrap();
+        copy(&log, &mut future);
+        disk.sync_file_system(Path::new("/")).unwrap();
+        let producers = log.producers().to_snapshot();
+        future.take_place_of(&mut log, PathBuf::from(PLACE)).unwrap();
+        let saved = disk.read(&future.dir().join("leader-epoch-checkpoint")).unwrap();
+        assert_eq!(saved, log.epochs().to_checkpoint().as_bytes());
+        let state = OpenState {
+            recovery_point: future.sync().unwrap(),
+            ..OpenState::default()
+        };
+        for seed in 0..20 {
+            let recovered = open_at(&disk.crash(seed), PLACE, state);
+            assert_eq!(
+                recovered.producers().to_snapshot(),
+                producers,
+                "{local_batches} batches, seed {seed}"
+            );
+        }
+    }
+}

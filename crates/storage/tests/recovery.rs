@@ -7,6 +7,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerId};
+use dohle_storage::disk::Operation;
 use dohle_storage::{Disk, FaultyDisk, LogConfig, OpenState, PartitionLog, RealDisk, SyncTarget};
 
 /// With the topic id of [`identity`].
@@ -64,10 +65,10 @@ fn an_undamaged_log_opens_complete_after_a_clean_shutdown_and_after_a_crash() {
 #[test]
 fn a_clean_start_reads_little_and_leaves_nothing_open() {
     let disk = closed_log();
-    let reads = disk.count(dohle_storage::disk::Operation::Read);
+    let reads = disk.count(Operation::Read);
     let log = reopen_clean(&disk, small());
     // Ends of both indexes, end of the log, epochs, snapshot: the other segments are not touched.
-    assert!(disk.count(dohle_storage::disk::Operation::Read) - reads <= 8);
+    assert!(disk.count(Operation::Read) - reads <= 8);
     assert_eq!(log.recovery_point().0, 120);
     assert!(log.segment_count() > 3);
 }
@@ -620,5 +621,88 @@ fn a_synced_abort_survives_a_power_cut_after_the_roll_of_an_idle_log() {
     for seed in 0..50 {
         let log = reopen_crashed(&disk.crash(seed), small(), recovery_point);
         assert_eq!(log.read_view().aborted_transactions(Offset(0), Offset(4)).len(), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_power_cut_after_the_roll_of_an_idle_log_does_not_expire_its_records_early() {
+    let config = LogConfig {
+        index_interval_bytes: 1,
+        retention_ms: 1000,
+        ..LogConfig::default()
+    };
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, config.clone());
+    disk.sync_file_system(Path::new("/")).unwrap();
+    for age_ms in [5000, 4000, 3000, 2000, 0] {
+        append(&mut log, batch(1, 10, NOW_MS - age_ms));
+    }
+    log.sync().unwrap();
+    log.roll(NOW_MS).unwrap();
+    let recovery_point = log.sync().unwrap();
+    disk.sync_dir(path("segment").parent().unwrap()).unwrap();
+    for seed in 0..1000 {
+        let mut log = reopen_crashed(&disk.crash(seed), config.clone(), recovery_point);
+        log.apply_retention(NOW_MS, Offset(5)).unwrap();
+        assert_eq!((log.log_start_offset().0, log.log_end_offset().0), (0, 5), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_sync_before_a_roll_is_retried_only_if_it_never_reached_the_disk() {
+    const EMFILE: i32 = 24;
+    const ENOSPC: i32 = 28;
+    let config = LogConfig {
+        compact: true,
+        ..LogConfig::default()
+    };
+    for operation in [Operation::Sync, Operation::SyncDir] {
+        for (errno, is_retried) in [(EMFILE, true), (ENOSPC, false)] {
+            let disk = FaultyDisk::new();
+            let mut log = new_log(&disk, config.clone());
+            append(&mut log, keyed_batch(10));
+            disk.refuse(operation, "", errno, 1);
+            let outcomes = [
+                log.roll(NOW_MS).unwrap_err().trouble().is_some(),
+                log.roll(NOW_MS).is_ok(),
+                try_append(&mut log, keyed_batch(10)).is_ok(),
+            ];
+            assert_eq!(outcomes, [is_retried; 3], "{operation:?}, errno {errno}");
+        }
+    }
+}
+
+#[test]
+fn a_power_cut_does_not_bring_a_truncated_abort_back() {
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, small());
+    append(&mut log, batch(1, 10, NOW_MS));
+    disk.sync_file_system(Path::new("/")).unwrap();
+    for committed in [false, true] {
+        log.truncate_to(Offset(1)).unwrap();
+        log.sync().unwrap();
+        append(&mut log, transactional_batch(7, 0, 2));
+        append_marker(&mut log, 7, committed);
+        log.sync().unwrap();
+    }
+    log.roll(NOW_MS).unwrap();
+    append(&mut log, batch(1, 10, NOW_MS));
+    let recovery_point = log.sync().unwrap();
+    let log = reopen_crashed(&disk.crash(0), small(), recovery_point);
+    assert_eq!(log.log_end_offset(), Offset(5));
+    assert_eq!(log.read_view().aborted_transactions(Offset(0), Offset(5)).len(), 0);
+}
+
+#[test]
+fn a_power_cut_after_a_compacted_log_restarts_leaves_no_hole() {
+    let config = LogConfig { compact: true, ..small() };
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, config.clone());
+    append(&mut log, keyed_batch(10));
+    disk.sync_file_system(Path::new("/")).unwrap();
+    log.truncate_fully_and_start_at(Offset(100)).unwrap();
+    for seed in 0..20 {
+        let log = reopen_crashed(&disk.crash(seed), config.clone(), Offset(0));
+        assert_ne!((log.log_start_offset().0, log.log_end_offset().0), (0, 100), "seed {seed}");
     }
 }

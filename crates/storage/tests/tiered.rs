@@ -43,20 +43,40 @@ fn a_tiered_segment_from_the_future_ages_from_its_last_write() {
 }
 
 #[test]
-fn the_producers_of_the_tiered_records_survive_a_power_cut() {
+fn a_log_that_continues_the_tiered_records_has_their_producers_and_epochs_wherever_it_crashes() {
     let mut leader = new_log(&FaultyDisk::new(), LogConfig::default());
-    append(&mut leader, producer_batch(7, 0, 0, 20));
+    leader.append_as_leader(producer_batch(7, 0, 0, 50), context(7)).unwrap();
     let producers = leader.producers().to_snapshot();
-    for seed in 0..20 {
+    for operations in 0.. {
         let disk = FaultyDisk::new();
-        disk.create_dir(Path::new("data")).unwrap();
-        disk.sync_dir(Path::new("")).unwrap();
-        let mut log = new_log(&disk, LogConfig::default());
-        log.truncate_fully_and_start_at(Offset(20)).unwrap();
-        log.continue_tiered(&[], &producers, NOW_MS).unwrap();
-        let log = reopen_crashed(&disk.crash(seed), LogConfig::default(), Offset::ZERO);
-        assert_eq!(log.producers().to_snapshot(), producers, "seed {seed}");
+        let mut log = tiered(&disk, NOW_MS);
+        disk.sync_file_system(Path::new("/")).unwrap();
+        disk.interrupt(operations, u64::MAX);
+        let is_done = log
+            .continue_tiered(Offset(50), leader.epochs().entries(), &producers, NOW_MS)
+            .is_ok();
+        disk.clear_faults();
+        for left in (0..10).map(|seed| disk.crash(seed)).chain([disk.clone()]) {
+            let log = reopen_crashed(&left, LogConfig::clone(log.config()), Offset::ZERO);
+            if is_done || log.log_end_offset() == Offset(50) {
+                let found = (log.log_start_offset(), log.epochs(), &log.producers().to_snapshot());
+                assert_eq!(found, (Offset(50), leader.epochs(), &producers), "after {operations} operations");
+            }
+        }
+        if is_done {
+            break;
+        }
     }
+}
+
+#[test]
+fn a_log_stays_as_it_was_if_the_state_of_the_tiered_records_does_not_fit() {
+    let disk = FaultyDisk::new();
+    let mut log = tiered(&disk, NOW_MS);
+    disk.set_free_bytes(Some(0));
+    assert!(log.continue_tiered(Offset(50), &[], &[], NOW_MS).unwrap_err().trouble().is_some());
+    disk.set_free_bytes(None);
+    assert_eq!(append(&mut log, batch(1, 10, NOW_MS)), 30);
 }
 
 /// The offsets 30 to 50 have the leader epoch 7, which is not in the checkpoint yet. Those up to 40 are tiered.
@@ -130,5 +150,26 @@ fn the_producers_of_deleted_local_segments_survive_a_power_cut() {
         let (disk, config) = (Arc::new(disk.crash(seed)), Arc::new(LogConfig::clone(log.config())));
         let reopened = PartitionLog::open(disk, log.dir().to_owned(), log.identity().clone(), config, state, NOW_MS).unwrap();
         assert_eq!(reopened.producers().to_snapshot(), log.producers().to_snapshot(), "seed {seed}");
+    }
+}
+
+#[test]
+fn producers_survive_the_deletion_of_their_segment_between_two_crashes() {
+    let disk = FaultyDisk::new();
+    let mut log = tiered(&disk, NOW_MS);
+    disk.sync_file_system(Path::new("/")).unwrap();
+    for batch in [producer_batch(1, 0, 0, 10), batch(10, 10, NOW_MS)] {
+        append(&mut log, batch);
+        log.roll(NOW_MS).unwrap();
+    }
+    append(&mut log, batch(10, 10, NOW_MS));
+    let (synced, config) = (log.sync().unwrap(), LogConfig::clone(log.config()));
+    for (seed, recovery_point) in (0..400).zip([Offset::ZERO, synced].into_iter().cycle()) {
+        let disk = disk.crash(seed);
+        let mut recovered = reopen_crashed(&disk, config.clone(), recovery_point);
+        recovered.set_tiered(Offset(5)..Offset(40));
+        assert_eq!(recovered.delete_local_before(Offset(40), NOW_MS).unwrap(), 4);
+        let recovered = reopen_crashed(&disk, config.clone(), Offset::ZERO);
+        assert_eq!(recovered.producers().to_snapshot(), log.producers().to_snapshot(), "seed {seed}");
     }
 }

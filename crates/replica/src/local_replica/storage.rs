@@ -125,8 +125,7 @@ impl ReplicaStorage {
     pub(super) fn restart_behind_tier(&mut self, seed: &TierSeed) -> Result<(), LogError> {
         self.tail.clear();
         self.location.directory.checkpoint_is_wrong();
-        self.log.truncate_fully_and_start_at(seed.end)?;
-        self.log.continue_tiered(&seed.epochs, &seed.producers, clock::now_ms())
+        self.log.continue_tiered(seed.end, &seed.epochs, &seed.producers, clock::now_ms())
     }
 
     #[cold]
@@ -309,9 +308,8 @@ impl ReplicaLog for ReplicaStorage {
         self.tail.clear();
         self.log_truncation(truncation);
         let end_before = self.log.log_end_offset();
-        // Revoking journal entries waits for the disk, which must not hold up the worker's other tasks.
-        let may_block = self.location.directory.files().journal().is_open();
-        let truncated = bulk::run(if may_block { bulk::ITEMS_MIN } else { 0 }, || match truncation {
+        // A truncation may wait for the disk, which must not hold up the worker's other tasks.
+        let truncated = bulk::run(bulk::ITEMS_MIN, || match truncation {
             Truncation::Diverged { offset, .. } => self.log.truncate_to(offset).map(drop),
             Truncation::BehindLogStart(offset) => match self.seed.take().filter(|seed| seed.end == offset) {
                 Some(seed) => self.restart_behind_tier(&seed),

@@ -349,6 +349,9 @@ impl PartitionLog {
         if active.size() == 0 && active.base_offset() == base_offset {
             return Ok(());
         }
+        if self.torn {
+            return Err(self.error("closing a segment of", io::Error::other("an earlier write or sync failed")));
+        }
         active.finish().map_err(|source| self.error("closing a segment of", source))?;
         self.sync_before_roll()?;
         // From here on there is always one, so that recovery never has to read more than what was not synced.
@@ -368,19 +371,23 @@ impl PartitionLog {
     fn sync_before_roll(&mut self) -> Result<(), LogError> {
         if self.may_have_gaps() && self.durability.synced() < self.log_end {
             let synced = self.segments.active().log().stored().sync_data();
-            synced.map_err(|error| match SyncError::of_sync(error) {
-                SyncError::Postponed(source) => self.error("syncing", source),
-                // Only the text is kept, so that no caller takes the error for a transient one.
-                SyncError::Failed(source) => self.torn_by("syncing", io::Error::other(source.to_string())),
-            })?;
+            synced.map_err(|error| self.on_sync_error(error))?;
         }
         if (self.may_have_gaps() || self.segments.len() == 1) && !self.durability.are_names_synced() {
-            self.dir.sync().map_err(|source| self.error("syncing", source))?;
+            self.dir.sync().map_err(|error| self.on_sync_error(error))?;
         }
         Ok(())
     }
 
-    fn may_have_gaps(&self) -> bool {
+    fn on_sync_error(&mut self, error: io::Error) -> LogError {
+        match SyncError::of_sync(error) {
+            SyncError::Postponed(source) => self.error("syncing", source),
+            // Only the text is kept, so that no caller takes the error for a transient one.
+            SyncError::Failed(source) => self.torn_by("syncing", io::Error::other(source.to_string())),
+        }
+    }
+
+    pub(super) fn may_have_gaps(&self) -> bool {
         self.config.compact || self.cleaned_to().is_some()
     }
 

@@ -68,12 +68,21 @@ impl PartitionLog {
         end.epoch == epoch && end.end_offset >= other.log_end
     }
 
-    /// This log, a copy of all records of `other`, becomes the log of the partition, in `dir`. Nothing is synced: until this log has been, `other`
+    /// This log, a copy of all records of `other`, becomes the log of the partition, in `dir`. Until this log has been synced, `other`
     /// has to stay where it is, but nothing may be appended to it. After an error both are as before.
     pub fn take_place_of(&mut self, other: &mut PartitionLog, dir: PathBuf) -> Result<(), LogError> {
         assert_eq!(self.log_end, other.log_end, "a copy that is not complete");
         // Their names would not be right any more.
         self.take_removable_files(i64::MAX).remove();
+        if self.segments.first_offset() > Offset::ZERO && self.producers().to_snapshot() != other.producers().to_snapshot() {
+            // The copy's own snapshots lack the producers of deleted records, and recovery uses only one at the start of a segment.
+            self.roll(other.seen_ms)?;
+        }
+        if !other.tiered.is_empty() {
+            // Recovery cannot read the epochs of tiered records from the copy.
+            let saved = self.dir.disk().replace(&self.epoch_checkpoint().0, &other.epoch_checkpoint().1);
+            saved.map_err(|source| self.error("writing the leader epochs of", source))?;
+        }
         other
             .producers
             .write_snapshot_into(&self.dir, self.log_end)

@@ -82,6 +82,9 @@ impl PartitionLog {
                 tracing::warn!(dir = %self.dir.path().display(), recovery_point = state.recovery_point.0, log_end = self.log_end.0,
                     "the recovery point is beyond the log end offset; recovering the whole log");
                 reset_from = Some(self.recover_segments(0, state)?);
+            } else if unsynced > 0 && reset_from == Some(state.recovery_point) {
+                // Its records were synced before the roll, which wrote its indexes.
+                self.segments[unsynced - 1].rebuild_indexes()?;
             }
             let sealed = self
                 .segments

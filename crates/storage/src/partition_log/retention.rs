@@ -44,6 +44,8 @@ impl PartitionLog {
     }
 
     pub(super) fn delete_oldest(&mut self, expired: usize, now_ms: i64) -> Result<usize, LogError> {
+        // A torn log cannot roll, but may need the space of its closed segments.
+        let expired = expired.min(self.segments.len() - usize::from(self.torn));
         if expired == 0 {
             return Ok(0);
         }

@@ -1,14 +1,15 @@
 //! A log whose older records are in tiered storage. It has two starts: the earliest offset of both tiers, and the first local one.
 
 use std::ops::Range;
+use std::path::PathBuf;
 
 use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::{LogError, PartitionLog};
-use crate::epoch_cache::EpochStart;
-use crate::file_name;
-use crate::producer_snapshot::ProducerSnapshotEntry;
+use crate::epoch_cache::{EpochCache, EpochStart};
+use crate::producer_snapshot::{self, ProducerSnapshotEntry};
 use crate::producer_state::ProducerState;
+use crate::{disk, file_name};
 
 /// What retention and uploads need to know of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,16 +90,39 @@ impl PartitionLog {
         self.delete_oldest(closed + usize::from(has_active), now_ms)
     }
 
-    /// Gives a log that [`PartitionLog::truncate_fully_and_start_at`] has restarted at the end of the tiered records their leader epochs and
-    /// producers, durably.
-    pub fn continue_tiered(&mut self, epochs: &[EpochStart], producers: &[ProducerSnapshotEntry], now_ms: i64) -> Result<(), LogError> {
-        assert_eq!(self.log_start, self.log_end, "only an empty log continues the tiered records");
-        for entry in epochs.iter().filter(|entry| entry.start_offset < self.log_end) {
-            self.epochs.assign(entry.epoch, entry.start_offset);
+    /// Replaces the log, durably, by an empty one that continues the tiered records at `end`, with their leader epochs and producers.
+    /// A full disk leaves the log as it was.
+    pub fn continue_tiered(
+        &mut self,
+        end: Offset,
+        epochs: &[EpochStart],
+        producers: &[ProducerSnapshotEntry],
+        now_ms: i64,
+    ) -> Result<(), LogError> {
+        let mut cache = EpochCache::default();
+        for entry in epochs.iter().filter(|entry| entry.start_offset < end) {
+            cache.assign(entry.epoch, entry.start_offset);
         }
-        self.producers
-            .seed(&self.dir, ProducerState::from_snapshot(producers, now_ms), self.log_end)
-            .map_err(|source| self.error("writing the producer snapshot of", source))?;
+        let state = ProducerState::from_snapshot(producers, now_ms);
+        let snapshot = producer_snapshot::encode(&state.to_snapshot());
+        let staged = [
+            self.stage(&file_name::of(end, file_name::SNAPSHOT), &snapshot)?,
+            self.stage(file_name::LEADER_EPOCH_CHECKPOINT, cache.to_checkpoint().as_bytes())?,
+        ];
+        self.restart_with(end, &staged)?;
+        self.epochs = cache;
+        self.producers.seed(state, end);
         self.sync().map(drop)
+    }
+
+    /// Writes and syncs a file under a temporary name, which recovery removes. Returns that path and the final one.
+    fn stage(&self, name: &str, content: &[u8]) -> Result<(PathBuf, PathBuf), LogError> {
+        let (disk, staged) = (self.dir.disk(), self.dir.path().join(format!("{name}.staged.tmp")));
+        let written = disk.write(&staged, content).and_then(|()| disk.file(staged.clone()).sync_data());
+        if let Err(source) = written {
+            disk::remove_unneeded(&**disk, &staged);
+            return Err(self.error("writing the state of the tiered records into", source));
+        }
+        Ok((staged, self.dir.path().join(name)))
     }
 }

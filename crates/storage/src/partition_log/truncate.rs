@@ -1,5 +1,6 @@
 //! Truncates a log: removes records that the leader does not have, or the uncommitted end of the metadata log.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
@@ -60,9 +61,22 @@ impl PartitionLog {
 
     /// Removes everything; the next record gets `offset`. If that fails nothing can be appended; it may be tried again.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), LogError> {
+        self.restart_with(offset, &[])
+    }
+
+    /// The same, with synced files to rename from the first path to the second. After a crash, a log that starts at `offset` has them.
+    pub(super) fn restart_with(&mut self, offset: Offset, staged: &[(PathBuf, PathBuf)]) -> Result<(), LogError> {
+        // Should old segments come back beside the new one, recovery would take the gap for compaction.
+        let must_sync = self.may_have_gaps() || !staged.is_empty();
         self.begin_truncation(offset)?;
         self.cut_at = Some(Offset::ZERO);
         self.mark_segments_deleted(0..self.segments.len(), i64::MIN)?;
+        self.producers
+            .clear(&self.dir)
+            .map_err(|source| self.torn_by("removing the producer snapshots of", source))?;
+        if must_sync {
+            self.sync_and_install(staged).map_err(|source| self.torn_by("restarting", source))?;
+        }
         // Only now: the file of a new segment may have the name of an old one.
         self.segments
             .restart(&self.dir, offset, self.config.index_interval_bytes)
@@ -73,9 +87,15 @@ impl PartitionLog {
         self.durability.restart_at(offset);
         self.durability.on_epochs(true);
         self.epochs.clear();
-        self.producers
-            .clear(&self.dir)
-            .map_err(|source| self.error("removing the producer snapshots of", source))
+        Ok(())
+    }
+
+    fn sync_and_install(&self, staged: &[(PathBuf, PathBuf)]) -> std::io::Result<()> {
+        self.dir.sync()?;
+        for (from, to) in staged {
+            self.dir.disk().rename(from, to)?;
+        }
+        if staged.is_empty() { Ok(()) } else { self.dir.sync() }
     }
 
     /// The next sync makes the truncation durable.
