@@ -12,9 +12,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use dohle_protocol::batch::{BatchError, TimestampType};
 use dohle_protocol::record::{Header, RecordError};
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -280,7 +280,13 @@ impl Consumer {
             let retry = self.partitions.values().filter_map(|progress| progress.not_before).min();
             let wake = [retry, self.auto_commit_at()].into_iter().flatten().fold(deadline, Instant::min);
             tokio::select! {
-                Some(answer) = self.in_flight.next() => self.take_answer(answer)?,
+                Some(answer) = self.in_flight.next() => {
+                    self.take_answer(answer)?;
+                    // Otherwise a slow application would get the records of only one broker per poll.
+                    while let Some(answer) = self.in_flight.next().now_or_never().flatten() {
+                        self.take_answer(answer)?;
+                    }
+                }
                 Some(refreshed) = self.refreshing.next() => self.take_refreshed(refreshed)?,
                 Some(lookup) = self.lookups.join_next() => self.take_lookup(lookup)?,
                 () = group_changed(&mut self.group) => {}

@@ -98,7 +98,7 @@ fn metadata(state: &State) -> MetadataResponse {
     };
     let partition = |partition_index| MetadataResponsePartition {
         partition_index,
-        leader_id: state.leader,
+        leader_id: state.other_leaders.get(&partition_index).copied().unwrap_or(state.leader),
         ..Default::default()
     };
     let topic = MetadataResponseTopic {

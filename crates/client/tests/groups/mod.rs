@@ -541,3 +541,19 @@ async fn a_position_is_looked_up_while_the_application_works() {
     assert!(consumer.poll(CLOSE).now_or_never().is_none());
     server.wait_until("the lookup", |state| state.offset_listings == 1).await;
 }
+
+#[tokio::test]
+async fn one_poll_returns_the_records_of_all_brokers_that_have_responded() {
+    let server = Server::start(2, &[]).await;
+    server.change(|state| (state.other_leaders, state.parks_fetches) = ([(1, 2)].into(), true));
+    let mut consumer = unsubscribed(&server, &["max.poll.records=500"]).await;
+    consumer.assign([0, 1].map(|index| (TopicPartition::new(TOPIC, index), StartAt::Earliest)));
+    tokio::select! {
+        polled = consumer.poll(Duration::MAX) => panic!("{polled:?}"),
+        () = server.wait_until("both fetches", |state| state.parked_fetches == 2) => {}
+    }
+    server.change(|state| state.parks_fetches = false);
+    // The runtime has one thread, so it has read both responses when these later round trips end.
+    drop(unsubscribed(&server, &[]).await);
+    assert_eq!(consumer.poll(CLOSE).await.unwrap().len() as i64, 2 * RECORDS);
+}

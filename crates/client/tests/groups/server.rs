@@ -46,8 +46,12 @@ pub(crate) struct State {
     parked_joins: usize,
     /// This node has fallen silent, as if its host had vanished; 0: none.
     pub(crate) silent: i32,
-    /// Of all partitions.
+    /// Fetch is not answered while this is set.
+    pub(crate) parks_fetches: bool,
+    pub(crate) parked_fetches: usize,
+    /// Of all partitions that are not in `other_leaders`.
     pub(crate) leader: i32,
+    pub(crate) other_leaders: BTreeMap<i32, i32>,
     /// Connections of earlier times are closed.
     pub(crate) era: u32,
     /// Open now, to either node.
@@ -165,6 +169,9 @@ async fn serve(mut stream: TcpStream, node: i32, state: watch::Sender<State>) {
         }
         let body = decoder.rest().unwrap();
         if let ApiKey::Fetch = api {
+            state.send_modify(|state| state.parked_fetches += 1);
+            let _ = state.subscribe().wait_for(|state| !state.parks_fetches).await;
+            state.send_modify(|state| state.parked_fetches -= 1);
             wait_for_records(body.clone(), header.request_api_version, &state).await;
         }
         let _ = state.subscribe().wait_for(|state| state.silent != node).await;
