@@ -38,6 +38,10 @@ impl TieredStorage {
                 expired_to = expired_to.max(segment.end_offset);
             }
         }
+        let inbox = self.inbox((replica.topic_id, replica.partition));
+        if let Some(lost_by_store) = inbox.and_then(|inbox| *inbox.only_local.lock()) {
+            expired_to = expired_to.min(lost_by_store);
+        }
         Some(LocalStart {
             partition: replica.partition.0,
             offset: start.0,

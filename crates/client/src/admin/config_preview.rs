@@ -76,6 +76,8 @@ enum Tightening {
     },
     /// Tiered storage is disabled.
     LocalOnly,
+    /// The same with a local retention. Beyond it, the broker also gives up records that the leader has and another replica lacks.
+    CommonToReplicas,
     /// A limit becomes a default that cannot be read.
     Unknown,
 }
@@ -93,11 +95,16 @@ impl Tightening {
         let lower = |policy, key| limit(after, policy, key).filter(|new| limit(before, policy, key).is_none_or(|old| *new < old));
         let is_unknown = |key: &str| before.contains_key(key) && !after.contains_key(key);
         let has_unknown_limit = has(after, "delete") && (is_unknown("retention.ms") || is_unknown("retention.bytes"));
+        let disables_tiering = is_tiered(before) && !is_tiered(after);
+        let has_local_limit = ["local.retention.ms", "local.retention.bytes"]
+            .iter()
+            .any(|key| before.get(*key).is_some_and(|value| value.trim().parse::<u64>().is_ok()));
         let found = [
             lower("delete", "retention.ms").map(|max_ms| Tightening::Age { max_ms }),
             lower("delete", "retention.bytes").map(|max_bytes| Tightening::Size { max_bytes }),
             lower("compact", "min.compaction.lag.ms").map(|lag_ms| Tightening::Compaction { lag_ms }),
-            (is_tiered(before) && !is_tiered(after)).then_some(Tightening::LocalOnly),
+            disables_tiering.then_some(Tightening::LocalOnly),
+            (disables_tiering && has_local_limit).then_some(Tightening::CommonToReplicas),
             (has_unknown_limit || is_unknown("cleanup.policy")).then_some(Tightening::Unknown),
         ];
         found.into_iter().flatten().collect()
@@ -109,6 +116,7 @@ impl Tightening {
             Tightening::Size { .. } => "the oldest, beyond retention.bytes (estimated from the average size)",
             Tightening::Compaction { .. } => "compaction keeps only the last record of each key",
             Tightening::LocalOnly => "those that are only in tiered storage",
+            Tightening::CommonToReplicas => "uploaded ones beyond the local retention that a replica lacks",
             Tightening::Unknown => "the broker's default applies, and reading it needs DescribeConfigs on the cluster",
         }
     }
@@ -166,6 +174,7 @@ impl Admin {
         }
         let described = self.describe_topics(&[topic.to_owned()], i32::MAX).await?;
         let partitions = described.iter().flat_map(|topic| &topic.partitions);
+        let is_replicated = partitions.clone().any(|partition| partition.replicas.len() > 1);
         let partitions: Vec<_> = partitions.map(|partition| TopicPartition::new(topic, partition.index)).collect();
         let starts = self.offsets_at(partitions.iter(), at::EARLIEST).await?;
         let ends = self.offsets_at(partitions.iter(), at::LATEST).await?;
@@ -180,6 +189,11 @@ impl Admin {
                 Tightening::LocalOnly => {
                     let local = self.offsets_at(ranges.keys(), at::EARLIEST_LOCAL).await?;
                     ranges.values().zip(local).map(|((start, _), local)| local - start).collect()
+                }
+                Tightening::CommonToReplicas if !is_replicated => continue,
+                Tightening::CommonToReplicas => {
+                    let tiered = self.offsets_at(ranges.keys(), at::LATEST_TIERED).await?;
+                    ranges.values().zip(tiered).map(|((start, _), last)| last + 1 - start).collect()
                 }
                 Tightening::Compaction { .. } | Tightening::Unknown => ranges.values().map(|(start, end)| end - start).collect(),
             };
