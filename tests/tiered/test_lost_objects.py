@@ -8,10 +8,11 @@ import pytest
 from harness import cluster_view
 from harness.cluster import DohleCluster
 from harness.node import Node, dohle
+from harness.ports import free_port
 from harness.restore import NEVER_MS, NODE, MakeNode, commit, fill, in_directory, restore
 from harness.store import Store
 from harness.store_proxy import StoreProxy
-from harness.tiered import EARLIEST_LOCAL, TOPIC, Partition, wait
+from harness.tiered import EARLIEST_LOCAL, TOPIC, Partition, metrics, wait
 
 
 def status(node: Node) -> str:
@@ -47,12 +48,14 @@ def test_local_retention_stops_at_a_lost_object(make_node: MakeNode, store: Stor
 
 
 def test_local_retention_goes_on_while_the_store_is_down(make_node: MakeNode, proxy: StoreProxy, prefix: str) -> None:
-    node = make_node("node", **NODE | proxy.settings(prefix)).start()
+    port = free_port()
+    node = make_node("node", **NODE | proxy.settings(prefix), metrics_listener=f"127.0.0.1:{port}").start()
     events = upload(Partition(node.address, "events").create(segment_ms=NEVER_MS, local_retention_bytes=-2), 2)
     proxy.inject("fail", "GET", "topics/", status=503)
     events.alter(local_retention_bytes=1)
     events.wait_until_tiered(20)
     assert "without checking their objects" in node.log()
+    assert metrics(port)['dohle_remote_errors_total{operation="check"}'] > 0
 
 
 def test_a_flush_notices_the_loss_of_a_cached_page(make_node: MakeNode, directory: pathlib.Path) -> None:

@@ -74,6 +74,7 @@ async fn safe_to_delete(
         Err(error) if error.is_outdated() || unchecked.start > expired.start => (unchecked.start, Ok(())),
         Err(error) => {
             // New records need the space.
+            tier.health.count_error(Operation::Check);
             let (topic, index) = (&replica.topic, replica.partition.0);
             tracing::info!("{topic}-{index}: deleting uploaded segments without checking their objects: {error}");
             (expired.end, Ok(()))
