@@ -695,3 +695,29 @@ def test_a_change_of_retention_is_backed_up_at_once(make_node: MakeNode, directo
     old.kill()
     restore(new, "--execute", "--accept", "running")
     assert setting in dohle("configs", "--bootstrap-server", new.start().address, *entity.split(), "--describe").stdout
+
+
+@pytest.mark.parametrize("is_backed_up", [True, False])
+def test_a_topic_that_has_just_become_tiered_is_restored_or_keeps_its_objects(
+    make_node: MakeNode, directory: pathlib.Path, is_backed_up: bool
+) -> None:
+    old = make_node("old", **in_directory(directory) | {"remote.log.backup.interval.ms": NEVER_MS}).start()
+    events = Partition(old.address, "events").create(segment_ms=NEVER_MS, remote_storage_enable="false")
+    dohle("cluster", "flush", "--bootstrap-server", old.address)
+    earlier = shutil.copytree(directory / "backup", directory.parent / "earlier")
+    events.alter(remote_storage_enable="true")
+    fill(events, 0, 11)
+    new = make_node("new", **in_directory(directory))
+    wait("it is backed up", lambda: "events-0 " in restore(new, check=False).stdout)
+    old.kill()
+    objects = list(directory.glob("topics/*/0/*.log"))
+    if not is_backed_up:
+        shutil.rmtree(directory / "backup")
+        earlier.rename(directory / "backup")
+    assert ("start empty: events" in restore(new, "--execute", "--accept", "running").stdout) != is_backed_up
+    events = Partition(new.start().address, "events")
+    events.alter(remote_storage_enable="true")
+    fill(events, 100, 11)
+    wait_for_sweep(new, directory)
+    assert events.read() == [*range(10 if is_backed_up else 0), *range(100, 111)]
+    assert objects and all(path.exists() for path in objects)

@@ -1,4 +1,5 @@
-//! Notices changes of what tiered topics keep. A restore with the earlier settings would delete records, so these are backed up at once.
+//! Notices changes of which topics are tiered and what they keep. A restore with the earlier settings would lose records, so these are backed
+//! up at once.
 
 use std::sync::Arc;
 
@@ -34,6 +35,6 @@ fn differs(old: &ClusterImage, new: &ClusterImage) -> bool {
     brokers.any(|id| defaults(old, id).ne(defaults(new, id)))
         || new.topics().iter().any(|topic| {
             let (old, new) = (old.topic_config(&topic.name), new.topic_config(&topic.name));
-            is_tiered(old) && RETENTION_KEYS.iter().any(|key| old.get(*key) != new.get(*key))
+            is_tiered(old) != is_tiered(new) || is_tiered(old) && RETENTION_KEYS.iter().any(|key| old.get(*key) != new.get(*key))
         })
 }
