@@ -62,6 +62,13 @@ fn all_features_and_a_restore_replay_exactly() {
 }
 
 #[test]
+fn tiering_is_turned_off_and_on_before_two_restores() {
+    let trace = simulate("--plan tests/plans/tiering-toggles.json --reduce 0 --trace", 0);
+    assert!(trace.contains("DisableTiering has succeeded") && trace.contains("EnableTiering has succeeded"));
+    assert_eq!(trace.lines().filter(|line| line.ends_with(" is ready")).count(), 6, "{trace}");
+}
+
+#[test]
 fn logs_that_failed_to_open_on_a_full_disk_come_online_without_a_restart() {
     let trace = simulate("--plan tests/plans/start-on-a-full-disk.json --trace", 0);
     assert!(trace.contains("opened the log of an offline partition"), "{trace}");
