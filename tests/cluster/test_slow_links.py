@@ -90,6 +90,8 @@ def test_all_clients_rebalance_on_all_links(name: str, tmp_path: pathlib.Path, o
 
 def behind_links(cluster: DohleCluster | KafkaCluster, own: Callable) -> list[SlowLink]:
     """Puts a link before each controller of a cluster that has not started yet."""
+    # A change of the metadata takes up to four round trips on these links.
+    cluster.socket_timeout_ms = 15_000
     ports = {number: int(port) for number, port in re.findall(r"(\d+)@[^:]+:(\d+)", cluster.voters)}
     links = {number: own(SlowLink(port)) for number, port in ports.items()}
     cluster.voters = ",".join(f"{number}@{link.address}" for number, link in links.items())

@@ -126,6 +126,7 @@ class Cluster:
     def __init__(self):
         self.members, self.controllers = {}, {}
         self._admins = {}
+        self.socket_timeout_ms = 5000
 
     def all(self):
         return [*self.controllers.values(), *self.members.values()]
@@ -199,7 +200,8 @@ class Cluster:
         asked = tuple(via or sorted(member.id for member in self.running))
         if asked not in self._admins:
             addresses = ",".join(self.members[number].address for number in asked)
-            self._admins[asked] = AdminClient({"bootstrap.servers": addresses, "reconnect.backoff.ms": 50, "socket.timeout.ms": 5000, **QUIET})
+            timings = {"reconnect.backoff.ms": 50, "socket.timeout.ms": self.socket_timeout_ms}
+            self._admins[asked] = AdminClient({"bootstrap.servers": addresses, **timings, **QUIET})
         return self._admins[asked]
 
     def create(self, topic, partitions=1, replicas=3, assignment=None, timeout_s=WAIT_S, via=None, **config):
