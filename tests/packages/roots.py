@@ -5,6 +5,7 @@ import contextlib
 import os
 import pathlib
 import platform
+import re
 import signal
 import subprocess
 import zlib
@@ -19,6 +20,8 @@ NAME = f"dohle-test-{os.getpid()}"
 BESIDE_ESSENTIAL = "systemd,passwd,libnss-myhostname"
 HOSTS = "127.0.0.1 localhost\n::1 localhost\n127.0.0.2 broker.example\n"
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+# The tools print these on a busy machine.
+DELAY_WARNING = re.compile(r"^\S+ +WARN (Waiting for .*,|Retrying, for) \d+ s so far: .*\n", re.MULTILINE)
 
 
 def until(what, look):
@@ -43,7 +46,7 @@ def finish(command, stdin=None, status=0):
         check=False,
     )
     assert status in (None, done.returncode), f"{command} ended with {done.returncode}:\n{done.stdout}"
-    return done.stdout
+    return done.stdout if done.returncode else DELAY_WARNING.sub("", done.stdout)
 
 
 def in_memory(folder, *steps):
