@@ -175,6 +175,8 @@ def test_writes_fail_clearly_when_the_disk_is_gone(disk, make_node):
     assert producer.flush(60) == 0
     assert errors[0] is not None
     assert node.process.poll() is None, "the process must stay up"
-    with pytest.raises(KafkaException):
-        AdminClient({"bootstrap.servers": node.address}).create_topics([NewTopic("later", 1, 1)])["later"].result(10)
+    admin = AdminClient({"bootstrap.servers": node.address})
+    with pytest.raises(KafkaException) as refused:
+        admin.create_topics([NewTopic("later", 1, 1)], request_timeout=30)["later"].result(60)
+    assert refused.value.args[0].code() == KafkaError.KAFKA_STORAGE_ERROR
     node.kill()
