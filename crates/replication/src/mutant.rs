@@ -31,6 +31,24 @@ pub enum Mutant {
     UnsyncedFetch,
 }
 
+impl Mutant {
+    pub const ALL: [Mutant; 13] = [
+        Mutant::AckOnAppend,
+        Mutant::ReadPastHighWatermark,
+        Mutant::CommitBelowMinIsr,
+        Mutant::ExpandTooEarly,
+        Mutant::NoMaximalIsr,
+        Mutant::ShrinkBeforeCommit,
+        Mutant::StaleFetchResponse,
+        Mutant::StaleBrokerEpoch,
+        Mutant::NoFetchEpochCheck,
+        Mutant::NoDivergence,
+        Mutant::StaleIsrResponse,
+        Mutant::RejectedTooEarly,
+        Mutant::UnsyncedFetch,
+    ];
+}
+
 #[cfg(feature = "mutants")]
 mod switch {
     use super::Mutant;
