@@ -24,6 +24,17 @@ struct Seen {
     evicted_s: i64,
 }
 
+impl Seen {
+    /// Returns how many entries it evicted. `count` is at least 1: the newest entry keeps `evicted_s` from being swept.
+    fn evict_to(&mut self, count: usize) -> usize {
+        let excess = self.entries.len().saturating_sub(count);
+        for (expiry_s, _) in (0..excess).filter_map(|_| self.entries.pop_first()) {
+            self.evicted_s = expiry_s;
+        }
+        excess
+    }
+}
+
 impl ReplayCache {
     pub(crate) const fn new() -> ReplayCache {
         ReplayCache {
@@ -38,22 +49,26 @@ impl ReplayCache {
         if (now_s - self.swept_s).abs() >= REPLAY_SWEEP_S {
             self.sweep(now_s);
         }
-        ensure!(
-            self.entries < REPLAYS_MAX,
-            "the replay cache is full, with {REPLAYS_MAX} recent authentications"
-        );
+        if self.entries >= REPLAYS_MAX {
+            self.make_room()?;
+        }
         let seen = self.clients.entry(client.clone()).or_default();
         ensure!(
             expiry_s > seen.evicted_s,
-            "the request may be a replay: the client has made {REPLAYS_PER_CLIENT_MAX} newer ones"
+            "the request may be a replay: the client has made too many newer ones"
         );
         let hash = *digest(&SHA256, ciphertext).as_ref().first_chunk().expect("SHA-256 has 32 bytes");
         ensure!(seen.entries.insert((expiry_s, hash)), "the request is a replay");
-        if seen.entries.len() <= REPLAYS_PER_CLIENT_MAX {
-            self.entries += 1;
-        } else if let Some((expiry_s, _)) = seen.entries.pop_first() {
-            seen.evicted_s = expiry_s;
-        }
+        self.entries += 1;
+        self.entries -= seen.evict_to(REPLAYS_PER_CLIENT_MAX);
+        Ok(())
+    }
+
+    /// Frees half of the cache at the expense of the busiest clients, which therefore cannot lock out the others.
+    fn make_room(&mut self) -> Result<()> {
+        let share = REPLAYS_MAX / 2 / self.clients.len();
+        ensure!(share > 0, "the replay cache is full, with {} recent clients", self.clients.len());
+        self.entries -= self.clients.values_mut().map(|seen| seen.evict_to(share)).sum::<usize>();
         Ok(())
     }
 

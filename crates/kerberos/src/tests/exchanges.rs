@@ -7,7 +7,7 @@ use crate::asn1::{Fields, flags, integer, message, sequence_of, string, time};
 use crate::crypto::{EncryptionType, Usage};
 use crate::error::Result;
 use crate::fuzzing::{self, acceptor, credential, key};
-use crate::limits::REPLAYS_PER_CLIENT_MAX;
+use crate::limits::{REPLAYS_MAX, REPLAYS_PER_CLIENT_MAX};
 use crate::messages::{AP_REP, ApRequest, Authenticator, Credential, ENC_TICKET_PART, TICKET, Ticket, encrypted, name, typed};
 use crate::replay_cache::ReplayCache;
 use crate::security_layer::{ACCEPTOR_SUBKEY, SENT_BY_ACCEPTOR};
@@ -114,6 +114,39 @@ fn a_client_that_overflows_the_replay_cache_admits_no_replay_and_locks_out_nobod
     cache.insert(&principal("bob"), b"other", 400, 400).unwrap();
     cache.insert(&alice, b"new", 700, 400).unwrap();
     assert_fails(cache.insert(&alice, b"new", 700, 700), "is a replay");
+}
+
+#[test]
+fn clients_that_fill_the_replay_cache_together_admit_no_replay_and_lock_out_nobody() {
+    let (mut cache, bob) = (ReplayCache::new(), principal("bob"));
+    cache.insert(&bob, b"first", 400, 100).unwrap();
+    let busy = Vec::from_iter((0..REPLAYS_MAX / REPLAYS_PER_CLIENT_MAX).map(|number| principal(&format!("busy{number}"))));
+    for (number, client) in busy.iter().cycle().take(REPLAYS_MAX).enumerate() {
+        cache.insert(client, &number.to_be_bytes(), 500 + number as i64, 100).unwrap();
+    }
+    cache.insert(&bob, b"second", 400, 100).unwrap();
+    cache.insert(&principal("alice"), b"other", 400, 100).unwrap();
+    assert_fails(cache.insert(&bob, b"first", 400, 100), "is a replay");
+    assert_fails(cache.insert(&busy[0], &0usize.to_be_bytes(), 500, 100), "may be a replay");
+}
+
+#[test]
+fn a_server_refuses_a_ticket_a_session_key_or_a_subkey_of_a_type_that_is_not_permitted() {
+    const OTHER: EncryptionType = EncryptionType::Aes128Sha1;
+    let step = |[service, session, subkey]: [EncryptionType; 3]| {
+        let mut credential = ticket(service, &[(1, typed(session as i64, key(session).bytes()))]);
+        credential.key = key(session);
+        let (_, mut authenticator) = gss::initiate(&credential, false);
+        authenticator.subkey = Some(key(subkey));
+        let request = ApRequest::encode(&credential, &authenticator, Usage::Authenticator, false);
+        let mut acceptor = acceptor(key(service));
+        acceptor.config.permitted.retain(|kind| *kind != OTHER);
+        SaslServer::default().step(&acceptor, &gss::frame(gss::AP_REQUEST, &request))
+    };
+    step([AES; 3]).unwrap();
+    for kinds in [[OTHER, AES, AES], [AES, OTHER, AES], [AES, AES, OTHER]] {
+        assert_fails(step(kinds), "is not among the permitted_enctypes");
+    }
 }
 
 #[test]
