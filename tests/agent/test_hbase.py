@@ -132,6 +132,20 @@ def test_only_an_invalid_row_is_a_dead_letter(hbase: ScriptedHBase, drive: Drive
     assert all(words in reason for words, reason in zip(["exceeds limit", "Timestamp", "40000 bytes"], reasons, strict=True))
 
 
+def test_the_search_for_an_invalid_row_does_not_write_its_neighbours_again(hbase: ScriptedHBase, drive: Drive) -> None:
+    hbase.row_error = {b"future": "FailedSanityCheckException: Timestamp for KV out of range"}.get
+    driver = drive(hbase.sink | KEY_FROM_HEADER)
+    driver.deliver(*events("future a b c d e f g"))
+    assert hbase.applied == b"a b c d e f g".split() and len(driver.agent.dead_letters()) == 1
+
+
+def test_the_last_event_of_a_row_wins_during_the_search_for_an_invalid_row(hbase: ScriptedHBase, drive: Drive) -> None:
+    errors = {b"a": ["FailedSanityCheckException: Timestamp for KV out of range"]}
+    hbase.row_error = lambda key: errors[key].pop() if errors.get(key) else None
+    drive(hbase.sink | KEY_FROM_HEADER).deliver(keyed("a", "old"), *events("b c"), keyed("a", "new"))
+    assert payloads(hbase.rows) == ["b", "c", "new"]
+
+
 def test_a_lost_response_neither_adds_rows_nor_counts_twice(hbase: ScriptedHBase, drive: Drive) -> None:
     def lose_every_other(method: str) -> None:
         if method == "Multi" and hbase.calls.count(method) % 2:

@@ -85,16 +85,21 @@ impl Batch {
         &self.encoded.0[self.ranges[index].1.clone()]
     }
 
-    /// Makes a stored mutation pending again if an earlier one of its row is pending, whose retry would overwrite it.
     pub(crate) fn restore_order(&mut self) {
-        let mut pending_keys = BTreeSet::new();
-        for ((key, _), outcome) in self.ranges.iter().zip(&mut self.outcomes) {
-            let key = &self.encoded.0[key.clone()];
-            match outcome {
-                Outcome::Pending => _ = pending_keys.insert(key),
-                Outcome::Stored if pending_keys.contains(key) => *outcome = Outcome::Pending,
-                _ => {}
-            }
+        let keys = self.ranges.iter().map(|(key, _)| &self.encoded.0[key.clone()]);
+        restore_order(keys.zip(&mut self.outcomes));
+    }
+}
+
+/// Makes a stored mutation pending again if an earlier one of its row is pending, whose retry would overwrite it. Takes the row key and the
+/// outcome of each.
+pub(crate) fn restore_order<'a>(mutations: impl Iterator<Item = (&'a [u8], &'a mut Outcome)>) {
+    let mut pending_keys = BTreeSet::new();
+    for (key, outcome) in mutations {
+        match outcome {
+            Outcome::Pending => _ = pending_keys.insert(key),
+            Outcome::Stored if pending_keys.contains(key) => *outcome = Outcome::Pending,
+            _ => {}
         }
     }
 }

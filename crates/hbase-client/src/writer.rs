@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::batch::restore_order;
 use crate::connection::Connection;
 use crate::error::{HBaseError, Kind};
 use crate::limits::{REQUEST_BYTES_MAX, REQUEST_ROWS_MAX};
@@ -21,7 +22,7 @@ pub(crate) struct Action {
 pub(crate) struct ServerWriter {
     pub(crate) server: Server,
     pub(crate) connection: Option<Connection>,
-    /// Actions of the same region are adjacent, and in the order of the batch.
+    /// Pending actions of the same region are adjacent, and in the order of the batch.
     pub(crate) actions: Vec<Action>,
 }
 
@@ -38,15 +39,7 @@ impl ServerWriter {
                 Ok(()) => rows_max = (2 * rows_max).min(REQUEST_ROWS_MAX),
                 Err(error) if count > 1 && matches!(error.kind, Kind::InvalidRow | Kind::TooLarge) => {
                     rows_max = count / 2;
-                    first += self.actions[first..]
-                        .iter()
-                        .take_while(|action| action.outcome == Outcome::Stored)
-                        .count();
-                    // What follows is sent again, so that the last mutation of a row wins.
-                    self.actions[first..]
-                        .iter_mut()
-                        .take(count)
-                        .for_each(|action| action.outcome = Outcome::Pending);
+                    first += settle(batch, &mut self.actions[first..][..count]);
                     continue;
                 }
                 Err(error) if error.kind == Kind::InvalidRow => self.actions[first].outcome = Outcome::Rejected(error.to_string()),
@@ -84,6 +77,13 @@ impl ServerWriter {
         }
         error.map_or(Ok(()), Err)
     }
+}
+
+/// Moves the actions of a failed request that need no retry to the front, and returns their number. The others keep their order.
+fn settle(batch: &Batch, actions: &mut [Action]) -> usize {
+    restore_order(actions.iter_mut().map(|action| (batch.key(action.index), &mut action.outcome)));
+    actions.sort_by_key(|action| action.outcome == Outcome::Pending);
+    actions.partition_point(|action| action.outcome != Outcome::Pending)
 }
 
 /// The request, and the number of actions in each of its regions.
