@@ -101,7 +101,10 @@ impl Table {
         while let Some(first) = rest.first() {
             let region = self.region(batch.key(*first)).await?;
             let (run, later) = rest.split_at(rest.iter().take_while(|index| region.contains(batch.key(**index))).count());
-            groups.entry(region.name.clone()).or_insert((region, Vec::new())).1.extend(run);
+            match groups.get_mut(&region.name) {
+                Some((_, indexes)) => indexes.extend(run),
+                None => _ = groups.insert(region.name.clone(), (region, run.to_vec())),
+            }
             rest = later;
         }
         let mut by_server = BTreeMap::<Server, Vec<Action>>::new();

@@ -16,6 +16,7 @@ const TRUNCATED: &str = "the data ends in the middle of a value";
 pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub fn varint(&mut self) -> Result<u64> {
         let mut value = 0;
         for (index, byte) in self.0.iter().take(10).enumerate() {
@@ -33,6 +34,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The field number and the wire type.
+    #[inline]
     pub fn tag(&mut self) -> Result<(i32, u8)> {
         match u32::try_from(self.varint()?) {
             Ok(tag) if tag >> 3 != 0 && tag & 7 <= 5 => Ok(((tag >> 3) as i32, (tag & 7) as u8)),
@@ -148,6 +150,7 @@ impl Writer {
         }
     }
 
+    #[inline]
     pub fn int_field(&mut self, number: i32, value: i32) {
         self.tag(number, VARINT);
         self.varint(i64::from(value) as u64);
