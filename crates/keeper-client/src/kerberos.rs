@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use dohle_auth::jaas::Section;
-use dohle_auth::java_options::{JAAS_FILE, expand, jaas_path, property};
+use dohle_auth::java_options::{JAAS_FILE, find_module, jaas_path, property};
 use dohle_kerberos::{KerberosError, Krb5Config, LOGIN_MODULE, Login, Qop, SaslClient};
 use dohle_service::host_port;
 
@@ -34,19 +33,12 @@ impl Kerberos {
             return Ok(None);
         };
         let bytes = std::fs::read(path).map_err(|error| format!("-D{JAAS_FILE}={path}: {error}"))?;
-        let sections =
-            Section::parse_all(&String::from_utf8_lossy(&bytes)).map_err(|(line, error)| format!("{path} line {line}: {error}"))?;
         let name = setting("zookeeper.sasl.clientconfig").unwrap_or("Client");
-        let mut modules = sections
-            .iter()
-            .filter(|section| section.name == name)
-            .flat_map(|section| &section.modules);
-        let Some(module) = modules.find(|module| module.name() == LOGIN_MODULE) else {
+        let place = format!("{path}, section {name}");
+        let module = find_module(&String::from_utf8_lossy(&bytes), name, LOGIN_MODULE, &options);
+        let Some(module) = module.map_err(|error| format!("{place}: {error}"))? else {
             return Ok(None);
         };
-        let place = format!("{path}, section {name}");
-        let module =
-            expand(module, &options).map_err(|option| format!("{place}: {option} has a ${{NAME}} for which there is no -DNAME=VALUE"))?;
         let login = Krb5Config::find().and_then(|config| Login::from_jaas(config, &module.options));
         let mut service = match setting("zookeeper.server.principal") {
             Some(principal) => principal.to_owned(),

@@ -4,8 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use dohle_agent_config::Outside;
-use dohle_auth::jaas::Section;
-use dohle_auth::java_options::{JAAS_FILE, expand, jaas_path, property};
+use dohle_auth::java_options::{JAAS_FILE, find_module, jaas_path, property};
 use dohle_kerberos::{KerberosError, Krb5Config, LOGIN_MODULE, Login, replace_host};
 
 use crate::file_watch::read_config;
@@ -60,16 +59,8 @@ pub(crate) fn jaas_login(name: &str) -> Result<Arc<Login>, String> {
         .map(jaas_path)
         .ok_or_else(|| format!("the JAAS section {name} needs -D{JAAS_FILE}=FILE"))?;
     let login = || -> Result<Login, Box<dyn std::error::Error>> {
-        let sections = Section::parse_all(&String::from_utf8_lossy(&read_config(Path::new(path))?));
-        let sections = sections.map_err(|(line, error)| format!("line {line}: {error}"))?;
-        let mut modules = sections
-            .iter()
-            .filter(|section| section.name == name)
-            .flat_map(|section| &section.modules);
-        let module = modules
-            .find(|module| module.name() == LOGIN_MODULE)
-            .ok_or("it has no Krb5LoginModule")?;
-        let module = expand(module, &options).map_err(|option| format!("{option} refers to a property that is not set"))?;
+        let file = read_config(Path::new(path))?;
+        let module = find_module(&String::from_utf8_lossy(&file), name, LOGIN_MODULE, &options)?.ok_or("it has no Krb5LoginModule")?;
         Ok(Login::from_jaas(Krb5Config::find()?, &module.options)?)
     };
     login().map(Arc::new).map_err(|error| format!("{path}, section {name}: {error}"))
