@@ -8,6 +8,7 @@ mod child;
 mod clients;
 mod history;
 mod mirror;
+mod mutants;
 mod node;
 mod operator;
 mod os;
@@ -51,6 +52,9 @@ struct Arguments {
     /// Adds a second cluster, which mirrors the first and takes over
     #[arg(long, conflicts_with = "plan")]
     mirror: bool,
+    /// Enables a seeded bug in the nodes; repeat it for other state machines
+    #[arg(long = "mutant", value_name = "NAME")]
+    mutants: Vec<String>,
     /// The most runs spent on reducing the first failure of each kind
     #[arg(long, value_name = "RUNS", default_value_t = 60)]
     reduce: u32,
@@ -86,11 +90,13 @@ fn search(arguments: &Arguments) -> Result<bool> {
     let first_seed = arguments.seed.unwrap_or_else(|| dohle_service::clock::now_ms().unsigned_abs());
     let (start, mut outcomes) = (Instant::now(), Vec::<Outcome>::new());
     for seed in first_seed..=u64::MAX {
-        let plan = match &arguments.plan {
+        let mut plan = match &arguments.plan {
             Some(path) => child::read_plan(path)?,
             None if arguments.mirror => mirror::draw(seed, arguments.fault_seconds),
             None => Plan::draw(seed, arguments.fault_seconds),
         };
+        plan.mutants.extend_from_slice(&arguments.mutants);
+        mutants::validate(&plan.mutants)?;
         if arguments.trace > 0 {
             println!("{}", plan.to_json());
         }

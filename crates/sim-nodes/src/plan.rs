@@ -33,6 +33,9 @@ pub(crate) struct Plan {
     /// How long each restored cluster runs before it is lost and restored too.
     #[serde(default)]
     pub(crate) restore_again_after_ms: Vec<u64>,
+    /// The names of the seeded bugs that all nodes have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) mutants: Vec<String>,
     pub(crate) clients: Vec<Client>,
     pub(crate) steps: Vec<Step>,
 }
@@ -154,7 +157,7 @@ impl Plan {
                 self.nodes
             );
         }
-        Ok(())
+        crate::mutants::validate(&self.mutants)
     }
 
     /// JSON with one step per line.

@@ -13,13 +13,14 @@ use crate::os::{self, CLIENTS, now};
 use crate::plan::{Client, Plan};
 use crate::topics::{ARCHIVE, EVENTS, JOBS};
 use crate::world::World;
-use crate::{audit, balancing, operator, restore, trace};
+use crate::{audit, balancing, mutants, operator, restore, trace};
 
 /// Long enough for the most delayed packet to arrive.
 const DRAIN_TIME: Duration = Duration::from_secs(8);
 
 /// Turns this process into the simulation of `plan`, and exits at its end.
 pub(crate) fn simulate(plan: Plan, verbosity: u8) -> ! {
+    mutants::enable(&plan.mutants);
     os::boot(plan.seed, Duration::from_millis(plan.latency_ms));
     trace::start(verbosity);
     os::with(|os| os.spawn("scenario".to_owned(), CLIENTS, run(Shared::new(plan))));

@@ -56,6 +56,14 @@ fn a_loss_is_found_and_reduced_to_its_cause() {
 }
 
 #[test]
+fn a_seeded_bug_in_the_nodes_is_detected() {
+    let plan = "--plan tests/plans/leader-is-cut-off.json --reduce 0";
+    simulate(plan, 0);
+    let text = simulate(&format!("{plan} --mutant AckOnAppend"), 1);
+    assert!(text.contains("lost record"), "{text}");
+}
+
+#[test]
 fn all_features_and_a_restore_replay_exactly() {
     let trace = assert_replays("all-features");
     assert!(trace.contains("restore: completed") && trace.contains("cleaned a log"));

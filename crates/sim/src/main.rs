@@ -99,11 +99,11 @@ fn run_cluster(arguments: &Machines) -> Result<()> {
 }
 
 fn cluster_mutant(name: &str) -> Result<cluster::Mutant> {
-    let mut all = cluster::Mutant::ALL.into_iter();
+    let mut all = cluster::Mutant::all();
     all.find(|mutant| mutant.name() == name).ok_or_else(|| {
         anyhow::anyhow!(
             "no mutant is named {name}; there are {:?}",
-            cluster::Mutant::ALL.map(cluster::Mutant::name)
+            Vec::from_iter(cluster::Mutant::all().map(cluster::Mutant::name))
         )
     })
 }

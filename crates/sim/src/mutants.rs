@@ -51,7 +51,7 @@ pub fn catch_consumer_groups() -> Vec<Catch> {
 }
 
 pub fn catch_cluster() -> Vec<Catch> {
-    let all = cluster::Mutant::ALL.into_iter();
+    let all = cluster::Mutant::all();
     all.map(|mutant| {
         let name = mutant.name();
         if !mutant.needs_direction() {

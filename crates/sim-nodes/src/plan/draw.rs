@@ -41,6 +41,7 @@ impl Plan {
             tiered,
             restore_after_ms: (tiered && random.chance(400)).then(|| *random.pick(&[0, 3_000, LOSS_WINDOW.as_millis() as u64])),
             restore_again_after_ms: Vec::new(),
+            mutants: Vec::new(),
             clients: clients(random),
             steps: Vec::new(),
         };

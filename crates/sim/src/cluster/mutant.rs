@@ -23,7 +23,7 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 20] = [
+    const OF_BROKER: [Mutant; 7] = [
         Mutant::TruncateToHighWatermark,
         Mutant::DuplicateAckedAtOnce,
         Mutant::DedupNotRebuilt,
@@ -31,20 +31,11 @@ impl Mutant {
         Mutant::UncleanStaysInSync,
         Mutant::UncleanForgotten,
         Mutant::LostLogUnsaid,
-        Mutant::Machine(Machine::AckOnAppend),
-        Mutant::Machine(Machine::ReadPastHighWatermark),
-        Mutant::Machine(Machine::CommitBelowMinIsr),
-        Mutant::Machine(Machine::ExpandTooEarly),
-        Mutant::Machine(Machine::NoMaximalIsr),
-        Mutant::Machine(Machine::ShrinkBeforeCommit),
-        Mutant::Machine(Machine::StaleFetchResponse),
-        Mutant::Machine(Machine::StaleBrokerEpoch),
-        Mutant::Machine(Machine::NoFetchEpochCheck),
-        Mutant::Machine(Machine::NoDivergence),
-        Mutant::Machine(Machine::StaleIsrResponse),
-        Mutant::Machine(Machine::RejectedTooEarly),
-        Mutant::Machine(Machine::UnsyncedFetch),
     ];
+
+    pub fn all() -> impl Iterator<Item = Mutant> {
+        Mutant::OF_BROKER.into_iter().chain(Machine::ALL.map(Mutant::Machine))
+    }
 
     /// Whether it takes more coincidences than random search comes to.
     pub fn needs_direction(self) -> bool {
