@@ -3,7 +3,7 @@
 //! Every run writes to `target/bench`. Only `benches/publish.py` writes `docs/reference/benchmarks.md` and the README's figures, from the raw
 //! values of a finished run of `benches/plan.py`.
 
-use crate::build::release_binary;
+use crate::build::{self, release_binary};
 use crate::package::{self, Source};
 use crate::process::{cargo, command, root, run as run_command};
 use crate::pytest::Pytest;
@@ -112,7 +112,7 @@ fn measure(folder: &str, options: &[&str]) -> Result<()> {
 /// The static binary of the packages, where this machine can link it. The load program has to be beside it.
 fn shipped_binary() -> Result<PathBuf> {
     if !package::binary::has_suitable_glibc() {
-        return release_binary();
+        return build::release().map(|()| release_binary());
     }
     let binary = root().join("target/release/dohle-static");
     package::binary::make(&Source::Profile("release".to_owned()), &binary)?;
@@ -126,7 +126,7 @@ fn publish(raw: &Path) -> Result<()> {
 fn python(script: &str, arguments: &[&str]) -> Result<()> {
     let mut python = command(&setup::python().to_string_lossy(), &[&[script], arguments].concat());
     // The load program lies beside it.
-    python.env("DOHLE_BINARY", root().join("target/release/dohle"));
+    python.env("DOHLE_BINARY", release_binary());
     run_command(python)
 }
 

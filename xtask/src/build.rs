@@ -61,7 +61,11 @@ pub(crate) fn ci_binary() -> PathBuf {
 }
 
 /// Builds what users run.
-pub(crate) fn release_binary() -> Result<PathBuf> {
-    run(cargo(&["build", "--release", "--locked", "--package", "dohle"]))?;
-    Ok(root().join("target/release/dohle"))
+pub(crate) fn release() -> Result<()> {
+    run(cargo(&["build", "--release", "--locked", "--package", "dohle"]))
+}
+
+/// Where [`release`] puts it.
+pub(crate) fn release_binary() -> PathBuf {
+    root().join("target/release/dohle")
 }

@@ -20,7 +20,7 @@ pub(crate) fn update_lock_file() -> Command {
     cargo(&["update", "--quiet", "--workspace", "--manifest-path", "fuzz/Cargo.toml"])
 }
 
-fn build() -> Result<()> {
+pub(crate) fn build() -> Result<()> {
     let mut build = cargo_in_fuzz(&["build", "--release", "--locked"]);
     build.env("RUSTFLAGS", COVERAGE_FLAGS);
     // lz4-sys asks for -O3 whatever the profile says, which takes half a minute.
@@ -30,11 +30,12 @@ fn build() -> Result<()> {
 
 /// Runs each target for so many seconds.
 pub(crate) fn run(seconds: u32) -> Result<()> {
+    build()?;
     targets()?.iter().try_for_each(|target| run_target(target, seconds))
 }
 
+/// Needs [`build`].
 pub(crate) fn run_target(target: &str, seconds: u32) -> Result<()> {
-    build()?;
     let corpus = format!("fuzz/corpus/{target}");
     let artifacts = format!("fuzz/artifacts/{target}/");
     std::fs::create_dir_all(root().join(&artifacts))?;

@@ -13,11 +13,15 @@ const TIMES: u64 = 100;
 const STEP_SECONDS_MAX: &str = "1200";
 const THRESHOLDS: &str = "benches/instructions/thresholds.txt";
 
-pub(crate) fn run() -> Result<()> {
+pub(crate) fn build() -> Result<()> {
     let mut build = cargo(&["build", "--profile=instructions", "--locked", "--package", "dohle-instructions"]);
     // The only C is that of the codecs, which are not counted. lz4-sys asks for -O3 whatever the profile says.
     build.env("CFLAGS", "-O0");
-    run_command(build)?;
+    run_command(build)
+}
+
+/// Needs [`build`].
+pub(crate) fn run() -> Result<()> {
     let thresholds = fs::read_to_string(root().join(THRESHOLDS))?;
     let mut exceeded = Vec::new();
     for line in thresholds.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {

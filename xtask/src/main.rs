@@ -14,6 +14,7 @@ mod package;
 mod process;
 mod pytest;
 mod released;
+mod schedule;
 mod scripts;
 mod setup;
 mod simulate;
@@ -86,15 +87,16 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "test" => test::run(rest)?,
         "test-part" => test::run_part(rest)?,
         "long" => long::run(rest)?,
+        "long-step" => long::run_step(rest)?,
         "record" => oracles::record(rest)?,
         "package" => package::run(rest)?,
         "cross-check" => cross_check::run(rest)?,
         "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?)?,
         "bench" => bench::run(rest)?,
-        "simulate" => simulate::run(rest)?,
-        "instructions" => instructions::run()?,
-        "applications" => long::applications(rest)?,
-        "faults" => long::faults(rest.iter().any(|word| word == "--long"))?,
+        "simulate" => simulate::build().and_then(|()| simulate::run(rest))?,
+        "instructions" => instructions::build().and_then(|()| instructions::run())?,
+        "applications" => long::steps::applications(rest)?,
+        "faults" => long::steps::faults(rest.iter().any(|word| word == "--long"))?,
         _ => return Ok(false),
     }
     Ok(true)

@@ -1,13 +1,13 @@
 //! `cargo xtask test`: everything that CI runs, or a selection of it.
 //!
-//! [`parts`] lists what a run consists of, [`schedule`] runs the parts side by side, and [`report`] sums them up.
+//! [`parts`] lists what a run consists of, [`Scheduler`] runs the parts side by side, and [`report`] sums them up.
 
 mod changed;
 mod parts;
 mod report;
-mod schedule;
 mod selection;
 
+use crate::schedule::Scheduler;
 use anyhow::{Context, Result, bail};
 use selection::Selection;
 
@@ -29,10 +29,15 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         println!("nothing to run");
         return Ok(());
     }
-    report::finish(&schedule::run(&selection)?)
+    let (scheduler, jobs) = (Scheduler::new(report::folder(), "test-part")?, selection.jobs());
+    for job in &jobs {
+        // Of an earlier run.
+        let _ = std::fs::remove_file(report::junit_file(&job.name));
+    }
+    report::finish(&scheduler.run(jobs, |_| Ok(()))?)
 }
 
-/// Runs one part in the process that [`schedule`] has started for it. `arguments` are its name, and the tests to run if not all.
+/// Runs one part in the process that the [`Scheduler`] has started for it. `arguments` are its name, and the tests to run if not all.
 pub(crate) fn run_part(arguments: &[String]) -> Result<()> {
     let (name, tests) = arguments.split_first().context("the name of a part is missing")?;
     let part = parts::find(name).with_context(|| format!("no part is named {name}"))?;

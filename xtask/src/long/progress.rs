@@ -1,7 +1,7 @@
 //! The steps of `cargo xtask long` that have passed on one state of the source.
 
 use crate::process::{command, output, root};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{Read, Write};
@@ -27,7 +27,7 @@ impl Progress {
             }
             name += &format!("-{:x}", hasher.finish());
         }
-        Progress::open(&root().join("target/long"), &name)
+        Progress::open(&root().join("target/long/passed"), &name)
     }
 
     pub(super) fn open(folder: &Path, name: &str) -> Result<Progress> {
@@ -37,15 +37,6 @@ impl Progress {
         let (mut file, mut passed) = (file.with_context(|| path.display().to_string())?, String::new());
         file.read_to_string(&mut passed)?;
         Ok(Progress { file, passed })
-    }
-
-    /// Excludes other runs until this is dropped.
-    pub(super) fn lock(&self) -> Result<()> {
-        ensure!(
-            self.file.try_lock().is_ok(),
-            "another `cargo xtask long` is running in this checkout"
-        );
-        Ok(())
     }
 
     pub(super) fn has_passed(&self, step: &str) -> bool {

@@ -8,6 +8,7 @@ use super::report;
 use crate::build::{self, ci_binary, ci_cargo};
 use crate::process::{root, run, run_within};
 use crate::pytest::Pytest;
+use crate::schedule::workers;
 use crate::{fuzz, package, released, scripts, setup, verify};
 use anyhow::Result;
 use std::fs;
@@ -103,12 +104,6 @@ impl Part {
 
 pub(super) fn find(name: &str) -> Option<&'static Part> {
     PARTS.iter().find(|part| part.name == name)
-}
-
-/// Tests that nextest or pytest run at once.
-fn workers() -> usize {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    (2 * processors).min(8)
 }
 
 /// Unit, simulation and in-process tests of every crate, and the tests of the binary with Rust's own Kafka clients.

@@ -3,86 +3,24 @@
 use super::parts;
 use super::selection::Selection;
 use crate::process::root;
-use anyhow::{Context, Result, bail, ensure};
+use crate::schedule::{Ended, Outcome, minutes};
+use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs::{self, File};
+use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// The last lines give the reasons of failures, since the end of a CI log may be all that is kept.
 const EXPLAINED_FAILURES_MAX: usize = 3;
 const REASON_LINES_MAX: usize = 12;
 const REASON_COLUMNS_MAX: usize = 200;
 
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Outcome {
-    Passed,
-    Failed,
-    /// A part that it needs has not passed.
-    NotRun,
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(match self {
-            Outcome::Passed => "passed",
-            Outcome::Failed => "FAILED",
-            Outcome::NotRun => "NOT RUN",
-        })
-    }
-}
-
-/// A part that is over. `started` and `ended` count from the start of the run.
-pub(super) struct Ended {
-    pub(super) name: &'static str,
-    /// Those that were selected; none means all.
-    pub(super) tests: Vec<String>,
-    pub(super) outcome: Outcome,
-    pub(super) started: Duration,
-    pub(super) ended: Duration,
-    pub(super) cpu: Duration,
-}
-
-impl Ended {
-    pub(super) fn not_run(name: &'static str, tests: Vec<String>, now: Duration) -> Ended {
-        Ended {
-            name,
-            tests,
-            outcome: Outcome::NotRun,
-            started: now,
-            ended: now,
-            cpu: Duration::ZERO,
-        }
-    }
-}
-
-fn folder() -> PathBuf {
+pub(super) fn folder() -> PathBuf {
     root().join("target/test")
-}
-
-pub(super) fn log_file(part: &str) -> PathBuf {
-    folder().join(format!("{part}.log"))
 }
 
 /// Has the time of each test.
 pub(super) fn junit_file(part: &str) -> PathBuf {
     folder().join(format!("{part}.xml"))
-}
-
-/// A copy of this program for the parts: cargo may replace the original during a run.
-pub(super) fn program() -> PathBuf {
-    folder().join("xtask")
-}
-
-/// Prepares the folder for a run, which has it to itself until the result is dropped.
-pub(super) fn lock_folder() -> Result<File> {
-    fs::create_dir_all(folder())?;
-    let lock = File::create(folder().join("lock"))?;
-    ensure!(lock.try_lock().is_ok(), "another `cargo xtask test` is running in this checkout");
-    let _ = fs::remove_file(program());
-    fs::copy(std::env::current_exe()?, program())?;
-    Ok(lock)
 }
 
 /// Prints the last lines, and records the failures for `--failed`.
@@ -94,7 +32,7 @@ pub(super) fn finish(ended: &[Ended]) -> Result<()> {
         .iter()
         .filter_map(|part| ended.iter().find(|other| other.name == part.name))
     {
-        let cases = read_cases(part.name)?;
+        let cases = read_cases(&part.name)?;
         let count = if cases.count == 0 { String::new() } else { cases.count.to_string() };
         let [start, time, cpu] = [part.started, part.ended - part.started, part.cpu].map(minutes);
         println!("{:<13} {:<7} {count:>6} {start:>7} {time:>7} {cpu:>7}", part.name, part.outcome);
@@ -112,7 +50,12 @@ pub(super) fn finish(ended: &[Ended]) -> Result<()> {
         test.lines().take(lines_max).for_each(|line| println!("  {line}"));
     }
     let time = minutes(ended.iter().map(|part| part.ended).max().unwrap_or_default());
-    let not_passed = Vec::from_iter(ended.iter().filter(|part| part.outcome == Outcome::Failed).map(|part| part.name));
+    let not_passed = Vec::from_iter(
+        ended
+            .iter()
+            .filter(|part| part.outcome == Outcome::Failed)
+            .map(|part| part.name.as_str()),
+    );
     if !not_passed.is_empty() {
         let names = not_passed.join(", ");
         bail!("{names} failed, in {time}. The logs are in target/test; `cargo xtask test --failed` runs the failures again");
@@ -126,21 +69,21 @@ type Failures = BTreeMap<String, Vec<String>>;
 
 /// A run of some tests of a part says nothing about the earlier failures of its other tests.
 fn record(failures: &mut Failures, part: &Ended, failed_tests: Vec<String>) {
-    let earlier = failures.remove(part.name).filter(|_| !part.tests.is_empty());
-    let has_failed_whole = part.outcome != Outcome::Passed && part.tests.is_empty() && failed_tests.is_empty();
+    let earlier = failures.remove(&part.name).filter(|_| !part.arguments.is_empty());
+    let has_failed_whole = part.outcome != Outcome::Passed && part.arguments.is_empty() && failed_tests.is_empty();
     if has_failed_whole || earlier.as_ref().is_some_and(Vec::is_empty) {
-        failures.insert(part.name.to_owned(), Vec::new());
+        failures.insert(part.name.clone(), Vec::new());
         return;
     }
     let mut tests = earlier.unwrap_or_default();
-    tests.retain(|test| !part.tests.iter().any(|selected| is_within(test, selected)));
+    tests.retain(|test| !part.arguments.iter().any(|selected| is_within(test, selected)));
     match part.outcome {
         Outcome::Passed => {}
-        _ if failed_tests.is_empty() => tests.extend(part.tests.iter().cloned()),
+        _ if failed_tests.is_empty() => tests.extend(part.arguments.iter().cloned()),
         _ => tests.extend(failed_tests),
     }
     if !tests.is_empty() {
-        failures.insert(part.name.to_owned(), tests);
+        failures.insert(part.name.clone(), tests);
     }
 }
 
@@ -148,10 +91,6 @@ fn record(failures: &mut Failures, part: &Ended, failed_tests: Vec<String>) {
 fn is_within(test: &str, selected: &str) -> bool {
     test.strip_prefix(selected)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || rest.starts_with("::"))
-}
-
-fn minutes(time: Duration) -> String {
-    format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60)
 }
 
 /// What has failed and not passed since.
@@ -238,6 +177,7 @@ fn reason(failure: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn pytests_report_gives_node_ids_and_reasons() {
@@ -271,8 +211,15 @@ mod tests {
         let mut failures = Failures::new();
         let mut run = |tests: &[&str], outcome, failed: &[&str]| {
             let strings = |texts: &[&str]| Vec::from_iter(texts.iter().map(|text| (*text).to_owned()));
-            let part = Ended::not_run("python", strings(tests), Duration::ZERO);
-            record(&mut failures, &Ended { outcome, ..part }, strings(failed));
+            let part = Ended {
+                name: "python".to_owned(),
+                arguments: strings(tests),
+                outcome,
+                started: Duration::ZERO,
+                ended: Duration::ZERO,
+                cpu: Duration::ZERO,
+            };
+            record(&mut failures, &part, strings(failed));
             failures.get("python").map(|tests| tests.join(" "))
         };
         assert_eq!(

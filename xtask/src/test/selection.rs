@@ -1,6 +1,7 @@
 //! Which parts a run has, and which of their tests.
 
 use super::parts::{self, PARTS, SUITES};
+use crate::schedule::Job;
 use anyhow::{Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,6 +52,20 @@ impl Selection {
     /// `None` for a part that is not selected.
     pub(super) fn tests(&self, part: &str) -> Option<&BTreeSet<String>> {
         self.0.get(part)
+    }
+
+    pub(super) fn jobs(&self) -> Vec<Job> {
+        let strings = |names: &[&str]| Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
+        Vec::from_iter(PARTS.iter().filter_map(|part| {
+            Some(Job {
+                name: part.name.to_owned(),
+                arguments: Vec::from_iter(self.tests(part.name)?.iter().cloned()),
+                needs: strings(part.needs),
+                after: strings(part.after),
+                niceness: part.niceness,
+                pool: None,
+            })
+        }))
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -1,0 +1,258 @@
+//! What `cargo xtask long` consists of. `faults` and `applications` run a part each. docs/internals/faults.md lists the faults.
+
+use crate::build::{self, ci_binary, release_binary};
+use crate::process::{self, cargo, command, output};
+use crate::pytest::Pytest;
+use crate::schedule::{Job, Pool, workers};
+use crate::{fuzz, instructions, oracles, package, released, setup, simulate};
+use anyhow::Result;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Ten times the power cuts of one node and the faults of a cluster, and 200 leaders that are killed.
+const MANY_FAULTS: &[&str] = &["--cycles", "300", "--rounds", "10"];
+const MANY_KILLS: &[&str] = &["tests/cluster/test_leader_kills.py", "-s", "--kills", "200"];
+/// Of each simulated world.
+const SEEDS: &str = "20000";
+/// Of the worlds that run openraft, which are much slower.
+const QUORUM_SEEDS: &str = "120";
+/// Two virtual hours of faults.
+const ONE_LONG_SEED: &[&str] = &["--fault-seconds", "7200", "--minutes", "0", "--reduce", "0"];
+/// Of each property test.
+const PROPERTY_CASES: &str = "5000";
+/// Of each fuzz target.
+const FUZZ_SECONDS: u32 = 30;
+/// Of each run of pytest or nextest.
+const TIME_MAX: Duration = Duration::from_secs(4 * 60 * 60);
+/// What `cargo xtask test` leaves out of its run on three nodes.
+const CLIENTS_ON_THREE_NODES: &[&str] = &[
+    "tests/clients/test_java_tools.py",
+    "tests/clients/groups/test_java_groups.py",
+    "tests/clients/groups/test_storm.py",
+];
+
+const TESTS: &str = "build/tests";
+const RELEASE: &str = "build/release";
+const PACKAGES: &str = "build/packages";
+const SIMULATOR: &str = "build/simulator";
+const INSTRUCTIONS: &str = "build/instructions";
+const FUZZERS: &str = "build/fuzzers";
+
+/// Steps of different kinds run side by side. Real servers wait much but have deadlines, so the others get the time that they leave.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    /// Runs only if another step needs it.
+    Build,
+    Computation,
+    Servers,
+    /// Looks for faults for a fixed time, so it needs a processor of its own. It starts after the steps with servers.
+    Search,
+}
+
+/// The unit of resuming.
+pub(super) struct Step {
+    /// `GROUP` or `GROUP/MEMBER`.
+    pub(super) name: String,
+    pub(super) kind: Kind,
+    /// Names of builds.
+    pub(super) needs: Vec<String>,
+    pub(super) run: Box<dyn Fn() -> Result<()>>,
+}
+
+impl Step {
+    pub(super) fn job(&self, all: &[Step]) -> Job {
+        let (name, size, niceness) = match self.kind {
+            Kind::Build => ("builds", 1, 10),
+            Kind::Computation => ("computations", 1, 10),
+            Kind::Servers => ("servers", workers() * 3 / 2, 0),
+            Kind::Search => ("searches", workers() / 2, 0),
+        };
+        let earlier = all.iter().filter(|other| self.kind == Kind::Search && other.kind == Kind::Servers);
+        Job {
+            name: self.name.clone(),
+            arguments: Vec::new(),
+            needs: self.needs.clone(),
+            after: Vec::from_iter(earlier.map(|other| other.name.clone())),
+            niceness,
+            pool: Some(Pool { name, size }),
+        }
+    }
+}
+
+fn step(kind: Kind, name: impl Into<String>, needs: &[&str], run: impl Fn() -> Result<()> + 'static) -> Step {
+    Step {
+        name: name.into(),
+        kind,
+        needs: Vec::from_iter(needs.iter().map(|name| (*name).to_owned())),
+        run: Box::new(run),
+    }
+}
+
+/// Those of one kind start in this order.
+pub(super) fn all() -> Result<Vec<Step>> {
+    Ok(Vec::from_iter(
+        [builds(), computations(), with_servers()?, searches()?].into_iter().flatten(),
+    ))
+}
+
+fn builds() -> Vec<Step> {
+    let mut steps = vec![
+        step(Kind::Build, TESTS, &[], build::tests),
+        step(Kind::Build, RELEASE, &[], || {
+            build::release()?;
+            process::run(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))
+        }),
+        step(Kind::Build, FUZZERS, &[], fuzz::build),
+        step(Kind::Build, SIMULATOR, &[], simulate::build),
+        step(Kind::Build, INSTRUCTIONS, &[], instructions::build),
+        step(Kind::Build, PACKAGES, &[], || package::run(&[])),
+    ];
+    steps.extend(
+        released::ALL
+            .iter()
+            .map(|old| step(Kind::Build, build_of(old), &[], || released::build(old))),
+    );
+    steps
+}
+
+fn build_of(release: &released::Release) -> String {
+    format!("build/{}", release.version)
+}
+
+fn computations() -> Vec<Step> {
+    let kind = Kind::Computation;
+    vec![
+        step(kind, "properties", &[TESTS], try_other_seeds),
+        step(kind, "instructions", &[INSTRUCTIONS], instructions::run),
+        step(kind, "simulation/hours", &[SIMULATOR], || simulate::run(ONE_LONG_SEED)),
+        step(kind, "simulation/machines", &[TESTS], simulate_machines),
+    ]
+}
+
+fn searches() -> Result<Vec<Step>> {
+    let kind = Kind::Search;
+    let mut steps = vec![
+        step(kind, "simulation/nodes", &[SIMULATOR], || simulate::run(&["--minutes", "10"])),
+        step(kind, "simulation/mirrors", &[SIMULATOR], || {
+            simulate::run(&["--mirror", "--minutes", "5"])
+        }),
+    ];
+    for target in fuzz::targets()? {
+        steps.push(step(kind, format!("fuzz/{target}"), &[FUZZERS], move || {
+            fuzz::run_target(&target, FUZZ_SECONDS)
+        }));
+    }
+    Ok(steps)
+}
+
+fn with_servers() -> Result<Vec<Step>> {
+    let kind = Kind::Servers;
+    let mut steps = vec![
+        step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings),
+        step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds),
+        step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()),
+    ];
+    for file in output(command("git", &["ls-files", "tests/faults/test_*.py"]))?
+        .lines()
+        .map(str::to_owned)
+    {
+        let name = file.trim_end_matches(".py").replace("tests/faults/test_", "faults/");
+        steps.push(step(kind, name, &[RELEASE], move || {
+            on_release(&[&file, "-s", "-v"]).arguments(MANY_FAULTS).run()
+        }));
+    }
+    let search = [
+        "grep",
+        "-lF",
+        "mark.long",
+        "--",
+        "tests/*/*.py",
+        ":!tests/faults",
+        ":!tests/upgrade",
+    ];
+    let marked = output(command("git", &search))?;
+    for suite in BTreeSet::from_iter(marked.lines().filter_map(|path| path.split('/').nth(1))) {
+        let needs: &[&str] = if suite == "packages" { &[RELEASE, PACKAGES] } else { &[RELEASE] };
+        let folder = format!("tests/{suite}");
+        steps.push(step(kind, format!("marked/{suite}"), needs, move || {
+            on_release(&[&folder, "-m", "long", "-v"]).run()
+        }));
+    }
+    steps.push(step(kind, "three-nodes", &[RELEASE], || {
+        on_release(CLIENTS_ON_THREE_NODES).nodes(3).run()
+    }));
+    for old in released::ALL {
+        steps.push(step(kind, format!("upgrade/{}", old.version), &[RELEASE, &build_of(old)], || {
+            on_release(&["tests/upgrade"]).env(released::VARIABLE, released::binary(old)?).run()
+        }));
+    }
+    Ok(steps)
+}
+
+/// `cargo xtask faults`: power cuts, kills, pauses, cut networks and broken disks against real processes. The figures of each test are
+/// shown (`-s`).
+pub(crate) fn faults(many: bool) -> Result<()> {
+    setup::run()?;
+    build::release()?;
+    let faults = on_release(&["tests/faults", "-s", "-v"]);
+    if !many {
+        return faults.run();
+    }
+    faults.arguments(MANY_FAULTS).run().and(on_release(MANY_KILLS).run())
+}
+
+/// `cargo xtask applications`: all tests of docs/developing/applications.md. `options` are pytest's.
+pub(crate) fn applications(options: &[String]) -> Result<()> {
+    setup::run()?;
+    build::binary()?;
+    let options = Vec::from_iter(options.iter().map(String::as_str));
+    pytest(&ci_binary(), &["tests/applications"]).arguments(&options).run()
+}
+
+/// In the profile of the tests, which keeps the assertions of the code.
+fn simulate_machines() -> Result<()> {
+    let mut tests = build::nextest(&["--profile=long", "--filterset=package(=dohle-sim)"])?;
+    tests.env("DOHLE_SIM_SEEDS", SEEDS).env("DOHLE_QUORUM_SEEDS", QUORUM_SEEDS);
+    process::run_within(TIME_MAX, tests)
+}
+
+/// `PROPTEST_RNG_SEED=N cargo xtask test --only rust` repeats the seed that this prints.
+fn try_other_seeds() -> Result<()> {
+    let seed = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    eprintln!("xtask long: {}={seed}", build::PROPTEST_SEED);
+    let filter = format!("--filterset={}", crates_with_property_tests()?.join(" | "));
+    let mut tests = build::nextest(&["--profile=long", &filter])?;
+    tests
+        .env(build::PROPTEST_SEED, seed.to_string())
+        .env("PROPTEST_CASES", PROPERTY_CASES);
+    process::run_within(TIME_MAX, tests)
+}
+
+/// As nextest's filters. `fuzz-replay` takes its seed from the same variable.
+fn crates_with_property_tests() -> Result<Vec<String>> {
+    let manifests = output(command("git", &["grep", "-l", "^proptest", "--", "crates/*/Cargo.toml"]))?;
+    let folders = manifests.lines().filter_map(|path| path.split('/').nth(1)).chain(["fuzz-replay"]);
+    Ok(Vec::from_iter(folders.map(|folder| format!("package(=dohle-{folder})"))))
+}
+
+fn on_release(arguments: &[&str]) -> Pytest {
+    pytest(&release_binary(), arguments)
+}
+
+fn pytest(binary: &Path, arguments: &[&str]) -> Pytest {
+    Pytest::new(binary, TIME_MAX).arguments(arguments)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_need_only_builds_that_exist() {
+        let builds = Vec::from_iter(builds().into_iter().map(|build| build.name));
+        for step in all().unwrap() {
+            assert!(step.needs.iter().all(|name| builds.contains(name)), "{}", step.name);
+        }
+    }
+}

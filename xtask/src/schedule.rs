@@ -1,0 +1,238 @@
+//! Runs the jobs of `cargo xtask test` and `cargo xtask long` side by side, each in a process of its own, and passes on what they print.
+
+use crate::process::command;
+use anyhow::{Context, Result, ensure};
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(crate) struct Job {
+    pub(crate) name: String,
+    /// They follow the name on the job's command line.
+    pub(crate) arguments: Vec<String>,
+    /// Jobs that must have passed, if they are run at all.
+    pub(crate) needs: Vec<String>,
+    /// Jobs that must have ended, if they are run at all.
+    pub(crate) after: Vec<String>,
+    pub(crate) niceness: u8,
+    pub(crate) pool: Option<Pool>,
+}
+
+/// Limits how many jobs of one kind run at once. They start in the order in which they were given.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Pool {
+    pub(crate) name: &'static str,
+    pub(crate) size: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Outcome {
+    Passed,
+    Failed,
+    /// A job that it needs has not passed.
+    NotRun,
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(match self {
+            Outcome::Passed => "passed",
+            Outcome::Failed => "FAILED",
+            Outcome::NotRun => "NOT RUN",
+        })
+    }
+}
+
+/// A job that is over. `started` and `ended` count from the start of the run.
+pub(crate) struct Ended {
+    pub(crate) name: String,
+    pub(crate) arguments: Vec<String>,
+    pub(crate) outcome: Outcome,
+    pub(crate) started: Duration,
+    pub(crate) ended: Duration,
+    pub(crate) cpu: Duration,
+}
+
+pub(crate) struct Scheduler {
+    /// Has a log for each job, and a copy of this program: cargo may replace the original during a run.
+    folder: PathBuf,
+    /// The hidden command of xtask that runs one job.
+    subcommand: &'static str,
+    _lock: File,
+}
+
+impl Scheduler {
+    /// Has `folder` to itself until it is dropped.
+    pub(crate) fn new(folder: PathBuf, subcommand: &'static str) -> Result<Scheduler> {
+        fs::create_dir_all(&folder)?;
+        let lock = File::create(folder.join("lock"))?;
+        ensure!(lock.try_lock().is_ok(), "another run is using {}", folder.display());
+        let _ = fs::remove_file(folder.join("xtask"));
+        fs::copy(std::env::current_exe()?, folder.join("xtask"))?;
+        Ok(Scheduler {
+            folder,
+            subcommand,
+            _lock: lock,
+        })
+    }
+
+    /// A job that fails stops only those that need it: one run shows all that is wrong. `on_end` is called as soon as a job has run.
+    pub(crate) fn run(&self, mut waiting: Vec<Job>, mut on_end: impl FnMut(&Ended) -> Result<()>) -> Result<Vec<Ended>> {
+        let start = Instant::now();
+        let (mut running, mut ended) = (Vec::<Running>::new(), Vec::<Ended>::new());
+        while !waiting.is_empty() || !running.is_empty() {
+            while let Some(index) = next_due(&waiting, &Vec::from_iter(running.iter().map(|running| &running.job))) {
+                let job = waiting.remove(index);
+                let blocks = |other: &Ended| job.needs.contains(&other.name) && other.outcome != Outcome::Passed;
+                if ended.iter().any(blocks) {
+                    ended.push(job.ended(Outcome::NotRun, start.elapsed(), Duration::ZERO, Duration::ZERO));
+                } else {
+                    running.push(self.start(job, start.elapsed())?);
+                }
+            }
+            #[allow(clippy::disallowed_methods, reason = "a log file gives no notice of new lines")]
+            std::thread::sleep(POLL_INTERVAL);
+            for mut job in std::mem::take(&mut running) {
+                match job.poll(start)? {
+                    Some(result) => {
+                        on_end(&result)?;
+                        ended.push(result);
+                    }
+                    None => running.push(job),
+                }
+            }
+        }
+        Ok(ended)
+    }
+
+    fn start(&self, job: Job, started: Duration) -> Result<Running> {
+        let path = self.folder.join(format!("{}.log", job.name.replace('/', "-")));
+        let log = File::create(&path).with_context(|| path.display().to_string())?;
+        // Some tests close the terminal of a node, which under `nohup` would go on.
+        let mut child = command("env", &["--default-signal=HUP", "nice", "-n", &job.niceness.to_string()]);
+        child
+            .arg(self.folder.join("xtask"))
+            .args([self.subcommand, &job.name])
+            .args(&job.arguments);
+        child.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        Ok(Running {
+            job,
+            child: child.spawn()?,
+            started,
+            log: BufReader::new(File::open(path)?),
+            unfinished_line: Vec::new(),
+        })
+    }
+}
+
+/// The index of the first waiting job that can start.
+fn next_due(waiting: &[Job], running: &[&Job]) -> Option<usize> {
+    let is_pending = |name: &String| waiting.iter().chain(running.iter().copied()).any(|job| job.name == *name);
+    let has_room = |pool: Pool| running.iter().filter(|job| job.pool == Some(pool)).count() < pool.size;
+    let is_due = |job: &Job| !job.needs.iter().chain(&job.after).any(is_pending) && job.pool.is_none_or(has_room);
+    waiting.iter().position(is_due)
+}
+
+impl Job {
+    fn ended(&self, outcome: Outcome, started: Duration, time: Duration, cpu: Duration) -> Ended {
+        Ended {
+            name: self.name.clone(),
+            arguments: self.arguments.clone(),
+            outcome,
+            started,
+            ended: started + time,
+            cpu,
+        }
+    }
+}
+
+struct Running {
+    job: Job,
+    child: Child,
+    /// Since the start of the run.
+    started: Duration,
+    /// A file and no pipe, which a server that outlives its test would keep open.
+    log: BufReader<File>,
+    unfinished_line: Vec<u8>,
+}
+
+impl Running {
+    fn poll(&mut self, start: Instant) -> Result<Option<Ended>> {
+        let cpu_before = cpu_of_children()?;
+        let status = self.child.try_wait()?;
+        self.print_new_lines(status.is_some())?;
+        let Some(status) = status else { return Ok(None) };
+        let outcome = if status.success() { Outcome::Passed } else { Outcome::Failed };
+        println!("[{}] {outcome}", self.job.name);
+        let (time, cpu) = (start.elapsed() - self.started, cpu_of_children()? - cpu_before);
+        Ok(Some(self.job.ended(outcome, self.started, time, cpu)))
+    }
+
+    fn print_new_lines(&mut self, is_last: bool) -> Result<()> {
+        loop {
+            self.log.read_until(b'\n', &mut self.unfinished_line)?;
+            if self.unfinished_line.is_empty() || !(is_last || self.unfinished_line.ends_with(b"\n")) {
+                return Ok(());
+            }
+            println!("[{}] {}", self.job.name, String::from_utf8_lossy(&self.unfinished_line).trim_end());
+            self.unfinished_line.clear();
+        }
+    }
+}
+
+/// User and system time of all descendants that have been waited for: `cutime` and `cstime` of proc(5), in hundredths of a second.
+fn cpu_of_children() -> Result<Duration> {
+    let stat = fs::read_to_string("/proc/self/stat")?;
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+    let ticks: Result<u64, _> = after_name.split_whitespace().skip(13).take(2).map(str::parse::<u64>).sum();
+    Ok(Duration::from_millis(10 * ticks.context("/proc/self/stat")?))
+}
+
+/// How many tests with real servers to run at once. They spend much of their time waiting.
+pub(crate) fn workers() -> usize {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    (2 * processors).min(8)
+}
+
+pub(crate) fn minutes(time: Duration) -> String {
+    format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn job(name: &str, needs: &[&str], pool: Option<Pool>) -> Job {
+        Job {
+            name: name.to_owned(),
+            arguments: Vec::new(),
+            needs: Vec::from_iter(needs.iter().map(|name| (*name).to_owned())),
+            after: Vec::new(),
+            niceness: 0,
+            pool,
+        }
+    }
+
+    #[test]
+    fn a_job_waits_only_for_jobs_of_this_run() {
+        let waiting = [job("test", &["build"], None), job("build", &["not selected"], None)];
+        assert_eq!(next_due(&waiting, &[]), Some(1));
+        assert_eq!(next_due(&waiting[..1], &[&waiting[1]]), None);
+        assert_eq!(next_due(&waiting[..1], &[]), Some(0));
+    }
+
+    #[test]
+    fn a_full_pool_holds_back_only_its_own_jobs() {
+        let [one, two] = [("one", 1), ("two", 2)].map(|(name, size)| Some(Pool { name, size }));
+        let running = [job("a", &[], one), job("b", &[], two), job("c", &[], two)];
+        let waiting = [job("d", &[], one), job("e", &[], two)];
+        assert_eq!(next_due(&waiting, &[&running[0], &running[1]]), Some(1));
+        assert_eq!(next_due(&waiting, &running.each_ref()), None);
+        assert_eq!(next_due(&waiting, &[&running[1]]), Some(0));
+    }
+}
