@@ -15,7 +15,7 @@ use dohle_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 use dohle_protocol::{ErrorCode, Request};
 use dohle_storage::{Disk, FaultyDisk, RealDisk};
 
-use crate::harness::free_port;
+use crate::harness::{becomes_true_async, free_port};
 
 /// Nothing takes longer than this, except where a test says so.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
@@ -250,15 +250,9 @@ pub(crate) async fn ask<R: Request>(address: &str, request: &R) -> R::Response {
 
 /// Asks until the answer is the expected one.
 pub(crate) async fn until<T: PartialEq + std::fmt::Debug>(expected: T, mut asked: impl AsyncFnMut() -> T) {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        let found = asked().await;
-        if found == expected {
-            return;
-        }
-        assert!(Instant::now() < end, "it is {found:?}, and has not become {expected:?}");
-        tokio::time::sleep(LOOK_AGAIN).await;
-    }
+    let mut last = None;
+    let has_become = becomes_true_async(async || *last.insert(asked().await) == expected).await;
+    assert!(has_become, "it is {last:?}, and has not become {expected:?}");
 }
 
 #[track_caller]

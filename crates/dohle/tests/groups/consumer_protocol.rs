@@ -1,9 +1,10 @@
 //! Our consumer with `group.protocol=consumer` (KIP-848), alone and beside librdkafka's.
 
-use crate::groups::fixture::{Fixture, TIMEOUT, eventually, send};
+use crate::groups::fixture::{Fixture, TIMEOUT, send};
 use crate::groups::journal::Journal;
 use crate::groups::member::Member;
 use crate::groups::mixed::Foreign;
+use crate::harness::eventually;
 use dohle_client::config::GroupProtocol;
 use dohle_client::consumer::ConsumeError;
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};

@@ -3,7 +3,7 @@
 //! Each test has a node of its own. With `DOHLE_TEST_BOOTSTRAP=host:port` they share that server instead, which may be Apache Kafka: it needs
 //! the [`SETTINGS`], and must not have run the tests before.
 
-use crate::harness::Node;
+use crate::harness::{Node, eventually};
 use bytes::Bytes;
 use dohle_client::admin::configs::ConfigChange;
 use dohle_client::admin::entity_configs::EntityType;
@@ -130,16 +130,4 @@ pub(crate) async fn send(producer: &Producer, topic: &str, numbers: Range<usize>
     for delivery in deliveries {
         delivery.wait().await.unwrap();
     }
-}
-
-/// Repeats a check that waits for the server, or for a poll, until it holds.
-pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let mut pace = tokio::time::interval(Duration::from_millis(10));
-    let repeat = async {
-        while !holds().await {
-            pace.tick().await;
-        }
-    };
-    let waited = tokio::time::timeout(TIMEOUT, Box::pin(repeat)).await;
-    waited.unwrap_or_else(|_| panic!("timed out waiting for this: {what}"));
 }

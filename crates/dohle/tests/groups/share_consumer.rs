@@ -1,6 +1,7 @@
 //! Our share consumer, and the admin calls for share groups.
 
-use crate::groups::fixture::{Fixture, TIMEOUT, eventually, send};
+use crate::groups::fixture::{Fixture, TIMEOUT, send};
+use crate::harness::eventually;
 use dohle_client::admin::entity_configs::EntityType;
 use dohle_client::share_consumer::{AcknowledgeType, ShareError, ShareRecord};
 use dohle_client::{ShareConsumer, ShareConsumerConfig, TopicPartition};

@@ -10,4 +10,4 @@ pub(crate) use connection::Connection;
 pub(crate) use node::{BINARY, Node};
 pub(crate) use ports::{free_port, free_ports};
 pub(crate) use requests::{EARLIEST, LATEST, fetch_request};
-pub(crate) use wait::{becomes_true, wait_until};
+pub(crate) use wait::{becomes_true, becomes_true_async, eventually, wait_until};

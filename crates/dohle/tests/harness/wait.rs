@@ -26,3 +26,18 @@ pub(crate) fn becomes_true(mut condition: impl FnMut() -> bool) -> bool {
 pub(crate) fn wait_until(what: &str, condition: impl FnMut() -> bool) {
     assert!(becomes_true(condition), "timed out waiting until {what}");
 }
+
+/// [`becomes_true`] for a condition that sends requests. The timeout also ends one that hangs.
+pub(crate) async fn becomes_true_async(mut condition: impl AsyncFnMut() -> bool) -> bool {
+    let mut pace = tokio::time::interval(INTERVAL_MAX);
+    let repeat = async {
+        while !condition().await {
+            pace.tick().await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, Box::pin(repeat)).await.is_ok()
+}
+
+pub(crate) async fn eventually(what: &str, condition: impl AsyncFnMut() -> bool) {
+    assert!(becomes_true_async(condition).await, "timed out waiting until {what}");
+}
