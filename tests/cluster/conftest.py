@@ -10,6 +10,13 @@ def pytest_addoption(parser):
     parser.addoption("--kills", type=int, default=10, help="leaders that are killed with -9 in a run")
 
 
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """More kills take longer."""
+    for item in items:
+        if item.path.name == "test_leader_kills.py":
+            item.add_marker(pytest.mark.timeout(1500 + 30 * config.getoption("--kills", default=10)))
+
+
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory, request):
     """Settings are those that the file names in CLUSTER."""

@@ -57,7 +57,6 @@ def lose_a_tail(cluster, topic, writer):
     cluster.wait_in_sync(topic)
 
 
-@pytest.mark.timeout(1800)
 def test_nothing_acknowledged_by_all_is_lost_when_leaders_are_killed(shared, tmp_path, request, own):
     cluster, chance = shared, random.Random(7)
     safe, unsafe, careless = topics = ("kills-all", "kills-1", "kills-0")
