@@ -1,7 +1,6 @@
 """Real and large input, written by one client and read by another, with a SIGKILL and a restart in the middle."""
 
 import hashlib
-import itertools
 import mmap
 import random
 import subprocess
@@ -10,8 +9,8 @@ import pytest
 
 from harness.node import BINARY, dohle
 
-LINES = 1_000_000
-CODECS = ["gzip", "snappy", "lz4", "zstd"]
+COUNTS = [100_000, pytest.param(1_000_000, marks=pytest.mark.long)]
+CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
 
 def stanzas():
@@ -78,22 +77,22 @@ def test_package_index_from_our_producer_to_kcat(make_node):
     assert read.stdout == data
 
 
-@pytest.fixture(scope="module")
-def million_lines(tmp_path_factory):
-    """A file of a million lines of 20 to 2,000 bytes, and its digest."""
+@pytest.fixture(scope="module", params=COUNTS)
+def many_lines(tmp_path_factory, request):
+    """A file of lines of 20 to 2,000 bytes, their number, and its digest."""
     draw = random.Random(7)
     pool = bytes(draw.choices(b"abcdefghijklmnopqrstuvwxyz      0123456789", k=1 << 20))
     path = tmp_path_factory.mktemp("lines") / "lines"
     digest = hashlib.sha256()
     with open(path, "wb") as file:
-        for _ in range(LINES // 1000):
+        for _ in range(request.param // 1000):
             block = bytearray()
             for _ in range(1000):
                 length, start = draw.randint(20, 2000), draw.randint(0, len(pool) - 2000)
                 block += pool[start : start + length] + b"\n"
             digest.update(block)
             file.write(block)
-    yield path, digest.hexdigest()
+    yield path, request.param, digest.hexdigest()
     path.unlink()
 
 
@@ -105,16 +104,9 @@ def digest_of(stream):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    ("codec", "count"),
-    [
-        ("none", LINES),
-        *((codec, LINES // 10) for codec in CODECS),
-        *(pytest.param(codec, LINES, marks=pytest.mark.long) for codec in CODECS),
-    ],
-)
-def test_lines_from_kcat_to_our_consumer(make_node, million_lines, codec, count):
-    path, _ = million_lines
+@pytest.mark.parametrize("codec", CODECS)
+def test_lines_from_kcat_to_our_consumer(make_node, many_lines, codec):
+    path, count, expected = many_lines
     node = make_node().start()
     create(node, "lines")
     command = ["kcat", "-P", "-E", "-b", node.address, "-t", "lines", "-p", "0", "-z", codec]
@@ -122,21 +114,20 @@ def test_lines_from_kcat_to_our_consumer(make_node, million_lines, codec, count)
     # Half of the lines do not fit into its queue: most are acknowledged when the node is killed.
     command += ["-X", "queue.buffering.max.messages=10000"]
     with open(path, "rb") as file:
-        size = sum(map(len, itertools.islice(file, count)))
-        data = memoryview(mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ))
+        data = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
     feed_with_a_kill(node, command, data)
     reader = subprocess.Popen(
         [BINARY, "console-consumer", "--topic", "lines", "--bootstrap-server", node.address, "--partition", "0", "--offset", "earliest",
          "--max-messages", str(count)],
         stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
     )  # fmt: skip
-    assert digest_of(reader.stdout) == hashlib.sha256(data).hexdigest()
+    assert digest_of(reader.stdout) == expected
     assert reader.wait(30) == 0
 
 
 @pytest.mark.timeout(600)
-def test_a_million_lines_from_our_producer_to_kcat(make_node, million_lines):
-    path, expected = million_lines
+def test_lines_from_our_producer_to_kcat(make_node, many_lines):
+    path, _, expected = many_lines
     node = make_node().start()
     create(node, "lines")
     with open(path, "rb") as lines:

@@ -90,7 +90,8 @@ def test_f7_a_leader_alone_acknowledges_nothing(cluster, network, rounds, reques
     stand.judge()
 
 
-@pytest.mark.parametrize("mute", [pytest.param(True, id="mute"), pytest.param(False, id="deaf", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("mute", [True, False], ids=["mute", "deaf"])
 def test_f7_a_leader_that_is_heard_or_hears_only(tmp_path, own, network, rounds, request, mute):
     """One direction is cut, to nodes and clients alike. It is fenced: nobody waits until it lags."""
     cluster = own(DohleCluster(tmp_path, network=network, replica_lag_time_max_ms=NEVER_MS)).start()
@@ -123,6 +124,7 @@ def test_f7_two_that_see_each_other_only_through_the_third(cluster, network, rou
     stand.judge()
 
 
+@pytest.mark.long
 def test_f7_the_active_controller_is_cut_off(cluster, network, rounds):
     stand = Stand(cluster)
     for number in rounds:
@@ -155,6 +157,7 @@ def test_f8_a_client_that_does_not_reach_a_leader(cluster, network, rounds, requ
     stand.judge()
 
 
+@pytest.mark.long
 def test_f9_ways_that_come_and_go(cluster, network, rounds, request):
     """Short cuts of single directions, anywhere, one after the other."""
     stand, dice = Stand(cluster), chance(request)

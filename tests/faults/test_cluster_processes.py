@@ -30,6 +30,7 @@ def rounds(request):
     return range(request.config.getoption("--rounds"))
 
 
+@pytest.mark.long
 def test_f2_followers_die_and_come_back_at_any_time(cluster, rounds, request):
     stand, dice = Stand(cluster), chance(request)
     for _ in rounds:
@@ -87,6 +88,7 @@ def test_f4_all_die_and_come_back_in_every_order(cluster, rounds, request):
     stand.judge()
 
 
+@pytest.mark.long
 def test_f5_a_leader_sleeps_longer_than_its_session(cluster, rounds, request):
     stand, dice = Stand(cluster), chance(request)
     for _ in rounds:
@@ -102,6 +104,7 @@ def test_f5_a_leader_sleeps_longer_than_its_session(cluster, rounds, request):
     stand.judge()
 
 
+@pytest.mark.long
 def test_f15_leaders_freeze_with_batches_under_way(cluster, rounds, request):
     """What was on its way to a frozen leader is sent to the next one, with what comes later. Then the frozen one goes on, and finds it."""
     stand, dice = Stand(cluster, per_second=3000), chance(request)

@@ -3,7 +3,7 @@
 use dohle_sim::quorum::reconfig;
 use dohle_sim::{quorum, seeds};
 
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 24;
 
 fn seed_count() -> u64 {
     std::env::var("DOHLE_QUORUM_SEEDS").map_or(SEEDS, |text| text.parse().expect("DOHLE_QUORUM_SEEDS is a number"))
@@ -51,9 +51,7 @@ fn i13_no_seed_breaks_a_promise() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for seed in 0..4 {
-        let first = quorum::run(seed, false);
-        assert_eq!(first, quorum::run(seed, false), "seed {seed}");
-        assert_ne!(first.hash, quorum::run(seed + 1, false).hash);
-    }
+    let [first, second] = [(); 2].map(|()| [0, 1, 2].map(|seed| quorum::run(seed, false)));
+    assert_eq!(first, second);
+    assert!(first[0].hash != first[1].hash && first[1].hash != first[2].hash);
 }

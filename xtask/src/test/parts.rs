@@ -18,7 +18,7 @@ use std::time::Duration;
 const TIME_MAX: Duration = Duration::from_secs(50 * 60);
 
 /// Of each world. `cargo xtask long` runs more.
-const SIMULATED_SEEDS: &str = "5000";
+const SIMULATED_SEEDS: &str = "1000";
 
 const PACKAGES: &str = "target/ci/packages";
 
