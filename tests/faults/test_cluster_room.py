@@ -23,7 +23,8 @@ CHECKPOINT_MS = 500
 
 @pytest.fixture
 def rounds(request):
-    return range(request.config.getoption("--rounds"))
+    """At least two: a disk that is full again must be reported again."""
+    return range(max(2, request.config.getoption("--rounds")))
 
 
 def produce(address, topic, count, size=100_000):

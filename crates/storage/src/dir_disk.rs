@@ -43,8 +43,6 @@ struct Refusal {
     since: Option<Instant>,
     /// When it was looked last whether the trouble is over.
     looked: Option<Instant>,
-    /// When this was said last: trouble that comes and goes is not said each time.
-    said: Option<Instant>,
     /// Bytes that are left of the reserve.
     reserve: u64,
 }
@@ -177,17 +175,14 @@ impl DirDisk {
             if !self.change_state(WORKS, REFUSES) {
                 return;
             }
-            let now = Instant::now();
-            refusal.since = Some(now);
+            refusal.since = Some(Instant::now());
             refusal.looked = None;
-            if refusal.said.is_none_or(|said| now - said >= limits::TROUBLE_SAID_PAUSE) {
-                refusal.said = Some(now);
-                tracing::error!(
-                    dir = %self.dir.display(),
-                    "the log directory rejects writes: {trouble} ({error}). To recover, {}. Reads are not affected",
-                    trouble.advice()
-                );
-            }
+            // Each time, like the recovery, so that the last line in the log is true.
+            tracing::error!(
+                dir = %self.dir.display(),
+                "the log directory rejects writes: {trouble} ({error}). To recover, {}. Reads are not affected",
+                trouble.advice()
+            );
         }
         self.tell();
     }

@@ -27,9 +27,6 @@ pub const ROOM_BYTES_MIN: u64 = 4 << 20;
 /// While a directory takes no records, it is looked this often whether the trouble is over.
 pub const TROUBLE_LOOK_PAUSE: Duration = Duration::from_secs(1);
 
-/// Trouble that comes back is said again after this time.
-pub const TROUBLE_SAID_PAUSE: Duration = Duration::from_secs(60);
-
 /// How long, and how often, the cleaner tries to sync a directory between two steps of a swap while no file can be opened.
 pub const SWAP_SYNC_PATIENCE: Duration = Duration::from_secs(5);
 pub const SWAP_SYNC_PAUSE: Duration = Duration::from_millis(20);
