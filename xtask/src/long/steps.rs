@@ -19,8 +19,8 @@ const SEEDS: &str = "20000";
 const QUORUM_SEEDS: &str = "120";
 /// Two virtual hours of faults.
 const ONE_LONG_SEED: &[&str] = &["--fault-seconds", "7200", "--minutes", "0", "--reduce", "0"];
-/// Of each property test.
-const PROPERTY_CASES: &str = "5000";
+/// Of each property test. A common `PROPTEST_CASES` would override the few cases of the expensive ones, which then take hours.
+const PROPERTY_SEEDS: u64 = 3;
 /// Of each fuzz target.
 const FUZZ_SECONDS: u32 = 30;
 /// Of each run of pytest or nextest.
@@ -217,16 +217,17 @@ fn simulate_machines() -> Result<()> {
     process::run_within(TIME_MAX, tests)
 }
 
-/// `PROPTEST_RNG_SEED=N cargo xtask test --only rust` repeats the seed that this prints.
+/// `PROPTEST_RNG_SEED=N cargo xtask test --only rust` repeats a seed that this prints.
 fn try_other_seeds() -> Result<()> {
-    let seed = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    eprintln!("xtask long: {}={seed}", build::PROPTEST_SEED);
+    let first = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let filter = format!("--filterset={}", crates_with_property_tests()?.join(" | "));
-    let mut tests = build::nextest(&["--profile=long", &filter])?;
-    tests
-        .env(build::PROPTEST_SEED, seed.to_string())
-        .env("PROPTEST_CASES", PROPERTY_CASES);
-    process::run_within(TIME_MAX, tests)
+    for seed in first..first + PROPERTY_SEEDS {
+        eprintln!("xtask long: {}={seed}", build::PROPTEST_SEED);
+        let mut tests = build::nextest(&["--profile=long", &filter])?;
+        tests.env(build::PROPTEST_SEED, seed.to_string());
+        process::run_within(TIME_MAX, tests)?;
+    }
+    Ok(())
 }
 
 /// As nextest's filters. `fuzz-replay` takes its seed from the same variable.
