@@ -69,7 +69,7 @@ OPTIONAL = {
     "test_keeper.py::test_keeper_start": 10,
     "test_keeper.py::test_keeper_requests": 80,
     "test_agent.py::test_agent_into_a_topic[socket]": 50,
-    "test_hbase.py::test_agent_into_hbase": 150,
+    "test_hbase.py::test_agent_into_hbase": 220,
     "test_mirror.py::test_cpu_beside_mirror_maker": 180,
     "test_balancer.py::test_filling_a_new_broker": 90,
     "test_balancer.py::test_planning_time": 15,

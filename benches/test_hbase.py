@@ -59,9 +59,11 @@ def test_agent_into_hbase(tmp_path: Path, page: Page, request: pytest.FixtureReq
         loaders = [Loader(kind, cluster, tmp_path) for kind in (FlumeWithHBase, Agent)]
         for loader in loaders:
             request.addfinalizer(loader.collector.start().kill)
-            # The two clients use different code in the region server, so each warms that up too.
-            for pid, seconds_max in [(loader.collector.pid, 40), (cluster.process.pid, 10)]:
-                warm_up([pid], functools.partial(loader.load, EVENTS // 3), seconds_max)
+        for loader in loaders:
+            # The two clients use different code in the region server, so each warms that up too. The compiler pauses for seconds
+            # before it has finished, so a turn is longer than that.
+            for pid, seconds_max in [(cluster.process.pid, 10), (loader.collector.pid, 120)]:
+                warm_up([pid], functools.partial(loader.load, 3 * EVENTS), seconds_max)
         reports: dict[str, list[Report]] = {loader.table: [] for loader in loaders}
         for loader in loaders * MAIN_ROUNDS:
             reports[loader.table].append(measured(loader.collector, functools.partial(loader.load, EVENTS)))
