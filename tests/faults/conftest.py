@@ -14,10 +14,10 @@ def pytest_addoption(parser):
 
 
 def pytest_collection_modifyitems(config, items):
-    """More rounds take longer; whatever hangs is ended."""
+    """More rounds and cycles take longer; whatever hangs is ended."""
     for item in items:
         if pathlib.Path(__file__).parent in item.path.parents and not item.get_closest_marker("timeout"):
-            item.add_marker(pytest.mark.timeout(600 + 180 * config.getoption("--rounds")))
+            item.add_marker(pytest.mark.timeout(600 + 180 * config.getoption("--rounds") + 15 * config.getoption("--cycles")))
 
 
 @pytest.fixture

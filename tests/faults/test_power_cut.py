@@ -120,7 +120,6 @@ def create_topic(node, name, **config):
     admin.create_topics([NewTopic(name, PARTITIONS, 1, config=settings)])[name].result(30)
 
 
-@pytest.mark.timeout(1800)
 def test_nothing_acknowledged_is_lost(disk, make_node, request):
     random.seed(1)
     node = make_node(log_journal_bytes=SMALL_JOURNAL_BYTES)
