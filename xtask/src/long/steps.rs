@@ -65,7 +65,7 @@ impl Step {
         let (name, size, niceness) = match self.kind {
             Kind::Build => ("builds", 1, 10),
             Kind::Computation => ("computations", 1, 10),
-            Kind::Servers => ("servers", workers() * 3 / 2, 0),
+            Kind::Servers => ("servers", workers(), 0),
             Kind::Search => ("searches", workers() / 2, 0),
         };
         let earlier = all.iter().filter(|other| self.kind == Kind::Search && other.kind == Kind::Servers);
