@@ -184,7 +184,7 @@ fn with_servers() -> Result<Vec<Step>> {
     }));
     for old in released::ALL {
         steps.push(step(kind, format!("upgrade/{}", old.version), &[RELEASE, &build_of(old)], || {
-            on_release(&["tests/upgrade"]).env(released::VARIABLE, released::binary(old)?).run()
+            upgrade(old)
         }));
     }
     Ok(steps)
@@ -208,6 +208,15 @@ pub(crate) fn applications(options: &[String]) -> Result<()> {
     build::binary()?;
     let options = Vec::from_iter(options.iter().map(String::as_str));
     pytest(&ci_binary(), &["tests/applications"]).arguments(&options).run()
+}
+
+fn upgrade(old: &released::Release) -> Result<()> {
+    let mut tests = on_release(&["tests/upgrade"]);
+    // It has no keeper, and with `CI` set a skipped test fails.
+    if old.version == "0.1.0" {
+        tests = tests.arguments(&["--ignore=tests/upgrade/test_keeper_upgrade.py"]);
+    }
+    tests.env(released::VARIABLE, released::binary(old)?).run()
 }
 
 /// In the profile of the tests, which keeps the assertions of the code.
