@@ -58,7 +58,7 @@ def write_at_each_member(ensemble: Ensemble, written: list[str]) -> None:
                 stranger.retry(stranger.set, "/written/0", b"")
 
 
-def test_an_ensemble_is_upgraded_member_by_member(released: str, tmp_path: pathlib.Path) -> None:
+def test_an_ensemble_is_upgraded_member_by_member(released: str, is_before_0_3: bool, tmp_path: pathlib.Path) -> None:
     if subprocess.run([released, "zookeeper", "start", "--help"], capture_output=True, check=False).returncode != 0:
         pytest.skip("0.1.0 has no keeper")
     ensemble, authority = Ensemble(tmp_path, 3, maxSessionTimeout=600_000), Authority(tmp_path / "authority")
@@ -69,6 +69,8 @@ def test_an_ensemble_is_upgraded_member_by_member(released: str, tmp_path: pathl
         stack.callback(ensemble.kill)
         for member in ensemble.members:
             member.command = (released, *member.command[1:])
+            # 0.2.0 refuses the key that shortens them.
+            member.short_timings = not is_before_0_3
         leader = ensemble.start().leader()
         holder = connect(stack, ensemble.hosts)
         with contextlib.suppress(NodeExistsError):
