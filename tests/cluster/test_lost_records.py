@@ -1,4 +1,4 @@
-"""The alarm "this replica has lost records" is raised when a log is gone, and not by kills alone."""
+"""The alarm "this replica has lost records" is raised when a log is gone, and not by kills alone. A possible loss is a warning."""
 
 import shutil
 from collections.abc import Callable
@@ -41,3 +41,16 @@ def test_only_a_log_that_existed_can_be_lost(tmp_path: Path, own: Callable[[Dohl
     victim.start()
     assert all(f"{log}: {ALARM}" in victim.said() for log in lost), victim.log()
     assert victim.said().count(ALARM) == len(lost)
+
+
+def test_the_last_in_sync_replica_warns_when_it_starts_after_a_crash(tmp_path: Path, own: Callable[[DohleCluster], DohleCluster]) -> None:
+    """No other replica runs, and the metadata with which this one starts already has the partition as recovering."""
+    cluster = own(DohleCluster(tmp_path, brokers=2, controllers=1, min_insync_replicas=1)).start()
+    last, other = cluster.members.values()
+    cluster.create("t", assignment=[[last.id, other.id]])
+    cluster.write("t", b"record")
+    other.kill()
+    cluster.wait("one replica is in sync", lambda: cluster.partitions("t", [last.id])[0].isr == {last.id})
+    last.kill()
+    last.start()
+    assert "t-0: acknowledged records may be missing" in last.said(), last.log()

@@ -57,8 +57,14 @@ impl MetadataApplier {
             node.configure_io_budgets();
             node.replicas.start(&assignments.all(), &version, delay);
             for topic in version.image.topics().iter() {
-                let partitions = topic.partitions.iter();
-                partitions.for_each(|(index, partition)| report_for_unclean_recovery(node, topic.id, *index, partition));
+                for (index, partition) in topic.partitions.iter() {
+                    // This broker's own registration after a crash can be the cause, and no later change shows it.
+                    // A single replica has no follower whose return would end the recovery.
+                    if partition.recovering && partition.replicas.len() > 1 && partition.replicas.contains(&node.services.me) {
+                        warn_about_possible_loss(&topic.name, *index);
+                    }
+                    report_for_unclean_recovery(node, topic.id, *index, partition);
+                }
             }
         })
         .await;
@@ -219,6 +225,10 @@ fn apply_tier_pointers(node: &ReplicaNode, image: &ClusterImage, changed: &[(Top
     }
 }
 
+fn warn_about_possible_loss(topic: &str, index: PartitionIndex) {
+    tracing::warn!("{topic}-{index}: acknowledged records may be missing: no remaining replica is known to hold all of them");
+}
+
 /// The controller uses the metadata to request the log end offsets of a partition.
 fn report_for_unclean_recovery(node: &ReplicaNode, topic: TopicId, index: PartitionIndex, partition: &PartitionImage) {
     let (services, me) = (&node.services, node.services.me);
@@ -245,8 +255,7 @@ fn change_partitions(node: &ReplicaNode, image: &ClusterImage, assignments: &Ass
         assignments.of_partitions(topic, partitions.iter().map(|partition| (partition.index, &partition.now)))
     };
     for partition in changed.iter().filter(|partition| partition.may_have_lost_records()) {
-        let (name, index) = (&partition.topic, partition.index);
-        tracing::warn!("{name}-{index}: acknowledged records may be missing: no remaining replica is known to hold all of them");
+        warn_about_possible_loss(&partition.topic, partition.index);
     }
     for partition in changed.iter().filter(|partition| !partition.now.leader.is_none()) {
         if partition.before.as_ref().is_some_and(PartitionImage::is_in_doubt) {

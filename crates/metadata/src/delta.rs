@@ -52,7 +52,13 @@ impl PartitionDelta {
     /// Whether committed records may be missing from here on: the leader was elected uncleanly, or the last replica in sync was restarted
     /// after a crash.
     pub fn may_have_lost_records(&self) -> bool {
-        self.now.recovering && self.before.as_ref().is_some_and(|before| !before.recovering)
+        let Some(before) = self.before.as_ref().filter(|_| self.now.recovering) else {
+            return false;
+        };
+        // A partition that has not recovered from one loss can have another.
+        let held_all = |id| before.isr.contains(id) || before.elr.contains(id);
+        let is_unclean = !self.now.leader.is_none() && !held_all(&self.now.leader);
+        !before.recovering || !before.is_in_doubt() && (self.now.is_in_doubt() || is_unclean)
     }
 }
 

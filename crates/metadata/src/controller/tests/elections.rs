@@ -79,6 +79,30 @@ fn an_unclean_election_is_held_only_where_nobody_leads_and_is_told() {
 }
 
 #[test]
+fn each_further_loss_is_reported_before_the_partition_has_recovered() {
+    let mut cluster = Cluster::of(3);
+    cluster.on_replicas(&[1, 2, 3]);
+    propose(&mut cluster, &[1]).unwrap();
+    let mut is_reported = |change: &dyn Fn(&mut Cluster)| {
+        let before = cluster.image.clone();
+        change(&mut cluster);
+        let delta = Delta::between(&before, &cluster.image);
+        delta.partitions.iter().any(|partition| partition.may_have_lost_records())
+    };
+    let elect_uncleanly = |cluster: &mut Cluster| assert_eq!(elect_one(cluster, UNCLEAN), ErrorCode::None);
+    assert!(!is_reported(&|cluster| cluster.fence(1)));
+    assert!(is_reported(&elect_uncleanly));
+    assert!(!is_reported(&|cluster| cluster.fence(2)));
+    assert!(!is_reported(&|cluster| cluster.alive(2)), "the same leader is back");
+    assert!(!is_reported(&|cluster| cluster.fence(2)));
+    assert!(is_reported(&elect_uncleanly));
+    assert!(is_reported(&|cluster| {
+        kill(cluster, 3);
+        cluster.register(3, 903).unwrap();
+    }));
+}
+
+#[test]
 fn an_unclean_election_prefers_who_once_held_all() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
