@@ -176,8 +176,7 @@ impl DirDisk {
                 return;
             }
             refusal.since = Some(Instant::now());
-            refusal.looked = None;
-            // Each time, like the recovery, so that the last line in the log is true.
+            // Each time, like the recovery, so that the last line in the log is true. `looked` limits both to one a second.
             tracing::error!(
                 dir = %self.dir.display(),
                 "the log directory rejects writes: {trouble} ({error}). To recover, {}. Reads are not affected",
@@ -361,6 +360,8 @@ mod tests {
         // The reserve is there again.
         disk.set_free_bytes(Some(0));
         dir_disk.replace(Path::new("/data/vote"), b"4").unwrap();
+        // However often the trouble comes and goes, it is checked once a second.
+        assert!(dir_disk.refuses_records() && dir_disk.refusal.lock().looked.is_some());
     }
 
     #[test]

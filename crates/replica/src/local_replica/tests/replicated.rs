@@ -344,11 +344,8 @@ fn a_follower_without_room_for_a_new_segment_begins_anew_when_there_is_room() {
         };
         cell.on_fetch_response(ask(&cell).token, bounds, Bytes::new(), Instant::now())
     };
-    disk.fail(Operation::Open, "50.log", io::ErrorKind::StorageFull, 2);
-    assert_eq!(
-        [reset(), reset(), reset()],
-        [FetcherStep::WriteFailed, FetcherStep::WriteFailed, FetcherStep::Truncated]
-    );
+    disk.fail(Operation::Open, "50.log", io::ErrorKind::StorageFull, 1);
+    assert_eq!([reset(), reset()], [FetcherStep::WriteFailed, FetcherStep::Truncated]);
     assert_eq!((cell.finish_truncation(OTHER), end(&cell)), (FetcherStep::Continue, 50));
     let token = ask(&cell).token;
     assert_eq!(
