@@ -17,8 +17,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let (steps, mut progress) = (steps::all()?, Progress::of_work_tree()?);
     let mut selected = Vec::from_iter(steps.iter().filter(|step| step.kind != Kind::Build));
     if arguments == ["--list"] {
-        for Step { name, .. } in selected {
-            println!("{:<8} {name}", if progress.has_passed(name) { "passed" } else { "to run" });
+        for step in selected {
+            println!("{:<8} {}", if progress.has_passed(step) { "passed" } else { "to run" }, step.name);
         }
         return Ok(());
     }
@@ -33,9 +33,11 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         ),
     }
     setup::run()?;
-    let ended = scheduler.run(jobs(&steps, &selected, &progress), |step| match step.outcome {
-        Outcome::Passed => progress.add(&step.name),
-        Outcome::Failed | Outcome::NotRun => Ok(()),
+    let ended = scheduler.run(jobs(&steps, &selected, &progress), |ended| {
+        let passed = selected
+            .iter()
+            .find(|step| step.name == ended.name && ended.outcome == Outcome::Passed);
+        passed.map_or(Ok(()), |step| progress.add(step))
     })?;
     finish(&ended)
 }
@@ -62,7 +64,7 @@ fn select<'a>(mut steps: Vec<&'a Step>, names: &str) -> Result<Vec<&'a Step>> {
 
 /// The selected steps that have not passed yet, and the builds that they need. Those always run: their output may have been deleted.
 fn jobs(all: &[Step], selected: &[&Step], progress: &Progress) -> Vec<Job> {
-    let open = Vec::from_iter(selected.iter().filter(|step| !progress.has_passed(&step.name)));
+    let open = Vec::from_iter(selected.iter().filter(|step| !progress.has_passed(step)));
     let is_wanted = |step: &&Step| open.iter().any(|open| open.name == step.name || open.needs.contains(&step.name));
     Vec::from_iter(all.iter().filter(is_wanted).map(|step| step.job(all)))
 }
@@ -100,22 +102,39 @@ mod tests {
     }
 
     #[test]
-    fn a_run_has_the_named_steps_that_have_not_passed_on_this_commit_and_their_builds() {
+    fn a_run_has_the_named_steps_that_have_not_passed_on_their_sources_and_their_builds() {
         let folder = std::env::temp_dir().join(format!("dohle-long-{}", std::process::id()));
-        let progress = |commit| Progress::open(&folder, commit).unwrap();
-        let (selection, whole) = (
-            "faults/groups,oracles",
-            "build/tests build/release oracles/recordings oracles/zookeeper faults/groups",
-        );
-        assert_eq!(names(selection, &progress("one")).unwrap(), whole);
-        for step in ["build/tests", "build/release", "oracles/recordings", "faults/groups"] {
-            progress("one").add(step).unwrap();
+        let with_changed = |paths: &[&str]| {
+            let sources = paths.iter().map(|path| ((*path).to_owned(), 1));
+            Progress::open(&folder, sources.collect()).unwrap()
+        };
+        let selection = "faults/groups,oracles,marked/agent";
+        let whole = "build/tests build/release oracles/recordings oracles/zookeeper faults/groups marked/agent";
+        assert_eq!(names(selection, &with_changed(&[])).unwrap(), whole);
+        for step in steps::all().unwrap().iter().filter(|step| step.name != "oracles/zookeeper") {
+            with_changed(&[]).add(step).unwrap();
         }
-        assert_eq!(names(selection, &progress("one")).unwrap(), "build/tests oracles/zookeeper");
-        assert_eq!(names(selection, &progress("two")).unwrap(), whole);
-        progress("one").clear().unwrap();
-        assert_eq!(names(selection, &progress("one")).unwrap(), whole);
-        assert!(names("oracle", &progress("one")).is_err());
+        let rest = "build/tests oracles/zookeeper";
+        for (path, expected) in [
+            ("README.md", rest),
+            ("docs/reference/benchmarks.md", rest),
+            ("tests/faults/test_journal.py", rest),
+            (
+                "tests/faults/test_groups.py",
+                "build/tests build/release oracles/zookeeper faults/groups",
+            ),
+            (
+                "docs/getting-started/tutorial.md",
+                "build/tests build/release oracles/zookeeper marked/agent",
+            ),
+            ("tests/harness/cluster.py", whole),
+            ("crates/broker/src/lib.rs", whole),
+        ] {
+            assert_eq!(names(selection, &with_changed(&[path])).unwrap(), expected, "{path}");
+        }
+        with_changed(&[]).clear().unwrap();
+        assert_eq!(names(selection, &with_changed(&[])).unwrap(), whole);
+        assert!(names("oracle", &with_changed(&[])).is_err());
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -57,10 +57,17 @@ pub(super) struct Step {
     pub(super) kind: Kind,
     /// Names of builds.
     pub(super) needs: Vec<String>,
+    /// The Python tests, scripts and pages that it uses, as prefixes of paths.
+    pub(super) reads: Vec<String>,
     pub(super) run: Box<dyn Fn() -> Result<()>>,
 }
 
 impl Step {
+    fn reads(self, prefixes: &[&str]) -> Step {
+        let reads = Vec::from_iter(prefixes.iter().map(|prefix| (*prefix).to_owned()));
+        Step { reads, ..self }
+    }
+
     pub(super) fn job(&self, all: &[Step]) -> Job {
         let (name, size, niceness) = match self.kind {
             Kind::Build => ("builds", 1, 10),
@@ -85,6 +92,7 @@ fn step(kind: Kind, name: impl Into<String>, needs: &[&str], run: impl Fn() -> R
         name: name.into(),
         kind,
         needs: Vec::from_iter(needs.iter().map(|name| (*name).to_owned())),
+        reads: Vec::new(),
         run: Box::new(run),
     }
 }
@@ -151,16 +159,13 @@ fn with_servers() -> Result<Vec<Step>> {
     let mut steps = vec![
         step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings),
         step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds),
-        step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()),
+        step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()).reads(&MANY_KILLS[..1]),
     ];
-    for file in output(command("git", &["ls-files", "tests/faults/test_*.py"]))?
-        .lines()
-        .map(str::to_owned)
-    {
+    for file in output(command("git", &["ls-files", "tests/faults/test_*.py"]))?.lines() {
         let name = file.trim_end_matches(".py").replace("tests/faults/test_", "faults/");
-        steps.push(step(kind, name, &[RELEASE], move || {
-            on_release(&[&file, "-s", "-v"]).arguments(MANY_FAULTS).run()
-        }));
+        let path = file.to_owned();
+        let run = move || on_release(&[&path, "-s", "-v"]).arguments(MANY_FAULTS).run();
+        steps.push(step(kind, name, &[RELEASE], run).reads(&[file]));
     }
     let search = [
         "grep",
@@ -174,18 +179,16 @@ fn with_servers() -> Result<Vec<Step>> {
     let marked = output(command("git", &search))?;
     for suite in BTreeSet::from_iter(marked.lines().filter_map(|path| path.split('/').nth(1))) {
         let needs: &[&str] = if suite == "packages" { &[RELEASE, PACKAGES] } else { &[RELEASE] };
-        let folder = format!("tests/{suite}");
-        steps.push(step(kind, format!("marked/{suite}"), needs, move || {
-            on_release(&[&folder, "-m", "long", "-v"]).run()
-        }));
+        let folder = format!("tests/{suite}/");
+        let path = folder.clone();
+        let run = move || on_release(&[&path, "-m", "long", "-v"]).run();
+        steps.push(step(kind, format!("marked/{suite}"), needs, run).reads(&[&folder, "docs/", "benches/"]));
     }
-    steps.push(step(kind, "three-nodes", &[RELEASE], || {
-        on_release(CLIENTS_ON_THREE_NODES).nodes(3).run()
-    }));
+    let run = || on_release(CLIENTS_ON_THREE_NODES).nodes(3).run();
+    steps.push(step(kind, "three-nodes", &[RELEASE], run).reads(CLIENTS_ON_THREE_NODES));
     for old in released::ALL {
-        steps.push(step(kind, format!("upgrade/{}", old.version), &[RELEASE, &build_of(old)], || {
-            upgrade(old)
-        }));
+        let name = format!("upgrade/{}", old.version);
+        steps.push(step(kind, name, &[RELEASE, &build_of(old)], || upgrade(old)).reads(&["tests/upgrade/"]));
     }
     Ok(steps)
 }
