@@ -160,12 +160,22 @@ impl Checker {
                         let reader = self.reader(step.now_ms, group, &topic.name);
                         demand!(reader.is_none(), "{reader:?} reads {}, and its offsets are deleted", topic.name);
                     }
-                    ErrorCode::GroupSubscribedToTopic => demand!(self.has_somebody(group), "{group} is empty"),
+                    ErrorCode::GroupSubscribedToTopic => {
+                        demand!(self.has_somebody(group) || self.may_be_rebalancing(group), "{group} is empty");
+                    }
                     other => return Err(Violation(format!("OffsetDelete gets the response {other}"))),
                 }
             }
         }
         Ok(())
+    }
+
+    /// A group whose members have all left stays subscribed until its rebalance ends. That can wait for the initial delay, or for a
+    /// member id that was handed out.
+    fn may_be_rebalancing(&self, group: &str) -> bool {
+        let is_delayed = self.config.initial_rebalance_delay_ms > 0;
+        let live = self.groups.get(group);
+        live.is_some_and(|live| live.protocol.is_some() || live.generation == 0 && is_delayed)
     }
 
     /// A member that is subscribed to the topic, for sure.
