@@ -39,9 +39,12 @@ REBALANCES = [
 ]
 # One subtest of 0045 expects the topics of a regular expression one heartbeat after the named ones. We assign both at once.
 # Another unsubscribes during a revocation, after which librdkafka 2.12 hangs or sends an invalid join. It is flaky on Kafka too, if that
-# assigns without delay.
+# assigns without delay. These two fail on Kafka as well:
+# - 0118, whenever its second consumer joins before the first.
+# - 0089's subtest with a log queue, when a leave's response arrives before librdkafka 2.12 has revoked the partitions. It then keeps them.
 LIBRDKAFKA_TESTS = [
-    *(number for number in librdkafka.CONSUMER_TESTS if number not in ("0045", "0113")),
+    *(number for number in librdkafka.CONSUMER_TESTS if number not in ("0045", "0089", "0113", "0118")),
+    *(f"0089:{part}" for part in ("do_test:", "rejoin_after_interval_expire", "reset_with_consumer_cb")),
     *(f"0113:{part}" for part in REBALANCES),
 ]
 
@@ -78,7 +81,9 @@ def librdkafka_runner(cluster: Cluster, folder: pathlib.Path, number: str, subte
 def test_librdkafka(cluster: Cluster, name: str, tmp_path: pathlib.Path, own: Callable) -> None:
     number, _, subtests = name.partition(":")
     output = output_of(own(librdkafka_runner(cluster, tmp_path, number, subtests)))
-    assert not subtests or re.search(rf"\[ .*{subtests}.*: PASS", output)
+    # This subtest prints only that it starts.
+    outcome = r":\d+ \]" if subtests == "reset_with_consumer_cb" else ": PASS"
+    assert not subtests or re.search(rf"\[ .*{subtests}.*{outcome}", output)
     assert re.search(rf"Test {number}_\w+ PASSED", output), output[-LOG_TAIL:]
 
 
