@@ -190,6 +190,8 @@ def test_the_alert_about_repaired_records_fires_and_clears(cluster: Monitored) -
     cluster.create("rotten", assignment=[[1, 2, 3]], segment_bytes=1 << 20)
     cluster.fill("rotten")
     cluster.check_identical("rotten")
+    # A rate needs a sample from before the repair.
+    cluster.prometheus.wait_for(f'dohle_repaired_ranges_total{{instance="{cluster.targets[2]}"}}')
     cluster.prometheus.wait_until_clear("DiskChangesData")
     with min((cluster.members[2].data / "rotten-0").glob("*.log")).open("r+b") as segment:
         os.pwrite(segment.fileno(), b"#", 1000)
