@@ -9,8 +9,6 @@ from harness.cluster import DohleCluster, Member
 from harness.node import BINARY, dohle
 from harness.stand import Stand
 
-# A controller that stops hands over to the highest id among the voters that are caught up, so nodes 2 and 3 take turns. In this order,
-# one of them runs each binary for as long as the cluster is mixed.
 UPGRADE_ORDER = (3, 1, 2)
 HANDOVERS_MAX = 20
 RECORDS_PER_SECOND = 100
@@ -34,7 +32,16 @@ def make_active(cluster: DohleCluster, binary: str) -> None:
         active = cluster.members[cluster.controller()]
         if active.command[0] == binary:
             return
-        restart(cluster, active, active.command[0])
+        # A voter with a faster build would always be the one that is caught up, unless it is paused.
+        rivals = [member for member in cluster.members.values() if member is not active and member.command[0] != binary]
+        for rival in rivals:
+            rival.pause()
+        status = active.stop()
+        for rival in rivals:
+            rival.go_on()
+        assert status == 0
+        active.start()
+        cluster.wait_in_sync("t")
     raise AssertionError(f"no node that runs {binary} became the active controller:\n{cluster.logs()}")
 
 
