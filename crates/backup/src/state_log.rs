@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dohle_metadata::topic_name::{CONSUMER_OFFSETS, SCHEMAS, SHARE_GROUP_STATE};
-use dohle_protocol::batch::{self, RecordBatch};
+use dohle_protocol::batch::{self, BatchHeader, RecordBatch};
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::coordinator_records::GroupRecord;
@@ -104,8 +104,22 @@ fn offset_name(key: Bytes) -> Option<String> {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+enum Unreadable {
+    #[error("its offsets are out of range")]
+    Offsets,
+    #[error(transparent)]
+    Records(#[from] RecordError),
+}
+
+/// The offset after the batch; `None` if no log can have its offsets.
+fn end_offset(header: &BatchHeader) -> Option<Offset> {
+    Some(header.next_offset()).filter(|end| Offset::ZERO <= header.base_offset && header.base_offset < *end)
+}
+
 /// A marker, or the records of a batch that is not a control batch.
-fn content(batch: &RecordBatch) -> Result<(Option<EndTxnMarker>, Vec<Record>), RecordError> {
+fn content(batch: &RecordBatch) -> Result<(Option<EndTxnMarker>, Vec<Record>), Unreadable> {
+    end_offset(&batch.header).ok_or(Unreadable::Offsets)?;
     if batch.header.is_control() {
         return Ok((EndTxnMarker::from_batch(batch)?, Vec::new()));
     }
@@ -121,8 +135,8 @@ fn compaction_gaps(copy: &[Bytes]) -> BTreeMap<Offset, Offset> {
     for chunk in copy {
         let chunk_start = next;
         for RecordBatch { header, .. } in batch::batches(chunk.clone()).flatten() {
-            let end = header.last_offset() + 1;
-            if next + i64::from(header.record_count) < end {
+            let Some(end) = end_offset(&header) else { continue };
+            if end - next > i64::from(header.record_count) {
                 gaps.insert(next, chunk_start);
             }
             next = end;

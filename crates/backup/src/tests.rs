@@ -271,6 +271,22 @@ fn an_unreadable_batch_is_skipped_and_a_lost_abort_commits_nothing() {
 }
 
 #[test]
+fn a_batch_with_impossible_offsets_is_skipped_and_named() {
+    let mut log = Log::default();
+    log.write(None, commit("app", 1));
+    log.write(None, commit("app", 2));
+    for offset in [i64::MIN, -1, i64::MAX] {
+        let mut changed = log.0[0].bytes.to_vec();
+        batch::patch_base_offset(&mut changed, Offset(offset));
+        let chunks = [changed.into(), joined(&log.0[1..])];
+        let restored = restore_log(CONSUMER_OFFSETS, &chunks, &Cut::default(), &ends(100), 1);
+        assert_eq!(commits(&restored), ["app 2"]);
+        let expected = format!("the batch at offset {offset} (its offsets are out of range)");
+        assert_eq!(restored.unreadable, [expected]);
+    }
+}
+
+#[test]
 fn a_share_group_has_acknowledged_nothing_beyond_the_end() {
     let snapshot = |start_offset, ranges: &[(i64, i64)]| {
         let batch = |&(first_offset, last_offset): &(i64, i64)| StateBatch {
