@@ -54,3 +54,17 @@ def test_the_last_in_sync_replica_warns_when_it_starts_after_a_crash(tmp_path: P
     last.kill()
     last.start()
     assert "t-0: acknowledged records may be missing" in last.said(), last.log()
+
+
+def test_single_replicas_that_do_not_sync_get_one_warning_per_crash(tmp_path: Path, own: Callable[[DohleCluster], DohleCluster]) -> None:
+    cluster = own(DohleCluster(tmp_path, brokers=1, min_insync_replicas=1)).start()
+    (node,) = cluster.members.values()
+    for policy in ("commit", "interval", "os"):
+        cluster.create(policy, replicas=1, flush_policy=policy)
+        cluster.write(policy, b"record")
+    node.kill()
+    node.start()
+    assert "acknowledged records may be missing from 2 partitions" in node.said(), node.log()
+    assert node.stop() == 0
+    node.start()
+    assert node.said().count("acknowledged records may be missing") == 1, node.log()

@@ -3,6 +3,7 @@
 mod copies;
 mod moves;
 mod offline;
+mod startup_warnings;
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -241,6 +242,7 @@ impl ReplicaTable {
             }
         }
         self.warn_of_never_created(assignments);
+        self.warn_of_unsynced(assignments);
         // Nobody waits for an acknowledgement yet, and after a crash each log has something to sync.
         let holds: Vec<_> = self.directories().iter().map(|directory| directory.committer().hold()).collect();
         self.open_all(assignments, true);
@@ -254,22 +256,6 @@ impl ReplicaTable {
                 dir = %log.dir.display(),
                 "stray log: the metadata do not have this partition, and do not show that it was deleted; its log is kept. Remove the \
                  directory if it is not needed"
-            );
-        }
-    }
-
-    /// One line for all assigned partitions whose logs this node has not created yet. A restored backup looks the same.
-    fn warn_of_never_created(&self, assignments: &[TopicAssignment]) {
-        let found = self.found.lock();
-        let all = assignments
-            .iter()
-            .flat_map(|topic| topic.partition_ids().map(move |id| (&topic.name, id)));
-        let mut new = all.filter(|(name, id)| self.was_created(*id) == Some(false) && !found.contains_key(&(Arc::clone(name), id.1)));
-        if let Some((name, (_, index))) = new.next() {
-            tracing::warn!(
-                "creating empty logs for {} partitions, such as {name}-{index}, that were assigned to this broker while it was down. If its \
-                 data directory was restored from a backup, they are newer than the backup",
-                1 + new.count()
             );
         }
     }

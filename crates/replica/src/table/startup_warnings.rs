@@ -1,0 +1,42 @@
+//! Warns at startup about partitions that may lack records, although their logs show no loss.
+
+use std::sync::Arc;
+
+use super::{ReplicaTable, TopicAssignment};
+
+impl ReplicaTable {
+    /// One line for all assigned partitions whose logs this node has not created yet. A restored backup looks the same.
+    pub(super) fn warn_of_never_created(&self, assignments: &[TopicAssignment]) {
+        let found = self.found.lock();
+        let all = assignments
+            .iter()
+            .flat_map(|topic| topic.partition_ids().map(move |id| (&topic.name, id)));
+        let mut new = all.filter(|(name, id)| self.was_created(*id) == Some(false) && !found.contains_key(&(Arc::clone(name), id.1)));
+        if let Some((name, (_, index))) = new.next() {
+            tracing::warn!(
+                "creating empty logs for {} partitions, such as {name}-{index}, that were assigned to this broker while it was down. If its \
+                 data directory was restored from a backup, they are newer than the backup",
+                1 + new.count()
+            );
+        }
+    }
+
+    /// One line for all partitions whose only replica acknowledges before it syncs, and was not closed. The controller marks those that
+    /// have more replicas.
+    pub(super) fn warn_of_unsynced(&self, assignments: &[TopicAssignment]) {
+        let found = self.found.lock();
+        let unsynced = assignments.iter().filter(|topic| !topic.settings.replication.always_syncs(1));
+        let unreplicated = unsynced.flat_map(|topic| {
+            let partitions = topic.partitions.iter().filter(|(_, assignment)| assignment.replicas.len() == 1);
+            partitions.map(|(index, _)| (Arc::clone(&topic.name), *index))
+        });
+        let mut at_risk = unreplicated.filter(|key| found.get(key).is_some_and(|(_, directory)| !directory.files().clean_shutdown()));
+        if let Some((name, index)) = at_risk.next() {
+            tracing::warn!(
+                "this broker did not shut down cleanly. If its machine crashed or lost power, acknowledged records may be missing from {} \
+                 partitions, such as {name}-{index}, that have one replica and a flush.policy other than commit",
+                1 + at_risk.count()
+            );
+        }
+    }
+}
