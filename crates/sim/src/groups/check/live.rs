@@ -41,6 +41,8 @@ pub(super) struct LiveGroup {
     pub(super) members: BTreeMap<String, LiveMember>,
     /// What the members subscribed to when the generation began.
     pub(super) generation_topics: BTreeSet<String>,
+    /// A member of this generation may be subscribed to any topic.
+    pub(super) has_unreadable_subscription: bool,
     /// Ids that were handed out, and when they become invalid.
     pub(super) pending: BTreeMap<String, i64>,
     /// A generation has begun, and nothing has happened since that could end it before its assignment is there.
@@ -155,8 +157,10 @@ impl LiveGroup {
 
     pub(super) fn note_generation_topics(&mut self) {
         let protocol = self.protocol.as_deref().unwrap_or_default();
-        let subscriptions = self.members.values().filter_map(|member| member.subscription(protocol));
-        self.generation_topics = subscriptions.filter_map(assignment::topics_of).flatten().collect();
+        let subscriptions = self.members.values().map(|member| member.subscription(protocol));
+        let topics = Vec::from_iter(subscriptions.map(|subscription| subscription.and_then(assignment::topics_of)));
+        self.has_unreadable_subscription = topics.contains(&None);
+        self.generation_topics = topics.into_iter().flatten().flatten().collect();
     }
 
     pub(super) fn holder(&self, instance: &str) -> Option<(&String, &LiveMember)> {

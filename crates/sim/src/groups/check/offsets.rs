@@ -161,7 +161,8 @@ impl Checker {
                         demand!(reader.is_none(), "{reader:?} reads {}, and its offsets are deleted", topic.name);
                     }
                     ErrorCode::GroupSubscribedToTopic => {
-                        demand!(self.has_somebody(group) || self.may_be_rebalancing(group), "{group} is empty");
+                        let may_be_subscribed = self.has_somebody(group) || self.may_still_be_subscribed(group, &topic.name);
+                        demand!(may_be_subscribed, "{group} is empty");
                     }
                     other => return Err(Violation(format!("OffsetDelete gets the response {other}"))),
                 }
@@ -172,10 +173,13 @@ impl Checker {
 
     /// A group whose members have all left stays subscribed until its rebalance ends. That can wait for the initial delay, or for a
     /// member id that was handed out.
-    fn may_be_rebalancing(&self, group: &str) -> bool {
+    fn may_still_be_subscribed(&self, group: &str, topic: &str) -> bool {
         let is_delayed = self.config.initial_rebalance_delay_ms > 0;
         let live = self.groups.get(group);
-        live.is_some_and(|live| live.protocol.is_some() || live.generation == 0 && is_delayed)
+        live.is_some_and(|live| match live.protocol {
+            Some(_) => live.has_unreadable_subscription || live.generation_topics.contains(topic),
+            None => live.generation == 0 && is_delayed,
+        })
     }
 
     /// A member that is subscribed to the topic, for sure.
