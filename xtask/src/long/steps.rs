@@ -131,7 +131,7 @@ fn build_of(release: &released::Release) -> String {
 fn computations() -> Vec<Step> {
     let kind = Kind::Computation;
     vec![
-        step(kind, "properties", &[TESTS], try_other_seeds),
+        step(kind, "properties", &[TESTS], try_other_seeds).reads(&["docs/"]),
         step(kind, "instructions", &[INSTRUCTIONS], instructions::run),
         step(kind, "simulation/hours", &[SIMULATOR], || simulate::run(ONE_LONG_SEED)),
         step(kind, "simulation/machines", &[TESTS], simulate_machines),
