@@ -10,6 +10,7 @@ const SIMULATED: &[&str] = &[
     "client-core",
     "controller-client",
     "coordinator-runtime",
+    "mirror-runtime",
     "node",
     "quorum",
     "raft",
