@@ -42,6 +42,7 @@ fn node(node: &Node) -> Value {
         NodeState::Fenced => "fenced",
         NodeState::Silent => "silent",
         NodeState::Away => "away",
+        NodeState::Unknown => "unknown",
     };
     let process = node.process.as_ref();
     json!({

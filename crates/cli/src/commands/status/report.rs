@@ -73,6 +73,8 @@ pub(super) enum NodeState {
     Fenced,
     Silent,
     Away,
+    /// A dedicated controller that has sent no report, in a quorum without a leader.
+    Unknown,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -146,6 +146,7 @@ fn node_cells(node: &Node) -> Vec<String> {
         NodeState::Fenced => "FENCED",
         NodeState::Silent => "not responding",
         NodeState::Away => "AWAY",
+        NodeState::Unknown => "unknown",
     };
     let process = node.process.as_ref();
     let or_nothing = |text: Option<String>| text.unwrap_or_else(|| NOTHING.to_owned());

@@ -56,17 +56,21 @@ fn replicas(partition: &Partition) -> impl Iterator<Item = i32> {
     partition.replicas.iter().copied()
 }
 
-/// Of a node that is a controller alone, only the quorum knows.
+/// A dedicated controller is known to run if the active one hears from it, or a broker has relayed its report.
 fn state(facts: &Facts, id: i32, is_broker: bool, voter: Option<&Voter>) -> NodeState {
     let is_known = facts.metadata.brokers.contains_key(&id);
     if facts.unanswered.silent.contains_key(&id) {
         NodeState::Silent
     } else if facts.fenced_but_running.contains(&id) {
         NodeState::Fenced
-    } else if is_known || facts.has_full_disk(id) || (!is_broker && voter.is_some_and(|voter| voter.state != VoterState::Away)) {
+    } else if is_known || facts.has_full_disk(id) {
         NodeState::InService
     } else {
-        NodeState::Away
+        match voter.filter(|_| !is_broker).map(|voter| voter.state) {
+            None | Some(VoterState::Away) => NodeState::Away,
+            Some(VoterState::Unknown) if !facts.reports.contains_key(&id) => NodeState::Unknown,
+            Some(_) => NodeState::InService,
+        }
     }
 }
 
@@ -101,7 +105,7 @@ fn find_trouble(facts: &Facts, node: &Node, findings: &mut Findings) {
         }),
         // A full disk is reported below.
         NodeState::Fenced if !facts.has_full_disk(node.id) => findings.add(&NODE_FENCED, || (name(), "responds, but is fenced".to_owned())),
-        NodeState::Away | NodeState::Fenced | NodeState::InService => {}
+        NodeState::Away | NodeState::Fenced | NodeState::InService | NodeState::Unknown => {}
     }
     if let Some(damaged @ 1..) = facts.reports.get(&node.id).map(|report| report.damaged_replicas) {
         findings.add(&RECORDS_DAMAGED, || (name(), format!("in {damaged} of its replicas")));
@@ -189,6 +193,25 @@ mod tests {
             ("node_away", 2, "node 3 at h:3: registered, but not sending heartbeats".to_owned()),
         ];
         assert_eq!(findings.told(), told);
+    }
+
+    #[test]
+    fn without_a_leader_a_dedicated_controller_is_in_service_only_if_it_reports() {
+        let mut facts = facts(&[], vec![]);
+        facts.reports.insert(1, Default::default());
+        let voter = |id| Voter {
+            id,
+            address: None,
+            state: VoterState::Unknown,
+            lag: 0,
+        };
+        let quorum = Quorum {
+            leader: None,
+            epoch: 1,
+            voters: vec![voter(1), voter(2)],
+        };
+        let nodes = judge(&facts, Some(&quorum), &mut Findings::default());
+        assert_eq!([nodes[0].state, nodes[1].state], [NodeState::InService, NodeState::Unknown]);
     }
 
     #[test]

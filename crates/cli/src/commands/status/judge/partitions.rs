@@ -121,7 +121,7 @@ fn named(nodes: &BTreeMap<i32, &Node>, ids: &[i32], in_service: &str) -> String 
     let name = |id: &i32| {
         let node = nodes.get(id);
         let state = match node.map_or(NodeState::Away, |node| node.state) {
-            NodeState::Away => " (not in service)",
+            NodeState::Away | NodeState::Unknown => " (not in service)",
             NodeState::Silent => " (not responding)",
             _ if node.is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_full && !dir.is_offline)) => " (its disk is full)",
             _ if node.is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_offline)) => " (has a log directory offline)",
