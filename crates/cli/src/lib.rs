@@ -42,6 +42,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+pub use commands::status::status_as_json;
 use dohle_protocol::version;
 use dohle_service::logging;
 pub use manual::command_reference;

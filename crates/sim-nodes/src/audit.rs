@@ -15,12 +15,14 @@ use crate::history::{Log, Logs};
 use crate::operator::partitions;
 use crate::os::now;
 use crate::plan::Plan;
+use crate::status;
 use crate::topics::{self, EVENTS};
 
 const STALL_MAX: Duration = Duration::from_secs(20);
 
-/// What `dohle status` goes by: all replicas are in sync, and no node reports a problem.
-pub(crate) async fn health(admin: &Admin, plan: &Plan) -> Result<()> {
+/// All replicas are in sync, no node reports a problem, and `dohle status` agrees.
+pub(crate) async fn health(admin: &Admin, shared: &Shared) -> Result<()> {
+    let plan = &shared.plan;
     for (name, partition) in partitions(admin).await? {
         let is_complete = [&partition.replicas, &partition.in_sync].map(Vec::len) == [plan.replication_factor(); 2];
         ensure!(is_complete && partition.leader >= 0, "{name} is {partition:?}");
@@ -43,7 +45,7 @@ pub(crate) async fn health(admin: &Admin, plan: &Plan) -> Result<()> {
             );
         }
     }
-    Ok(())
+    status::ensure_healthy(shared).await
 }
 
 /// One step of `dohle cluster flush`, which completes only if the store has every object that a pointer names.

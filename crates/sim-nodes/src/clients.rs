@@ -5,7 +5,7 @@ mod producers;
 mod streams;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::history::{Checked, History, RecordId};
 use crate::node::CLIENT_PORT;
 use crate::os::{self, MachineId, host_name};
 use crate::plan::{Client, Plan};
-use crate::trace;
+use crate::{status, trace};
 
 pub(crate) const CONSUMER_GROUP: &str = "readers";
 pub(crate) const COPIER_GROUP: &str = "copiers";
@@ -35,6 +35,8 @@ pub(crate) struct Shared {
     pub(crate) leader: Cell<MachineId>,
     /// New connections go to the second cluster.
     pub(crate) uses_mirror: Cell<bool>,
+    /// The nodes whose process is not running.
+    pub(crate) down_since: RefCell<BTreeMap<MachineId, Duration>>,
 }
 
 impl Shared {
@@ -45,6 +47,7 @@ impl Shared {
             plan,
             history: RefCell::default(),
             progress: RefCell::default(),
+            down_since: RefCell::default(),
         })
     }
 
@@ -107,6 +110,11 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
         Client::StreamsMember => streams::process(&shared, index).await,
         Client::Copier => consumers::copy(&shared, index).await,
         Client::Replayer => consumers::replay(&shared).await,
+        Client::Monitor => loop {
+            status::check_outages(&shared).await?;
+            shared.completed(client);
+            think(6_000).await;
+        },
     }
 }
 

@@ -17,6 +17,7 @@ mod rare_events;
 mod reduce;
 mod restore;
 mod scenario;
+mod status;
 mod store;
 mod topics;
 mod trace;

@@ -99,7 +99,7 @@ pub(crate) fn config(plan: &Plan, id: MachineId, data_dir: &str) -> NodeConfig {
 
 #[derive(Default)]
 pub(crate) struct Node {
-    id: MachineId,
+    pub(crate) id: MachineId,
     disk: FaultyDisk,
     pid: Pid,
     stop: CancellationToken,
@@ -117,6 +117,10 @@ impl Node {
         }
     }
 
+    pub(crate) fn is_running(&self) -> bool {
+        os::with(|os| os.is_running(self.pid))
+    }
+
     /// Ends the faults whose time is over, and starts the node if it should run.
     pub(crate) fn supervise(&mut self, plan: &Plan) {
         if self.power_cycle_at.take_if(|time| *time <= now()).is_some() {
@@ -124,7 +128,7 @@ impl Node {
         }
         // Another program takes whatever the node frees.
         self.disk.set_free_bytes((now() < self.full_until).then_some(0));
-        if now() < self.down_until || os::with(|os| os.is_running(self.pid)) {
+        if now() < self.down_until || self.is_running() {
             return;
         }
         self.disk.clear_faults();

@@ -53,6 +53,8 @@ pub(crate) enum Client {
     Copier,
     /// Reads from the start again and again.
     Replayer,
+    /// Runs `dohle status` again and again.
+    Monitor,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

@@ -54,7 +54,7 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
     if plan.balancing.is_some() {
         balancing::settle(world, &admin, plan).await;
     }
-    world.wait_for("a healthy status", async || audit::health(&admin, plan).await).await;
+    wait_for_health(world, &shared, &admin).await;
     let next_id = shared.history.borrow().next_id();
     shared.history.borrow_mut().scratch_kept_from = next_id;
     wait_for_progress(world, &shared).await;
@@ -92,7 +92,7 @@ async fn run(shared: Rc<Shared>) -> Result<()> {
             .wait_for("a flush", async || audit::flush(&admin, plan, flush_step::POLL).await)
             .await;
     }
-    world.wait_for("a healthy status", async || audit::health(&admin, plan).await).await;
+    wait_for_health(world, &shared, &admin).await;
     trace::finish()
 }
 
@@ -123,6 +123,12 @@ pub(crate) async fn wait_for_progress(world: &mut World, shared: &Shared) {
         Ok(())
     };
     world.wait_for("progress of all clients", all_work).await;
+}
+
+async fn wait_for_health(world: &mut World, shared: &Shared, admin: &Admin) {
+    world
+        .wait_for("a healthy status", async || audit::health(admin, shared).await)
+        .await;
 }
 
 pub(crate) async fn check_contents(world: &mut World, shared: &Shared, admin: &Admin) -> Logs {

@@ -74,10 +74,15 @@ impl World {
     }
 
     fn supervise(&mut self) {
-        self.nodes
-            .iter_mut()
-            .chain(&mut self.mirror_nodes)
-            .for_each(|node| node.supervise(&self.shared.plan));
+        for node in self.nodes.iter_mut().chain(&mut self.mirror_nodes) {
+            node.supervise(&self.shared.plan);
+            let mut down_since = self.shared.down_since.borrow_mut();
+            if node.is_running() {
+                down_since.remove(&node.id);
+            } else {
+                down_since.entry(node.id).or_insert_with(now);
+            }
+        }
         for Application {
             client,
             index,

@@ -25,6 +25,7 @@ fn assert_replays(plan: &str) -> String {
         .lines()
         .zip(second.lines())
         .for_each(|(first, second)| assert_eq!(first, second));
+    assert_eq!(first.len(), second.len());
     first
 }
 
@@ -32,6 +33,12 @@ fn assert_replays(plan: &str) -> String {
 fn records_survive_a_power_cut_of_the_leader_with_the_same_trace_in_two_processes() {
     let trace = assert_replays("leader-loses-power");
     assert_eq!(trace.lines().filter(|line| line.ends_with(" is ready")).count(), 4);
+}
+
+#[test]
+fn status_shows_no_dead_controller_in_service_with_or_without_a_majority() {
+    let text = simulate("--plan tests/plans/controllers-are-down.json --reduce 0", 0);
+    assert!(text.contains("status: reported an outage"), "{text}");
 }
 
 #[test]

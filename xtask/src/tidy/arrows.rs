@@ -105,6 +105,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-sim-nodes",
         &[
             "dohle-broker",
+            "dohle-cli",
             "dohle-client",
             "dohle-client-core",
             "dohle-coordinator",

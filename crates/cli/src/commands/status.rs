@@ -84,6 +84,13 @@ async fn status(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// What `dohle status --bootstrap-server SERVERS --format json` prints, for a caller that has its own runtime.
+pub async fn status_as_json(servers: &str) -> anyhow::Result<serde_json::Value> {
+    let args = StatusArgs::try_parse_from(["status", "--bootstrap-server", servers])?;
+    let report = look(&config(&args)?, &mut None, Duration::from_millis(args.timeout)).await?;
+    Ok(json::to_json(&report, &args.server.flags()))
+}
+
 fn config(args: &StatusArgs) -> anyhow::Result<ClientConfig> {
     let mut properties = properties_of(args.server.command_config.as_ref())?;
     properties.set("bootstrap.servers", &args.server.bootstrap_server);

@@ -142,5 +142,6 @@ fn clients(random: &mut Random) -> Vec<Client> {
     ] {
         clients.extend(std::iter::repeat_n(client, *random.pick(&[0, 0, 0, 1, 2])));
     }
+    clients.extend(random.chance(500).then_some(Client::Monitor));
     clients
 }
