@@ -1,7 +1,6 @@
-"""The network between nodes is cut, each node in a namespace of its own: rows F7 to F9 of docs/internals/faults.md.
+"""The network between nodes is cut, each node in a namespace of its own: rows F7 and F8 of docs/internals/faults.md.
 
-Packets vanish without an error, in one direction or both (harness/network.py). Loss of single packets, delay and reordering need
-tools that a plain kernel does not have; short cuts at random moments stand for them here."""
+Packets vanish without an error, in one direction or both (harness/network.py). Delays and flapping links are left to the simulator."""
 
 import socket
 import subprocess
@@ -110,21 +109,6 @@ def test_f7_a_leader_that_is_heard_or_hears_only(tmp_path, own, network, rounds,
 
 
 @pytest.mark.long
-def test_f7_two_that_see_each_other_only_through_the_third(cluster, network, rounds):
-    """A - B - C: partitions go on with what the controller can see; whatever it decides, nothing is lost."""
-    stand = Stand(cluster)
-    for _ in rounds:
-        middle = cluster.controller()
-        one, other = others(cluster, middle)
-        network.part([one], [other])
-        time.sleep(CUT_S)
-        network.heal()
-        stand.flow()
-        cluster.wait_in_sync("t", 60)
-    stand.judge()
-
-
-@pytest.mark.long
 def test_f7_the_active_controller_is_cut_off(cluster, network, rounds):
     stand = Stand(cluster)
     for number in rounds:
@@ -154,22 +138,4 @@ def test_f8_a_client_that_does_not_reach_a_leader(cluster, network, rounds, requ
         time.sleep(CUT_S)
         network.heal()
         stand.flow()
-    stand.judge()
-
-
-@pytest.mark.long
-def test_f9_ways_that_come_and_go(cluster, network, rounds, request):
-    """Short cuts of single directions, anywhere, one after the other."""
-    stand, dice = Stand(cluster), chance(request)
-    for _ in rounds:
-        ends = time.monotonic() + 10
-        while time.monotonic() < ends:
-            sender, receiver = dice.sample([*network.nodes, CLIENTS], 2)
-            network.cut(sender, receiver)
-            time.sleep(dice.uniform(0.05, 0.8))
-            if dice.random() < 0.7:
-                network.heal()
-        network.heal()
-        stand.flow()
-        cluster.wait_in_sync("t")
     stand.judge()

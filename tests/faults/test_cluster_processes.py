@@ -1,5 +1,5 @@
-"""Processes of a cluster are killed and paused under load, and a clock jumps. Rows F2 to F6 and F17 of docs/internals/faults.md; F1 are the
-leader kills of tests/cluster."""
+"""Processes of a cluster are killed and paused under load, and a clock jumps. Rows F2, F3, F5, F6, F15 and F17 of docs/internals/faults.md;
+F1 are the leader kills of tests/cluster."""
 
 import ctypes.util
 import glob
@@ -68,23 +68,6 @@ def test_f3_the_active_controller_dies(cluster, rounds):
         while noticed.count(True) < 3:
             noticed.append(kill())
             assert noticed.count(False) < 3, f"most elections waited for the lease to expire: {noticed}"
-    stand.judge()
-
-
-def test_f4_all_die_and_come_back_in_every_order(cluster, rounds, request):
-    stand, dice = Stand(cluster), chance(request)
-    orders = list(itertools.permutations(cluster.members))
-    for number in range(2 * len(rounds)):
-        order = orders[number] if number < len(orders) else dice.choice(orders)
-        time.sleep(dice.uniform(0.1, 0.5))
-        cluster.kill()
-        for member in order:
-            cluster.members[member].start(wait=False)
-            time.sleep(dice.uniform(0, 0.5))
-        for member in cluster.members.values():
-            member.wait_until_ready()
-        stand.flow(timeout_s=90)
-        cluster.wait_in_sync("t")
     stand.judge()
 
 

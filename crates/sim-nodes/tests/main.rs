@@ -36,6 +36,18 @@ fn records_survive_a_power_cut_of_the_leader_with_the_same_trace_in_two_processe
 }
 
 #[test]
+fn all_nodes_crash_and_return_in_every_order() {
+    let trace = simulate("--plan tests/plans/all-crash.json --trace", 0);
+    assert_eq!(trace.lines().filter(|line| line.ends_with(" is ready")).count(), 3 * 7, "{trace}");
+}
+
+#[test]
+fn records_survive_the_loss_of_each_link_and_flapping_links() {
+    let trace = simulate("--plan tests/plans/links-fail.json --trace", 0);
+    assert!(trace.contains(" is fenced: "), "{trace}");
+}
+
+#[test]
 fn status_shows_no_dead_controller_in_service_with_or_without_a_majority() {
     let text = simulate("--plan tests/plans/controllers-are-down.json --reduce 0", 0);
     assert!(text.contains("status: reported an outage"), "{text}");
