@@ -23,9 +23,9 @@ pub(crate) async fn check_outages(shared: &Shared) -> Result<()> {
         if problems(&report).next().is_none() {
             trace::fail(format!("status misses an outage: node {id} is down since {since:?}: {report}"));
         }
-        if items(&report["nodes"]).any(|node| node["id"] == *id && node["state"] == "in_service") {
+        if items(&report["nodes"]).any(|node| node["id"] == *id && (node["state"] == "in_service" || node["state"] == "fenced")) {
             trace::fail(format!(
-                "status shows a dead node in service: node {id} is down since {since:?}: {report}"
+                "status shows a dead node as running: node {id} is down since {since:?}: {report}"
             ));
         }
         trace::count("status: reported an outage");

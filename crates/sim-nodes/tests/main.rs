@@ -54,6 +54,14 @@ fn status_shows_no_dead_controller_in_service_with_or_without_a_majority() {
 }
 
 #[test]
+fn status_does_not_take_the_new_owner_of_an_address_for_a_dead_node() {
+    for role in ["broker", "controller"] {
+        let text = simulate(&format!("--plan tests/plans/dead-{role}-loses-its-address.json --reduce 0"), 0);
+        assert!(text.contains("status: reported an outage"), "{text}");
+    }
+}
+
+#[test]
 fn the_balancer_empties_a_dead_broker_refills_it_and_then_moves_nothing_under_steady_load() {
     let trace = simulate("--plan tests/plans/balancer-heals.json --reduce 0 -tt", 0);
     assert!(trace.contains("reason: lost") && trace.contains("to broker 3, reason: replicas"));

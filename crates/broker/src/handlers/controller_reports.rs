@@ -39,7 +39,8 @@ async fn ask(broker: &BrokerState, question: &DescribeQuorumRequest, voter: &mut
         host: listener.host.clone(),
         port: listener.port,
     };
-    let connection = broker.controller.open(&endpoint).await.ok()?;
+    let expected = broker.controller.expected(voter.node_id.try_into().ok()?);
+    let connection = broker.peers.open(&endpoint.to_string(), expected).await.ok()?;
     let report: NodeReport = attached(&connection.call(question).await.ok()?.unknown_tagged_fields).ok()??;
     attach(&report, &mut voter.unknown_tagged_fields).ok()
 }

@@ -11,7 +11,7 @@ use super::Admin;
 use super::log_dirs::{LogDirDescription, read_log_dirs};
 use super::quorum::QuorumDescription;
 use crate::cluster_metadata::{Broker, Partition, TopicPartition};
-use crate::connection::Connection;
+use crate::connection::{Connection, ExpectedNode};
 use crate::error::ClientError;
 use crate::limits::LOG_DIR_FREE_BYTES_MIN;
 
@@ -116,7 +116,9 @@ impl Admin {
             topics: (!with_replicas).then(Vec::new),
             ..Default::default()
         };
-        let connection = Box::pin(Connection::open(&address, self.cluster.config())).await?;
+        let node_id = broker.id;
+        let expected = metadata.cluster_id.clone().map(|cluster_id| ExpectedNode { cluster_id, node_id });
+        let connection = Box::pin(Connection::open_to(&address, expected, self.cluster.config().into())).await?;
         read_log_dirs(connection.call(&request).await?)
     }
 }
