@@ -67,3 +67,19 @@ def test_a_lost_majority_is_named_and_writes_fail(
     assert "lost its majority" in first_line
     console.go()
     expect(console.page.locator(".verdict")).to_contain_text(re.compile("no majority.*Writes with acks=all fail on 1 of 1 partition"))
+
+
+def test_a_dead_controller_is_not_shown_as_the_leader(
+    open_console: Callable[[str], Console], tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    cluster, address = DohleCluster(tmp_path, brokers=1, controllers=1), f"127.0.0.1:{free_port()}"
+    request.addfinalizer(cluster.kill)
+    cluster.write_properties(cluster.members[2], console_listener=address)
+    cluster.start()
+    console = open_console(f"http://{address}")
+    console.go("nodes")
+    expect(console.figure("Leader")).to_have_text("Node 1")
+    cluster.controllers[1].kill()
+    expect(console.figure("Leader")).to_have_text("None")
+    expect(console.column("Quorum", 3).first).to_have_text("Unknown")
+    expect(console.main).to_contain_text("The quorum has no majority")

@@ -3,7 +3,7 @@
 import { call, live, liveTable, loadCluster } from "./api.js";
 import { balancerView } from "./balancer.js";
 import { configs } from "./configs.js";
-import { badge, bar, figures, h, heading, href, muted, replace, section } from "./dom.js";
+import { badge, bar, figures, h, heading, href, muted, notice, replace, section } from "./dom.js";
 import { count, duration, size, visible } from "./format.js";
 import { numbers, table } from "./table.js";
 import { uploadView } from "./uploads.js";
@@ -12,6 +12,8 @@ import { uploadView } from "./uploads.js";
 export const FULL = 0.9;
 /** A voter that the leader has not heard of for so long counts as silent. */
 const SILENT_MS = 5000;
+/** Only the quorum can note that a broker is down. */
+export const LAST_KNOWN = "Brokers and partitions are shown as they were last known.";
 
 const STATES = { up: "Up", down: "Down", fenced: "Fenced", full: "Disk full" };
 
@@ -23,6 +25,9 @@ function silence(quorum, member) {
   if (member === leader) return 0;
   return member.fetched_ms < 0 ? null : Math.max(0, (leader?.fetched_ms ?? 0) - member.fetched_ms);
 }
+
+/** Only a leader knows who is silent. If there is none, a broker responds with the last one that it knew. */
+export const isFromLeader = (quorum) => quorum.members.some(({ id, fetched_ms }) => id === quorum.leader && fetched_ms >= 0);
 
 export const isSilent = (quorum, member) => (silence(quorum, member) ?? Infinity) > SILENT_MS;
 
@@ -48,8 +53,9 @@ export const loadBrokers = (signal) => Promise.all([loadCluster({ signal }), cal
 function quorumView(signal) {
   const summary = h("div");
   let quorum;
-  const role = (member) => (member.id === quorum.leader ? badge("Leader", "accent") : badge(member.votes ? "Voter" : "Observer"));
+  const role = (member) => (quorum.has_majority && member.id === quorum.leader ? badge("Leader", "accent") : badge(member.votes ? "Voter" : "Observer"));
   const heard = (member) => {
+    if (!isFromLeader(quorum)) return badge("Unknown");
     const ms = silence(quorum, member);
     return isSilent(quorum, member) ? badge(ms === null ? "Unreachable" : `No contact for ${duration(ms)}`, "bad") : badge("Online", "good");
   };
@@ -69,8 +75,11 @@ function quorumView(signal) {
     quorum = await call("api/quorum", { signal });
     const voters = quorum.members.filter((member) => member.votes);
     const inTouch = voters.filter((member) => !isSilent(quorum, member)).length;
-    const facts = [["Leader", `Node ${quorum.leader}`], ["Epoch", count(quorum.epoch)], ["High watermark", count(quorum.high_watermark)]];
-    replace(summary, figures(...facts, ["Voters online", `${inTouch} of ${voters.length}`, inTouch < voters.length ? "warn" : ""]));
+    const leader = quorum.has_majority ? `Node ${quorum.leader}` : "None";
+    const online = isFromLeader(quorum) ? `${inTouch} of ${voters.length}` : "Unknown";
+    const facts = [["Leader", leader], ["Epoch", count(quorum.epoch)], ["High watermark", count(quorum.high_watermark)]];
+    const lost = !quorum.has_majority && notice("bad", `The quorum has no majority. ${LAST_KNOWN}`);
+    replace(summary, lost, figures(...facts, ["Voters online", online, inTouch < voters.length ? "warn" : ""]));
     list.set(quorum.members);
   });
 }

@@ -4,14 +4,12 @@ import { call, cluster, live, liveTable, pause } from "./api.js";
 import { figures, h, heading, muted, replace, section, topicLink } from "./dom.js";
 import { count, counted } from "./format.js";
 import { groupColumns, loadGroups } from "./groups.js";
-import { FULL, brokerTable, isSilent, loadBrokers, usedShare } from "./nodes.js";
+import { FULL, LAST_KNOWN, brokerTable, isFromLeader, isSilent, loadBrokers, usedShare } from "./nodes.js";
 import { table } from "./table.js";
 import { placementColumns } from "./topic.js";
 import { ofUploads } from "./uploads.js";
 
 const GROUPS_SHOWN = 5;
-/** Only the quorum can note that a broker is down. */
-const LAST_KNOWN = "Brokers and partitions are shown as they were last known.";
 const FENCED = {
   down: "is down. Start it again, or read its log.",
   fenced: "runs, but is fenced. Read its log.",
@@ -82,9 +80,7 @@ function ofBrokers({ offline, under_replicated }) {
 
 function ofQuorum(quorum) {
   const voters = quorum.members.filter((member) => member.votes);
-  // Only a leader knows who is silent.
-  const isKnown = voters.some(({ id, fetched_ms }) => id === quorum.leader && fetched_ms >= 0);
-  const silent = voters.filter((voter) => isKnown && isSilent(quorum, voter));
+  const silent = voters.filter((voter) => isFromLeader(quorum) && isSilent(quorum, voter));
   const lost = !quorum.has_majority && ["bad", `The quorum has no majority. ${LAST_KNOWN}`];
   return [lost, ...silent.map(({ id }) => ["warn", `Voter ${id} of the quorum is unreachable.`])].filter(Boolean);
 }
