@@ -28,7 +28,10 @@ pub(crate) async fn check_outages(shared: &Shared) -> Result<()> {
                 "status shows a dead node as running: node {id} is down since {since:?}: {report}"
             ));
         }
-        trace::count("status: reported an outage");
+        trace::count(match report["quorum"]["leader"] {
+            Value::Null => "status: reported an outage without an active controller",
+            _ => "status: reported an outage with an active controller",
+        });
     }
     Ok(())
 }

@@ -50,7 +50,10 @@ fn records_survive_the_loss_of_each_link_and_flapping_links() {
 #[test]
 fn status_shows_no_dead_controller_in_service_with_or_without_a_majority() {
     let text = simulate("--plan tests/plans/controllers-are-down.json --reduce 0", 0);
-    assert!(text.contains("status: reported an outage"), "{text}");
+    assert!(
+        text.contains("an outage with an") && text.contains("an outage without an"),
+        "{text}"
+    );
 }
 
 #[test]
