@@ -33,6 +33,7 @@ const CLIENTS_ON_THREE_NODES: &[&str] = &[
 ];
 
 const TESTS: &str = "build/tests";
+const PLAIN_TESTS: &str = "build/cargo-test";
 const RELEASE: &str = "build/release";
 const PACKAGES: &str = "build/packages";
 const SIMULATOR: &str = "build/simulator";
@@ -115,6 +116,9 @@ fn builds() -> Vec<Step> {
         step(Kind::Build, SIMULATOR, &[], simulate::build),
         step(Kind::Build, INSTRUCTIONS, &[], instructions::build),
         step(Kind::Build, PACKAGES, &[], || package::run(&[])),
+        step(Kind::Build, PLAIN_TESTS, &[], || {
+            process::run(cargo(&["test", "--locked", "--no-run"]))
+        }),
     ];
     steps.extend(
         released::ALL
@@ -160,6 +164,7 @@ fn with_servers() -> Result<Vec<Step>> {
         step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings),
         step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds),
         step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()).reads(&MANY_KILLS[..1]),
+        step(kind, "cargo-test", &[PLAIN_TESTS], plain_cargo_test).reads(&["docs/"]),
     ];
     for file in output(command("git", &["ls-files", "tests/faults/test_*.py"]))?.lines() {
         let name = file.trim_end_matches(".py").replace("tests/faults/test_", "faults/");
@@ -220,6 +225,11 @@ fn upgrade(old: &released::Release) -> Result<()> {
         tests = tests.arguments(&["--ignore=tests/upgrade/test_keeper_upgrade.py"]);
     }
     tests.env(released::VARIABLE, released::binary(old)?).run()
+}
+
+/// Unlike `cargo xtask test`, it has the default features, and runs the tests of a program in one process.
+fn plain_cargo_test() -> Result<()> {
+    process::run_within(TIME_MAX, cargo(&["test", "--locked", "--quiet"]))
 }
 
 /// In the profile of the tests, which keeps the assertions of the code.

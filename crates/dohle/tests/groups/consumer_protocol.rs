@@ -3,6 +3,7 @@
 use crate::groups::fixture::{Fixture, TIMEOUT, send};
 use crate::groups::journal::Journal;
 use crate::groups::member::Member;
+#[cfg(feature = "librdkafka-tests")]
 use crate::groups::mixed::Foreign;
 use crate::harness::eventually;
 use dohle_client::config::GroupProtocol;
@@ -83,6 +84,7 @@ async fn members_come_and_go_and_each_record_is_read_once() {
     assert_eq!(committed(&fixture).await.iter().sum::<i64>(), 900);
 }
 
+#[cfg(feature = "librdkafka-tests")]
 #[tokio::test(flavor = "multi_thread")]
 async fn librdkafka_shares_a_group_with_ours() {
     let fixture = Fixture::start("with-librdkafka", 6).await;
