@@ -10,7 +10,7 @@ use dohle_storage::{Disk, FaultyDisk, MetaProperties};
 use crate::clients::Shared;
 use crate::node::{self, DATA_DIR, Node};
 use crate::os::now;
-use crate::plan::{Action, NodeFault, Plan};
+use crate::plan::{Action, Client, NodeFault, Plan};
 use crate::world::World;
 use crate::{audit, operator, trace};
 
@@ -18,9 +18,14 @@ use crate::{audit, operator, trace};
 pub(crate) const LOSS_WINDOW: Duration = Duration::from_secs(60);
 /// After this time a restore no longer suspects that the old cluster is running.
 const DOWNTIME: Duration = Duration::from_secs(60);
+/// A copier that has crashed keeps its partitions for so long. Until then they may have no commit, which a restore reports as a risk.
+const CONSUMER_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
 pub(crate) async fn run(world: &mut World, shared: &Shared, delay: Duration) {
     let is_settled = delay >= LOSS_WINDOW;
+    if is_settled && shared.plan.clients.contains(&Client::Copier) {
+        world.run_until(now() + CONSUMER_SESSION_TIMEOUT).await;
+    }
     let (kept_records, kept_commits) = match shared.history.borrow() {
         history if is_settled => (history.next_id(), history.committed_groups.len()),
         _ => (0, 0),
