@@ -326,15 +326,15 @@ def restore(page: Page, site: Site) -> None:
     store, settings = site.folder / "store", Page("docs/operating/cluster.md")["server.properties"]
     store.mkdir()
     for node_id, host in enumerate(HOSTS, 1):
-        configure_node(site[host], node_id, settings, "remote.log.backup.interval.ms=100", "remote.log.roll.ms=100")
+        configure_node(site[host], node_id, settings, "remote.log.backup.interval.ms=1000")
         with (site[host].folder / "server.properties").open("a") as file:
             file.write(f"remote.log.storage.url=file://{store}\n")
     nodes, one = start_nodes(site), site["one"]
     one.run("export B=one.example:9092")
     one.run("dohle topics --bootstrap-server $B --create --topic events --config remote.storage.enable=true")
     produce(site, "first")
-    wait_until("there is a backup", lambda: any(store.glob("backup/progress/*/*/*")))
-    wait_until("the record is in the store", lambda: re.search(r"events-0 +0 +1 ", one.run(page["restore server.properties"])))
+    one.run("dohle cluster flush --bootstrap-server $B")
+    one.run(page["restore server.properties"], expect="events-0 +0 +1 ")
     for host, node in nodes.items():
         node.stop(signal.SIGKILL)
         shutil.rmtree(site[host].folder / "var/lib/dohle")
