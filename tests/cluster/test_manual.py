@@ -524,6 +524,10 @@ def start_ensemble(site: Site, page: Page, *settings: str) -> list[Process]:
     # An election may still interrupt the write, before or after it is applied.
     shell = "dohle zookeeper shell two.example:2181"
     wait_until("the znode exists", lambda: "kept" in site["two"].run(f"{shell} create /shared kept || true; {shell} get /shared || true"))
+    # A member that has started late refuses sessions until it has caught up.
+    for host in HOSTS:
+        get = f"dohle zookeeper shell {host}.example:2181 get /shared || true"
+        wait_until(f"{host} serves the znode", lambda get=get: "kept" in site["two"].run(get))
     return members
 
 
