@@ -7,9 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from harness.agent import Agent, append_lines, pipeline, tailing
 from harness.destinations import Hdfs
 from harness.hbase import HBaseCluster, payloads, write_site
 from harness.kdc import Kdc
+from harness.node import Node
+from harness.polling import poll
 from harness.ports import free_port, free_ports
 from harness.sink_driver import Drive
 
@@ -69,6 +72,48 @@ def test_secure_hbase_at_each_protection_level_and_through_its_gateway(kdc: Kdc,
         for name, driver in drivers.items():
             driver.deliver(name)
         assert payloads(cluster.rows("events")) == sorted(body for name in ways for body in [name] * 2 + [name * 20] * 1000)
+
+
+def test_a_pipeline_with_kerberos_on_every_hop_outlasts_the_kdc(
+    kdc: Kdc, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
+) -> None:
+    """From a file through a Kafka channel into HBase, whose keeper refuses sessions without SASL."""
+    servers = kdc.jaas_options(Server="zookeeper/localhost", KafkaServer="kafka/localhost", Client="hbase/localhost")
+    principal = "-Dzookeeper.server.principal=zookeeper/localhost"
+    monkeypatch.setenv("JDK_JAVA_OPTIONS", f"{servers} {principal}")
+    broker = Node(tmp_path / "broker")
+    address = f"localhost:{broker.port}"
+    broker.settings |= {"listeners": f"SASL_PLAINTEXT://{broker.address}", "advertised.listeners": f"SASL_PLAINTEXT://{address}"}
+    broker.settings |= {"security.inter.broker.protocol": "SASL_PLAINTEXT", "sasl.kerberos.service.name": "kafka"}
+    broker.settings |= {"connections.max.reauth.ms": TICKET_LIFE_S * 1000}
+    request.addfinalizer(broker.kill)
+    broker.start(["env", f"KAFKA_OPTS={servers}"])
+    channel = {"type": "org.apache.flume.channel.kafka.KafkaChannel", "kafka.bootstrap.servers": address}
+    for client in ("producer", "consumer"):
+        channel |= {f"kafka.{client}.security.protocol": "SASL_PLAINTEXT", f"kafka.{client}.sasl.kerberos.service.name": "kafka"}
+    cluster = secure_hbase(kdc, tmp_path / "hbase", free_port())
+    provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+    cluster.keeper.members[0].lines += [f"authProvider.1={provider}", "sessionRequireClientSASLAuth=true"]
+    with cluster:
+        cluster.do("create", "events", "d")
+        cluster.do("grant", "events", "flume")
+        monkeypatch.delenv("JDK_JAVA_OPTIONS")
+        environment = cluster.environment | {"JAVA_OPTS": f"{kdc.jaas_options(KafkaClient='flume', Client='flume')} {principal}"}
+        sink = cluster.sink("events") | {"kerberosPrincipal": "flume", "kerberosKeytab": kdc.keytab("flume")}
+        file, lines = tmp_path / "input", [f"{number:04}" for number in range(2000)]
+        agent = Agent(tmp_path / "agent", *pipeline(tailing(file), channel, sink), environment=environment)
+        request.addfinalizer(agent.start().kill)
+        append_lines(file, lines[:1000])
+        poll("the first rows", lambda: payloads(cluster.rows("events")) == lines[:1000], 300, pause_s=1, explain=agent.log)
+        cluster.do("move", "events")
+        kdc.stop()
+        time.sleep(TICKET_LIFE_S)
+        append_lines(file, lines[1000:])
+        poll("a login fails", lambda: any("any KDC" in line and "valid for" not in line for line in agent.log().splitlines()), 300)
+        kdc.start()
+        poll("all rows", lambda: set(payloads(cluster.rows("events"))) == set(lines), 300, pause_s=1, explain=agent.log)
+        assert agent.stop() == 0 and agent.dead_letters() == agent.losses() == []
+        assert payloads(cluster.rows("events")) == lines
 
 
 @pytest.fixture

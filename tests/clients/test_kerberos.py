@@ -197,6 +197,22 @@ def test_a_wrong_token_is_refused_with_its_cause(
     broker.wait_for_log(cause)
 
 
+def test_listeners_with_one_keytab_accept_only_their_own_principal(kdc: Kdc, tmp_path: Path, running: contextlib.ExitStack) -> None:
+    outside, port = "kafka/outside", free_port()
+    keytab = kdc.keytab(SERVICE, outside)
+    broker = Broker(tmp_path / "broker", kdc.module(SERVICE, keytab), {})
+    broker.settings["listener.name.outside.gssapi.sasl.jaas.config"] = kdc.module(outside, keytab)
+    broker.settings["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,OUTSIDE:SASL_PLAINTEXT"
+    for key in ("listeners", "advertised.listeners"):
+        broker.settings[key] += f",OUTSIDE://127.0.0.1:{port}"
+    running.callback(broker.kill)
+    broker.start()
+    kdc.kinit("alice")
+    assert [broker.error_for(gss.Context(service).token) for service in (SERVICE, outside)] == [0, 58]
+    broker.secure_port = port
+    assert [broker.error_for(gss.Context(service).token) for service in (SERVICE, outside)] == [58, 0]
+
+
 @pytest.mark.parametrize(("offset", "cause"), [("+10m", "clock skew too great"), ("+2h", "the ticket expired")])
 def test_a_wrong_clock_and_an_expired_ticket_are_logged(kdc: Kdc, start: Start, offset: str, cause: str) -> None:
     broker = start()

@@ -78,6 +78,25 @@ def test_a_foreign_realm_an_authorization_id_and_a_replay_gain_nothing(
     wait_until("the cause is logged", lambda: "hbase@OTHER.TEST: the request is a replay" in member.said())
 
 
+def test_a_keytab_rotates_without_a_restart(kdc: Kdc, start: Start) -> None:
+    member = start()
+    (keytab,) = kdc.directory.glob("*.keytab")
+
+    def error_for(token: bytes) -> int:
+        with jute.session_at(member.port) as connection:
+            connection.sendall(jute.framed(struct.pack(">ii", 1, SASL) + jute.framed(token)))
+            return int(jute.reply_from(connection)[1])
+
+    kdc.kinit("alice")
+    old = [gss.Context(SERVICE).token for _ in range(3)]
+    assert error_for(old[0]) == 0
+    kdc.admin(f"ktadd -k {keytab} {SERVICE}")
+    kdc.kinit("alice")
+    assert (error_for(gss.Context(SERVICE).token), error_for(old[1])) == (0, 0)
+    kdc.admin(f"ktremove -k {keytab} {SERVICE} old")
+    assert (error_for(gss.Context(SERVICE).token), error_for(old[2])) == (0, AUTH_REQUIRED)
+
+
 def test_a_broker_registers_with_the_login_of_its_client_section(
     kdc: Kdc, start: Start, make_node: Callable[..., Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:

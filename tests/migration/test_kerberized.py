@@ -45,6 +45,21 @@ def test_the_jaas_file_and_the_name_rules_stay_in_force(make: Make, kdc: Kdc, mo
     assert "orders" in topics(kdc, port, "--list")
 
 
+def test_a_kraft_cluster_keeps_kerberos_on_its_controller_listener(make: Make, kdc: Kdc, monkeypatch: pytest.MonkeyPatch) -> None:
+    (cluster, _), port, controller_port = stopped(make), free_port(), free_port()
+    settings = kerberos_settings(cluster, port) | {"controller.quorum.voters": f"1@localhost:{controller_port}"}
+    settings["listeners"] += f",CONTROLLER://127.0.0.1:{controller_port}"
+    settings["listener.security.protocol.map"] += ",CONTROLLER:SASL_PLAINTEXT"
+    configure(cluster, *(f"{key}={value}" for key, value in settings.items()))
+    monkeypatch.setenv("KAFKA_OPTS", kdc.jaas_options(KafkaServer="kafka/localhost"))
+    cluster.run(EXECUTE)
+    cluster.start_dohle()
+    assert "orders" in topics(kdc, port, "--list")
+    login = ["--command-config", kdc.client_config(kdc.module("alice/admin"))]
+    quorum = dohle("metadata-quorum", "--bootstrap-controller", f"localhost:{controller_port}", *login, "describe", "--status")
+    assert "LeaderId" in quorum.stdout
+
+
 @pytest.mark.long
 @pytest.mark.timeout(900)
 def test_a_live_kafka_with_protected_znodes_moves_and_returns(make: Make, kdc: Kdc, monkeypatch: pytest.MonkeyPatch) -> None:
