@@ -11,6 +11,7 @@ import urllib.request
 import pytest
 
 from harness.agent import Flume, Rsyslog, append_lines, pipeline
+from harness.polling import poll
 from harness.ports import free_ports
 
 # Longer than a busy machine stands still.
@@ -50,13 +51,12 @@ def written(agent):
 
 def delivered(agent, count):
     """So many lines, in the order of the alphabet."""
-    deadline = time.monotonic() + WAIT_S
-    while True:
-        lines = [line for line in written(agent) if line not in KNOCK]
-        if len(lines) >= count:
-            return sorted(lines)
-        assert time.monotonic() < deadline, f"{lines}\n{agent.log()}"
-        time.sleep(0.01)
+
+    def lines() -> list[bytes]:
+        return sorted(line for line in written(agent) if line not in KNOCK)
+
+    poll(f"{count} lines are written", lambda: len(lines()) >= count, WAIT_S, explain=lambda: f"{lines()}\n{agent.log()}")
+    return lines()
 
 
 def test_lines_messages_and_requests_arrive(agent):

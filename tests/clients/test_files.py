@@ -4,7 +4,6 @@ import pathlib
 import random
 import re
 import shutil
-import time
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -12,6 +11,7 @@ from kafka import KafkaProducer
 
 from harness import kafka as apache
 from harness.node import dohle
+from harness.polling import poll
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
@@ -161,11 +161,7 @@ COMPACTED = [
 def write_keys_and_wait(address, topic):
     """Writes many records of few keys; returns what is left when they have been compacted."""
     write_keys(address, topic)
-    deadline = time.monotonic() + 60
-    while len(kept := read_all(address, topic)) > 3000:
-        assert time.monotonic() < deadline, f"{len(kept)} records are left"
-        time.sleep(0.2)
-    return kept
+    return poll("the log is compacted", lambda: len(kept := read_all(address, topic)) <= 3000 and kept, 60, pause_s=0.2)
 
 
 def write_keys(address, topic):

@@ -260,6 +260,6 @@ def test_a_fault_in_the_file_is_named_without_a_password(tmp_path, request, monk
     node = with_jaas_file(tmp_path, JAAS_FILE.replace(right, wrong), request, monkeypatch)
     # It would count where the file has no section.
     del node.settings["sasl.jaas.config"]
-    with pytest.raises(AssertionError, match="the node ended with 1"):
+    with pytest.raises(AssertionError, match="the process ended with 1"):
         node.start()
     assert said in node.log() and "secret" not in node.log()

@@ -3,11 +3,11 @@
 import os
 import signal
 import subprocess
-import time
 
 import pytest
 
 from harness.node import ROOT, answers
+from harness.polling import poll
 from harness.ports import free_port
 
 # What a Kafka 4 distribution ships for a combined node, with other ports and folders.
@@ -79,10 +79,7 @@ def test_a_kafka_4_configuration_starts_and_stops_a_node(tmp_path, topic):
     with open(tmp_path / "out", "w") as out:
         server = subprocess.Popen([str(ROOT / "bin/kafka-server-start.sh"), str(properties)], stdout=out, stderr=out)
     try:
-        deadline = time.monotonic() + 90
-        while not answers(port):
-            assert server.poll() is None and time.monotonic() < deadline, (tmp_path / "out").read_text()
-            time.sleep(0.02)
+        poll("the node responds", lambda: answers(port), 90, explain=(tmp_path / "out").read_text, process=server)
         script("kafka-console-producer.sh", "--topic", topic, "--bootstrap-server", f"localhost:{port}", stdin="kept\n")
         os.kill(server.pid, signal.SIGTERM)
         assert server.wait(30) == 0

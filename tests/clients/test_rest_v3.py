@@ -8,18 +8,13 @@ import pytest
 import requests
 from confluent_kafka import Consumer
 from harness.node import Node
+from harness.polling import poll
 from harness.ports import free_port
 
 
 def clusters(url):
     """Asks until the proxy is there."""
-    deadline = time.monotonic() + 60
-    while True:
-        try:
-            return requests.get(f"{url}/v3/clusters").json()
-        except requests.ConnectionError:
-            assert time.monotonic() < deadline, f"nobody answers at {url}"
-            time.sleep(0.02)
+    return poll(f"{url} responds", lambda: requests.get(f"{url}/v3/clusters").json(), 60, ignoring=(requests.ConnectionError,))
 
 
 @pytest.fixture(scope="module")

@@ -26,6 +26,7 @@ from harness.group_member import NODE_MODULES
 from harness.kafka_python import standalone_consumer
 from harness.load import eventually
 from harness.node import BINARY, Node, dohle
+from harness.polling import poll
 from harness.ports import free_port
 from harness.program import Program
 from harness.secure import SecureCluster
@@ -279,11 +280,8 @@ def test_java_and_our_own_tools(door, topic, tmp_path, monkeypatch):
 
 def log_with(node, text):
     """All of it, as soon as the text is there: a client may have its answer before."""
-    deadline = time.monotonic() + WAIT_S
-    while text not in (log := node.log_path.read_text()):
-        assert time.monotonic() < deadline, log[-8000:]
-        time.sleep(0.1)
-    return log
+    poll(f"the log has {text!r}", lambda: text in node.log_path.read_text(), WAIT_S, explain=node.log)
+    return node.log_path.read_text()
 
 
 def test_a_wrong_password_is_refused_and_named_in_the_log_without_it(secure):

@@ -18,6 +18,7 @@ from harness.cluster import WAIT_S, Cluster, DohleCluster, KafkaCluster
 from harness.kafka import Kafka
 from harness.load import create_topic
 from harness.node import Node, dohle
+from harness.polling import poll
 from harness.ports import free_port
 from harness.program import Program, java
 from harness.slow_link import SlowLink
@@ -60,14 +61,11 @@ def check_members(server: Node | Kafka, clients: Sequence[str], delays_s: Sequen
 
     def all_read(partition: int) -> None:
         producer = Producer({"bootstrap.servers": server.address})
-        deadline = time.monotonic() + WAIT_S
-        while partition not in producer.list_topics(TOPIC, WAIT_S).topics[TOPIC].partitions:
-            assert time.monotonic() < deadline
+        poll(f"partition {partition} exists", lambda: partition in producer.list_topics(TOPIC, WAIT_S).topics[TOPIC].partitions, WAIT_S)
         producer.produce(TOPIC, str(partition), partition=partition)
         assert producer.flush(WAIT_S) == 0
-        while missing := groups - groups_that(f"read {partition}"):
-            assert time.monotonic() < deadline, f"partition {partition} was not read by {sorted(missing)}"
-            time.sleep(0.2)
+        event = f"read {partition}"
+        poll(f"all groups {event}", lambda: groups <= groups_that(event), WAIT_S, explain=lambda: f"missing: {groups - groups_that(event)}")
 
     all_read(0)
     links["stalls"].stall_s = STALL_S

@@ -1,11 +1,13 @@
 """Disks of a cluster are slow, full, broken, or lose what was not synced: rows F10 to F13 of docs/internals/faults.md."""
 
+import contextlib
 import time
 
 import pytest
 
-from harness.cluster import DohleCluster
+from harness.cluster import WAIT_S, DohleCluster
 from harness.journal import SMALL_JOURNAL_BYTES
+from harness.polling import poll
 from harness.power import CAN_BE_CUT, PowerCutDisk
 from harness.stand import Stand, chance
 from harness.traced import Injected
@@ -151,10 +153,9 @@ def test_f13_power_fails_on_all_and_a_loss_is_reported(tmp_path, own):
         member.start(wait=False)
     for member in cluster.members.values():
         member.wait_until_ready()
-    deadline = time.monotonic() + 15
-    while time.monotonic() < deadline and cluster.partitions("t")[0].leader < 0:
-        time.sleep(0.1)
+    with contextlib.suppress(AssertionError):
+        poll("the partition has a leader", lambda: cluster.partitions("t")[0].leader >= 0, 15)
     kept = sum(path.stat().st_size for path in (cluster.members[1].data / "t-0").glob("*.log"))
     if cluster.partitions("t")[0].leader >= 0 and kept == 0:
-        told = any("acknowledged records may be missing" in member.said() for member in cluster.members.values())
-        assert told, f"records are gone, and nobody says so\n{cluster.logs()}"
+        warning, members = "acknowledged records may be missing", cluster.members.values()
+        poll("the loss is reported", lambda: any(warning in member.said() for member in members), WAIT_S, explain=cluster.logs)

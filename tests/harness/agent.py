@@ -6,10 +6,10 @@ import pathlib
 import signal
 import socket
 import subprocess
-import time
 import urllib.request
 
 from harness.node import BINARY, ROOT, STOP_TIMEOUT_S
+from harness.polling import poll
 from harness.ports import free_port
 
 # Long enough to fetch a program in Java, and to start it on a busy machine.
@@ -69,13 +69,14 @@ class Collector:
 
     def connect(self, port):
         """Waits until it listens there."""
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while True:
-            try:
-                return socket.create_connection(("127.0.0.1", port), timeout=START_TIMEOUT_S)
-            except ConnectionRefusedError:
-                assert self.process.poll() is None and time.monotonic() < deadline, self.log()
-                time.sleep(0.02)
+        return poll(
+            f"the agent listens on port {port}",
+            lambda: socket.create_connection(("127.0.0.1", port), timeout=START_TIMEOUT_S),
+            START_TIMEOUT_S,
+            ignoring=(ConnectionRefusedError,),
+            explain=self.log,
+            process=self.process,
+        )
 
     def stop(self):
         """SIGTERM, then the exit status."""

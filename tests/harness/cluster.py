@@ -73,12 +73,8 @@ class Member:
         return self
 
     def wait_until_ready(self):
-        deadline = time.monotonic() + max(START_TIMEOUT_S, WAIT_S)
-        while not answers(self.port, self.host):
-            status = self.process.poll()
-            assert status is None, f"node {self.id} ended with {status}:\n{self.log()}"
-            assert time.monotonic() < deadline, f"node {self.id} does not answer:\n{self.log()}"
-            time.sleep(POLL_S)
+        what, timeout_s = f"node {self.id} responds", max(START_TIMEOUT_S, WAIT_S)
+        poll(what, lambda: answers(self.port, self.host), timeout_s, explain=self.log, pause_s=POLL_S, process=self.process)
 
     def kill(self):
         if self.process:
@@ -98,8 +94,7 @@ class Member:
         """Returns when all of its threads have stopped."""
         self.process.send_signal(signal.SIGSTOP)
         self.is_paused = True
-        while not self._has_stopped():
-            time.sleep(POLL_S)
+        poll(f"node {self.id} is paused", self._has_stopped, WAIT_S, pause_s=POLL_S)
 
     def _has_stopped(self):
         try:

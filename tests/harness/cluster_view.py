@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, 
 from confluent_kafka import admin as api
 
 from harness.node import dohle
-from harness.polling import back_off
+from harness.polling import poll
 
 TIMEOUT_S = 120
 Record = tuple[int, int, bytes | None, bytes | None]
@@ -48,40 +48,43 @@ def values(address: str, topic: str, partitions: int, isolation: str = "read_com
 
 def settled(admin: api.AdminClient) -> api.ClusterMetadata:
     """The metadata, once there are topics and every replica is in sync."""
-    begin = time.monotonic()
-    while True:
-        try:
-            metadata = admin.list_topics(timeout=5)
-            partitions = [partition for topic in metadata.topics.values() for partition in topic.partitions.values()]
-            if partitions and all(it.leader >= 0 and sorted(it.isrs) == sorted(it.replicas) for it in partitions):
-                return metadata
-            state: object = {name: [(it.leader, it.isrs) for it in topic.partitions.values()] for name, topic in metadata.topics.items()}
-        except KafkaException as error:
-            state = error
-        assert time.monotonic() - begin < TIMEOUT_S, f"not all replicas are in sync: {state}"
-        back_off(begin)
+
+    def if_in_sync() -> api.ClusterMetadata:
+        metadata = admin.list_topics(timeout=5)
+        partitions = [partition for topic in metadata.topics.values() for partition in topic.partitions.values()]
+        state = {name: [(it.leader, it.isrs) for it in topic.partitions.values()] for name, topic in metadata.topics.items()}
+        assert partitions and all(it.leader >= 0 and sorted(it.isrs) == sorted(it.replicas) for it in partitions), state
+        return metadata
+
+    return poll("all replicas are in sync", if_in_sync, TIMEOUT_S, ignoring=(KafkaException, AssertionError))
 
 
 def wait_for_coordinators(admin: api.AdminClient) -> None:
     """Until Kafka begins to load a partition of the offsets topic, ListGroups omits its groups without an error. DescribeGroups fails."""
     topic = admin.list_topics(timeout=TIMEOUT_S).topics.get("__consumer_offsets")
-    begin = time.monotonic()
     # Consecutive last characters give consecutive hash codes: one group for each partition.
     groups = [f"probe-{chr(ord('A') + index)}" for index in topic.partitions] if topic else []
-    while groups:
-        errors = {group: future.exception() for group, future in admin.describe_consumer_groups(groups).items()}
-        groups = [group for group, error in errors.items() if error]
-        assert time.monotonic() - begin < TIMEOUT_S, errors
-        back_off(begin)
+    errors: dict[str, BaseException | None] = {}
+
+    def are_loaded() -> bool:
+        errors.update({group: future.exception() for group, future in admin.describe_consumer_groups(groups).items()})
+        groups[:] = [group for group in groups if errors[group]]
+        return not groups
+
+    if groups:
+        poll("all coordinators are loaded", are_loaded, TIMEOUT_S, explain=lambda: str({group: errors[group] for group in groups}))
 
 
 def group_offsets(admin: api.AdminClient) -> dict[str, list[tuple[str, int, int]]]:
     wait_for_coordinators(admin)
-    begin = time.monotonic()
+
+    def complete_listing() -> api.ListConsumerGroupsResult:
+        listing = admin.list_consumer_groups().result()
+        assert not listing.errors, listing.errors
+        return listing
+
     # A coordinator that is loading fails the listing.
-    while (listing := admin.list_consumer_groups().result()).errors:
-        assert time.monotonic() - begin < TIMEOUT_S, listing.errors
-        back_off(begin)
+    listing = poll("all groups are listed", complete_listing, TIMEOUT_S, ignoring=(AssertionError,))
     offsets = {}
     for group in (group.group_id for group in listing.valid):
         found = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=TIMEOUT_S)[group].result()

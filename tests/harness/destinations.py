@@ -3,12 +3,12 @@
 import base64
 import getpass
 import subprocess
-import time
 import urllib.parse
 
 import requests
 
 from harness.node import ROOT
+from harness.polling import poll
 from harness.ports import free_ports
 
 TIMEOUT_S = 600
@@ -35,13 +35,15 @@ class Destination:
 
     def ask(self, method, path, body=None):
         """Asks again while the server is not ready."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
+
+        def send() -> requests.Response:
             answer = requests.request(method, self.address + path, json=body, headers={"Accept": "application/json"}, timeout=TIMEOUT_S)
-            if answer.ok:
-                return answer
-            assert answer.status_code >= 500 and time.monotonic() < deadline, answer.text[:2000]
-            time.sleep(1)
+            if answer.status_code >= 500:
+                raise requests.HTTPError(answer.text[:2000])
+            assert answer.ok, answer.text[:2000]
+            return answer
+
+        return poll(f"{method} {path} succeeds", send, TIMEOUT_S, ignoring=(requests.HTTPError,), pause_s=1)
 
 
 class OpenSearch(Destination):

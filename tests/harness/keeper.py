@@ -6,7 +6,6 @@ import re
 import signal
 import socket
 import subprocess
-import time
 
 from harness.node import BINARY, START_TIMEOUT_S, STOP_TIMEOUT_S
 from harness.polling import poll
@@ -79,11 +78,8 @@ class Member:
         return self
 
     def wait_until_ready(self):
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while " is ready after " not in self.said():
-            assert self.process.poll() is None, f"member {self.number} ended with {self.process.returncode}:\n{self.log()}"
-            assert time.monotonic() < deadline, f"member {self.number} is not ready:\n{self.log()}"
-            time.sleep(0.01)
+        what = f"member {self.number} is ready"
+        poll(what, lambda: " is ready after " in self.said(), START_TIMEOUT_S, explain=self.log, pause_s=0.01, process=self.process)
 
     def said(self):
         """Since it was started last."""

@@ -12,6 +12,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 from harness.history import Ack, Ledger
 from harness.kafka import SCRIPT
 from harness.load import QUICK_EOF, QUIET
+from harness.polling import poll
 
 TICK_S = 0.005
 # Records that a writer sends before it listens again.
@@ -83,10 +84,8 @@ class Writer:
 
     def wait_for(self, count, timeout_s=60):
         """Waits for that many more acknowledgements."""
-        goal, deadline = len(self.ledger.acked) + count, time.monotonic() + timeout_s
-        while len(self.ledger.acked) < goal:
-            assert time.monotonic() < deadline, f"{self.ledger.producer}: {count} acknowledgements did not come within {timeout_s} s"
-            time.sleep(0.01)
+        goal = len(self.ledger.acked) + count
+        poll(f"{self.ledger.producer} has {count} more acknowledgements", lambda: len(self.ledger.acked) >= goal, timeout_s, pause_s=0.01)
 
     def stop(self, flush=True):
         """Ends, and gives the ledger. What is still on its way then is waited for, or given up."""
@@ -137,10 +136,10 @@ class JavaWriter:
                 yield json.loads(line)
 
     def wait_for_first(self, timeout_s=240):
-        deadline = time.monotonic() + timeout_s
-        while not any(event["name"] == "producer_send_success" for event in self.events()):
-            assert self.process.poll() is None and time.monotonic() < deadline, "Apache's producer does not write"
-            time.sleep(0.2)
+        def has_written() -> bool:
+            return any(event["name"] == "producer_send_success" for event in self.events())
+
+        poll("Apache's producer writes", has_written, timeout_s, process=self.process)
 
     def kill(self):
         self.process.kill()

@@ -13,7 +13,6 @@ import signal
 import string
 import subprocess
 import textwrap
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +22,7 @@ from harness.polling import poll
 from harness.ports import free_ports
 
 TIMEOUT_S = 120
-# Each attempt starts a process, so this is longer than the pause of `back_off`.
+# Each attempt starts a process, so this is longer than the first pauses of `poll`.
 RETRY_PAUSE_S = 0.5
 
 BLOCK = re.compile(
@@ -192,10 +191,11 @@ class Machine:
             name, _, value = shlex.split(command)[1].partition("=")
             self.site.variables[name] = self.localize(value)
             return ""
-        begin = time.monotonic()
-        while True:
+        shell = self._shell(command)
+
+        def attempt() -> subprocess.CompletedProcess[str]:
             done = subprocess.run(
-                self._shell(command),
+                shell,
                 cwd=self.folder,
                 env=self._environment(),
                 input=stdin,
@@ -204,11 +204,12 @@ class Machine:
                 timeout=TIMEOUT_S,
                 check=False,
             )
-            if done.returncode == 0 and re.search(expect, done.stdout):
-                return done.stdout
             failure = f"{command}\nexit status {done.returncode}, expected output {expect!r}:\n{done.stdout}{done.stderr}"
-            assert REPEATABLE.search(command) and time.monotonic() - begin < TIMEOUT_S, failure
-            time.sleep(RETRY_PAUSE_S)
+            assert done.returncode == 0 and re.search(expect, done.stdout), failure
+            return done
+
+        ignoring = (AssertionError,) if REPEATABLE.search(command) else ()
+        return poll(command, attempt, TIMEOUT_S, ignoring=ignoring, pause_s=RETRY_PAUSE_S).stdout
 
     def _with_default_ports(self, command: str) -> str:
         command = command.replace("cargo quick", "dohle")

@@ -6,8 +6,8 @@ import signal
 import socket
 import struct
 import subprocess
-import time
 
+from harness.polling import poll
 from harness.ports import free_port
 from harness.timings import SHORT_GROUP_TIMINGS
 
@@ -51,14 +51,12 @@ class Node:
         self.folder.mkdir(parents=True, exist_ok=True)
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while not answers(self.port):
-            if self.process.poll() is not None:
-                raise AssertionError(f"the node ended with {self.process.returncode}:\n{self.log()}")
-            if time.monotonic() > deadline:
-                self.kill()
-                raise AssertionError(f"the node does not answer:\n{self.log()}")
-            time.sleep(0.01)
+        try:
+            poll("the node responds", lambda: answers(self.port), START_TIMEOUT_S, explain=self.log, pause_s=0.01, process=self.process)
+        except AssertionError:
+            self.process.kill()
+            self.process.wait()
+            raise
         return self
 
     def stop(self):

@@ -1,9 +1,10 @@
 """Waits for a condition in another process."""
 
 import os
+import subprocess
 import time
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -11,7 +12,7 @@ MIN_PAUSE_S = 0.02
 MAX_PAUSE_S = 0.5
 
 
-def back_off(waiting_since: float) -> None:
+def _back_off(waiting_since: float) -> None:
     """Sleeps for a fifth of the time waited so far, so that a long wait leaves the CPU to what it waits for."""
     # The benchmarks measure how long some of these waits take.
     longest = MIN_PAUSE_S if os.environ.get("DOHLE_JVM_PROFILE") == "benchmark" else MAX_PAUSE_S
@@ -26,10 +27,11 @@ def poll(
     ignoring: tuple[type[Exception], ...] = (),
     explain: Callable[[], str] = str,
     pause_s: float | None = None,
+    process: subprocess.Popen[Any] | None = None,
 ) -> T:
     """Returns the first true result of `condition`. The errors in `ignoring` count as false.
 
-    A timeout fails with the last result and the text of `explain`. `pause_s` replaces the back-off."""
+    A timeout fails with the last result and the text of `explain`. So does the exit of `process`. `pause_s` replaces the back-off."""
     begin = time.monotonic()
     while True:
         try:
@@ -38,9 +40,11 @@ def poll(
             seen: object = found
         except ignoring as error:
             seen = error
+        if process and process.poll() is not None:
+            raise AssertionError(f"the process ended with {process.returncode} before this: {what}; last: {seen!r}\n{explain()}")
         if time.monotonic() - begin > timeout_s:
             raise AssertionError(f"not within {timeout_s} s: {what}; last: {seen!r}\n{explain()}")
         if pause_s is None:
-            back_off(begin)
+            _back_off(begin)
         else:
             time.sleep(pause_s)

@@ -6,6 +6,7 @@ import time
 
 import requests
 from harness.node import BINARY, START_TIMEOUT_S, STOP_TIMEOUT_S
+from harness.polling import poll
 from harness.ports import free_port
 
 V2 = {"Content-Type": "application/vnd.kafka.v2+json"}
@@ -16,14 +17,8 @@ def embedded(format):
 
 
 def wait_until_ready(url):
-    deadline = time.monotonic() + START_TIMEOUT_S
-    while True:
-        try:
-            requests.get(url + "/healthz", timeout=5)
-            return
-        except (requests.ConnectionError, requests.Timeout):
-            assert time.monotonic() < deadline, f"nobody answers at {url}"
-            time.sleep(0.02)
+    not_yet = (requests.ConnectionError, requests.Timeout)
+    poll(f"{url} responds", lambda: requests.get(url + "/healthz", timeout=5).status_code, START_TIMEOUT_S, ignoring=not_yet)
 
 
 class RestProcess:

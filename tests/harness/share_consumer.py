@@ -1,10 +1,11 @@
 """librdkafka's share consumer, in a group that is named like its topic."""
 
-import time
 from collections.abc import Iterable
 
 from confluent_kafka import Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
+
+from harness.polling import poll
 
 TIMEOUT_S = 60
 
@@ -33,9 +34,7 @@ def produce(address: str, topic: str, values: Iterable[object], batch_records: i
 
 
 def receive(member: ShareConsumer) -> list[Message]:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not (messages := list(member.poll(0.2))):
-        assert time.monotonic() < deadline
+    messages = poll("records arrive", lambda: list(member.poll(0.2)), TIMEOUT_S, pause_s=0)
     assert [message.error() for message in messages] == [None] * len(messages)
     return messages
 

@@ -5,11 +5,11 @@ import os
 import pathlib
 import shutil
 import subprocess
-import time
 import urllib.parse
 from xml.etree import ElementTree
 
 from harness.node import ROOT
+from harness.polling import poll
 from harness.ports import free_port
 
 BUCKET = "logs"
@@ -37,10 +37,14 @@ class Store:
         with open(self.folder / "log", "ab") as log:
             command = [ROOT / "tests/servers/minio", "run", self.folder, str(self.port)]
             self.process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while b"BucketAlreadyOwnedByYou" not in self._ask(BUCKET, "-X", "PUT", check=False):
-            assert self.process.poll() is None and time.monotonic() < deadline, (self.folder / "log").read_text()
-            time.sleep(0.1)
+        poll(
+            "the bucket exists",
+            lambda: b"BucketAlreadyOwnedByYou" in self._ask(BUCKET, "-X", "PUT", check=False),
+            START_TIMEOUT_S,
+            explain=(self.folder / "log").read_text,
+            pause_s=0.1,
+            process=self.process,
+        )
         return self
 
     def kill(self):

@@ -2,7 +2,8 @@
 
 import signal
 import subprocess
-import time
+
+from harness.polling import poll
 
 ATTACH_S = 60
 
@@ -16,10 +17,11 @@ class Injected:
         words += [word for path in paths for word in ("-P", str(path))]
         command = ["strace", "-f", "-p", str(pid), "-e", f"trace={calls}", "-o", "/dev/null", *words]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-        deadline = time.monotonic() + ATTACH_S
-        while not self._is_traced(pid):
-            assert self.process.poll() is None and time.monotonic() < deadline, self.process.stderr.read()
-            time.sleep(0.01)
+        poll("strace is attached", lambda: self._is_traced(pid), ATTACH_S, explain=self._errors, pause_s=0.01, process=self.process)
+
+    def _errors(self) -> str:
+        self.kill()
+        return self.process.stderr.read()
 
     @staticmethod
     def _is_traced(pid):

@@ -2,11 +2,11 @@
 
 import re
 import subprocess
-import time
 
 import pytest
 
 from harness.node import ROOT
+from harness.polling import poll
 from harness.ports import free_port
 
 START_TIMEOUT_S = 90
@@ -31,10 +31,7 @@ def start(tmp_path):
                 [str(ROOT / "bin" / script), str(properties)], cwd=tmp_path, stdin=subprocess.DEVNULL, stdout=out, stderr=out
             )
         servers.append(server)
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while said not in log.read_text():
-            assert server.poll() is None and time.monotonic() < deadline, log.read_text()
-            time.sleep(0.02)
+        poll(f"{script} prints {said!r}", lambda: said in log.read_text(), START_TIMEOUT_S, explain=log.read_text, process=server)
         return server
 
     yield begin

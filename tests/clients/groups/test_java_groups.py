@@ -4,7 +4,6 @@ import csv
 import io
 import json
 import re
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from harness import kafka as apache
 from harness.group_member import Java
 from harness.load import Load
+from harness.polling import poll
 
 TIMEOUT_S = 90
 OFFSETS_FORMATTER = "org.apache.kafka.tools.consumer.OffsetsMessageFormatter"
@@ -84,10 +84,12 @@ def test_a_group_with_members(server, groups, topic4, group, tmp_path):
     Load(server.address).write_all([topic4], 4, 10)
     members = [Java(tmp_path, server.address, topic4, group) for _ in range(2)]
     try:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not (all(len(member.held()) == 2 for member in members) and sum(len(member.records()) for member in members) >= 40):
-            assert time.monotonic() < deadline, [member.errors.tail() for member in members]
-            time.sleep(0.1)
+        poll(
+            "the members share the partitions, and have read all records",
+            lambda: all(len(member.held()) == 2 for member in members) and sum(len(member.records()) for member in members) >= 40,
+            TIMEOUT_S,
+            explain=lambda: str([member.errors.tail() for member in members]),
+        )
         rows = table(groups("--describe", "--group", group).stdout)
         assert sorted((row["PARTITION"], row["LAG"]) for row in rows) == [(str(number), "0") for number in range(4)]
         assert len({row["CONSUMER-ID"] for row in rows}) == 2 and {row["HOST"] for row in rows} == {"/127.0.0.1"}
