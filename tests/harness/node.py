@@ -15,6 +15,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("DOHLE_BINARY", str(ROOT / "target/release/dohle"))
 START_TIMEOUT_S = 90
 STOP_TIMEOUT_S = 90
+# A node opens these after its Kafka ports.
+HTTP_LISTENERS = {"schema.registry.listeners", "rest.listeners", "console.listener"}
 
 
 def answers(port, host="127.0.0.1"):
@@ -50,9 +52,15 @@ class Node:
             command += ["--set", f"{key.replace('_', '.')}={value}"]
         self.folder.mkdir(parents=True, exist_ok=True)
         with open(self.log_path, "ab") as log:
+            log_start = log.tell()
             self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        serves_http = any(key.replace("_", ".") in HTTP_LISTENERS for key in self.settings)
+
+        def is_ready() -> bool:
+            return answers(self.port) and (not serves_http or b" is ready after " in self.log_path.read_bytes()[log_start:])
+
         try:
-            poll("the node responds", lambda: answers(self.port), START_TIMEOUT_S, explain=self.log, pause_s=0.01, process=self.process)
+            poll("the node is ready", is_ready, START_TIMEOUT_S, explain=self.log, pause_s=0.01, process=self.process)
         except AssertionError:
             self.process.kill()
             self.process.wait()
