@@ -1,11 +1,15 @@
 """Members of keeper on loopback, alone or as an ensemble: started, stopped, killed, paused and started again on the same data."""
 
+import contextlib
 import os
 import pathlib
 import re
 import signal
 import socket
 import subprocess
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import ConnectionLoss, NodeExistsError
 
 from harness.node import BINARY, START_TIMEOUT_S, STOP_TIMEOUT_S
 from harness.polling import poll
@@ -19,6 +23,17 @@ SERVERS = pathlib.Path(__file__).resolve().parents[1] / "servers"
 def wait_until(what, condition, pause_s=0.02):
     """Returns what `condition` returns when that is true."""
     return poll(what, condition, WAIT_S, pause_s=pause_s)
+
+
+def create(client: KazooClient, path: str, value: bytes = b"", **options: object) -> None:
+    """Creates a znode in an ensemble, where an election may interrupt the write before or after it is applied."""
+
+    def attempt() -> bool:
+        with contextlib.suppress(NodeExistsError):
+            client.create(path, value, **options)
+        return True
+
+    poll(f"{path} is created", attempt, WAIT_S, ignoring=(ConnectionLoss,))
 
 
 class Member:

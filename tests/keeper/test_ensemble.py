@@ -9,7 +9,7 @@ from kazoo.client import KazooState
 from kazoo.exceptions import NoNodeError
 
 from harness import jute
-from harness.keeper import WAIT_S, wait_until
+from harness.keeper import WAIT_S, create, wait_until
 from harness.register import Writer, assert_linearizable
 from harness.relay import Relay
 
@@ -17,7 +17,7 @@ from harness.relay import Relay
 @pytest.mark.parametrize("way", ["kill", "stop"])
 def test_writes_are_linearizable_while_members_fail(make_ensemble, connect, way):
     ensemble = make_ensemble(3, tickTime=500).start()
-    connect(ensemble.hosts).create("/register", b"0")
+    create(connect(ensemble.hosts), "/register", b"0")
     writers = [Writer(connect(ensemble.hosts, timeout=5), "/register") for _ in range(3)]
     # The leader is one of them.
     for member in ensemble.members:
@@ -33,7 +33,7 @@ def test_writes_are_linearizable_while_members_fail(make_ensemble, connect, way)
 
 def test_five_members_go_on_without_their_leader_and_another_one(make_ensemble, connect):
     ensemble = make_ensemble(5, tickTime=500).start()
-    connect(ensemble.hosts).create("/register", b"0")
+    create(connect(ensemble.hosts), "/register", b"0")
     writer = Writer(connect(ensemble.hosts, timeout=5), "/register")
     for _ in range(2):
         ensemble.leader().kill()
@@ -59,7 +59,7 @@ def relayed(make_ensemble):
 @pytest.mark.parametrize("way", ["pause", "cut"])
 def test_writes_are_linearizable_while_the_leader_is_silent(relayed, connect, way):
     ensemble, relays = relayed
-    connect(ensemble.hosts).create("/register", b"0")
+    create(connect(ensemble.hosts), "/register", b"0")
     writers = {member: Writer(connect(member.address), "/register") for member in ensemble.members}
     leader = ensemble.leader()
     silenced = [leader] if way == "pause" else [relay for pair, relay in relays.items() if leader in pair]
@@ -100,8 +100,8 @@ def test_an_event_comes_before_the_read_that_shows_its_change(make_ensemble, con
 def test_a_session_moves_with_its_nodes_and_watches(make_ensemble, connect):
     ensemble = make_ensemble(3).start()
     client, other = connect(ensemble.hosts, timeout=30), connect(ensemble.hosts, timeout=30)
-    client.create("/mine", ephemeral=True)
-    other.create("/watched", b"0")
+    create(client, "/mine", ephemeral=True)
+    create(other, "/watched", b"0")
     client.sync("/")
     lost, fired, moved = threading.Event(), threading.Event(), threading.Event()
     client.get("/watched", watch=lambda _event: fired.set())
@@ -131,7 +131,7 @@ def test_without_a_majority_nobody_writes_and_everybody_goes_on_later(make_ensem
     ensemble = make_ensemble(3, tickTime=500).start()
     # The one that is left.
     client = connect(ensemble.members[2].address)
-    client.create("/before")
+    create(client, "/before")
     for member in ensemble.members[:2]:
         member.kill()
     meanwhile = client.create_async("/meanwhile")
@@ -140,5 +140,5 @@ def test_without_a_majority_nobody_writes_and_everybody_goes_on_later(make_ensem
     assert not meanwhile.successful()
     for member in ensemble.members[:2]:
         member.start()
-    client.retry(client.create, "/after")
+    create(client, "/after")
     assert client.retry(client.exists, "/before")
