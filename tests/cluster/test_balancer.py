@@ -102,8 +102,9 @@ def test_a_drain_outlasts_a_failover_and_keeps_an_only_replica_writable(tmp_path
     (move,) = cluster.wait("the next controller knows the move", lambda: [move for move in state(cluster)["moves"] if move["bytes"]])
     assert (move["reason"], move["from"], move["to"]) == ("drain", source, target)
     assert move["copied_bytes"] < move["bytes"]
-    assert f"t-0 from broker {source} to {target} (drain): " in dohle("status", "--bootstrap-server", cluster.bootstrap, check=False).stdout
-    assert "quorum would have no majority" in tool(cluster, "can-stop", "--id", target, status=1)
+    line = f"t-0 from broker {source} to {target} (drain): "
+    cluster.wait("status shows the move", lambda: line in dohle("status", "--bootstrap-server", cluster.bootstrap, check=False).stdout)
+    cluster.wait("the quorum needs it", lambda: "quorum would have no majority" in tool(cluster, "can-stop", "--id", target, status=1))
     tool(cluster, "drain", "--id", source, "--throttle", 100 * MB, "--wait-ms", 120_000)
     cluster.wait("the throttle is gone", lambda: state(cluster)["bytes_per_second"] == 50 * MB and counts(cluster, "t") == {target: 1})
     assert "=1234" in dohle("configs", "--bootstrap-server", cluster.bootstrap, "--describe", "--broker", str(target)).stdout

@@ -15,6 +15,9 @@ from harness.certificates import Authority
 from harness.cluster import WAIT_S, DohleCluster
 from harness.node import Node, dohle
 from harness.ports import free_port
+from harness.timings import STABLE_LEADERS
+
+CLUSTER = STABLE_LEADERS
 
 
 @pytest.fixture

@@ -28,6 +28,8 @@ def fill(cluster: DohleCluster, replicas: list[int]) -> None:
     for number in range(RECORDS):
         producer.produce("t", value(number), partition=0)
     assert producer.flush(60) == 0
+    cluster.wait_in_sync("t")
+    cluster.check_identical("t")
 
 
 def segments(member: Member, partition: str = "t-0") -> list[pathlib.Path]:

@@ -45,6 +45,17 @@ def wait(what: str, reached: Callable[[], T]) -> T:
     return poll(what, reached, TIMEOUT_S, ignoring=(KafkaException, AssertionError, OSError))
 
 
+def wait_for_status(address: str, *patterns: str) -> None:
+    """`dohle status` leaves out the report of a node that responds late."""
+
+    def shows_all() -> bool:
+        report = dohle("status", "--bootstrap-server", address, check=False).stdout
+        assert all(re.search(pattern, report) for pattern in patterns), report
+        return True
+
+    wait(f"status shows {patterns}", shows_all)
+
+
 def value(number: int, size: int = RECORD_BYTES) -> bytes:
     return str(number).encode().ljust(size)
 

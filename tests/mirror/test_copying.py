@@ -91,7 +91,9 @@ def test_all_replicas_start_inside_a_batch_and_stop_without_their_leader(source:
     try:
         mirror = Mirror(source.address, cluster.start().address).create("--replication-factor=3")
         mirror.wait_for("t-0", start_offset=2, end_offset=5)
-        assert {log_bytes(member.data, "t-0") for member in cluster.running} == {log_bytes(source.data, "t-0")}
+        expected = {log_bytes(source.data, "t-0")}
+        mirror.wait("all replicas have the source's bytes", lambda: {log_bytes(it.data, "t-0") for it in cluster.running} == expected)
+        cluster.wait_in_sync("t")
         cluster.leader("t").kill()
         topic.delete_records(3)
         mirror.wait_for("t-0", start_offset=3, lag=0)

@@ -12,7 +12,8 @@ from harness.ports import free_port
 from harness.restore import NEVER_MS, NODE, MakeNode, commit, fill, in_directory, restore
 from harness.store import Store
 from harness.store_proxy import StoreProxy
-from harness.tiered import EARLIEST_LOCAL, TOPIC, Partition, metrics, wait
+from harness.tiered import EARLIEST_LOCAL, TOPIC, Partition, metrics, wait, wait_for_status
+from harness.timings import STABLE_LEADERS
 
 
 def status(node: Node) -> str:
@@ -78,7 +79,7 @@ def test_a_flush_notices_the_loss_of_a_cached_page(make_node: MakeNode, director
 
 
 def test_all_replicas_keep_what_the_store_has_lost_and_can_upload_it_again(tmp_path: pathlib.Path, directory: pathlib.Path) -> None:
-    cluster = DohleCluster(tmp_path, **in_directory(directory))
+    cluster = DohleCluster(tmp_path, **in_directory(directory), **STABLE_LEADERS)
     try:
         cluster.start().create("events", **TOPIC | {"local.retention.bytes": -2})
         events = upload(Partition(cluster.leader("events").address, "events"), 2)
@@ -86,8 +87,7 @@ def test_all_replicas_keep_what_the_store_has_lost_and_can_upload_it_again(tmp_p
         shutil.rmtree(directory / "topics")
         events.alter(local_retention_bytes=1)
         wait("each replica has noticed", lambda: all("cannot apply retention" in member.said() for member in cluster.all()))
-        report = dohle("status", "--bootstrap-server", cluster.address, check=False).stdout
-        assert all(f"events on node {member.id}" in report for member in cluster.all()), report
+        wait_for_status(cluster.address, *(f"events on node {member.id}" for member in cluster.all()))
         wait("tiering is off", lambda: events.alter(remote_storage_enable="false", remote_log_delete_on_disable="true") is None)
         events.alter(remote_storage_enable="true")
         events.wait_until_tiered(20)

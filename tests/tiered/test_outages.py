@@ -155,7 +155,7 @@ def test_status_names_failing_backups_and_reads_until_the_store_is_back(node: No
     proxy.inject("fail", "GET", "topics/", status=403)
     assert log.fetch(0).error == tiered.STORAGE_ERROR
     wait("the backups are named", lambda: "Nodes whose backups fail" in status(node))
-    assert "Topics with errors in tiered storage" in status(node)
+    wait("the reads are named", lambda: "Topics with errors in tiered storage" in status(node))
     proxy.heal()
     wait("all is well, without another fetch", lambda: "The cluster is well" in status(node))
 

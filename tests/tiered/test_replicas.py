@@ -13,13 +13,14 @@ from harness.cluster import DohleCluster
 from harness.node import dohle
 from harness.restore import fill
 from harness.tiered import EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED, Partition, wait
+from harness.timings import STABLE_LEADERS
 
 
 class TieredCluster(DohleCluster):
     def __init__(self, folder: pathlib.Path) -> None:
         self.store = folder / "store"
         self.store.mkdir()
-        super().__init__(folder, **tiered.NODE, remote_log_storage_url=f"file://{self.store}")
+        super().__init__(folder, **tiered.NODE, **STABLE_LEADERS, remote_log_storage_url=f"file://{self.store}")
 
     def create_tiered(self, topic: str, replicas: list[int], **config: object) -> None:
         self.create(topic, assignment=[replicas], **(tiered.TOPIC | {key.replace("_", "."): it for key, it in config.items()}))

@@ -21,7 +21,7 @@ from harness.restore import NEVER_MS, NODE, MakeNode, commit, files, fill, in_di
 from harness.secure import SecureNode
 from harness.store import Store
 from harness.store_proxy import StoreProxy
-from harness.tiered import LATEST, LATEST_TIERED, TIMEOUT_S, Partition, wait
+from harness.tiered import LATEST, LATEST_TIERED, TIMEOUT_S, Partition, wait, wait_for_status
 
 SECRET = "remote.log.backup.secret"
 # Transactions that are this much older than the last backup are known to it.
@@ -49,7 +49,7 @@ def test_a_node_comes_back_with_records_settings_users_offsets_and_schemas(
     commit(old.address, "ahead", "events", 31)
     schema_id = requests.post(f"{registry}/subjects/s/versions", json={"schema": '"long"'}, timeout=TIMEOUT_S).json()["id"]
     before = cluster_view.view(old.address)
-    assert "Tiered storage: 2.86 MiB in the store, 0 B waiting" in dohle("status", "--bootstrap-server", old.address).stdout
+    wait_for_status(old.address, r"Tiered storage: 2\.86 MiB in the store, 0 B waiting")
     wait_for_backup(lambda: store.sizes(prefix))
     old.kill()
     backups = store.sizes(f"{prefix}/backup/metadata/")
@@ -73,7 +73,8 @@ def test_a_node_comes_back_with_records_settings_users_offsets_and_schemas(
     assert requests.post(f"{registry}/subjects/t/versions", json={"schema": '"int"'}, timeout=TIMEOUT_S).json()["id"] > 100_000
     described = dohle("configs", "--bootstrap-server", new.address, "--describe", "--all", "--topic", "__consumer_offsets").stdout
     assert "min.compaction.lag.ms=600 " in described
-    assert "ERROR" not in new.log() and "The cluster is well" in dohle("status", "--bootstrap-server", new.address).stdout
+    wait_for_status(new.address, "The cluster is well")
+    assert "ERROR" not in new.log()
     assert "lost" not in new.log() and Partition(new.address, "events").epoch_end(0) == (0, 30)
     assert "needs empty" in restore(new, "--execute", check=False).stderr
 
@@ -158,17 +159,14 @@ def test_a_broker_without_a_store_is_named_by_status_and_by_a_restore(
     request.addfinalizer(cluster.kill)
     cluster.write_properties(cluster.members[3], remote_log_storage_url="")
     cluster.start()
-    status = wait(
-        "the broker is named", lambda: re.search("node 3.*", dohle("status", "--bootstrap-server", cluster.address, check=False).stdout)
-    )
-    assert "it has no remote.log.storage.url, unlike other brokers" in status[0]
+    wait_for_status(cluster.address, r"node 3.*it has no remote\.log\.storage\.url, unlike other brokers")
     partitions = []
     for name, replicas in [("stored", [2]), ("unreported", [3])]:
         cluster.create(name, assignment=[replicas], **tiered.TOPIC, **{"segment.ms": NEVER_MS})
         partitions.append(Partition(cluster.leader(name).address, name))
     wait_for_backup(lambda: files(directory))
     new = make_node("new", **in_directory(directory))
-    assert "No leader has reported on unreported-0, so the loss there is unknown" in restore(new).stdout
+    wait("the partition is named", lambda: "No leader has reported on unreported-0, so the loss there is unknown" in restore(new).stdout)
     producer = partitions[0].producer(transactional_id="both")
     producer.init_transactions(TIMEOUT_S)
     write_transaction(producer, 1, *partitions)
@@ -423,7 +421,7 @@ def test_a_partition_keeps_its_last_report_while_a_transaction_from_before_a_res
     # More than the store keeps.
     for _ in range(6):
         wait_for_backup(lambda: files(directory))
-    assert row(restore(new).stdout, "events-0")[2] == "1"
+    wait("the last report is kept", lambda: row(restore(new).stdout, "events-0")[2] == "1")
     producer.commit_transaction(TIMEOUT_S)
     wait("the partition is reported again", lambda: row(restore(new).stdout, "events-0")[2] == "3")
 
@@ -445,9 +443,15 @@ def test_a_compacted_topic_is_restored_and_its_open_transaction_aborted(make_nod
     write(range(10, 21), table.producer())
     wait("the objects are compacted", lambda: table.read() == list(range(15, 21)))
     wait_for_backup(lambda: files(directory))
-    assert row(restore(make_node("early", **in_directory(directory))).stdout, "table-0") == ["0", "20", "1", "0"]
+    early = make_node("early", **in_directory(directory))
+    wait("a dry run finds the records", lambda: row(restore(early).stdout, "table-0") == ["0", "20", "1", "0"])
+
+    def copy_without_reports() -> pathlib.Path:
+        shutil.rmtree(directory.with_name("copy"), ignore_errors=True)
+        return shutil.copytree(directory, directory.with_name("copy"), ignore=shutil.ignore_patterns("progress", "*#*"))
+
     # The defaults are unknown without the reports, as with those of 0.3.0.
-    without_reports = shutil.copytree(directory, directory.with_name("copy"), ignore=shutil.ignore_patterns("progress", "*#*"))
+    without_reports = wait("the node deletes no object during the copy", copy_without_reports)
     assert "table-0 (min.compaction.lag.ms)" in restore(make_node("unsure", **in_directory(without_reports)), check=False).stdout
     table.alter(min_cleanable_dirty_ratio=1)
     producer = table.producer(transactional_id="long")
