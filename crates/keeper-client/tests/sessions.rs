@@ -6,7 +6,7 @@ use std::time::Duration;
 use dohle_keeper_client::messages::{EventKind, Read, Request, Response, Write};
 use dohle_keeper_client::{Code, Node, Options, Session, SessionError, Standing};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 
 #[path = "../../keeper/examples/serve.rs"]
@@ -176,7 +176,10 @@ async fn an_expired_session_says_so() {
 
 #[tokio::test]
 async fn what_is_wrong_at_each_server_is_said() {
-    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    // Bound, so that nothing else gets the port, but not listening.
+    let reserved = TcpSocket::new_v4().unwrap();
+    reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let closed = reserved.local_addr().unwrap();
     let stranger = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let web = stranger.local_addr().unwrap();
     tokio::spawn(async move {
