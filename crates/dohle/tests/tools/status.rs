@@ -1,17 +1,12 @@
 //! `status`: a node that is well, one that hides something, a cluster that has lost one of three nodes, and nobody there.
-#![allow(clippy::disallowed_methods, reason = "other processes have no event that could be waited for")]
 
-use crate::harness::{Node, free_port, free_ports};
+use crate::harness::{Node, becomes_true, free_port, free_ports};
 use crate::tools::dev::{PORTS, start_dev, wait_for};
 use crate::tools::tool::{Finished, at, at_with_input, run};
 use crate::tools::version;
 use serde_json::Value;
 use std::io::BufReader;
 use std::process::Child;
-use std::time::{Duration, Instant};
-
-/// Of the cluster, to say what it is expected to say.
-const WAIT: Duration = Duration::from_secs(60);
 
 /// Its nodes end with it.
 struct Cluster(Child);
@@ -105,15 +100,13 @@ fn a_cluster_that_has_lost_a_node_says_which_and_what_is_missing() {
     let server = format!("localhost:{port}");
     run(&["topics", "--bootstrap-server", &server, "--create", "--topic", "t"]).quiet();
     let status_until = |what: &str, is_told: &dyn Fn(&Finished, &Value) -> bool| {
-        let began = Instant::now();
-        loop {
-            let finished = run(&["status", "--bootstrap-server", &server, "--format", "json"]);
-            if finished.code != 2 && is_told(&finished, &json(&finished)) {
-                return json(&finished);
-            }
-            assert!(began.elapsed() < WAIT, "{what}: not yet: {finished:?}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let mut last = None;
+        let is_so = becomes_true(|| {
+            let finished = last.insert(run(&["status", "--bootstrap-server", &server, "--format", "json"]));
+            finished.code != 2 && is_told(finished, &json(finished))
+        });
+        assert!(is_so, "{what}: not yet: {last:?}");
+        json(&last.unwrap())
     };
     let well = status_until("all are well", &|finished, _| finished.code == 0);
     assert_eq!(

@@ -1,6 +1,6 @@
 //! `waste`: what nobody needs is named, its command mends it, and nothing is said of what cannot be known.
 
-use crate::harness::{BINARY, Node, fetch_request, free_port};
+use crate::harness::{BINARY, Node, becomes_true, fetch_request, free_port};
 use crate::tools::tool::{Finished, at, at_with_input, finish, run, start};
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
@@ -9,10 +9,7 @@ use dohle_protocol::node_report::{NodeQuestion, NodeReport, attach, attached};
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::process::Command;
-use std::time::{Duration, Instant};
-
-/// Of the node, to have seen what the test does.
-const WAIT: Duration = Duration::from_secs(60);
+use std::time::Instant;
 
 fn tool(node: &Node, line: &str) -> Finished {
     at(node, &line.split(' ').collect::<Vec<_>>())
@@ -20,15 +17,14 @@ fn tool(node: &Node, line: &str) -> Finished {
 
 /// The first report that is so.
 fn waste_until(node: &Node, flags: &str, is_so: impl Fn(&Value) -> bool) -> Value {
-    let began = Instant::now();
-    loop {
+    let mut report = Value::Null;
+    let has_become = becomes_true(|| {
         let finished = tool(node, &format!("waste --format json {flags}"));
-        let report: Value = serde_json::from_slice(&finished.bytes).unwrap_or_else(|error| panic!("{error}: {finished:?}"));
-        if is_so(&report) {
-            return report;
-        }
-        assert!(began.elapsed() < WAIT, "not yet: {report:#}");
-    }
+        report = serde_json::from_slice(&finished.bytes).unwrap_or_else(|error| panic!("{error}: {finished:?}"));
+        is_so(&report)
+    });
+    assert!(has_become, "not yet: {report:#}");
+    report
 }
 
 /// Such as `unused t`.
