@@ -29,6 +29,15 @@ fn assert_replays(plan: &str) -> String {
     first
 }
 
+/// The producer never gives up, and has records acknowledged in each of `rounds`, which are parts of the trace. It needs the debug logs.
+fn assert_writes_continue(trace: &str, rounds: &[&str]) {
+    let gave_up = trace.lines().find(|line| line.contains(" Producer ") && line.contains(" exits: "));
+    assert_eq!(gave_up, None);
+    for round in rounds {
+        assert!(round.contains(" DEBUG record "), "nothing was acknowledged:\n{round}");
+    }
+}
+
 #[test]
 fn records_survive_a_power_cut_of_the_leader_with_the_same_trace_in_two_processes() {
     let trace = assert_replays("leader-loses-power");
@@ -37,14 +46,23 @@ fn records_survive_a_power_cut_of_the_leader_with_the_same_trace_in_two_processe
 
 #[test]
 fn all_nodes_crash_and_return_in_every_order() {
-    let trace = simulate("--plan tests/plans/all-crash.json --trace", 0);
+    let trace = simulate("--plan tests/plans/all-crash.json -tt", 0);
     assert_eq!(trace.lines().filter(|line| line.ends_with(" is ready")).count(), 3 * 7, "{trace}");
+    let rounds = trace.split("Crash) for 1.2s").skip(1);
+    let after_restarts = Vec::from_iter(rounds.map(|round| round.rsplit_once(" is ready").unwrap().1));
+    assert_eq!(after_restarts.len(), 6);
+    assert_writes_continue(&trace, &after_restarts);
 }
 
 #[test]
 fn records_survive_the_loss_of_each_link_and_flapping_links() {
-    let trace = simulate("--plan tests/plans/links-fail.json --trace", 0);
+    let trace = simulate("--plan tests/plans/links-fail.json -tt", 0);
     assert!(trace.contains(" is fenced: "), "{trace}");
+    // Each link is cut in both directions. The round after the last ends when the links begin to flap.
+    let (long_cuts, _) = trace.split_once(") for 1.5s").unwrap();
+    let rounds = Vec::from_iter(long_cuts.split(") for 12s").step_by(2).skip(1));
+    assert_eq!(rounds.len(), 3);
+    assert_writes_continue(&trace, &rounds);
 }
 
 #[test]
