@@ -159,7 +159,7 @@ impl<R: Runtime> Group<R> {
                 false => form(&raft, config.voters).await?,
             }
         }
-        let (leads, leader) = watch::channel(None);
+        let ((leads, leader), (fails, failure)) = (watch::channel(None), watch::channel(None));
         let applied_end = Arc::clone(&progress.end);
         let voter = Voter {
             raft,
@@ -170,11 +170,12 @@ impl<R: Runtime> Group<R> {
             book,
             contacts,
             leader: leader.clone(),
+            failure: fails,
             timing: caller.timing,
             assembly: Arc::default(),
             change_of_voters: Arc::default(),
         };
-        let failure = spawn_tasks(&voter, caller, leads, stopped);
+        spawn_tasks(&voter, caller, leads, stopped);
         Ok(Group {
             identity,
             applied_end,
@@ -517,14 +518,8 @@ impl<R: Runtime> Group<R> {
     }
 }
 
-/// Starts a voter's background tasks. Returns the channel on which they report a failure.
-fn spawn_tasks<R: Runtime>(
-    voter: &Voter<R>,
-    caller: Caller,
-    leader: watch::Sender<Option<Leader>>,
-    stopped: watch::Receiver<()>,
-) -> watch::Receiver<Option<String>> {
-    let (fails, failure) = watch::channel(None);
+/// Starts a voter's background tasks.
+fn spawn_tasks<R: Runtime>(voter: &Voter<R>, caller: Caller, leader: watch::Sender<Option<Leader>>, stopped: watch::Receiver<()>) {
     let attendant = Attendant {
         raft: voter.raft.clone(),
         identity: Arc::clone(&voter.identity),
@@ -532,7 +527,7 @@ fn spawn_tasks<R: Runtime>(
         progress: voter.progress.clone(),
         fitness: voter.store.fitness().clone(),
         leader,
-        failure: fails,
+        failure: voter.failure.clone(),
     };
     drop(R::Async::spawn(attendant.run(stopped.clone())));
     drop(R::Async::spawn(Abdication::of(voter, caller.clone()).run(stopped.clone())));
@@ -549,7 +544,6 @@ fn spawn_tasks<R: Runtime>(
         change_of_voters: Arc::clone(&voter.change_of_voters),
     };
     spawn_until::<R>(stopped, relocation.run());
-    failure
 }
 
 /// Runs `task` until the sender of `stopped` is dropped.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::cluster::{Cluster, Node};
+use super::cluster::{Cluster, Node, PATIENCE};
 use super::*;
 use crate::entry_codec;
 use crate::rpc::append::Append;
@@ -60,7 +60,7 @@ fn premature(vote: VoteValue) -> SnapshotChunk {
     }
 }
 
-async fn refuses<C: Call>(node: &Node, from: NodeId, to: NodeId, call: C) {
+async fn send<C: Call>(node: &Node, from: NodeId, to: NodeId, call: C) -> Result<C::Reply, Refusal> {
     let header = Header {
         group: COUNTERS.number,
         from: from as i64,
@@ -68,9 +68,32 @@ async fn refuses<C: Call>(node: &Node, from: NodeId, to: NodeId, call: C) {
         ..Header::default()
     };
     let request = rpc::encode_request(&header, &call).unwrap();
-    let reply = rpc::decode_reply::<C>(node.serve(request).await).unwrap();
-    let refusal = reply.err().expect("it was taken for a request of ours");
+    rpc::decode_reply::<C>(node.serve(request).await).unwrap()
+}
+
+async fn refuses<C: Call>(node: &Node, from: NodeId, to: NodeId, call: C) {
+    let refusal = send(node, from, to, call).await.err().expect("it was taken for a request of ours");
     assert_eq!(refusal.reason, Refusal::INVALID, "{refusal:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_leader_of_a_term_fails_the_voter_that_knows_the_first() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.agree().await;
+    cluster.kill(2).await;
+    cluster.kill(3).await;
+    let node = &cluster.nodes[&1];
+    for _ in 0..2 {
+        assert!(send(node, 2, 1, append(vote(TERM, 2, true), Vec::new())).await.is_ok());
+    }
+    assert!(send(node, 3, 1, append(vote(TERM - 1, 3, true), Vec::new())).await.is_ok());
+    assert_eq!(node.status().failure, None);
+
+    refuses(node, 3, 1, append(vote(TERM, 3, true), Vec::new())).await;
+    let failure = tokio::time::timeout(PATIENCE, node.failed()).await.unwrap();
+    assert!(failure.contains("node 3 leads term 1000, which node 2 has led before"), "{failure}");
+    let snapshot = send(node, 3, 1, premature(vote(TERM, 3, true))).await;
+    assert_eq!(snapshot.unwrap_err().message, failure);
 }
 
 #[tokio::test(flavor = "multi_thread")]
