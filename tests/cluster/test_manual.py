@@ -89,8 +89,8 @@ def configure_node(machine: Machine, node_id: int, *settings: str) -> None:
     (machine.folder / "var/lib").mkdir(parents=True, exist_ok=True)
 
 
-def start_nodes(site: Site) -> dict[str, Process]:
-    nodes = {host: site[host].start(START) for host in HOSTS}
+def start_nodes(site: Site, *hosts: str) -> dict[str, Process]:
+    nodes = {host: site[host].start(START) for host in hosts or HOSTS}
     return {host: node.wait_for() for host, node in nodes.items()}
 
 
@@ -312,7 +312,8 @@ def backup(page: Page, site: Site) -> None:
         node.stop(signal.SIGKILL)
     for host in HOSTS:
         site[host].run(page["-delete"])
-    start_nodes(site)
+    start_nodes(site, "three", "one")
+    start_nodes(site, "two")
     wait_until_healthy(site)
     produce(site, "restored")
     count = int(site["one"].run("dohle get-offsets --bootstrap-server $B --topic events").rpartition(":")[2])
