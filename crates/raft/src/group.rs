@@ -21,6 +21,7 @@ use crate::address_book::{AddressBook, addresses_in};
 use crate::attendant::Attendant;
 use crate::contacts::Contacts;
 use crate::deployment::Deployment;
+use crate::divergence::DivergenceMarker;
 use crate::formation::{form, form_with_all, last_membership, lead_alone, raft_config, to_start_error};
 use crate::group_id::GroupId;
 use crate::identity::{ClusterName, Identity};
@@ -126,6 +127,7 @@ impl<R: Runtime> Group<R> {
             return Err(StartError::NotAVoter(node_id));
         }
         let store = LogStore::open(&disk, &config.dir, group, node_id)?;
+        let divergence = DivergenceMarker::check(&disk, &config.dir)?;
         let state_machine = StateMachine::open(machine, &disk, &config.dir, store.purged()).await?;
         let progress = state_machine.progress();
         let known = last_membership(&store, state_machine.snapshot_meta(), format)
@@ -171,6 +173,7 @@ impl<R: Runtime> Group<R> {
             contacts,
             leader: leader.clone(),
             failure: fails,
+            divergence,
             timing: caller.timing,
             assembly: Arc::default(),
             change_of_voters: Arc::default(),

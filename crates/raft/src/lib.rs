@@ -18,6 +18,7 @@ mod attendant;
 mod change_of_voters;
 mod contacts;
 mod deployment;
+mod divergence;
 mod entry_codec;
 mod entry_log;
 mod fitness;

@@ -60,6 +60,8 @@ pub enum StartError {
         dir.display()
     )]
     SnapshotMissing { dir: PathBuf, log_start: u64, reason: String },
+    #[error("{}: {reason}", path.display())]
+    Diverged { path: PathBuf, reason: String },
     #[error("node {0} must be a voter, but is not among the configured voters")]
     NotAVoter(NodeId),
     #[error("{}: {source}{}", path.display(), StartError::hint(source))]

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use crate::address_book::AddressBook;
 use crate::assembly::{Assembly, AssemblyError};
 use crate::contacts::Contacts;
+use crate::divergence::DivergenceMarker;
 use crate::entry_codec::EntryCodecError;
 use crate::identity::Identity;
 use crate::limits;
@@ -47,6 +48,7 @@ pub(crate) struct Voter<R: Runtime> {
     pub(crate) leader: watch::Receiver<Option<Leader>>,
     /// Why this node has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,
+    pub(crate) divergence: DivergenceMarker,
     /// Locked by whoever writes a part of a snapshot, on a thread that may wait for the disk.
     pub(crate) assembly: Arc<Mutex<Assembly<SnapshotDraft>>>,
     /// Held while voters are added or removed: one at a time.
@@ -80,7 +82,7 @@ impl<R: Runtime> Voter<R> {
 
     /// A term has two leaders only if a majority has forgotten its votes. Entries with the same term and index may then differ, so this node
     /// fails. openraft would ignore the second leader until the next election, and then take the logs for equal.
-    fn check_one_leader_per_term(&self, theirs: &Vote) -> Result<(), Refusal> {
+    async fn check_one_leader_per_term(&self, theirs: &Vote) -> Result<(), Refusal> {
         let (term, leader) = (theirs.leader_id.term, theirs.leader_id.voted_for);
         let known = self.store.vote().filter(|mine| mine.committed && mine.leader_id.term == term);
         let Some(known) = known.map(|mine| mine.leader_id.voted_for).filter(|known| *known != leader) else {
@@ -90,8 +92,11 @@ impl<R: Runtime> Voter<R> {
         let failure = format!(
             "the {group} log of node {node_id} has diverged from the others: node {leader} leads term {term}, which node {known} has led \
              before. The others have probably been restored from older backups, and elected a leader without node {node_id}. Restore all \
-             nodes again and start node {node_id} among the first, or empty its directories"
+             nodes again and start node {node_id} among the first, or replace it and keep its old directories"
         );
+        if let Err(error) = self.divergence.write::<R>(failure.clone()).await {
+            tracing::error!("cannot record that the {group} log has diverged, so do not start this node again: {error}");
+        }
         self.failure.send_replace(Some(failure.clone()));
         Err(Refusal::invalid(failure))
     }
@@ -107,7 +112,7 @@ impl<R: Runtime> Voter<R> {
     async fn append(&self, from: NodeId, append: Append) -> Result<<Append as Call>::Reply, Refusal> {
         let request: AppendEntriesRequest<TypeConfig<R>> = append.try_into().map_err(invalid)?;
         self.check_speaker(from, &request.vote, true)?;
-        self.check_one_leader_per_term(&request.vote)?;
+        self.check_one_leader_per_term(&request.vote).await?;
         self.check_records(&request.entries)?;
         let response = self.raft.append_entries(request).await.map_err(|error| raft_error::<R>(&error))?;
         Ok(response.into())
@@ -128,7 +133,7 @@ impl<R: Runtime> Voter<R> {
     async fn take_chunk(&self, from: NodeId, call: SnapshotChunk) -> Result<SnapshotChunkReply, Refusal> {
         let vote: Vote = call.vote.try_into().map_err(invalid)?;
         self.check_speaker(from, &vote, true)?;
-        self.check_one_leader_per_term(&vote)?;
+        self.check_one_leader_per_term(&vote).await?;
         let reply = |vote: Vote| SnapshotChunkReply {
             vote: vote.into(),
             ..SnapshotChunkReply::default()

@@ -13,6 +13,7 @@ use crate::group::{Group, GroupConfig, Member, Role};
 use crate::limits;
 use crate::propose_error::ProposeError;
 use crate::proposer::Proposer;
+use crate::start_error::StartError;
 use crate::state_machine::StateMachine;
 use crate::testing::TestNetwork;
 use crate::type_config::{Applied, NodeId};
@@ -91,7 +92,17 @@ impl Cluster {
         self.start_as(id, Role::Voter, BTreeMap::new()).await
     }
 
+    /// Why one of the first voters does not start.
+    pub(super) async fn start_error(&mut self, id: NodeId) -> StartError {
+        let started = self.try_start(id, Role::Voter, self.voters.clone()).await;
+        started.err().expect("it has started")
+    }
+
     async fn start_as(&mut self, id: NodeId, role: Role, voters: BTreeMap<NodeId, String>) -> Arc<Node> {
+        self.try_start(id, role, voters).await.unwrap()
+    }
+
+    async fn try_start(&mut self, id: NodeId, role: Role, voters: BTreeMap<NodeId, String>) -> Result<Arc<Node>, StartError> {
         let disk = self.disks.entry(id).or_default().clone();
         disk.create_dir(Path::new("data")).unwrap();
         disk.sync_dir(Path::new("")).unwrap();
@@ -108,12 +119,12 @@ impl Cluster {
         };
         let counter = Counter::default();
         let value = counter.watch();
-        let (group, proposer) = Group::start(config, counter, Arc::new(disk)).await.unwrap();
+        let (group, proposer) = Group::start(config, counter, Arc::new(disk)).await?;
         let node = Arc::new(Node { group, proposer, value });
         self.network
             .connect(id, COUNTERS.number, &node, |node, request| async move { node.serve(request).await });
         self.nodes.insert(id, Arc::clone(&node));
-        node
+        Ok(node)
     }
 
     /// The power of one node fails.

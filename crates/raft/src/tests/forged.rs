@@ -77,7 +77,7 @@ async fn refuses<C: Call>(node: &Node, from: NodeId, to: NodeId, call: C) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_leader_of_a_term_fails_the_voter_that_knows_the_first() {
+async fn a_second_leader_of_a_term_fails_the_voter_that_knows_the_first_for_good() {
     let mut cluster = Cluster::start(3).await;
     cluster.agree().await;
     cluster.kill(2).await;
@@ -94,6 +94,9 @@ async fn a_second_leader_of_a_term_fails_the_voter_that_knows_the_first() {
     assert!(failure.contains("node 3 leads term 1000, which node 2 has led before"), "{failure}");
     let snapshot = send(node, 3, 1, premature(vote(TERM, 3, true))).await;
     assert_eq!(snapshot.unwrap_err().message, failure);
+
+    cluster.kill(1).await;
+    assert_eq!(cluster.start_error(1).await.to_string(), format!("{DIR}/diverged: {failure}"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
