@@ -31,6 +31,8 @@ public class ManyTransactions {
                     for (int partition = 0; partition < 2; partition++) {
                         producer.send(new ProducerRecord<>(topic, partition, null, name + "." + number));
                     }
+                    // With v2, a descheduled sender thread can otherwise send EndTxn before the records. That is fatal on Kafka too.
+                    producer.flush();
                     again(producer::commitTransaction);
                     number++;
                 } catch (KafkaException failure) {
