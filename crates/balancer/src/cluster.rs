@@ -43,6 +43,8 @@ pub struct Disk {
     pub peak_bytes: i64,
     /// In use once the replicas that leave are deleted, too.
     pub final_bytes: i64,
+    /// Logs that await deletion. `final_bytes` leaves them out, so it is too low once their removal has begun.
+    pub deleting_bytes: i64,
     pub replicas: usize,
     pub is_cordoned: bool,
     pub needs_relief: bool,
@@ -110,6 +112,12 @@ impl Cluster {
     /// The used share to which a disk is relieved, and up to which it takes replicas freely.
     pub(crate) fn disk_goal(&self) -> f64 {
         self.disk_limit - DISK_HYSTERESIS
+    }
+
+    /// Whether a disk of the broker would exceed the goal without the space of the logs that it is deleting.
+    pub(crate) fn awaits_deletions(&self, id: i32) -> bool {
+        let mut disks = self.index_of(id).into_iter().flat_map(|at| &self.brokers[at].disks);
+        disks.any(|disk| disk.deleting_bytes > 0 && disk.share_with(disk.deleting_bytes) > self.disk_goal())
     }
 
     /// Adds a partition, and counts on each disk what is still to be copied there or deleted.

@@ -47,6 +47,7 @@ pub(super) fn key_of(replica: &ReplicaLoad) -> PartitionKey {
 
 pub(super) fn disk_of(directory: &DirectoryLoad) -> Disk {
     let mut disk = Disk::new(directory.path.clone(), directory.total_bytes, directory.free_bytes);
+    disk.deleting_bytes = directory.deleting_bytes;
     disk.final_bytes -= directory.deleting_bytes;
     // An unknown amount of free space is not room.
     disk.is_cordoned = directory.is_cordoned || directory.total_bytes < 0;

@@ -129,7 +129,8 @@ pub(super) fn start<'a>(now: Situation<'_>, model: &Model, plan: &'a Plan, order
         let Some(topic) = now.image.topic(&planned.topic) else { continue };
         let (key, change) = ((topic.id, PartitionIndex(planned.partition)), &planned.change);
         let Some(assigned) = topic.partitions.get(&key.1) else { continue };
-        let is_next = seen.insert(key) && !assigned.is_reassigning() && orders.round.steps.len() < STEPS_PER_ROUND_MAX;
+        let awaits_room = change.reason == Reason::Replicas && model.cluster.awaits_deletions(change.to.0);
+        let is_next = seen.insert(key) && !awaits_room && !assigned.is_reassigning() && orders.round.steps.len() < STEPS_PER_ROUND_MAX;
         let is_local = change.from == change.to;
         if is_next && is_local && copying_locally.insert(change.to) {
             orders.directory_moves.push(planned.clone());

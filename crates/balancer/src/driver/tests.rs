@@ -69,6 +69,31 @@ fn a_disk_that_hovers_at_the_limit_is_relieved_once() {
 }
 
 #[test]
+fn a_log_whose_removal_has_begun_does_not_make_room_twice() {
+    let mut world = World::new("continuous", "--");
+    world.add(6, &[1], 5);
+    (world.machine(2).foreign_percent, world.machine(2).deleting_percent) = (64, 12);
+    world.run(20);
+    world.machine(2).deleting_percent = 0;
+    world.run(20);
+    assert_eq!((world.counts(), world.steps.len()), (vec![5, 1], 1));
+}
+
+#[test]
+fn a_rebalance_waits_for_the_room_of_deleted_logs() {
+    let mut world = World::new("off", "--");
+    world.add(6, &[1], 5);
+    (world.machine(2).foreign_percent, world.machine(2).deleting_percent) = (64, 12);
+    world.run(2);
+    world.instruct(REBALANCE, -1);
+    world.run(20);
+    assert_eq!(world.steps, []);
+    (world.machine(2).foreign_percent, world.machine(2).deleting_percent) = (52, 0);
+    world.run(20);
+    assert_eq!(world.counts(), [3, 3]);
+}
+
+#[test]
 fn a_rolling_restart_moves_nothing_however_long_the_logs_take_to_load() {
     let mut world = balanced("-----");
     for id in 1..=5 {

@@ -37,6 +37,8 @@ pub(super) struct Machine {
     pub(super) is_cordoned: bool,
     pub(super) has_empty_disk: bool,
     pub(super) foreign_percent: i64,
+    /// Reported as awaiting deletion. It takes space only as part of `foreign_percent`.
+    pub(super) deleting_percent: i64,
     /// Partitions on a failed disk.
     pub(super) offline: BTreeSet<i32>,
     /// Partitions of which it has a whole log. Those that have moved away are deleted only by [`World::delete_strays`].
@@ -283,6 +285,7 @@ impl World {
             path: path.to_owned(),
             total_bytes: 100 * PERCENT,
             free_bytes: (100 - foreign_percent) * PERCENT - replicas.iter().map(|replica| replica.bytes).sum::<i64>(),
+            deleting_bytes: machine.deleting_percent * PERCENT,
             is_cordoned: machine.is_cordoned,
             replicas,
             ..Default::default()
