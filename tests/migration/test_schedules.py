@@ -81,20 +81,23 @@ def test_diverged_replicas_an_old_voter_and_a_torn_metadata_log(make: Make) -> N
 @pytest.mark.parametrize("version", [KRAFT, ZOOKEEPER])
 def test_a_half_done_reassignment_finishes(make: Make, version: str) -> None:
     cluster = make(version, nodes=3, zookeeper=version == ZOOKEEPER, settings={"broker.session.timeout.ms": "30000"}).create()
-    create(cluster, "t", "1:2")
+    # ZooKeeper replaces a killed controller only when its session ends, and by then the tool rejects it as a target.
+    controller = api.AdminClient(client_settings(cluster.address)).list_topics(timeout=TIMEOUT_S).controller_id
+    kept, added = (3, 2) if controller == 3 else (2, 3)
+    create(cluster, "t", f"1:{kept}")
     write(connect(cluster, "t"), "t", "a", "b")
     moves = cluster.folder / "moves.json"
-    moves.write_text(json.dumps({"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [2, 3]}]}))
+    moves.write_text(json.dumps({"version": 1, "partitions": [{"topic": "t", "partition": 0, "replicas": [kept, added]}]}))
     reassign = ("reassign-partitions", "--bootstrap-server", cluster.address)
     # The tool takes only brokers that are registered, as a killed one is until its session ends.
-    cluster.kafka("kill", 3)
+    cluster.kafka("kill", added)
     dohle(*reassign, "--execute", "--reassignment-json-file", str(moves))
     assert "t-0" in dohle("reassign-partitions", "--bootstrap-server", f"127.0.0.1:{cluster.port}", "--list").stdout
     cluster.kafka("kill")
     cluster.adopt()
     cluster.start_dohle()
     admin = api.AdminClient(client_settings(cluster.address))
-    wait_until("the replicas have moved", lambda: settled(admin).topics["t"].partitions[0].replicas == [2, 3])
+    wait_until("the replicas have moved", lambda: settled(admin).topics["t"].partitions[0].replicas == [kept, added])
     assert values(cluster.address, "t", 1) == ["a", "b"]
 
 
