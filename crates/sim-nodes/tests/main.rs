@@ -125,6 +125,15 @@ fn tiering_is_turned_off_and_on_before_two_restores() {
 }
 
 #[test]
+fn replicas_keep_their_start_while_the_end_of_tiering_waits_for_the_controller() {
+    let trace = simulate("--plan tests/plans/tiering-ends-late.json --reduce 0 --trace", 0);
+    let (_, after_request) = trace.split_once("Operate(DisableTiering)").unwrap();
+    let (waiting, _) = after_request.split_once("DisableTiering has succeeded").unwrap();
+    let has_deleted = |partition| waiting.contains(&format!("deleted old segments dir=/dohle-simulated-disk/{partition}"));
+    assert!(has_deleted("events-0") && !has_deleted("archive-0"), "{waiting}");
+}
+
+#[test]
 fn logs_that_failed_to_open_on_a_full_disk_come_online_without_a_restart() {
     let trace = simulate("--plan tests/plans/start-on-a-full-disk.json --trace", 0);
     assert!(trace.contains("opened the log of an offline partition"), "{trace}");

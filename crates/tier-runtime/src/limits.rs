@@ -76,6 +76,8 @@ pub(crate) const UNLISTED_CHECKS_MAX: usize = 4;
 pub(crate) const PRESENCE_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 /// A leader skips it for an object that it has just written.
 pub(crate) const UPLOAD_TRUSTED_FOR: Duration = Duration::from_secs(1);
+/// How long the local retention respects a reported start. Disabling tiering waits 10 s for reports, and 25 s for the controller.
+pub(crate) const REPORTED_START_VALIDITY: Duration = Duration::from_secs(60);
 /// Objects of a partition that wait for their deletion. A sweep finds any beyond these.
 pub(crate) const PENDING_DELETIONS_MAX: usize = 10_000;
 /// Configured intervals are cut to this, so that deadlines cannot overflow.

@@ -8,7 +8,7 @@ use dohle_protocol::id::Offset;
 use dohle_replica::LocalReplica;
 use dohle_service::clock;
 use dohle_tier::{Policy, deletable_segments};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::TierError;
 use crate::metrics::Operation;
@@ -40,8 +40,12 @@ pub(crate) async fn apply(
             .fold(start, Offset::max)
     };
     let (safe_to, outcome) = safe_to_delete(tier, inbox, replica, start..end_up_to(tiers.pointer.end)).await;
-    let (replica, end) = (Arc::clone(replica), end_up_to(safe_to));
-    blocking(move || replica.delete_local_before(end)).await?;
+    let (replica, reported, end) = (Arc::clone(replica), Arc::clone(&inbox.reported_starts), end_up_to(safe_to));
+    blocking(move || {
+        let mut reported = reported.lock();
+        replica.delete_local_before(reported.limit_deletion(end, Instant::now()).max(start))
+    })
+    .await?;
     outcome
 }
 

@@ -4,12 +4,13 @@ use dohle_protocol::node_report::LocalStart;
 use dohle_replica::LocalReplica;
 use dohle_service::clock;
 use dohle_storage::PartitionLog;
+use tokio::time::Instant;
 
 use crate::partition_task::{Tiers, policy, topic_config};
 use crate::service::TieredStorage;
 
 impl TieredStorage {
-    /// Leaves out the replicas that cannot be read. Blocks.
+    /// Leaves out the replicas that cannot be read. The local retention then keeps these starts for a while. Blocks.
     pub fn local_starts(&self, topic: &str) -> Vec<LocalStart> {
         let Some(topic) = self.node.replicas.topic(topic) else {
             return Vec::new();
@@ -19,11 +20,14 @@ impl TieredStorage {
 
     fn local_start(&self, replica: &LocalReplica) -> Option<LocalStart> {
         let (retention_ms, retention_bytes) = policy(&topic_config(self, replica))?.local_retention();
+        let inbox = self.inbox((replica.topic_id, replica.partition))?;
+        let mut reported = inbox.reported_starts.lock();
         let (tiers, view) = (Tiers::of(replica).ok()??, replica.inspect(PartitionLog::read_view));
         let (segments, tiered_end) = (tiers.log().segments, tiers.pointer.end);
         let end = segments.last()?.end_offset;
         // A follower that is this far behind may restart at the tiered end at any moment.
         let start = if end < tiered_end { tiered_end } else { view.log_start_offset() };
+        let start = reported.report(start, Instant::now());
         let mut expired_to = start;
         if retention_ms >= 0 {
             let first = view
@@ -38,8 +42,7 @@ impl TieredStorage {
                 expired_to = expired_to.max(segment.end_offset);
             }
         }
-        let inbox = self.inbox((replica.topic_id, replica.partition));
-        if let Some(lost_by_store) = inbox.and_then(|inbox| *inbox.only_local.lock()) {
+        if let Some(lost_by_store) = *inbox.only_local.lock() {
             expired_to = expired_to.min(lost_by_store);
         }
         Some(LocalStart {

@@ -24,6 +24,7 @@ use crate::cleaner::{self, Round};
 use crate::error::TierError;
 use crate::flush::FlushCheck;
 use crate::metrics::Operation;
+use crate::reported_starts::ReportedStarts;
 use crate::service::TieredStorage;
 use crate::{PartitionId, blocking, limits, local_retention, pointer, seed, upload};
 
@@ -46,6 +47,8 @@ pub(crate) struct Inbox {
     pub(crate) flush_check: Mutex<FlushCheck>,
     /// The first local offset whose object the store has lost.
     pub(crate) only_local: Mutex<Option<Offset>>,
+    /// Locked while the local retention deletes, so only in blocking tasks.
+    pub(crate) reported_starts: Arc<Mutex<ReportedStarts>>,
     /// The offsets of the last read that has failed.
     pub(crate) unreadable: Mutex<Option<Range<Offset>>>,
 }
@@ -63,6 +66,7 @@ impl Inbox {
             flush_to: Mutex::new(Offset::ZERO),
             flush_check: Mutex::default(),
             only_local: Mutex::default(),
+            reported_starts: Arc::default(),
             unreadable: Mutex::default(),
         }
     }
