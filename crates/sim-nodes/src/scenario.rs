@@ -147,19 +147,19 @@ pub(crate) async fn check_groups(world: &mut World, shared: &Shared, admin: &Adm
     let has = |client| shared.plan.clients.contains(&client);
     if has(Client::ClassicMember) || has(Client::ConsumerMember) {
         world
-            .wait_for("the consumer group", async || audit::caught_up(admin, CONSUMER_GROUP, logs).await)
+            .wait_for_backlog("the consumer group", async || audit::caught_up(admin, CONSUMER_GROUP, logs).await)
             .await;
         shared.check(|history| history.check_consumed(logs, EVENTS));
     }
     if has(Client::StreamsMember) {
         world
-            .wait_for("the Streams group", async || audit::caught_up(admin, STREAMS_GROUP, logs).await)
+            .wait_for_backlog("the Streams group", async || audit::caught_up(admin, STREAMS_GROUP, logs).await)
             .await;
         shared.check(|history| history.check_streamed(logs));
     }
     if has(Client::Copier) {
         world
-            .wait_for("the copiers", async || audit::caught_up(admin, COPIER_GROUP, logs).await)
+            .wait_for_backlog("the copiers", async || audit::caught_up(admin, COPIER_GROUP, logs).await)
             .await;
     }
     let consumed = async || {
@@ -169,5 +169,5 @@ pub(crate) async fn check_groups(world: &mut World, shared: &Shared, admin: &Adm
             .check_consumed(logs, JOBS)
             .map_err(|violation| anyhow!(violation.0))
     };
-    world.wait_for("the share group", consumed).await;
+    world.wait_for_backlog("the share group", consumed).await;
 }

@@ -113,7 +113,16 @@ impl World {
     }
 
     /// Repeats `attempt` until it succeeds, and fails the run if that takes too long.
-    pub(crate) async fn wait_for<T>(&mut self, what: &str, mut attempt: impl AsyncFnMut() -> Result<T>) -> T {
+    pub(crate) async fn wait_for<T>(&mut self, what: &str, attempt: impl AsyncFnMut() -> Result<T>) -> T {
+        self.wait_within(PROGRESS_TIMEOUT, what, attempt).await
+    }
+
+    /// Waits for a group to catch up. Its backlog grows with the run, and its members pause after each fetch.
+    pub(crate) async fn wait_for_backlog(&mut self, what: &str, attempt: impl AsyncFnMut() -> Result<()>) {
+        self.wait_within(PROGRESS_TIMEOUT.max(now() / 4), what, attempt).await;
+    }
+
+    async fn wait_within<T>(&mut self, limit: Duration, what: &str, mut attempt: impl AsyncFnMut() -> Result<T>) -> T {
         trace::line(format_args!("waits for {what}"));
         let mut last_error = anyhow!("no response");
         let attempts = Box::pin(async {
@@ -125,7 +134,7 @@ impl World {
                 sleep(Duration::from_secs(1)).await;
             }
         });
-        let result = self.supervising(timeout(PROGRESS_TIMEOUT, attempts)).await;
+        let result = self.supervising(timeout(limit, attempts)).await;
         result.unwrap_or_else(|_| trace::fail(format!("timed out waiting for {what}: {last_error:#}")))
     }
 
