@@ -312,6 +312,11 @@ impl PartitionTask {
         };
         self.stable_poll = limits::STABLE_POLL_MIN;
         self.inbox.upload_due_since.lock().get_or_insert_with(Instant::now);
+        if tiers.pointer.head.is_none() {
+            // Reports about an earlier chain are obsolete, as after tiering was disabled and enabled again.
+            let reported = Arc::clone(&self.inbox.reported_starts);
+            blocking(move || *reported.lock() = ReportedStarts::default()).await;
+        }
         self.upload(replica, epoch, &tiers, upload).await?;
         *self.inbox.upload_due_since.lock() = None;
         Ok(())
