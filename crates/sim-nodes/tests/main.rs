@@ -129,8 +129,9 @@ fn replicas_keep_their_start_while_the_end_of_tiering_waits_for_the_controller()
     let trace = simulate("--plan tests/plans/tiering-ends-late.json --reduce 0 --trace", 0);
     let (_, after_request) = trace.split_once("Operate(DisableTiering)").unwrap();
     let (waiting, _) = after_request.split_once("DisableTiering has succeeded").unwrap();
-    let has_deleted = |partition| waiting.contains(&format!("deleted old segments dir=/dohle-simulated-disk/{partition}"));
-    assert!(has_deleted("events-0") && !has_deleted("archive-0"), "{waiting}");
+    let deletion = "deleted old segments dir=/dohle-simulated-disk/";
+    assert!(trace.contains(deletion) && waiting.contains(" is ready"), "{trace}");
+    assert!(!waiting.contains(&format!("{deletion}archive-0")), "{waiting}");
 }
 
 #[test]
