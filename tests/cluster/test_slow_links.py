@@ -38,6 +38,7 @@ INTERNAL_TOPICS = {
     "share_coordinator_state_topic_num_partitions": 1,
 }
 STALL_S = 3
+SERVERS = ["dohle", pytest.param("kafka", marks=pytest.mark.long)]
 
 
 def check_members(server: Node | Kafka, clients: Sequence[str], delays_s: Sequence[float], own: Callable) -> None:
@@ -108,8 +109,8 @@ def leaders(cluster: Cluster) -> dict[int, int]:
     return {index: partition.leader for index, partition in cluster.partitions(TOPIC).items()}
 
 
-@pytest.mark.parametrize("name", ["dohle", pytest.param("kafka", marks=pytest.mark.long)])
-def test_slow_controllers_and_a_stalled_broker_move_no_leader(name: str, tmp_path: pathlib.Path, own: Callable) -> None:
+@pytest.mark.parametrize("name", SERVERS)
+def test_slow_controllers_move_no_leader(name: str, tmp_path: pathlib.Path, own: Callable) -> None:
     cluster = own(DohleCluster(tmp_path, timings={}) if name == "dohle" else KafkaCluster(tmp_path))
     links = behind_links(cluster, own)
     cluster.start().create(TOPIC, 3)
@@ -124,15 +125,19 @@ def test_slow_controllers_and_a_stalled_broker_move_no_leader(name: str, tmp_pat
         cluster.wait("the topic is created", lambda: connection.partitions("auto"))
     assert (leaders(cluster), quorum_epoch(cluster)) == before
 
-    for link in links:
-        link.delay_s = 0
-    cluster.create("before-the-stall")
+
+@pytest.mark.parametrize("name", SERVERS)
+def test_a_stalled_broker_keeps_its_leaders(name: str, tmp_path: pathlib.Path, own: Callable) -> None:
+    """Not after the slow links: they make heartbeats late, and the stall then outlasts the session, on Kafka too."""
+    cluster = own(DohleCluster(tmp_path, timings={}) if name == "dohle" else KafkaCluster(tmp_path))
+    cluster.start().create(TOPIC, 3)
+    before = leaders(cluster)
     stalled = cluster.members[cluster.controller() % 3 + 1]
     stalled.pause()
     time.sleep(4.5)
     stalled.go_on()
     cluster.create("after-the-stall")
-    assert leaders(cluster) == before[0]
+    assert leaders(cluster) == before
 
 
 def test_a_follower_is_healthy_on_slow_links(tmp_path: pathlib.Path, own: Callable) -> None:
