@@ -47,13 +47,20 @@ LIBRDKAFKA_TESTS = [
     *(f"0089:{part}" for part in ("do_test:", "rejoin_after_interval_expire", "reset_with_consumer_cb")),
     *(f"0113:{part}" for part in REBALANCES),
 ]
+# How other subtests fail, on Kafka too, if librdkafka's thread is descheduled between that leave and the revocation. They are repeated.
+MISSED_REVOCATION = {
+    "0089:do_test:": "Did not expect message on bad consumer",
+    "0089:rejoin_after_interval_expire": "Did not get a rebalance event for the group leave",
+    "0113:t_max_poll_interval_exceeded": "Expected consumer 1 lost revoke count to be 1, not: 0",
+}
+ATTEMPTS = 3
 
 
 def output_of(program: Program) -> str:
-    """Of a run that has succeeded."""
-    status = program.start().process.wait()
+    """Waits for a started program, which must succeed."""
+    status = program.process.wait()
     output = program.said()
-    failures = "\n".join(line for line in output.splitlines() if re.search(r"FAIL|_test\.go:\d+", line))
+    failures = "\n".join(re.findall(r"^.*### Test .*\n.*|^.*(?:FAIL|_test\.go:\d+).*", output, re.MULTILINE))
     assert status == 0, f"{failures[:LOG_TAIL]}\n...\n{output[-LOG_TAIL:]}"
     return output
 
@@ -62,7 +69,8 @@ def output_of(program: Program) -> str:
 @pytest.mark.parametrize("name", FRANZ_GO_TESTS)
 def test_franz_go(cluster: Cluster, name: str, tmp_path: pathlib.Path, own: Callable) -> None:
     settings = {"KGO_SEEDS": cluster.bootstrap, "KGO_TEST_RF": "3", "KGO_TEST_RECORDS": "20000"}
-    output = output_of(own(Program(tmp_path, [franz_go.own_tests(), "-test.run", f"^{name}$", "-test.v"], os.environ | settings)))
+    program = own(Program(tmp_path, [franz_go.own_tests(), "-test.run", f"^{name}$", "-test.v"], os.environ | settings))
+    output = output_of(program.start())
     # It skips what the broker does not advertise.
     assert f"--- PASS: {name} " in output and "--- SKIP" not in output
 
@@ -80,7 +88,12 @@ def librdkafka_runner(cluster: Cluster, folder: pathlib.Path, number: str, subte
 @pytest.mark.parametrize("name", LIBRDKAFKA_TESTS)
 def test_librdkafka(cluster: Cluster, name: str, tmp_path: pathlib.Path, own: Callable) -> None:
     number, _, subtests = name.partition(":")
-    output = output_of(own(librdkafka_runner(cluster, tmp_path, number, subtests)))
+    for attempt in range(ATTEMPTS):
+        runner = own(librdkafka_runner(cluster, tmp_path / str(attempt), number, subtests)).start()
+        runner.process.wait()
+        if name not in MISSED_REVOCATION or not re.search(rf"\|MAXPOLL\|.*{MISSED_REVOCATION[name]}", runner.said(), re.DOTALL):
+            break
+    output = output_of(runner)
     # This subtest prints only that it starts.
     outcome = r":\d+ \]" if subtests == "reset_with_consumer_cb" else ": PASS"
     assert not subtests or re.search(rf"\[ .*{subtests}.*{outcome}", output)
