@@ -221,11 +221,12 @@ def test_a_gibibyte_takes_few_requests(node: Node, proxy: StoreProxy) -> None:
         log.write(range(first, min(first + 134, count + 1)), producer, size=1_000_000)
     for end in range(134, count + 1, 134):
         log.wait_until_tiered(end)
-    # The object and the head are checked before a segment is deleted, unless it was just uploaded. Two rounds of retention can overlap.
-    checks, offset = proxy.count("GET", "topics/"), 0
-    assert checks <= 8 * 2 * 2
+    offset = 0
     while offset < count:
         offset = log.fetch(offset).batches[-1][1]
     assert proxy.count("PUT", "topics/") + proxy.count("PUT", "owner") <= 12
+    # The object and the head are checked before a segment is deleted, unless it was just uploaded. Two rounds of retention can overlap.
+    checks = sum(request.range == "bytes=0-0" and "topics/" in request.name for request in list(proxy.requests))
+    assert checks <= 8 * 2 * 2
     assert proxy.count("GET", "topics/") - checks <= 80
     assert metrics(node)["dohle_remote_read_memory_bytes"] <= 256 << 20
