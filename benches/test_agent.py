@@ -22,8 +22,8 @@ pytestmark = pytest.mark.timeout(1800)
 EVENTS = 200_000 if QUICK else 1_000_000
 DOCUMENTS = 30_000 if QUICK else 500_000
 BATCH = 1000
-# 100 bytes, and a message for whoever expects syslog.
-LINE = b"<13>Jan  5 00:07:05 web1 app: ".ljust(100, b"x") + b"\n"
+# A syslog message of 100 bytes. rsyslog makes its date the record's timestamp, and brokers reject one that is over an hour ahead.
+LINE = time.strftime("<13>%b %e %H:%M:%S web1 app: ").encode().ljust(100, b"x") + b"\n"
 MEMORY = Goal(60)
 names = (f"a{number}" for number in itertools.count())
 
@@ -99,7 +99,10 @@ class Intake:
     def measure(self, make):
         collector = make(self).start()
         try:
-            warm_up([collector.pid], lambda: self.send(collector, EVENTS // 5), 40)
+            # `warm_up` recognises a JVM by its compiler threads, which do not exist until it has started.
+            self.send(collector, BATCH)
+            # Whole turns: the compiler pauses for seconds before it has finished.
+            warm_up([collector.pid], lambda: self.send(collector, EVENTS), 40)
             return measured(collector, lambda: self.send(collector, EVENTS))
         finally:
             collector.kill()
