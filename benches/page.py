@@ -85,9 +85,10 @@ class Page:
         )
         self.agent = Table(
             "The agent, Apache Flume and rsyslog",
-            "Events have 100 bytes, and go with `acks=all` to a node that syncs them. CPU and memory are those of the collector, after a "
-            "warm-up. The agent has a `log` channel. Flume has a heap of 512 MiB, a memory or file channel and its Kafka sink. rsyslog "
-            "uses omkafka.",
+            "Events have 100 bytes. CPU and memory are those of the collector, after a warm-up. Flume has a heap of 512 MiB. Into HBase, "
+            "the agent and Flume run the same configuration, and send batches of 1,000 over HBase's RPC to one region on the same "
+            "machine. Into a topic, events go with `acks=all` to a node that syncs them: the agent has a `log` channel, Flume a memory or "
+            "file channel and its Kafka sink, and rsyslog uses omkafka.",
         )
         self.alone = Table("Other measurements", "These are not compared with another product.")
         self.floor = Table("Write designs of the floor", "Each way of writing that the floor has, beside Dohle with `flush.policy=commit`.")
