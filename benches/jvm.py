@@ -31,10 +31,11 @@ class CompilerMeter:
         self.pids, self.threads, self.total = pids, compiler_times(pids), sum(map(cpu_s, pids))
 
     def share(self) -> float | None:
-        """The compiler's share of the CPU time of the processes; None without a JVM."""
-        if not self.threads:
+        """The compiler's share of the CPU time of the processes; None without a JVM. One that has started meanwhile counts."""
+        threads = compiler_times(self.pids)
+        if not threads:
             return None
-        compiling = sum(seconds - self.threads.get(thread, 0) for thread, seconds in compiler_times(self.pids).items())
+        compiling = sum(seconds - self.threads.get(thread, 0) for thread, seconds in threads.items())
         return min(1.0, compiling / max(sum(map(cpu_s, self.pids)) - self.total, 1e-9))
 
 

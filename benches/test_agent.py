@@ -99,8 +99,6 @@ class Intake:
     def measure(self, make):
         collector = make(self).start()
         try:
-            # `warm_up` recognises a JVM by its compiler threads, which do not exist until it has started.
-            self.send(collector, BATCH)
             # Whole turns: the compiler pauses for seconds before it has finished.
             warm_up([collector.pid], lambda: self.send(collector, EVENTS), 40)
             return measured(collector, lambda: self.send(collector, EVENTS))

@@ -87,3 +87,22 @@ def test_the_compiler_threads_of_a_jvm_are_found(broker: Node, kafka: Kafka) -> 
     pids = [(kafka.folder / "node1/pid").read_text().strip(), str(broker.process.pid)]
     environment = os.environ | {"PYTHONPATH": f"{ROOT}/benches:{ROOT}/tests"}
     assert subprocess.check_output([sys.executable, "-c", program, *pids], env=environment, text=True) == "True False\n"
+
+
+LATE_JVM = """
+import jvm, subprocess
+with subprocess.Popen(["sh", "-c", "read line; exec java Wait.java"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+    meter = jvm.CompilerMeter([process.pid])
+    assert meter.share() is None
+    process.stdin.write(b"start\\n")
+    assert process.stdout.readline() == b"ready\\n"
+    assert meter.share() is not None
+"""
+
+
+def test_a_jvm_that_starts_during_a_warm_up_is_recognised(tmp_path: pathlib.Path) -> None:
+    """Otherwise its warm-up would end after one turn."""
+    main = 'public static void main(String[] arguments) throws Exception { System.out.println("ready"); System.in.read(); }'
+    (tmp_path / "Wait.java").write_text(f"class Wait {{ {main} }}")
+    environment = os.environ | {"PYTHONPATH": f"{ROOT}/benches:{ROOT}/tests"}
+    subprocess.run([sys.executable, "-c", LATE_JVM], cwd=tmp_path, env=environment, check=True)
