@@ -6,9 +6,10 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from harness.node import Node
+from harness.journal import JOURNAL
+from harness.node import Node, dohle
 from harness.ports import free_port
-from released import content, file_channel, keeper, security, since_0_3, transactions
+from released import content, file_channel, keeper, security, since_0_3, since_0_4, transactions
 
 
 @pytest.mark.parametrize("end", ["stopped", "killed"])
@@ -79,3 +80,28 @@ def test_a_cluster_is_restored_from_the_bucket_of_a_released_version(installatio
     installation.restore()
     installation.start()
     installation.check_restorable(since_0_3.RECORDS - 1)
+
+
+@pytest.mark.parametrize("replayer", ["start", "tool"])
+@pytest.mark.parametrize("version", content.names_since_0_4())
+def test_the_journal_of_a_released_version_is_replayed(tmp_path: pathlib.Path, version: str, replayer: str) -> None:
+    stored = since_0_4.Journal(version, tmp_path)
+    content.unpack(version, stored.ARCHIVE, tmp_path)
+    stored.assert_unreplayed()
+    if replayer == "tool":
+        dohle("storage", "replay-journal", "--data-dir", str(stored.node.data))
+        assert not (stored.node.data / JOURNAL).exists()
+    try:
+        stored.check()
+    finally:
+        stored.kill()
+
+
+@pytest.mark.parametrize("version", content.names_since_0_4())
+def test_the_mirror_of_a_released_version_goes_on_copying(tmp_path: pathlib.Path, version: str) -> None:
+    stored = since_0_4.Mirrored(version, tmp_path)
+    content.unpack(version, stored.ARCHIVE, tmp_path)
+    try:
+        stored.check()
+    finally:
+        stored.kill()

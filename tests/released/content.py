@@ -48,18 +48,22 @@ def names_since_0_3() -> list[str]:
     return [name for name in names_since_0_2() if name != "0.2.0"]
 
 
+def names_since_0_4() -> list[str]:
+    return [name for name in names_since_0_3() if name != "0.3.0"]
+
+
 def unpack(version, name, folder):
     """An archive's content, as it was when the node had ended."""
     with tarfile.open(HERE / version / f"{name}.tar.xz") as archive:
         archive.extractall(folder, filter="data")
 
 
-def make_cluster(version, folder, **settings):
+def make_cluster(version, folder, quorum_port=19_393, **settings):
     """Three nodes at addresses of their own on the loopback interface: those are in what they store."""
-    return DohleCluster(folder, network=_Loopback(version), quorum_ports=dict.fromkeys((1, 2, 3), 19_393), **SETTINGS, **settings)
+    return DohleCluster(folder, network=Loopback(version), quorum_ports=dict.fromkeys((1, 2, 3), quorum_port), **SETTINGS, **settings)
 
 
-class _Loopback:
+class Loopback:
     """A subnet for each minor version, so that their tests can run at the same time."""
 
     def __init__(self, version):

@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
 
 from harness.node import Node
-from released import content, file_channel, keeper, security, since_0_3, transactions
+from released import content, file_channel, keeper, security, since_0_3, since_0_4, transactions
 
 SETTINGS = security.SETTINGS | transactions.SETTINGS
 
@@ -83,9 +83,20 @@ def write_installation(version: str, folder: pathlib.Path) -> None:
     pack(version, since_0_3.ARCHIVE, folder, ["data", "store"])
 
 
+def write_since_0_4(version: str, folder: pathlib.Path) -> None:
+    for kind in (since_0_4.Journal, since_0_4.Mirrored, since_0_4.Balancer):
+        stored = kind(version, folder / kind.ARCHIVE)
+        try:
+            stored.write()
+        finally:
+            stored.kill()
+        pack(version, kind.ARCHIVE, folder / kind.ARCHIVE, kind.PARTS)
+
+
 def main(version):
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
+        write_since_0_4(version, folder)
         write_installation(version, folder / "installation")
         write_node(version, folder / "node")
         write_cluster(version, folder / "cluster")
