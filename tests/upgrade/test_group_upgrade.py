@@ -15,7 +15,7 @@ FEATURES = ("group.version=1", "share.version=2", "streams.version=1")
 
 
 def test_a_group_survives_the_upgrade_and_then_changes_its_protocol(
-    cluster: DohleCluster, tmp_path: pathlib.Path, is_before_0_3: bool
+    cluster: DohleCluster, tmp_path: pathlib.Path, is_before_0_3: bool, level_with_0_3_features: int
 ) -> None:
     cluster.create("t", PARTITIONS)
     server, load = ("--bootstrap-server", cluster.bootstrap), Load(cluster.bootstrap)
@@ -45,10 +45,11 @@ def test_a_group_survives_the_upgrade_and_then_changes_its_protocol(
             exchange_records()
         assert group_type() == ConsumerGroupType.CLASSIC
 
-        dohle(*upgrade, "--feature", "dohle.metadata=3")
+        dohle(*upgrade, "--feature", f"dohle.metadata={level_with_0_3_features}")
+        finalized = f"FinalizedVersionLevel: {level_with_0_3_features}"
         for node in cluster.members.values():
             describe = ("features", "describe", "--bootstrap-server", node.address)
-            cluster.wait("every node has the features", lambda describe=describe: "FinalizedVersionLevel: 3" in dohle(*describe).stdout)
+            cluster.wait("every node has the features", lambda describe=describe: finalized in dohle(*describe).stdout)
         dohle(*configure)
         members.append(ConsumerProtocolMember(tmp_path, cluster.bootstrap, "t", "g"))
         cluster.wait("both members have their share", lambda: [len(member.held()) for member in members] == [2, 2])

@@ -1,19 +1,23 @@
 """Keeper members of a release and of this version in one ensemble, whichever of them leads."""
 
 import contextlib
+import functools
 import pathlib
-import subprocess
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.exceptions import NoAuthError, NodeExistsError
-from kazoo.security import make_digest_acl
+from kazoo.exceptions import NoAuthError, NodeExistsError, ReconfigInProcessError
+from kazoo.security import make_digest_acl, make_digest_acl_credential
 
 from harness.certificates import Authority
 from harness.keeper import WAIT_S, Ensemble, Member, wait_until
 from harness.node import BINARY
+from harness.polling import poll
+from harness.raft_files import has_purged, snapshots
+from released import content, keeper
 
 ELECTIONS_MAX = 30
+SUPERUSER = f"DigestAuthenticationProvider.superDigest={make_digest_acl_credential('super', 'secret')}"
 OWNER = [make_digest_acl("ann", "secret", all=True)]
 
 
@@ -45,6 +49,13 @@ def make_leader(ensemble: Ensemble, binary: str) -> None:
     raise AssertionError(f"no member that runs {binary} became the leader")
 
 
+def reconfigure(client: KazooClient, *voters: Member) -> None:
+    lines = [member.line() for member in voters]
+    change = functools.partial(client.retry, client.reconfig, None, None, ",".join(lines))
+    config, _ = poll("no other change is in progress", change, WAIT_S, ignoring=(ReconfigInProcessError,))
+    assert config.decode().splitlines()[:-1] == lines
+
+
 def write_at_each_member(ensemble: Ensemble, written: list[str]) -> None:
     """Each member also has all earlier nodes, and enforces their ACL."""
     for member in ensemble.members:
@@ -58,9 +69,8 @@ def write_at_each_member(ensemble: Ensemble, written: list[str]) -> None:
                 stranger.retry(stranger.set, "/written/0", b"")
 
 
+@pytest.mark.since("0.2.0")
 def test_an_ensemble_is_upgraded_member_by_member(released: str, is_before_0_3: bool, tmp_path: pathlib.Path) -> None:
-    if subprocess.run([released, "zookeeper", "start", "--help"], capture_output=True, check=False).returncode != 0:
-        pytest.skip("0.1.0 has no keeper")
     ensemble, authority = Ensemble(tmp_path, 3, maxSessionTimeout=600_000), Authority(tmp_path / "authority")
     # The first step of the switch to TLS may be part of the upgrade.
     stores = [f"ssl.quorum.keyStore.location={authority.sign('member')}", f"ssl.quorum.trustStore.location={authority.path}"]
@@ -86,3 +96,29 @@ def test_an_ensemble_is_upgraded_member_by_member(released: str, is_before_0_3: 
                 make_leader(ensemble, binary)
                 write_at_each_member(ensemble, written)
         assert holder.retry(holder.exists, "/ephemeral").ephemeralOwner == session
+
+
+@pytest.mark.since("0.3.0")
+@pytest.mark.parametrize("leader", ["released", "new"])
+def test_a_member_of_the_other_version_joins_by_snapshot_and_takes_over(
+    released: str, released_version: str, tmp_path: pathlib.Path, leader: str
+) -> None:
+    ensemble = Ensemble(tmp_path, 2)
+    first, second = ensemble.members
+    for member, binary in zip(ensemble.members, (released, BINARY) if leader == "released" else (BINARY, released), strict=True):
+        member.command = (binary, *member.command[1:])
+        member.lines = ["reconfigEnabled=true", "standaloneEnabled=false", SUPERUSER, first.line()]
+    second.lines.append(second.line())
+    content.unpack(released_version, "keeper", first.folder)
+    with contextlib.ExitStack() as stack:
+        stack.callback(ensemble.kill)
+        keeper.check(first.start())
+        wait_until("the start of the log is purged", lambda: has_purged(first.folder / "data/keeper"))
+        second.start()
+        reconfigure(connect(stack, first.address, "super:secret"), first, second)
+        wait_until("the new member serves", second.mode)
+        assert snapshots(second.folder / "data/keeper")
+        reconfigure(connect(stack, second.address, "super:secret"), second)
+        wait_until("the new member leads", lambda: second.mode() == "leader")
+        first.kill()
+        keeper.check(second, writes=1)

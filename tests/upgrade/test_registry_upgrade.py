@@ -26,7 +26,8 @@ def test_the_registry_and_validation_wait_until_all_nodes_support_them(cluster: 
         assert dohle(*validate, check=False).returncode == 1
         cluster.write("t", b"plain text")
 
-    dohle("features", "upgrade", *server, "--feature", "dohle.metadata=3")
+    if is_before_0_3:
+        dohle("features", "upgrade", *server, "--feature", "dohle.metadata=3")
     cluster.wait("the registry accepts writes", lambda: registry.code("POST", "/subjects/t-value/versions", numbered(1)) == 200)
     dohle(*validate)
     cluster.wait("the leader validates", lambda: produce_batch(cluster.leader("t").address, "t", [b"plain text"])[0] == INVALID_RECORD)

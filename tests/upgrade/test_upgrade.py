@@ -5,44 +5,16 @@
 import json
 import subprocess
 
-from harness.cluster import DohleCluster, Member
+import pytest
+
+from harness.cluster import DohleCluster
 from harness.node import BINARY, dohle
 from harness.stand import Stand
+from harness.upgrading import binaries, make_active, restart
 
 UPGRADE_ORDER = (3, 1, 2)
-HANDOVERS_MAX = 20
 RECORDS_PER_SECOND = 100
 RECORDS_PER_STEP = 50
-
-
-def restart(cluster: DohleCluster, member: Member, binary: str) -> None:
-    assert member.stop() == 0
-    member.command[0] = binary
-    member.start()
-    cluster.wait_in_sync("t")
-
-
-def binaries(cluster: DohleCluster) -> set[str]:
-    return {member.command[0] for member in cluster.members.values()}
-
-
-def make_active(cluster: DohleCluster, binary: str) -> None:
-    """Restarts the active controller until it is a node that runs this binary."""
-    for _ in range(HANDOVERS_MAX):
-        active = cluster.members[cluster.controller()]
-        if active.command[0] == binary:
-            return
-        # A voter with a faster build would always be the one that is caught up, unless it is paused.
-        rivals = [member for member in cluster.members.values() if member is not active and member.command[0] != binary]
-        for rival in rivals:
-            rival.pause()
-        status = active.stop()
-        for rival in rivals:
-            rival.go_on()
-        assert status == 0
-        active.start()
-        cluster.wait_in_sync("t")
-    raise AssertionError(f"no node that runs {binary} became the active controller:\n{cluster.logs()}")
 
 
 def has_status(binary: str) -> bool:
@@ -82,6 +54,7 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster) ->
     stand.judge()
 
 
+@pytest.mark.before("0.4.0")
 def test_the_newest_metadata_level_waits_for_the_last_node(cluster: DohleCluster, released: str) -> None:
     cluster.create("t", 1)
     upgrade = ("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=4")
