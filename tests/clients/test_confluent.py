@@ -1,7 +1,12 @@
 """confluent-kafka over a current librdkafka: producer, assigned consumer, admin client."""
 
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import closing
+
 import pytest
-from confluent_kafka import OFFSET_BEGINNING, Consumer, IsolationLevel, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, IsolationLevel, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -14,6 +19,7 @@ from confluent_kafka.admin import (
 )
 
 from harness.load import eventually
+from harness.node import Node
 
 TIMEOUT_S = 30
 
@@ -172,3 +178,79 @@ def test_a_producer_goes_on_after_the_node_was_killed(make_node, topic):
             node.restart_after_kill()
     assert producer.flush(60) == 0 and not errors
     assert [int(message.value()) for message in read(node, topic, 30_000)] == list(range(30_000))
+
+
+def error_names(futures: dict[str, Future[None]]) -> list[str | None]:
+    errors = [future.exception(TIMEOUT_S) for future in futures.values()]
+    return [error and error.args[0].name() for error in errors]
+
+
+def test_each_topic_of_an_admin_request_has_its_own_result(admin: AdminClient, topic: str) -> None:
+    one, two, refused = (f"{topic}.{name}" for name in ("one", "two", "refused"))
+
+    def partition_counts() -> dict[str, int]:
+        return {name: len(it.partitions) for name, it in admin.list_topics().topics.items() if name.startswith(topic)}
+
+    assert error_names(admin.create_topics([NewTopic(topic, 1, 1)], validate_only=True)) == [None]
+    created = admin.create_topics([NewTopic(one, 1, 1), NewTopic(two, 4, 1), NewTopic("a/b", 1, 1), NewTopic(refused, 1, 4)])
+    assert error_names(created) == [None, None, "TOPIC_EXCEPTION", "INVALID_REPLICATION_FACTOR"]
+    eventually(lambda: partition_counts() == {one: 1, two: 4})
+    assert error_names(admin.create_partitions([NewPartitions(one, 3), NewPartitions(two, 2)])) == [None, "INVALID_PARTITIONS"]
+    eventually(lambda: partition_counts() == {one: 3, two: 4})
+    assert error_names(admin.delete_topics([one, refused])) == [None, "UNKNOWN_TOPIC_OR_PART"]
+    eventually(lambda: partition_counts() == {two: 4})
+
+
+def assigned_consumer(node: Node, topic: str, config: dict[str, object] | None = None) -> closing[Consumer]:
+    consumer = Consumer({"bootstrap.servers": node.address, "group.id": "unused", "enable.auto.commit": False, **(config or {})})
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    return closing(consumer)
+
+
+def test_deleting_records_never_lowers_the_start_and_can_empty_the_log(node: Node, admin: AdminClient, topic: str) -> None:
+    create(admin, topic)
+    produce(node, topic, [b"old"] * 100)
+    with assigned_consumer(node, topic) as consumer:
+        for up_to, start in ((40, 40), (20, 40), (OFFSET_END, 100)):
+            (deleted,) = admin.delete_records([TopicPartition(topic, 0, up_to)]).values()
+            assert deleted.result(TIMEOUT_S).low_watermark == start
+            assert consumer.get_watermark_offsets(TopicPartition(topic, 0), TIMEOUT_S) == (start, 100)
+    assert produce(node, topic, [b"new"]) == ([100], [])
+    assert read(node, topic, 1)[0].offset() == 100
+
+
+def test_offsets_are_found_by_time(node: Node, admin: AdminClient, topic: str) -> None:
+    create(admin, topic)
+    first_ms = int(time.time() * 1000) - 3_600_000
+    producer = Producer({"bootstrap.servers": node.address, "enable.idempotence": True})
+    for number in range(100):
+        producer.produce(topic, b"v", timestamp=first_ms + 7 * number)
+    assert producer.flush(TIMEOUT_S) == 0
+    with assigned_consumer(node, topic) as consumer:
+        for after_ms, offset in ((7 * 37, 37), (7 * 37 + 1, 38), (5_000_000, OFFSET_END)):
+            assert consumer.offsets_for_times([TopicPartition(topic, 0, first_ms + after_ms)], TIMEOUT_S)[0].offset == offset
+
+
+def test_a_waiting_consumer_is_woken_by_the_append(node: Node, admin: AdminClient, topic: str) -> None:
+    create(admin, topic)
+    with assigned_consumer(node, topic, {"fetch.wait.max.ms": 250_000, "socket.timeout.ms": 300_000}) as consumer:
+        assert consumer.poll(1) is None
+        produce(node, topic, [b"awaited"])
+        assert consumer.poll(TIMEOUT_S).value() == b"awaited"
+
+
+def test_producing_creates_a_topic_and_reading_does_not(make_node: Callable[..., Node]) -> None:
+    node = make_node(num_partitions=3, offsets_topic_num_partitions=1).start()
+    errors: list[KafkaError] = []
+    with assigned_consumer(node, "read", {"topic.metadata.propagation.max.ms": 500, "error_cb": errors.append}) as consumer:
+        eventually(lambda: consumer.poll(0.1) is None and "UNKNOWN_TOPIC_OR_PART" in [error.name() for error in errors])
+        assert produce(node, "written", [b"v"]) == ([0], [])
+        eventually(lambda: len(consumer.list_topics().topics["written"].partitions) == 3)
+        assert "read" not in consumer.list_topics().topics
+
+
+def test_a_record_that_is_too_large_is_refused_and_the_next_one_is_not(node: Node, admin: AdminClient, topic: str) -> None:
+    create(admin, topic, max_message_bytes="1000")
+    _, errors = produce(node, topic, [bytes(2000)])
+    assert [error.name() for error in errors] == ["MSG_SIZE_TOO_LARGE"]
+    assert produce(node, topic, [b"small"]) == ([0], [])

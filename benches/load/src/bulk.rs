@@ -8,14 +8,14 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer, ProducerContext};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
-use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::Target;
+use crate::measure::cpu_s;
+use crate::target::Target;
 
 /// Records between two looks at what was delivered.
 const POLL_EVERY: u64 = 1000;
@@ -218,10 +218,4 @@ fn values(size: usize, is_text: bool) -> Vec<Vec<u8>> {
         value
     };
     (0..4000).map(value).collect()
-}
-
-/// User and system time of this process so far.
-pub(crate) fn cpu_s() -> f64 {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }

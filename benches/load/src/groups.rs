@@ -13,7 +13,7 @@ use dohle_protocol::{ErrorCode, frame};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-use crate::bulk::cpu_s;
+use crate::measure::cpu_s;
 use crate::wire::Wire;
 
 /// The last version that gives out a member id in the first answer.

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::Target;
+use crate::measure::{histogram, percentiles};
+use crate::target::Target;
 
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Bytes of a value that tell when it was sent.
@@ -130,13 +131,4 @@ fn read(consumer: &BaseConsumer, start: Instant, counted_from: Duration, count: 
         }
     }
     Ok(taken)
-}
-
-/// Of microseconds, up to a minute. It has to know: what is beyond counts as the most that it can hold.
-pub(crate) fn histogram() -> Result<Histogram<u64>> {
-    Ok(Histogram::new_with_bounds(1, 60_000_000, 3)?)
-}
-
-pub(crate) fn percentiles(taken: &Histogram<u64>) -> Value {
-    json!({"p50": taken.value_at_quantile(0.5), "p99": taken.value_at_quantile(0.99), "p999": taken.value_at_quantile(0.999), "n": taken.len()})
 }

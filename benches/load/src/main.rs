@@ -3,23 +3,28 @@
 //! `produce`, `consume`, `latency` and `steady` are librdkafka, so that every broker meets the same client; the others write to sockets, so that
 //! the client costs next to nothing.
 
+#[cfg(feature = "librdkafka")]
 mod bulk;
 mod fanout;
 mod groups;
+#[cfg(feature = "librdkafka")]
 mod latency;
+mod measure;
 mod overload;
 mod requests;
 mod settle;
 mod share;
+#[cfg(feature = "librdkafka")]
 mod steady;
+#[cfg(feature = "librdkafka")]
+mod target;
 mod topics;
 mod transactions;
 mod wire;
 mod znodes;
 
 use anyhow::Result;
-use clap::{Args, Parser, Subcommand};
-use rdkafka::ClientConfig;
+use clap::{Parser, Subcommand};
 
 #[derive(Parser)]
 #[command(version, about = "Loads a broker, and says what it took.")]
@@ -31,12 +36,16 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Load {
     /// Writes records as fast as they are taken.
+    #[cfg(feature = "librdkafka")]
     Produce(bulk::Produce),
     /// Reads records from the beginning as fast as they come.
+    #[cfg(feature = "librdkafka")]
     Consume(bulk::Consume),
     /// Writes and reads at a fixed rate, and measures each record's way.
+    #[cfg(feature = "librdkafka")]
     Latency(latency::Latency),
     /// Writes keyed records to all partitions at a fixed rate, and measures their end-to-end latency.
+    #[cfg(feature = "librdkafka")]
     Steady(steady::Steady),
     /// Keeps small produce requests in flight on many connections.
     Requests(requests::Requests),
@@ -62,37 +71,15 @@ enum Load {
     Znodes(znodes::Znodes),
 }
 
-/// Whom to load, and with which settings of librdkafka.
-#[derive(Args)]
-struct Target {
-    #[arg(long)]
-    bootstrap_server: String,
-    #[arg(long)]
-    topic: String,
-    /// `key=value`, any number of times.
-    #[arg(long = "set")]
-    settings: Vec<String>,
-}
-
-impl Target {
-    fn config(&self, defaults: &[(&str, &str)]) -> ClientConfig {
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", &self.bootstrap_server);
-        for (key, value) in defaults {
-            config.set(*key, *value);
-        }
-        for (key, value) in self.settings.iter().filter_map(|setting| setting.split_once('=')) {
-            config.set(key, value);
-        }
-        config
-    }
-}
-
 fn main() -> Result<()> {
     let report = match Arguments::parse().load {
+        #[cfg(feature = "librdkafka")]
         Load::Produce(produce) => produce.run()?,
+        #[cfg(feature = "librdkafka")]
         Load::Consume(consume) => consume.run()?,
+        #[cfg(feature = "librdkafka")]
         Load::Latency(latency) => latency.run()?,
+        #[cfg(feature = "librdkafka")]
         Load::Steady(steady) => steady.run()?,
         Load::Requests(requests) => requests.run()?,
         Load::Fanout(fanout) => fanout.run()?,

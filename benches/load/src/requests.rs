@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::bulk::cpu_s;
+use crate::measure::cpu_s;
 
 /// Names the topic; versions from 13 on want its id.
 pub(crate) const PRODUCE_VERSION: i16 = 9;

@@ -12,8 +12,8 @@ use rdkafka::{Offset, TopicPartitionList};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-use crate::Target;
-use crate::latency::{histogram, percentiles};
+use crate::measure::{histogram, percentiles};
+use crate::target::Target;
 
 const VALUE_BYTES: usize = 1024;
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);

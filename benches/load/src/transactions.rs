@@ -15,8 +15,7 @@ use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::bulk::cpu_s;
-use crate::latency::{histogram, percentiles};
+use crate::measure::{cpu_s, histogram, percentiles};
 use crate::wire::Wire;
 
 const METADATA_VERSION: i16 = 9;

@@ -1,12 +1,14 @@
 """confluent-kafka in a group: shares, commits, leaves, comes back, stays static, and administers groups."""
 
 import time
+from collections.abc import Callable
 
 import pytest
 from confluent_kafka import OFFSET_INVALID, Consumer, ConsumerGroupState, ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from harness.load import Load
+from harness.node import Node
 
 TIMEOUT_S = 60
 
@@ -170,3 +172,39 @@ def test_a_group_that_nobody_made_has_no_offsets_and_no_error(admin, server, gro
     place = consumer.committed([TopicPartition(topic4, 0)], TIMEOUT_S)[0]
     assert place.offset == OFFSET_INVALID and place.error is None
     consumer.close()
+
+
+def test_only_stored_offsets_are_committed(server: Node, join: Callable[..., Consumer], topic4: str) -> None:
+    Load(server.address).write_all([topic4], 4, 20)
+    consumer = join(enable_auto_commit=False, enable_auto_offset_store=False)
+    poll_until(lambda values: len(values) == 80, consumer)
+    consumer.store_offsets(offsets=[TopicPartition(topic4, partition, 10) for partition in range(4)])
+    consumer.commit(asynchronous=False)
+    assert [partition.offset for partition in consumer.committed(consumer.assignment(), TIMEOUT_S)] == [10] * 4
+    assert [partition.offset for partition in consumer.position(consumer.assignment())] == [20] * 4
+
+
+def test_a_cooperative_rebalance_moves_only_what_has_to_move(join: Callable[..., Consumer]) -> None:
+    members: list[Consumer] = []
+    for sizes in ([4], [2, 2], [1, 1, 2]):
+        before = [held(member) for member in members]
+        members.append(join(partition_assignment_strategy="cooperative-sticky"))
+        poll_until(lambda _, sizes=sizes: sorted(len(held(member)) for member in members) == sizes, *members)
+        assert set().union(*map(held, members)) == {0, 1, 2, 3}
+        assert all(held(member) <= had for member, had in zip(members, before, strict=False))
+
+
+@pytest.mark.filterwarnings("ignore:list_groups")
+def test_the_legacy_listing_and_a_deletion_of_several_groups(admin: AdminClient, join: Callable[..., Consumer], group: str) -> None:
+    empty, unknown = f"{group}.empty", f"{group}.unknown"
+    staying, leaving = join(client_id="me"), join(group_id=empty)
+    poll_until(lambda _: held(staying) and held(leaving), staying, leaving)
+    leaving.close()
+    states = {found.id: found.state for found in admin.list_groups(timeout=TIMEOUT_S) if found.id.startswith(group)}
+    assert states == {group: "Stable", empty: "Empty"}
+    (found,) = admin.list_groups(group, timeout=TIMEOUT_S)
+    (member,) = found.members
+    assert (found.protocol_type, found.protocol, member.client_id, member.client_host) == ("consumer", "range", "me", "/127.0.0.1")
+    assert member.assignment
+    errors = [future.exception(TIMEOUT_S) for future in admin.delete_consumer_groups([empty, group, unknown]).values()]
+    assert [error and error.args[0].name() for error in errors] == [None, "NON_EMPTY_GROUP", "GROUP_ID_NOT_FOUND"]

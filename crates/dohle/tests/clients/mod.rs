@@ -1,9 +1,7 @@
-//! Clients that share no code with us, against a process of ours: librdkafka through `rdkafka`, and `rskafka` with a codec of its own.
+//! `rskafka`, which shares no code with us, against a process of ours. The tests with librdkafka are in `tests/clients`.
 
-mod groups;
 mod matrix;
-mod partitions;
 mod restarts;
 mod row;
-mod with_rdkafka;
+mod with_dohle_client;
 mod with_rskafka;

@@ -1,10 +1,8 @@
-//! Our consumer with `group.protocol=consumer` (KIP-848), alone and beside librdkafka's.
+//! Our consumer with `group.protocol=consumer` (KIP-848).
 
 use crate::groups::fixture::{Fixture, TIMEOUT, send};
 use crate::groups::journal::Journal;
 use crate::groups::member::Member;
-#[cfg(feature = "librdkafka-tests")]
-use crate::groups::mixed::Foreign;
 use crate::harness::eventually;
 use dohle_client::config::GroupProtocol;
 use dohle_client::consumer::ConsumeError;
@@ -82,27 +80,6 @@ async fn members_come_and_go_and_each_record_is_read_once() {
     }
     journal.assert_each_was_read_once(900);
     assert_eq!(committed(&fixture).await.iter().sum::<i64>(), 900);
-}
-
-#[cfg(feature = "librdkafka-tests")]
-#[tokio::test(flavor = "multi_thread")]
-async fn librdkafka_shares_a_group_with_ours() {
-    let fixture = Fixture::start("with-librdkafka", 6).await;
-    let journal = Journal::new();
-    fixture.produce(0..200).await;
-    let ours = member("ours", &fixture, &journal, &[]).await;
-    journal.wait_for_records(200).await;
-    let settings = [("group.id", fixture.name), ("group.protocol", "consumer")];
-    let theirs = Foreign::start_with("theirs", &fixture.address, fixture.name, &journal, &settings);
-    journal.wait_for_owners(6, &["ours", "theirs"]).await;
-    fixture.produce(200..400).await;
-    journal.wait_for_records(400).await;
-    theirs.leave().await;
-    journal.wait_for_owners(6, &["ours"]).await;
-    fixture.produce(400..600).await;
-    journal.wait_for_records(600).await;
-    ours.leave().await;
-    journal.assert_each_was_read_once(600);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,8 +6,6 @@ mod fixture;
 mod journal;
 mod member;
 mod membership;
-#[cfg(feature = "librdkafka-tests")]
-mod mixed;
 mod processes;
 mod share_consumer;
 
