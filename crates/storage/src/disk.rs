@@ -1,6 +1,7 @@
 //! The file system trait that logs use, so that tests can inject faults.
 
 mod fault;
+mod file_lock;
 mod file_systems;
 mod read_buffers;
 mod real;

@@ -10,12 +10,12 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rustix::fs::{FallocateFlags, FileType, FlockOperation, Mode, OFlags};
+use rustix::fs::{FallocateFlags, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
 use super::file_systems::{FileSystems, syncfs_reports_failures};
 use super::read_buffers::ReadBuffers;
-use super::{DirEntry, Disk, DiskFile, EntryKind, WriteThroughFile, system_calls, temporary_path};
+use super::{DirEntry, Disk, DiskFile, EntryKind, WriteThroughFile, file_lock, system_calls, temporary_path};
 use crate::{file_name, limits};
 
 /// The real file system. Clones share one budget of open files.
@@ -237,16 +237,7 @@ impl Disk for RealDisk {
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Send + Sync>>> {
         let fd = open_regular(path, OFlags::RDWR | OFlags::CREATE)?;
-        // The first kind of lock is seen by a second node in this process, the second by Apache Kafka.
-        let exclusive = FlockOperation::NonBlockingLockExclusive;
-        for attempt in [rustix::fs::flock(&fd, exclusive), rustix::fs::fcntl_lock(&fd, exclusive)] {
-            match attempt {
-                Ok(()) => {}
-                Err(Errno::WOULDBLOCK | Errno::ACCESS) => return Ok(None),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(Some(Box::new(fd)))
+        Ok(file_lock::try_lock(&fd)?.then(|| Box::new(fd) as _))
     }
 }
 
