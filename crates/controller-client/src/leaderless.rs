@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
-use dohle_metadata::limits::SESSIONS_TO_COME_BACK;
 use dohle_protocol::id::BrokerId;
 
 use crate::client::ControllerClient;
+use crate::limits::LEADERLESS_CHECK_SESSIONS;
 
 /// Partitions that wait for the same brokers.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ struct Waiting {
 
 /// Runs while this node is the active controller. Warns once for each set of brokers, after a grace period.
 pub(super) async fn watch(controller: &ControllerClient) {
-    let grace_period = controller.config.broker_session_timeout() * SESSIONS_TO_COME_BACK as u32;
+    let grace_period = controller.config.broker_session_timeout() * LEADERLESS_CHECK_SESSIONS;
     let (mut before, mut logged) = (BTreeSet::new(), BTreeSet::new());
     loop {
         tokio::time::sleep(grace_period).await;
@@ -76,7 +76,7 @@ fn advice(awaited: &[BrokerId], waiting: &Waiting) -> String {
     format!(
         "{partitions} partitions have no leader, including {topic}-{index}: they wait for offline brokers that may hold the only copy of \
          some records: {brokers}. If those are permanently lost, {unregister} elects the remaining replica with the longest log. `dohle \
-         leader-election --election-type unclean --topic {topic} --partition {index}` elects any live replica, for one partition. Either \
+         leader-election --election-type unclean --topic {topic} --partition {index}` elects a live replica, for one partition. Either \
          can lose acknowledged records"
     )
 }

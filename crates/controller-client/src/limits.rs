@@ -61,3 +61,6 @@ pub(crate) const STREAMS_TOPICS_FAILURE_KEPT: Duration = Duration::from_secs(60)
 /// Streams groups whose internal topics are being created, or could not be; and the length of one topic's error message.
 pub(crate) const STREAMS_TOPICS_GROUPS_MAX: usize = 1_000;
 pub(crate) const STREAMS_TOPICS_ERROR_BYTES_MAX: usize = 1_024;
+
+/// Broker sessions between two checks for partitions without a leader. One that is found twice is logged.
+pub(crate) const LEADERLESS_CHECK_SESSIONS: u32 = 3;

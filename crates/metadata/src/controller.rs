@@ -276,7 +276,7 @@ impl Controller {
                 Reply::FenceUnheard
             }
             Request::AlterPartition(request) => Reply::AlterPartition(self.alter_partition(draft, &request)),
-            Request::ElectLeaders(request) => Reply::ElectLeaders(self.elect_leaders(draft, &request)),
+            Request::ElectLeaders(request) => Reply::ElectLeaders(self.elect_leaders(draft, &soft.doubts, &request)),
             Request::BalanceLeaders => Reply::BalanceLeaders {
                 moved: self.balance_leaders(draft),
             },

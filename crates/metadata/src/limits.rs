@@ -46,9 +46,6 @@ pub const INTERNAL_REPLICATION_FACTOR: usize = 3;
 /// Longest explanation of a refusal.
 pub const ERROR_MESSAGE_BYTES_MAX: usize = 1000;
 
-/// After a crash of the last replica in sync, the others have so many sessions to come back with a longer log.
-pub const SESSIONS_TO_COME_BACK: i64 = 3;
-
 /// Leader epochs that are passed over for a log that ends in a later one. An epoch that is later still is no epoch, but damage.
 pub const LEADER_EPOCHS_PASSED_OVER_MAX: i32 = 10_000;
 

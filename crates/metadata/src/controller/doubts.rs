@@ -4,6 +4,8 @@
 //! epoch, and of those the one that ends last. Whatever was committed in an epoch is in the logs that went further in it, so if anybody has all,
 //! the longest log has (as in an election of Raft). A leader that has committed older records, and has none of its own epoch yet, shows that epoch
 //! all the same, as a leader of Raft begins with an entry of its own.
+//!
+//! Any replica that has not reported may be that one, so the partition waits for all of them. Only an operator gives one up.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,6 @@ use super::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
 use super::soft::Soft;
 use crate::image::ClusterImage;
 use crate::image::topics::PartitionImage;
-use crate::limits::SESSIONS_TO_COME_BACK;
 use crate::record::MetadataRecord;
 
 type Key = (TopicId, PartitionIndex);
@@ -32,8 +33,6 @@ pub(super) struct Doubts {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Doubt {
     logs: BTreeMap<BrokerId, Log>,
-    /// Since when the last replica in sync is there.
-    since_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,13 +82,18 @@ impl Doubts {
             doubt.logs.insert(broker, log);
         }
     }
+
+    /// The winner of an unclean election: the longest log that an active broker has reported.
+    pub(super) fn longest_available(&self, image: &ClusterImage, key: Key, partition: &PartitionImage) -> Option<BrokerId> {
+        let doubt = self.partitions.as_ref()?.get(&key).filter(|_| partition.is_in_doubt())?;
+        let active = partition.replicas.iter().copied().filter(|id| image.brokers().is_active(*id));
+        doubt.longest(image, partition, active)
+    }
 }
 
 impl Controller {
-    /// Lets the longest log lead where all replicas have shown theirs; or, where only a crash is the reason for the doubt, where the others had
-    /// time to come back.
+    /// Elects the longest log of each partition whose replicas have all reported.
     pub(super) fn settle_doubts(&self, draft: &mut Draft, soft: &mut Soft) {
-        let (now_ms, patience_ms) = (soft.now_ms(), SESSIONS_TO_COME_BACK * self.session_timeout_ms);
         let Some(partitions) = &mut soft.doubts.partitions else { return };
         partitions.retain(|(id, index), doubt| {
             let image = draft.image();
@@ -97,7 +101,7 @@ impl Controller {
             let Some(partition) = topic.partitions.get(index).filter(|partition| partition.is_in_doubt()) else {
                 return false;
             };
-            let Some(leader) = doubt.longest(image, partition, now_ms, patience_ms) else {
+            let Some(leader) = doubt.safe_leader(image, partition) else {
                 return true;
             };
             let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));
@@ -110,41 +114,38 @@ impl Controller {
 }
 
 impl Doubt {
-    fn longest(&mut self, image: &ClusterImage, partition: &PartitionImage, now_ms: i64, patience_ms: i64) -> Option<BrokerId> {
+    /// The replica whose election loses no record that any other still has.
+    fn safe_leader(&self, image: &ClusterImage, partition: &PartitionImage) -> Option<BrokerId> {
         let brokers = image.brokers();
-        let shown = |id: BrokerId| {
-            let log = self.logs.get(&id).filter(|_| brokers.is_active(id))?;
-            let is_of_now = brokers.last_epoch(id) == Some(log.broker_epoch) && log.leader_epoch == partition.leader_epoch.0;
-            is_of_now.then_some(*log)
-        };
+        let reported = |id: BrokerId| self.reported(image, partition, id);
         // Whoever was unregistered does not come back.
         let replicas = partition.replicas.iter().copied().filter(|id| brokers.get(*id).is_some());
-        let missing = replicas.clone().any(|id| shown(id).is_none_or(|log| log.end == NOT_OPEN_YET));
         let last = partition.isr[0];
-        self.since_ms = if brokers.is_active(last) {
-            self.since_ms.or(Some(now_ms))
-        } else {
-            None
-        };
-        if partition.replicas.iter().all(|id| *id == last || brokers.get(*id).is_none()) {
-            return Some(last).filter(|_| self.since_ms.is_some());
+        if replicas.clone().all(|id| id == last) {
+            return brokers.is_active(last).then_some(last);
         }
         // The others are unfinished copies. An election would complete the move, and delete a log whose disk may only be unmounted.
-        if partition.original_replicas() == [last] && shown(last).is_some_and(|log| log.condition == CUT_SHORT && log.end <= 0) {
+        if partition.original_replicas() == [last] && reported(last).is_some_and(|log| log.condition == CUT_SHORT && log.end <= 0) {
             return None;
         }
-        if missing {
-            let has_waited = self.since_ms.is_some_and(|since_ms| now_ms - since_ms > patience_ms);
-            match shown(last) {
-                _ if !has_waited => return None,
-                // A broker of an earlier release tells nothing.
-                None => return Some(last),
-                Some(log) if log.condition == CUT_SHORT => return None,
-                Some(_) => {}
-            }
+        if replicas.clone().any(|id| reported(id).is_none_or(|log| log.end == NOT_OPEN_YET)) {
+            return None;
         }
-        let readable = replicas.filter_map(|id| Some((id, shown(id)?))).filter(|(_, log)| log.end >= 0);
-        let rank = |(id, log): &(BrokerId, Log)| (log.last_epoch, log.end, log.condition == INTACT, *id == last);
-        readable.max_by_key(rank).map(|(id, _)| id)
+        self.longest(image, partition, replicas).filter(|id| brokers.is_active(*id))
+    }
+
+    fn longest(&self, image: &ClusterImage, partition: &PartitionImage, among: impl Iterator<Item = BrokerId>) -> Option<BrokerId> {
+        let logs = among.filter_map(|id| Some((id, self.reported(image, partition, id)?)));
+        let rank = |(id, log): &(BrokerId, Log)| {
+            let is_active = image.brokers().is_active(*id);
+            (log.last_epoch, log.end, log.condition == INTACT, is_active, *id == partition.isr[0])
+        };
+        logs.filter(|(_, log)| log.end >= 0).max_by_key(rank).map(|(id, _)| id)
+    }
+
+    /// The report of the broker's registered process. It counts even if that is fenced, as for a full disk: no log grows without a leader.
+    fn reported(&self, image: &ClusterImage, partition: &PartitionImage, id: BrokerId) -> Option<Log> {
+        let log = self.logs.get(&id)?;
+        (image.broker(id)?.epoch == log.broker_epoch && log.leader_epoch == partition.leader_epoch.0).then_some(*log)
     }
 }

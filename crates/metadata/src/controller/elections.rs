@@ -7,6 +7,7 @@ use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_protocol::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 
 use super::Controller;
+use super::doubts::Doubts;
 use super::draft::Draft;
 use super::partition_change::{Election, PartitionChange};
 use super::refusal::{Refusal, wire_error};
@@ -21,7 +22,7 @@ const UNCLEAN: i8 = 1;
 const IMBALANCE_PERCENTAGE: usize = 10;
 
 impl Controller {
-    pub(super) fn elect_leaders(&self, draft: &mut Draft, request: &ElectLeadersRequest) -> ElectLeadersResponse {
+    pub(super) fn elect_leaders(&self, draft: &mut Draft, doubts: &Doubts, request: &ElectLeadersRequest) -> ElectLeadersResponse {
         let election = match request.election_type {
             PREFERRED => Election::Preferred,
             UNCLEAN => Election::Unclean,
@@ -47,7 +48,7 @@ impl Controller {
                 ..Default::default()
             };
             for index in partitions {
-                let outcome = self.elect_one(draft, &result.topic, PartitionIndex(index), election);
+                let outcome = self.elect_one(draft, doubts, &result.topic, PartitionIndex(index), election);
                 if all && matches!(&outcome, Err(refusal) if refusal.code == ErrorCode::ElectionNotNeeded) {
                     continue;
                 }
@@ -66,7 +67,7 @@ impl Controller {
         response
     }
 
-    fn elect_one(&self, draft: &mut Draft, name: &str, index: PartitionIndex, election: Election) -> Result<(), Refusal> {
+    fn elect_one(&self, draft: &mut Draft, doubts: &Doubts, name: &str, index: PartitionIndex, election: Election) -> Result<(), Refusal> {
         let image = draft.image();
         let missing = |what: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, what);
         let topic = image.topic(name).ok_or_else(|| missing(format!("No such topic as {name}")))?;
@@ -79,6 +80,11 @@ impl Controller {
         let mut change = PartitionChange::new(partition, self.rules(image, name));
         change.election = election;
         change.is_asked_for = true;
+        if election == Election::Unclean
+            && let Some(leader) = doubts.longest_available(image, (topic.id, index), partition)
+        {
+            change.settle(leader);
+        }
         match change.record(topic.id, index, &|id| image.brokers().is_active(id)) {
             Some(record) => {
                 draft.push(record);

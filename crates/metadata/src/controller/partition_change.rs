@@ -167,7 +167,7 @@ impl PartitionChange<'_> {
         if self.election != Election::Unclean {
             return None;
         }
-        // What is still in doubt when an operator asks is so because the last replica in sync has lost records.
+        // In unclean recovery an operator gets here only if no live replica has reported a log. The last in sync may have lost its own.
         let has_lost = |id: &BrokerId| self.is_asked_for && self.before.is_in_doubt() && self.before.isr.contains(id);
         let held_all_once = self.after.last_known_elr.iter().filter(|id| self.after.replicas.contains(id));
         let candidates = held_all_once.chain(&self.after.replicas).copied().filter(|id| can_lead(*id));

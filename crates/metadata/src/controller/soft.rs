@@ -83,11 +83,6 @@ impl Soft {
         self.decided_ms = now_ms;
     }
 
-    /// By the clock that never goes back.
-    pub(super) fn now_ms(&self) -> i64 {
-        self.clock_ms
-    }
-
     pub(super) fn registered(&mut self, broker: BrokerId) {
         let heard = Heard {
             at_ms: self.clock_ms,

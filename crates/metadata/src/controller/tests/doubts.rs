@@ -4,12 +4,13 @@ use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 
 use super::damage::{beat_with_report, stop};
 use super::elections::elect_one;
+use super::reassignments::reassign;
 use super::restarts::kill;
 use super::*;
 use crate::controller::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
 
 /// A heartbeat that shows a log whose last record is of this epoch, and its end.
-fn show(cluster: &mut Cluster, id: i32, condition: i8, (last_epoch, log_end): (i32, i64)) {
+pub(super) fn show(cluster: &mut Cluster, id: i32, condition: i8, (last_epoch, log_end): (i32, i64)) {
     let report = ReplicaReport {
         condition,
         last_epoch,
@@ -64,20 +65,45 @@ fn after_a_crash_of_all_the_longest_log_leads() {
 }
 
 #[test]
-fn who_was_in_sync_last_waits_for_the_others_for_a_while_only() {
-    let mut cluster = all_crashed();
-    show(&mut cluster, 3, INTACT, (4, 11));
-    show(&mut cluster, 1, INTACT, (4, 12));
-    for _ in 0..10 {
-        assert_eq!(cluster.led("t").0, -1);
+fn no_timer_gives_up_a_replica_that_stopped_in_order() {
+    let mut cluster = Cluster::of(2);
+    cluster.on_replicas(&[1, 2]);
+    let epoch = stop(&mut cluster, 1);
+    kill(&mut cluster, 2);
+    cluster.register(2, 902).unwrap();
+    for _ in 0..600 {
         cluster.now_ms += 1_000;
-        show(&mut cluster, 3, INTACT, (4, 11));
-        show(&mut cluster, 1, INTACT, (4, 12));
-        if cluster.led("t").0 != -1 {
-            break;
-        }
+        show(&mut cluster, 2, INTACT, (0, 500));
+        cluster.ask(ControllerRequest::FenceSilentBrokers);
+        assert_eq!(cluster.led("t").0, -1);
     }
-    assert_eq!(cluster.led("t"), (1, vec![1]), "2 did not come back in time");
+    cluster.register_again(1, 901, epoch).unwrap();
+    show(&mut cluster, 1, INTACT, (0, 1000));
+    assert_eq!(cluster.led("t"), (1, vec![1]));
+}
+
+#[test]
+fn an_unclean_election_takes_the_longest_log_that_is_available() {
+    for (end, leader) in [(10, 3), (12, 1)] {
+        let mut cluster = all_crashed();
+        show(&mut cluster, 3, INTACT, (4, 11));
+        show(&mut cluster, 1, INTACT, (4, end));
+        assert_eq!(elect_one(&mut cluster, 0), ErrorCode::PreferredLeaderNotAvailable);
+        assert_eq!(elect_one(&mut cluster, 1), ErrorCode::None);
+        assert_eq!(cluster.led("t"), (leader, vec![leader]));
+    }
+}
+
+#[test]
+fn a_fenced_replica_that_has_reported_is_waited_for_only_if_it_has_more() {
+    for (end, leader) in [(11, 1), (12, -1)] {
+        let mut cluster = all_crashed();
+        show(&mut cluster, 3, INTACT, (4, end));
+        cluster.fence(3);
+        show(&mut cluster, 1, INTACT, (4, 11));
+        show(&mut cluster, 2, INTACT, (4, 10));
+        assert_eq!(cluster.led("t").0, leader);
+    }
 }
 
 #[test]
@@ -161,4 +187,19 @@ fn a_report_of_another_time_does_not_count() {
     assert_eq!(cluster.led("t").0, -1, "1 has been started anew");
     show(&mut cluster, 1, INTACT, (4, 10));
     assert_eq!(cluster.led("t").0, 2);
+}
+
+#[test]
+fn cancelling_a_move_ends_the_wait_for_its_dead_target() {
+    let mut cluster = Cluster::of(2);
+    cluster.on_replicas(&[1]);
+    reassign(&mut cluster, Some(&[2]));
+    kill(&mut cluster, 2);
+    kill(&mut cluster, 1);
+    cluster.register(1, 901).unwrap();
+    show(&mut cluster, 1, INTACT, (0, 10));
+    assert_eq!(cluster.led("t").0, -1);
+    reassign(&mut cluster, None);
+    cluster.alive(1);
+    assert_eq!(cluster.led("t").0, 1);
 }

@@ -1,7 +1,9 @@
 //! Brokers that come back, with all they held, or perhaps not.
 
 use super::alter_partition::propose;
+use super::doubts::show;
 use super::*;
+use crate::controller::replica_reports::INTACT;
 
 fn fence_broker(cluster: &mut Cluster, id: i32, broker_epoch: i64) -> Result<(), Refusal> {
     let request = ControllerRequest::FenceBroker {
@@ -69,6 +71,9 @@ fn after_a_crash_others_count_as_in_sync() {
         cluster.now_ms += 1_000;
         [1, 2].iter().for_each(|id| cluster.alive(*id));
     }
+    assert_eq!(cluster.led("t").0, -1, "however long it is away");
+    cluster.register(3, 903).unwrap();
+    (1..=3).for_each(|id| show(&mut cluster, id, INTACT, (0, 10)));
     assert_eq!(cluster.led("t"), (1, vec![1]));
     propose(&mut cluster, &[1, 2]).unwrap();
     assert!(!cluster.partition("t").recovering);

@@ -46,7 +46,13 @@ pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) -> u
                     )
                 });
             }
-            find_trouble(&tp, partition, adding.unwrap_or_default(), min_in_sync, &nodes, findings);
+            if partition.leader < 0 {
+                findings.add(&PARTITION_OFFLINE, || {
+                    (tp.to_string(), why_offline(facts, partition, adding.unwrap_or_default(), &nodes))
+                });
+            } else {
+                find_trouble(&tp, partition, adding.unwrap_or_default(), min_in_sync, &nodes, findings);
+            }
             if let Some(failure) = outages.write_failure(&tp, partition, min_in_sync) {
                 unwritable += 1;
                 find_blocked(&tp, failure, &nodes, findings);
@@ -54,6 +60,32 @@ pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) -> u
         }
     }
     unwritable
+}
+
+/// A partition without a leader waits for its last ISR while that is down. If that is back, or unregistered, it may have lost records, and
+/// the controller waits for every other registered replica. A healthy node is never named, since the advice is to give it up.
+fn why_offline(facts: &Facts, partition: &Partition, adding: &[i32], nodes: &BTreeMap<i32, &Node>) -> String {
+    let has_bad_disk = |id: &i32| {
+        nodes
+            .get(id)
+            .is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_full || dir.is_offline))
+    };
+    let is_impaired = |id: &i32| facts.fenced.iter().any(|broker| broker.id == *id) || facts.is_down(*id) || has_bad_disk(id);
+    // Not every server lists its fenced brokers.
+    let is_absent = |id: &i32| !facts.metadata.brokers.contains_key(id);
+    let candidates = [
+        Vec::from_iter(partition.in_sync.iter().copied().filter(is_impaired)),
+        Vec::from_iter(partition.replicas.iter().copied().filter(is_impaired)),
+        Vec::from_iter(partition.in_sync.iter().copied().filter(is_absent)),
+        Vec::from_iter(partition.replicas.iter().copied().filter(is_absent)),
+    ];
+    match candidates.iter().find(|ids| !ids.is_empty()) {
+        None => "waits for a replica's log (see the brokers' logs), or for `dohle leader-election --election-type unclean`".to_owned(),
+        Some(ids) if ids.iter().all(|id| adding.contains(id) && !partition.in_sync.contains(id)) => {
+            format!("waits for {}, or for `dohle reassign-partitions --cancel`", named(nodes, ids, ""))
+        }
+        Some(ids) => format!("waits for {}", named(nodes, ids, "")),
+    }
 }
 
 fn find_blocked(tp: &TopicPartition, failure: WriteFailure, nodes: &BTreeMap<i32, &Node>, findings: &mut Findings) {
@@ -79,14 +111,6 @@ fn find_trouble(
     let Partition {
         leader, replicas, in_sync, ..
     } = partition;
-    if *leader < 0 {
-        // Who was in sync last has all that was acknowledged.
-        let last = if in_sync.is_empty() { replicas } else { in_sync };
-        findings.add(&PARTITION_OFFLINE, || {
-            (tp.to_string(), format!("waits for {}", named(nodes, last, "")))
-        });
-        return;
-    }
     let is_missing = |id: &&i32| !in_sync.contains(id) && !adding.contains(id);
     let missing: Vec<i32> = replicas.iter().filter(is_missing).copied().collect();
     // A partition with fewer replicas than that needs all of them (KIP-966).
@@ -137,7 +161,7 @@ fn named(nodes: &BTreeMap<i32, &Node>, ids: &[i32], in_service: &str) -> String 
 mod tests {
     use super::*;
     use crate::commands::status::judge::nodes;
-    use crate::commands::status::judge::sample::{facts, metadata, partition};
+    use crate::commands::status::judge::sample::{broker, facts, metadata, partition};
 
     fn told(facts: &Facts) -> Vec<(String, usize, String)> {
         let nodes = nodes::judge(facts, None, &mut Findings::default());
@@ -177,6 +201,29 @@ mod tests {
                 found("not_preferred", 1, "t-3: led by node 2 instead of node 1"),
             ]
         );
+    }
+
+    #[test]
+    fn unclean_recovery_names_the_registered_replica_that_is_down() {
+        // Node 1 is back after a crash, node 3 is down, and node 4 is unregistered.
+        for last_in_sync in [1, 3, 4] {
+            let mut facts = facts(&[1, 2], vec![partition(0, -1, &[1, 2, 3, 4], &[last_in_sync])]);
+            facts.fenced.push(broker(3));
+            assert_eq!(
+                told(&facts),
+                [found("partition_offline", 1, "t-0: waits for node 3 (not in service)")]
+            );
+        }
+    }
+
+    #[test]
+    fn no_healthy_node_is_blamed_and_an_unfinished_move_can_be_cancelled() {
+        let offline = || vec![partition(0, -1, &[1, 2], &[1])];
+        assert!(!told(&facts(&[1, 2], offline()))[0].2.contains("node"));
+        let mut moving = facts(&[1], offline());
+        moving.adding.insert(TopicPartition::new("t", 0), vec![2]);
+        let reason = "t-0: waits for node 2 (not in service), or for `dohle reassign-partitions --cancel`";
+        assert!(told(&moving).contains(&found("partition_offline", 1, reason)));
     }
 
     #[test]
