@@ -8,9 +8,10 @@ use std::time::Duration;
 use dohle_controller_client::ControllerClient;
 use dohle_coordinator_runtime::{GroupCoordinator, ShareCoordinator, TransactionCoordinator};
 use dohle_metadata::controller::replica_reports::Standing;
-use dohle_metadata::delta::PartitionDelta;
+use dohle_metadata::delta::{Delta, PartitionDelta};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
+use dohle_metadata::topic_name;
 use dohle_node::config::{Settings, altered, cordon};
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_quorum::{MetadataChange, MetadataVersion};
@@ -91,7 +92,7 @@ impl MetadataApplier {
                 }
             };
             let Some(change) = change else { return };
-            applied = Arc::clone(&change.version.image);
+            let previous = std::mem::replace(&mut applied, Arc::clone(&change.version.image));
             let offset = change.version.offset;
             if !change.delta.is_empty() {
                 let (image, delta) = (Arc::clone(&change.version.image), Arc::clone(&change.delta));
@@ -106,7 +107,7 @@ impl MetadataApplier {
                 let liveness_log = &self.controller.liveness_log;
                 liveness_log.log_changes(&before, &image, &delta.brokers, self.controller.is_active_controller());
                 before = Arc::clone(&image);
-                blocking(&self.node, move |node| carry_out(node, &change)).await;
+                blocking(&self.node, move |node| carry_out(node, &previous, &change)).await;
                 self.kafka_counters.count_changes(&delta, self.controller.is_active_controller());
                 self.node.fetch_sessions.lock().on_metadata_update();
                 self.groups.on_metadata_update(&image, offset, &delta);
@@ -163,7 +164,7 @@ async fn blocking(node: &Arc<ReplicaNode>, work: impl FnOnce(&ReplicaNode) + Sen
     }
 }
 
-fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
+fn carry_out(node: &ReplicaNode, previous: &ClusterImage, change: &MetadataChange) {
     let (image, delta) = (&*change.version.image, &*change.delta);
     let me = BrokerId(node.config.node_id);
     let settings_changed = delta.broker_configs.iter().any(|altered| altered.is_none_or(|id| id == me));
@@ -189,6 +190,14 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
             .filter_map(|name| image.topic(name))
             .for_each(|topic| configure(topic));
     }
+    if may_change_flush_policies(delta) {
+        let previous = Assignments::new(previous, &node.config);
+        for topic in topic_name::INTERNAL.into_iter().filter_map(|name| image.topic(name)) {
+            if previous.is_raised_to_commit(&topic.name) != assignments.is_raised_to_commit(&topic.name) {
+                configure(topic);
+            }
+        }
+    }
     for topic in &delta.topics_created {
         node.replicas.add(&assignments.of_topic(topic));
     }
@@ -199,6 +208,13 @@ fn carry_out(node: &ReplicaNode, change: &MetadataChange) {
             change_partitions(node, image, &assignments, partitions);
         }
     }
+}
+
+/// A topic's flush policy depends on its configuration and its replicas, but not on leaders or the ISR.
+fn may_change_flush_policies(delta: &Delta) -> bool {
+    let counts = |it: &PartitionImage| [it.replicas.len(), it.adding_replicas.len(), it.removing_replicas.len()];
+    let has_other_replicas = |it: &PartitionDelta| it.before.as_ref().map(counts) != Some(counts(&it.now));
+    !delta.topic_configs.is_empty() || !delta.topics_deleted.is_empty() || delta.partitions.iter().any(has_other_replicas)
 }
 
 fn configure_placement(node: &ReplicaNode, image: &ClusterImage) {

@@ -6,6 +6,7 @@ pub mod balancer;
 pub mod broker;
 pub mod client_metrics;
 pub mod connections;
+pub mod coordinator_flush;
 pub mod described;
 pub mod group;
 pub mod group_config;

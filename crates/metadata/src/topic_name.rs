@@ -15,7 +15,7 @@ pub const SHARE_GROUP_STATE: &str = "__share_group_state";
 pub const SCHEMAS: &str = "_schemas";
 
 /// Topics that brokers keep for themselves.
-const INTERNAL: [&str; 3] = [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE];
+pub const INTERNAL: [&str; 3] = [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE];
 
 /// The log of the metadata, which is no topic.
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";

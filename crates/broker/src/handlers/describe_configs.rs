@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::config::coordinator_flush::SyncLag;
 use dohle_metadata::config::described::{DescribedConfig, describe_broker, describe_client_metrics, describe_group, describe_topic};
 use dohle_metadata::config::listener;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::source::ConfigSource;
-use dohle_metadata::config::topic_config::TopicConfig;
+use dohle_metadata::config::topic_config::{FlushPolicy, TopicConfig};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name;
 use dohle_node::config;
@@ -101,6 +102,12 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
             {
                 let configured = TopicConfig::resolve(image.topic_config(name), view);
                 lag.value = Some(offsets_compaction::lag_ms(&broker.config, &configured).to_string());
+            }
+            if topic_name::is_internal(name)
+                && SyncLag::of_served_topics(image, view).requires_commit(image.topic_config(name), view)
+                && let Some(policy) = configs.iter_mut().find(|config| config.name == "flush.policy")
+            {
+                policy.value = Some(FlushPolicy::Commit.name().to_owned());
             }
             Ok(configs)
         }

@@ -1,15 +1,15 @@
 //! Translates the metadata image into this broker's assignments for the replica table.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::config::coordinator_flush::SyncLag;
 use dohle_metadata::config::topic_config::{self, TopicCompression, TopicConfig};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
-use dohle_metadata::topic_name::CONSUMER_OFFSETS;
+use dohle_metadata::topic_name::{CONSUMER_OFFSETS, is_internal};
 use dohle_node::config::{NodeConfig, Settings};
 use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_replica::limits::FLUSH_INTERVAL_MAX;
@@ -30,6 +30,7 @@ pub(crate) struct Assignments<'a> {
     config: &'a NodeConfig,
     /// The settings of every topic that has no configuration of its own.
     default_settings: OnceCell<TopicSettings>,
+    served_sync_lag: OnceCell<SyncLag>,
 }
 
 impl<'a> Assignments<'a> {
@@ -44,6 +45,7 @@ impl<'a> Assignments<'a> {
             replica_lag_time_ms_max: config.values.number("replica.lag.time.max.ms"),
             config,
             default_settings: OnceCell::new(),
+            served_sync_lag: OnceCell::new(),
         }
     }
 
@@ -86,7 +88,7 @@ impl<'a> Assignments<'a> {
 
     /// The policy that an acknowledgement guarantees in every partition of the topic.
     pub(crate) fn flush_policy(&self, topic: &str) -> topic_config::FlushPolicy {
-        let config = TopicConfig::resolve(self.image.topic_config(topic), self.view);
+        let config = self.topic_config(topic);
         match self.image.topic(topic).is_some_and(|topic| topic.is_replicated()) {
             true => config.flush_policy_replicated,
             false => config.flush_policy,
@@ -100,26 +102,44 @@ impl<'a> Assignments<'a> {
     pub(crate) fn settings(&self, topic: &str) -> TopicSettings {
         let overrides = self.image.topic_config(topic);
         if self.image.mirrors().owner(topic).is_some() {
-            let mut settings = self.resolve(overrides);
+            let mut settings = self.resolve(topic);
             // Records are deleted when the source deletes them, and kept if the source is lost.
             let log = Arc::make_mut(&mut settings.log);
             (log.mirrored, log.delete, log.retention_ms, log.retention_bytes) = (true, true, -1, -1);
             return settings;
         }
         if topic == CONSUMER_OFFSETS {
-            let mut settings = self.resolve(overrides);
+            let mut settings = self.resolve(topic);
             let lag_ms = offsets_compaction::lag_ms(self.config, &TopicConfig::resolve(overrides, self.view));
             Arc::make_mut(&mut settings.log).min_compaction_lag_ms = lag_ms;
             return settings;
         }
-        if overrides.is_empty() {
-            return self.default_settings.get_or_init(|| self.resolve(overrides)).clone();
+        if overrides.is_empty() && !is_internal(topic) {
+            return self.default_settings.get_or_init(|| self.resolve(topic)).clone();
         }
-        self.resolve(overrides)
+        self.resolve(topic)
     }
 
-    fn resolve(&self, overrides: &BTreeMap<String, String>) -> TopicSettings {
-        let config = TopicConfig::resolve(overrides, self.view);
+    /// Whether this is a coordinator's topic that needs `commit` to be as durable as the topics that it serves.
+    pub(super) fn is_raised_to_commit(&self, topic: &str) -> bool {
+        let served = || {
+            self.served_sync_lag
+                .get_or_init(|| SyncLag::of_served_topics(self.image, self.view))
+        };
+        is_internal(topic) && served().requires_commit(self.image.topic_config(topic), self.view)
+    }
+
+    fn topic_config(&self, topic: &str) -> TopicConfig {
+        let mut config = TopicConfig::resolve(self.image.topic_config(topic), self.view);
+        if self.is_raised_to_commit(topic) {
+            config.flush_policy = topic_config::FlushPolicy::Commit;
+            config.flush_policy_replicated = topic_config::FlushPolicy::Commit;
+        }
+        config
+    }
+
+    fn resolve(&self, topic: &str) -> TopicSettings {
+        let config = self.topic_config(topic);
         TopicSettings {
             log: Arc::new(self.log_config(&config)),
             replication: self.replication(&config),

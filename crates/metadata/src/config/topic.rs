@@ -93,7 +93,7 @@ topic_keys! {
     "When records are synced to disk (not a Kafka setting). `commit`: before they are acknowledged, so they survive a power failure. \
      `interval`: an fsync starts within `flush.ms`, or earlier after `flush.messages`. `os`: the operating system decides when to sync, \
      as in Kafka. The default is `commit` for a topic with one replica, and `os` for a replicated topic without `flush.messages` or \
-     `flush.ms`.";
+     `flush.ms`. The topics of the coordinators default to `commit` while another topic is synced sooner than they would be.";
     "follower.replication.throttled.replicas", ConfigKind::List, "", [], Support::ActedOn,
     "Replicas whose replication is throttled on the follower side: `partition:broker` pairs, or `*`.";
     "index.interval.bytes", ConfigKind::int_from(0), "65536", ["log.index.interval.bytes"], Support::ActedOn,

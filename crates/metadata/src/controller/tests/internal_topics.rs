@@ -1,6 +1,7 @@
 //! Internal topics and the number of brokers.
 
 use super::*;
+use crate::config::coordinator_flush::SyncLag;
 use crate::controller::internal_topics::internal_replication_factor;
 use crate::topic_name::CONSUMER_OFFSETS;
 
@@ -64,5 +65,34 @@ fn an_internal_topic_does_not_grow_beyond_what_is_configured() {
             cluster.beat(id, epoch, false, false).unwrap();
         }
         assert_eq!(cluster.partition(CONSUMER_OFFSETS).replicas.len(), replicas);
+    }
+}
+
+#[test]
+fn a_coordinators_topic_is_synced_if_a_served_topic_is_synced_sooner() {
+    let map = |text: &str| BTreeMap::from_iter(text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())));
+    // A topic, its replicas and its setting; the broker's setting; that of the coordinator's topic.
+    for case @ (name, replicas, served, file, own, requires_commit) in [
+        ("t", 3, "", "", "", false),
+        ("t", 1, "", "", "", true),
+        ("t", 1, "", "log.flush.policy=os", "", false),
+        ("t", 3, "flush.policy=commit", "", "", true),
+        ("t", 3, "flush.policy=commit", "log.flush.policy=os", "", true),
+        ("t", 3, "flush.policy=commit", "", "flush.policy=os", false),
+        ("t", 3, "flush.messages=1", "", "", true),
+        ("t", 3, "", "log.flush.policy=interval", "", false),
+        ("t", 3, "flush.ms=10", "log.flush.policy=interval", "", true),
+        ("_schemas", 3, "flush.policy=commit", "", "", false),
+    ] {
+        let mut cluster = Cluster::of(3);
+        cluster.topic("other", 1, 3);
+        cluster.topic(name, 1, replicas);
+        for (key, value) in map(served) {
+            cluster.set_topic_config(name, &key, &value);
+        }
+        cluster.controller.file = map(file);
+        let view = cluster.controller.view(&cluster.image);
+        let lag = SyncLag::of_served_topics(&cluster.image, view);
+        assert_eq!(lag.requires_commit(&map(own), view), requires_commit, "{case:?}");
     }
 }
