@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use dohle_protocol::id::PartitionIndex;
 use dohle_service::clock;
-use dohle_storage::{Disk, LogIdentity, PartitionLog};
+use dohle_storage::{Disk, LogIdentity, PartitionLog, SyncError};
 use tokio::time::Instant;
 
 use super::offline::OpenFailure;
 use super::{LogOnDisk, ReplicaTable, TopicAssignment, moves};
+use crate::log_directory::LogDirectory;
 use crate::schedule::Task;
 
 impl ReplicaTable {
@@ -29,7 +30,7 @@ impl ReplicaTable {
         Ok(())
     }
 
-    /// The best of the logs that were found for this partition. The others are deleted if it contains all their records.
+    /// The best of the logs that were found for this partition. The others are deleted if it contains all their records, durably.
     pub(super) fn best_copy(&self, assignment: &TopicAssignment, found: LogOnDisk) -> LogOnDisk {
         let partition = found.0.identity.partition;
         let is_copy = |(other, _): &mut LogOnDisk| other.identity.topic == assignment.name && other.identity.partition == partition;
@@ -47,12 +48,12 @@ impl ReplicaTable {
         let mut is_contained = false;
         if is_of_topic(&best) == is_of_topic(&rest) {
             match (open(assignment, &best), open(assignment, &rest)) {
-                (Ok(one), Ok(other)) => {
-                    let is_worse = one.compare_progress(&other).is_lt();
-                    is_contained = if is_worse { other.contains(&one) } else { one.contains(&other) };
-                    if is_worse {
+                (Ok(mut kept), Ok(mut dropped)) => {
+                    if kept.compare_progress(&dropped).is_lt() {
                         std::mem::swap(&mut best, &mut rest);
+                        std::mem::swap(&mut kept, &mut dropped);
                     }
+                    is_contained = kept.contains(&dropped) && sync(&mut kept, &best.1);
                 }
                 (Err(_), Ok(_)) => std::mem::swap(&mut best, &mut rest),
                 (_, Err(_)) => {}
@@ -91,6 +92,15 @@ impl ReplicaTable {
             Err(error) => tracing::warn!("a partition is in two log directories: {used} is used, and {dir} cannot be set aside: {error}"),
         }
     }
+}
+
+/// After a crash of the process, the better log may have only in the page cache what the other has on its disk. Returns whether it is durable.
+fn sync(log: &mut PartitionLog, directory: &LogDirectory) -> bool {
+    let synced = log.take_sync_target().map_or(Ok(()), |target| target.sync(&**directory.disk()));
+    if let Err(SyncError::Failed(error)) = &synced {
+        directory.disk().fail(error);
+    }
+    synced.is_ok()
 }
 
 fn open(assignment: &TopicAssignment, (found, directory): &LogOnDisk) -> Result<PartitionLog, OpenFailure> {

@@ -303,6 +303,30 @@ fn of_a_log_and_its_successor_the_one_is_used_that_has_more() {
 }
 
 #[test]
+fn a_start_syncs_the_successor_before_it_deletes_the_old_log() {
+    let disk = FaultyDisk::new();
+    let table = start(&disk);
+    let from = replica(&table).directory().path().to_owned();
+    let known = move_until(&table, 5);
+    disk.sync_file_system(Path::new("/")).unwrap();
+    // A killed process leaves the successor's last segment in the page cache.
+    let killed = disk.crash(0);
+    let segment = replica(&table).inspect(|log| log.dir().join(format!("{:020}.log", log.active_base_offset().0)));
+    let records = killed.read(&segment).unwrap();
+    killed.tamper(&segment, Vec::clear);
+    killed.file(segment).write_at(0, &records).unwrap();
+
+    let mut unsynced = topic();
+    unsynced.settings.replication = FlushPolicy::Os.into();
+    let restarted = start_with(&killed, unsynced);
+    keep_house(&restarted);
+    killed.sync_dir(&from).unwrap();
+    for seed in 0..10 {
+        check_after_crash(&killed.crash(seed), known, &format!("power cut {seed}"));
+    }
+}
+
+#[test]
 fn an_orderly_end_keeps_what_was_copied() {
     let disk = FaultyDisk::new();
     let table = start(&disk);
