@@ -433,6 +433,7 @@ impl Task {
         let reports = &node.services.replica_reports;
         let mut request = request
             .with_replica_reports(reports.gather(&node.quorum.image(), &node.replicas, node.services.me))
+            .and_then(|request| request.with_synced_replicas(reports.gather_synced()))
             .map_err(|error| Refusal::new(ErrorCode::UnknownServerError, error.to_string()))?;
         if !node.config.roles.controller {
             StaticConfigs::attach(

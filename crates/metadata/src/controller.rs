@@ -20,6 +20,7 @@ mod leadership;
 mod mirrors;
 mod partition_change;
 mod partitions;
+mod pending_removals;
 mod placement;
 pub mod producer_ids;
 mod quotas;
@@ -240,7 +241,18 @@ impl Controller {
     pub fn decide(&self, image: &ClusterImage, soft: &mut Soft, now_ms: i64, seed: u128, request: ControllerRequest) -> Decision {
         soft.observe(now_ms, self.session_timeout_ms);
         let mut draft = Draft::new(image, soft.avoided.clone());
+        let may_complete_reassignment = matches!(
+            request,
+            ControllerRequest::BrokerHeartbeat(_)
+                | ControllerRequest::AlterPartition(_)
+                | ControllerRequest::AlterPartitionReassignments(_)
+                | ControllerRequest::UnregisterBroker(_)
+        );
         let reply = self.reply(&mut draft, soft, now_ms, seed, request);
+        soft.pending_removals.track(draft.image(), draft.records());
+        if may_complete_reassignment {
+            self.remove_old_replicas(&mut draft, &mut soft.pending_removals);
+        }
         soft.doubts.note(draft.image(), draft.records());
         Decision {
             records: draft.into_records(),

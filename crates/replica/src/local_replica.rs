@@ -24,7 +24,9 @@ use std::sync::{Arc, Weak};
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset, PartitionIndex, TopicId};
-use dohle_replication::{Acks, Appended, Assignment, CheckpointReason, JoinRule, Partition, Replica, ReplicaLog, TransactionGate};
+use dohle_replication::{
+    Acks, Appended, Assignment, CheckpointReason, JoinRule, Partition, ReassignmentSync, Replica, ReplicaLog, TransactionGate,
+};
 use dohle_service::clock;
 use dohle_storage::{
     AppendError, AppendInfo, AppendOrigin, LogError, LogPositions, NewBatch, PartitionLog, SyncState, SyncTarget, Syncable,
@@ -279,7 +281,19 @@ impl LocalReplica {
             self.services.isr_proposals.partition_is_replicated();
         }
         self.carry_out(assigned.effects);
+        if assignment.awaits_sync {
+            self.services.replica_reports.add_syncing(self);
+        }
         true
+    }
+
+    /// Starts the sync that a reassignment awaits, if it is due.
+    pub(crate) fn sync_for_reassignment(self: &Arc<LocalReplica>) -> ReassignmentSync {
+        let sync = self.lock().reassignment_sync();
+        if sync == ReassignmentSync::Due {
+            self.carry_out(vec![Effect::Sync]);
+        }
+        sync
     }
 
     pub fn configure(self: &Arc<LocalReplica>, settings: &TopicSettings) {
@@ -596,6 +610,10 @@ impl State {
         Vec::new()
     }
 
+    fn reassignment_sync(&self) -> ReassignmentSync {
+        self.replica.reassignment_sync(&self.storage)
+    }
+
     fn check_writable(&self) -> Result<(), ErrorCode> {
         self.replica.check_writable(&self.storage)
     }
@@ -651,9 +669,13 @@ impl Syncable for LogLocation {
             if !state.is_at(self) {
                 return;
             }
+            let was_due = state.reassignment_sync() == ReassignmentSync::Due;
             let before = state.storage.log.recovery_point();
             let synced = state.storage.log.on_synced(target);
             let effects = state.replica.on_synced(&state.storage);
+            if was_due && state.reassignment_sync() != ReassignmentSync::Due {
+                local.services.replica_reports.on_synced();
+            }
             (effects, synced - before, !state.role().has_asked(), state.left.take())
         };
         local.services.metrics.synced(records);

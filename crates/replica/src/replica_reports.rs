@@ -1,17 +1,18 @@
-//! Collects replica reports for the controller: which replicas have lost acknowledged records, and the log ends of partitions in unclean
-//! recovery.
+//! Collects replica reports for the controller: which replicas have lost acknowledged records, the log ends of partitions in unclean
+//! recovery, and the syncs that reassignments await.
 //!
 //! They come from the replicas and from metadata changes. Every heartbeat carries them until the metadata show that the controller has
 //! acted.
 
-use std::collections::BTreeSet;
-use std::sync::Weak;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 
 use dohle_metadata::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, NOT_OPEN_YET, Standing};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
+use dohle_protocol::messages::broker_heartbeat::{ReplicaReport, SyncedReplica};
+use dohle_replication::ReassignmentSync;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -29,6 +30,8 @@ pub struct ReplicaReports {
     outgrown: Mutex<Vec<Weak<LocalReplica>>>,
     /// Partitions in doubt with a replica here.
     in_doubt: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
+    /// Replicas whose sync a reassignment awaits.
+    syncing: Mutex<BTreeMap<Key, Weak<LocalReplica>>>,
     added: Notify,
 }
 
@@ -46,6 +49,37 @@ impl ReplicaReports {
     pub(crate) fn add_outgrown(&self, leading: Weak<LocalReplica>) {
         self.outgrown.lock().push(leading);
         self.added.notify_one();
+    }
+
+    pub(crate) fn add_syncing(&self, replica: &Arc<LocalReplica>) {
+        self.syncing
+            .lock()
+            .insert((replica.topic_id, replica.partition), Arc::downgrade(replica));
+        self.added.notify_one();
+    }
+
+    /// A sync that a reassignment awaits is done.
+    pub(crate) fn on_synced(&self) {
+        self.added.notify_one();
+    }
+
+    /// The syncs to confirm to the controller. Starts those that are due.
+    pub fn gather_synced(&self) -> Vec<SyncedReplica> {
+        let mut synced = Vec::new();
+        self.syncing.lock().retain(|(topic, index), replica| {
+            let Some(replica) = replica.upgrade() else { return false };
+            let sync = replica.sync_for_reassignment();
+            if let ReassignmentSync::Done { partition_epoch } = sync {
+                synced.push(SyncedReplica {
+                    topic_id: topic.0,
+                    partition_index: index.0,
+                    partition_epoch,
+                    ..SyncedReplica::default()
+                });
+            }
+            sync != ReassignmentSync::NotAwaited
+        });
+        synced
     }
 
     /// Whether a replica may be waiting for a later leader epoch.

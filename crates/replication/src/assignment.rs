@@ -16,6 +16,10 @@ pub struct Assignment {
     pub isr: Vec<BrokerId>,
     /// The balancer is replacing the only replica. The new one does not raise the ISR that writes need, or the move would block them.
     pub is_moving_sole_replica: bool,
+    /// A reassignment may remove all other in-sync replicas at any moment, so this one keeps records as if it were alone already.
+    pub may_be_left_alone: bool,
+    /// A reassignment removes other replicas once this one has synced what it has now.
+    pub awaits_sync: bool,
 }
 
 impl Assignment {
@@ -28,6 +32,8 @@ impl Assignment {
             replicas: vec![leader],
             isr: vec![leader],
             is_moving_sole_replica: false,
+            may_be_left_alone: false,
+            awaits_sync: false,
         }
     }
 }

@@ -17,8 +17,6 @@ pub(crate) struct Follower {
     log: LogEnd,
     in_flight: Option<FetchToken>,
     has_asked: bool,
-    /// It becomes the only replica as soon as it is in sync, so it has to keep records as one does.
-    pub(crate) replaces_sole_replica: bool,
 }
 
 impl Follower {
@@ -32,7 +30,6 @@ impl Follower {
             log,
             in_flight: None,
             has_asked: false,
-            replaces_sole_replica: false,
         }
     }
 
@@ -45,11 +42,7 @@ impl Follower {
     }
 
     pub(crate) fn needs_sync(&self) -> bool {
-        self.log.needs_sync(if self.replaces_sole_replica {
-            self.rules.durability_alone
-        } else {
-            self.rules.durability
-        })
+        self.log.needs_sync(self.rules.durability)
     }
 
     /// Asking for more says that everything before is kept. So what counts only when it is synced is synced first.

@@ -45,7 +45,7 @@ pub use partition::Partition;
 pub use partition_view::{Isolation, PartitionOffsets, PartitionView};
 pub use recheck::recheck_interval_ms;
 pub use rejected_batches::{Refusal, RejectedBatches, Sender, SentBatch};
-pub use replica::{Assigned, FetcherStep, ReadRequest, ReadResult, Replica};
+pub use replica::{Assigned, FetcherStep, ReadRequest, ReadResult, ReassignmentSync, Replica};
 pub use replica_log::{AppendFailure, Appended, CheckpointReason, ReplicaLog, Truncation, WriteError};
 pub use session_watch::SessionWatch;
 pub use transaction_gate::{BatchFate, JoinRule, Marker, MarkerFate, ProducerInLog, Ticket, TransactionGate, VerifiedFate};

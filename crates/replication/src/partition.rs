@@ -58,10 +58,6 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         }
     }
 
-    pub(crate) fn rules(&self) -> Rules {
-        self.rules
-    }
-
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
@@ -151,9 +147,13 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         }
         let is_follower = !assignment.leader.is_none() && assignment.replicas.contains(&self.me);
         self.role = if is_follower {
-            let mut follower = Follower::new(assignment.leader, assignment.leader_epoch, self.rules, self.high_watermark, log);
-            follower.replaces_sole_replica = assignment.is_moving_sole_replica;
-            Role::Follower(follower)
+            Role::Follower(Follower::new(
+                assignment.leader,
+                assignment.leader_epoch,
+                self.rules,
+                self.high_watermark,
+                log,
+            ))
         } else {
             Role::Unassigned
         };

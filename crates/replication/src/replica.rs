@@ -36,6 +36,11 @@ pub struct Replica<P, F> {
     /// Both according to the metadata.
     replica_count: usize,
     isr_size: usize,
+    /// As configured. The role has stricter ones while `may_be_left_alone`.
+    rules: Rules,
+    may_be_left_alone: bool,
+    /// The partition epoch in which a reassignment awaits a sync, and the log end offset when that became known.
+    awaited_sync: Option<(i32, Offset)>,
     /// Records below this offset do not come back after a crash.
     checkpointed_log_start: Offset,
     /// The log was truncated, and the checkpoints may still describe what was removed.
@@ -56,6 +61,18 @@ pub struct Assigned<P, F> {
     pub needs_later_epoch: bool,
 }
 
+/// The state of the sync that a reassignment awaits from a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReassignmentSync {
+    NotAwaited,
+    /// The caller has to sync the log, and ask again.
+    Due,
+    /// The caller has to tell the controller.
+    Done {
+        partition_epoch: i32,
+    },
+}
+
 impl<P, F: ParkedFetch> Replica<P, F> {
     /// Rejects every request until it has an assignment. `high_watermark` is the checkpointed one, or 0.
     pub fn new(log: &impl ReplicaLog, me: BrokerId, rules: Rules, high_watermark: Offset) -> Replica<P, F> {
@@ -64,6 +81,9 @@ impl<P, F: ParkedFetch> Replica<P, F> {
             role: Partition::new(me, rules, high_watermark.min(log.log_end().written)),
             replica_count: 1,
             isr_size: 1,
+            rules,
+            may_be_left_alone: false,
+            awaited_sync: None,
             checkpointed_log_start: log.log_start(),
             has_stale_checkpoints: false,
             was_log_ahead_of_epoch: false,
@@ -112,12 +132,18 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         let has_fewer_replicas = std::mem::replace(&mut self.replica_count, assignment.replicas.len()) > assignment.replicas.len();
         if self.isr_size != assignment.isr.len() {
             self.isr_size = assignment.isr.len();
-            effects = self.set_rules(log, self.role.rules());
+            effects = self.set_rules(log, self.rules);
         }
         let log_end = log.log_end();
         let before = self.role.leader_epoch();
         let has_uncommitted = self.role.high_watermark() < log_end.written;
         effects.extend(self.transition(log, |role| role.on_assignment(assignment, log_end, now_ms)));
+        // After the role has the new ISR: relaxed rules must not count a replica that was just removed.
+        if self.may_be_left_alone != assignment.may_be_left_alone {
+            self.may_be_left_alone = assignment.may_be_left_alone;
+            effects.extend(self.set_rules(log, self.rules));
+        }
+        self.awaited_sync = assignment.awaits_sync.then_some((assignment.partition_epoch, log_end.written));
         let leader_epoch = self.role.leader_epoch();
         assert!(
             leader_epoch >= before,
@@ -147,8 +173,14 @@ impl<P, F: ParkedFetch> Replica<P, F> {
 
     /// Applies a change of the configuration.
     pub fn set_rules(&mut self, log: &mut impl ReplicaLog, rules: Rules) -> Vec<Effect<P, F>> {
-        let mut effects = self.transition(log, |role| role.set_rules(rules));
-        if log.update_flush_policy(self.isr_size) {
+        self.rules = rules;
+        let (durability, isr_size) = if self.may_be_left_alone {
+            (rules.durability_alone, 1)
+        } else {
+            (rules.durability, self.isr_size)
+        };
+        let mut effects = self.transition(log, |role| role.set_rules(Rules { durability, ..rules }));
+        if log.update_flush_policy(isr_size) {
             // What was written under the old policy must not wait longer than the new one allows.
             effects.push(Effect::Sync);
         }
@@ -158,6 +190,19 @@ impl<P, F: ParkedFetch> Replica<P, F> {
     /// A sync of the log has completed.
     pub fn on_synced(&mut self, log: &impl ReplicaLog) -> Vec<Effect<P, F>> {
         self.transition(log, |role| role.on_synced(log.log_end().synced))
+    }
+
+    /// Later appends do not delay [`ReassignmentSync::Done`]: the remaining replicas keep those under the topic's flush policy.
+    pub fn reassignment_sync(&self, log: &impl ReplicaLog) -> ReassignmentSync {
+        let Some((partition_epoch, offset)) = self.awaited_sync.filter(|_| !self.has_stopped_writes()) else {
+            return ReassignmentSync::NotAwaited;
+        };
+        let end = log.log_end();
+        if end.synced < offset.min(end.written) || log.has_unsynced_truncation() {
+            ReassignmentSync::Due
+        } else {
+            ReassignmentSync::Done { partition_epoch }
+        }
     }
 
     /// The high watermark to write to the checkpoint. During a truncation the role's may be beyond the log end offset.

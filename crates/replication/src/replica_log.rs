@@ -41,6 +41,11 @@ pub trait ReplicaLog {
         false
     }
 
+    /// Whether a truncation or restart of the log is not durable yet, which [`LogEnd::synced`] does not show.
+    fn has_unsynced_truncation(&self) -> bool {
+        false
+    }
+
     /// Records that `epoch` starts at the log end offset.
     fn begin_epoch(&mut self, epoch: LeaderEpoch);
 

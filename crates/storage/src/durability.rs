@@ -80,6 +80,10 @@ impl Durability {
         self.synced == offset && self.truncations.are_synced() && self.names.are_synced() && self.epochs.are_synced()
     }
 
+    pub(crate) fn are_truncations_synced(&self) -> bool {
+        self.truncations.are_synced()
+    }
+
     pub(crate) fn are_names_synced(&self) -> bool {
         self.names.are_synced()
     }

@@ -75,6 +75,8 @@ impl<'a> Assignments<'a> {
                 replicas: partition.replicas.clone(),
                 isr: partition.isr.clone(),
                 is_moving_sole_replica: partition.replicas.len() == 2 && self.image.balancer().moves.contains_key(&(topic.id, index)),
+                may_be_left_alone: partition.may_leave_alone(self.me),
+                awaits_sync: partition.awaits_sync_of(self.me),
             };
             (index, assignment)
         });

@@ -77,7 +77,7 @@ impl Controller {
         let topic = draft.image().topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
         let now = topic.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         if now.leader != leader {
-            // The proposal has completed a reassignment, and somebody else leads.
+            // A leader in maintenance hands over to the replica that has joined.
             return Err(ErrorCode::NewLeaderElected);
         }
         Ok(PartitionResult {

@@ -186,6 +186,10 @@ fn drop_replica(partition: &mut PartitionImage, running: &ReplicaMove, dropped: 
     if partition.isr.contains(&dropped) || dropped != running.to && !partition.isr.contains(&running.to) {
         return None;
     }
+    // The move is about to complete, as soon as that is safe.
+    if partition.awaits_syncs() {
+        return None;
+    }
     // The replica that was to leave is the last, and takes the position of the dropped one.
     let position = partition.replicas.iter().position(|id| *id == dropped)?;
     partition.replicas.swap_remove(position);

@@ -184,8 +184,9 @@ impl Controller {
     pub(super) fn heartbeat(&self, draft: &mut Draft, soft: &mut Soft, request: &BrokerHeartbeatRequest) -> Result<BrokerState, Refusal> {
         let id = BrokerId(request.broker_id);
         let broker = registered(draft.image(), id, request.broker_epoch)?;
-        let reports = request.replica_reports();
-        let reports = reports.map_err(|error| Refusal::new(ErrorCode::InvalidRequest, format!("invalid replica reports: {error}")))?;
+        let invalid = |error| Refusal::new(ErrorCode::InvalidRequest, format!("invalid replica reports: {error}"));
+        let reports = request.replica_reports().map_err(invalid)?;
+        soft.pending_removals.on_heartbeat(id, request.synced_replicas().map_err(invalid)?);
         soft.heard_of(id, request.current_metadata_offset);
         let broker_file = StaticConfigs::read(&request.unknown_tagged_fields);
         let has_min_isr = broker_file

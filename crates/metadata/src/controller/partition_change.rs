@@ -45,6 +45,8 @@ pub(super) struct PartitionChange<'a> {
     is_settled: bool,
     /// An operator asks for the election.
     pub(super) is_asked_for: bool,
+    /// The target replicas of the reassignment have synced their logs.
+    pub(super) are_targets_synced: bool,
 }
 
 impl PartitionChange<'_> {
@@ -64,6 +66,7 @@ impl PartitionChange<'_> {
             in_doubt: before.is_in_doubt(),
             is_settled: false,
             is_asked_for: false,
+            are_targets_synced: false,
         }
     }
 
@@ -133,8 +136,11 @@ impl PartitionChange<'_> {
         difference(topic, index, self.before, &self.after)
     }
 
-    /// A reassignment is complete when all that are to stay are in sync.
+    /// A reassignment is complete when all that are to stay are in sync. If it removes a replica, they must also have synced their logs.
     fn complete_reassignment(&mut self) {
+        if !self.after.removing_replicas.is_empty() && !self.are_targets_synced {
+            return;
+        }
         let stays = |id: &BrokerId| !self.after.removing_replicas.contains(id);
         let replicas: Vec<BrokerId> = self.after.replicas.iter().copied().filter(stays).collect();
         let isr: Vec<BrokerId> = self.after.isr.iter().copied().filter(stays).collect();

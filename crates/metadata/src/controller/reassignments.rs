@@ -1,4 +1,4 @@
-//! Partition reassignment: adds the new replicas, and removes the old ones once the target replicas are in the ISR.
+//! Partition reassignment: adds the new replicas, and marks the old ones, which `pending_removals.rs` removes.
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, PartitionIndex};

@@ -6,6 +6,7 @@ use dohle_protocol::id::{BrokerId, Offset};
 
 use super::balancer::AvoidedBrokers;
 use super::doubts::Doubts;
+use super::pending_removals::PendingRemovals;
 
 /// Starts empty with each leadership: then every broker has a session's time to be heard of. Silence is measured by a clock of its own, which goes
 /// on with the time of day while that does not jump.
@@ -21,6 +22,7 @@ pub struct Soft {
     /// Where the metadata log ends that the decision is based on; 0 if nobody says.
     metadata_end: i64,
     pub(super) doubts: Doubts,
+    pub(super) pending_removals: PendingRemovals,
     /// From the balancer's last round.
     pub(super) avoided: AvoidedBrokers,
     /// What brokers have reported from their files.

@@ -226,6 +226,26 @@ impl PartitionImage {
         self.replicas.iter().copied().filter(|id| !added(id)).collect()
     }
 
+    /// The replicas that remain when the reassignment completes.
+    pub fn target_replicas(&self) -> impl Iterator<Item = BrokerId> {
+        self.replicas.iter().copied().filter(|id| !self.removing_replicas.contains(id))
+    }
+
+    /// Whether the target replicas are all in sync, and only have to sync their logs before the others are removed.
+    pub fn awaits_syncs(&self) -> bool {
+        !self.removing_replicas.is_empty() && !self.leader.is_none() && self.target_replicas().all(|id| self.isr.contains(&id))
+    }
+
+    pub fn awaits_sync_of(&self, replica: BrokerId) -> bool {
+        self.awaits_syncs() && !self.removing_replicas.contains(&replica)
+    }
+
+    /// Whether completing or cancelling the reassignment would leave this replica as the only one in sync.
+    pub fn may_leave_alone(&self, replica: BrokerId) -> bool {
+        let is_only_original = |among: &[BrokerId]| among.iter().filter(|id| !self.adding_replicas.contains(id)).eq([&replica]);
+        self.is_reassigning() && (self.target_replicas().eq([replica]) || is_only_original(&self.replicas) || is_only_original(&self.isr))
+    }
+
     /// The record that creates the partition in this state.
     pub(crate) fn to_record(&self, topic: TopicId, index: PartitionIndex) -> PartitionRecord {
         PartitionRecord {

@@ -127,6 +127,48 @@ impl StaticConfigs {
     }
 }
 
+/// Tag of [`SyncedReplicas`] in a heartbeat. It is not Kafka's, and releases up to 0.4.0 neither send nor read it.
+const SYNCED_REPLICAS_TAG: u32 = 20_003;
+
+/// The replicas that have synced their logs, so that their reassignments can complete.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct SyncedReplicas {
+    pub replicas: Vec<SyncedReplica>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct SyncedReplica {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    /// The replica has synced all that it had when it learned of this epoch.
+    pub partition_epoch: i32,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl BrokerHeartbeatRequest {
+    /// An empty list is sent too: it tells the controller that this broker confirms its syncs.
+    pub fn with_synced_replicas(mut self, replicas: Vec<SyncedReplica>) -> Result<BrokerHeartbeatRequest, EncodeError> {
+        let synced = SyncedReplicas {
+            replicas,
+            ..SyncedReplicas::default()
+        };
+        let mut encoder = Encoder::new();
+        synced.encode(&mut encoder, 0)?;
+        self.unknown_tagged_fields.push(SYNCED_REPLICAS_TAG, encoder.finish().to_bytes());
+        Ok(self)
+    }
+
+    /// `None` if the broker's release confirms no syncs.
+    pub fn synced_replicas(&self) -> Result<Option<Vec<SyncedReplica>>, DecodeError> {
+        let field = self.unknown_tagged_fields.iter().find(|(tag, _)| *tag == SYNCED_REPLICAS_TAG);
+        let synced = field.map(|(_, content)| SyncedReplicas::decode(&mut Decoder::new(content.clone()), 0));
+        Ok(synced.transpose()?.map(|synced| synced.replicas))
+    }
+}
+
 impl Request for BrokerHeartbeatRequest {
     const KEY: ApiKey = ApiKey::BrokerHeartbeat;
     type Response = BrokerHeartbeatResponse;
@@ -168,5 +210,7 @@ mod tests {
         let mut forged = BrokerHeartbeatRequest::default();
         forged.unknown_tagged_fields.push(REPLICA_REPORTS_TAG, vec![0xff; 5].into());
         assert!(forged.replica_reports().is_err());
+        forged.unknown_tagged_fields.push(SYNCED_REPLICAS_TAG, vec![0xff; 5].into());
+        assert!(forged.synced_replicas().is_err());
     }
 }

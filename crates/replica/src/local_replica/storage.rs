@@ -253,6 +253,10 @@ impl ReplicaLog for ReplicaStorage {
         self.log.config().mirrored
     }
 
+    fn has_unsynced_truncation(&self) -> bool {
+        self.log.has_unsynced_truncation()
+    }
+
     fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         if let Err(error) = self.log.begin_epoch(epoch) {
             let (topic, partition) = (&self.log.identity().topic, self.log.identity().partition.0);

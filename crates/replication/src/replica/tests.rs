@@ -1,7 +1,7 @@
 //! Tests a replica on a log that only counts offsets: the order of truncation and checkpoint, write errors, and the assertions.
 
 use super::*;
-use crate::{Acks, AppendFailure, Appended, CheckpointReason, EpochEnd, FetchResult, LogEnd, Truncation, WriteError};
+use crate::{Acks, AppendFailure, Appended, CheckpointReason, Durability, EpochEnd, FetchResult, LogEnd, Truncation, WriteError};
 
 const ME: BrokerId = BrokerId(1);
 const OTHER: BrokerId = BrokerId(2);
@@ -17,10 +17,12 @@ impl ParkedFetch for NeverParked {
 
 type TestReplica = Replica<&'static str, NeverParked>;
 
-/// Records of epoch 0 from offset 0 on, all synced.
+/// Records of epoch 0 from offset 0 on.
 #[derive(Debug, Default)]
 struct CountingLog {
     end: i64,
+    /// `None`: everything is synced.
+    synced: Option<i64>,
     next_error: Option<WriteError>,
     /// A broken last stable offset.
     last_stable_offset: Option<Offset>,
@@ -40,7 +42,7 @@ impl ReplicaLog for CountingLog {
     fn log_end(&self) -> LogEnd {
         LogEnd {
             written: Offset(self.end),
-            synced: Offset(self.end),
+            synced: Offset(self.synced.unwrap_or(self.end)),
         }
     }
 
@@ -206,6 +208,53 @@ fn a_disk_failure_fails_parked_and_later_produces() {
     let outcome = Err(ErrorCode::KafkaStorageError);
     assert!(matches!(effects[..], [Effect::CompleteProduce { parked: "first", outcome: found }] if found == outcome));
     assert_eq!(replica.check_append(&log, LeaderEpoch::NONE, Acks::Leader).map(drop), outcome);
+}
+
+#[test]
+fn a_reassignment_awaits_the_sync_of_what_the_replica_had_and_delays_no_produce() {
+    let (mut replica, mut log) = replica_led_by(ME);
+    log.synced = Some(3);
+    assert_eq!(replica.reassignment_sync(&log), ReassignmentSync::NotAwaited);
+    let assignment = Assignment {
+        partition_epoch: 7,
+        awaits_sync: true,
+        ..led_by(ME, 1)
+    };
+    replica.assign(&mut log, &assignment, 0).unwrap();
+    let end = replica.append_as_leader(&mut log, (), &mut Vec::new()).unwrap().end;
+    assert!(replica.role().is_acknowledged(Acks::Leader, end));
+    assert_eq!(replica.reassignment_sync(&log), ReassignmentSync::Due);
+    log.synced = Some(4);
+    assert_eq!(replica.reassignment_sync(&log), ReassignmentSync::Done { partition_epoch: 7 });
+    replica.on_disk_failure();
+    assert_eq!(replica.reassignment_sync(&log), ReassignmentSync::NotAwaited);
+}
+
+#[test]
+fn a_replica_that_may_be_left_alone_acknowledges_only_what_it_has_synced() {
+    for leader in [ME, OTHER] {
+        let mut log = CountingLog {
+            end: 4,
+            synced: Some(3),
+            ..CountingLog::default()
+        };
+        let rules = Rules {
+            durability_alone: Durability::Synced,
+            ..Rules::default()
+        };
+        let mut replica = TestReplica::new(&log, ME, rules, Offset::ZERO);
+        // The epochs stay the same, as for a leader that knows them from its AlterPartition response.
+        for may_be_left_alone in [false, true, false] {
+            let assignment = Assignment {
+                may_be_left_alone,
+                ..led_by(leader, 1)
+            };
+            let effects = replica.assign(&mut log, &assignment, 0).unwrap().effects;
+            assert_eq!(effects.iter().any(|effect| matches!(effect, Effect::Sync)), may_be_left_alone);
+            let acknowledges = replica.role().is_acknowledged(Acks::Leader, Offset(4)) || replica.next_fetch(&log).is_some();
+            assert_eq!(acknowledges, !may_be_left_alone);
+        }
+    }
 }
 
 #[test]

@@ -63,6 +63,7 @@ impl World {
 
     fn ask_controller(&mut self, index: usize, now_ms: i64) {
         let reports = self.reports(index);
+        let synced = self.gather_synced(index);
         let Some(process) = &mut self.brokers[index].process else { return };
         if process.asked_ms.is_some_and(|asked_ms| now_ms - asked_ms < REQUEST_TIMEOUT_MS) {
             return;
@@ -89,6 +90,7 @@ impl World {
                 want_fence,
                 want_shut_down,
                 reports,
+                synced,
             },
             Due::Wait { .. } | Due::Rest => return,
             Due::Stop(Parting::Agreed) => return self.end_in_order(index),

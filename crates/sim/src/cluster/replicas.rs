@@ -3,7 +3,8 @@
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::LeaderEpoch;
-use dohle_replication::{Assignment, Durability, IsrProposal};
+use dohle_protocol::messages::broker_heartbeat::SyncedReplica;
+use dohle_replication::{Assignment, Durability, IsrProposal, ReassignmentSync};
 
 use super::broker::{Effect, Replica};
 use super::mutant::Mutant;
@@ -36,6 +37,8 @@ impl World {
             replicas: known.replicas.clone(),
             isr: known.isr.clone(),
             is_moving_sole_replica: false,
+            may_be_left_alone: known.may_leave_alone(id),
+            awaits_sync: known.awaits_sync_of(id),
         };
         let has_new_leader = known.leader_epoch > replica.role().leader_epoch() && known.leader != id && !known.leader.is_none();
         if mutant == Some(Mutant::TruncateToHighWatermark) && has_new_leader && replica.high_watermark() < log.end() {
@@ -131,6 +134,27 @@ impl World {
             proposal,
         };
         self.send(index, CONTROLLER, Body::ControllerRequest(request));
+    }
+
+    /// The syncs that a heartbeat confirms for reassignments. Starts those that are due.
+    pub(super) fn gather_synced(&mut self, index: usize) -> Vec<SyncedReplica> {
+        let mut synced = Vec::new();
+        for partition in 0..self.plan.partitions {
+            let (Some(topic), Some((log, replica))) = (self.controller.topic, self.brokers[index].replica(partition)) else {
+                continue;
+            };
+            match replica.machine.reassignment_sync(log) {
+                ReassignmentSync::NotAwaited => {}
+                ReassignmentSync::Due => self.plan_sync(index, partition),
+                ReassignmentSync::Done { partition_epoch } => synced.push(SyncedReplica {
+                    topic_id: topic.0,
+                    partition_index: partition as i32,
+                    partition_epoch,
+                    ..Default::default()
+                }),
+            }
+        }
+        synced
     }
 
     fn plan_sync(&mut self, index: usize, partition: usize) {

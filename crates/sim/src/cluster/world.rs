@@ -8,7 +8,7 @@ use dohle_metadata::controller::brokers::BrokerState;
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, known_to_brokers};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicId};
-use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport};
+use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport, SyncedReplica};
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_replication::{Acks, Durability, EpochEnd, FetchToken, FollowerFetch, IsrProposal, IsrState, Sender, SentBatch, TopicRef};
 use uuid::Uuid;
@@ -68,6 +68,7 @@ pub(super) enum Request {
         want_fence: bool,
         want_shut_down: bool,
         reports: Vec<ReplicaReport>,
+        synced: Vec<SyncedReplica>,
     },
     Alter {
         epoch: i64,
@@ -556,6 +557,7 @@ impl World {
                 want_fence,
                 want_shut_down,
                 reports,
+                synced,
             } => {
                 let heartbeat = BrokerHeartbeatRequest {
                     broker_id: id.0,
@@ -566,6 +568,7 @@ impl World {
                     ..Default::default()
                 };
                 let heartbeat = heartbeat.with_replica_reports(reports).expect("reports can be encoded");
+                let heartbeat = heartbeat.with_synced_replicas(synced).expect("confirmations can be encoded");
                 let reply = self.decide(ControllerRequest::BrokerHeartbeat(heartbeat))?;
                 let Some(ControllerReply::BrokerHeartbeat(reply)) = reply else {
                     return Ok(());

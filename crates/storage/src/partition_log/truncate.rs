@@ -59,6 +59,11 @@ impl PartitionLog {
         Ok(end)
     }
 
+    /// Whether a power cut could undo a truncation, a restart or a move of this log.
+    pub fn has_unsynced_truncation(&self) -> bool {
+        !self.durability.are_truncations_synced()
+    }
+
     /// Removes everything; the next record gets `offset`. If that fails nothing can be appended; it may be tried again.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), LogError> {
         self.restart_with(offset, &[])

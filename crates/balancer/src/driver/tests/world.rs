@@ -15,7 +15,7 @@ use dohle_protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse};
-use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport};
+use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport, SyncedReplica};
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
@@ -255,6 +255,28 @@ impl World {
             topics,
             ..Default::default()
         }));
+        self.confirm_syncs(partition_index);
+    }
+
+    /// The target replicas confirm their syncs, if a reassignment awaits them.
+    fn confirm_syncs(&mut self, partition_index: i32) {
+        let partition = self.partition(partition_index).clone();
+        let synced = SyncedReplica {
+            topic_id: TOPIC,
+            partition_index,
+            partition_epoch: partition.partition_epoch,
+            ..Default::default()
+        };
+        for id in partition.replicas.iter().filter(|id| partition.awaits_sync_of(**id)) {
+            let heartbeat = BrokerHeartbeatRequest {
+                broker_id: id.0,
+                broker_epoch: self.image.broker(*id).unwrap().epoch,
+                ..Default::default()
+            };
+            self.ask(ControllerRequest::BrokerHeartbeat(
+                heartbeat.with_synced_replicas(vec![synced.clone()]).unwrap(),
+            ));
+        }
     }
 
     /// Every replica that can do so catches up.

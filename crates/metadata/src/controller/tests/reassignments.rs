@@ -3,6 +3,7 @@
 use super::alter_partition::propose;
 use super::*;
 use dohle_protocol::messages::alter_partition_reassignments::{ReassignablePartition, ReassignableTopic};
+use dohle_protocol::messages::broker_heartbeat::SyncedReplica;
 use dohle_protocol::messages::list_partition_reassignments::ListPartitionReassignmentsTopics;
 
 fn request(topic: &str, partition_index: i32, replicas: Option<&[i32]>) -> AlterPartitionReassignmentsRequest {
@@ -46,17 +47,103 @@ fn moving(cluster: &Cluster) -> [Vec<i32>; 3] {
     lists.map(|ids| crate::image::topics::raw_ids(ids))
 }
 
-#[test]
-fn replicas_go_when_all_that_come_are_in_sync() {
+/// A heartbeat that confirms the sync of `t` at this partition epoch. Those of [`Cluster::alive`] are like the ones of 0.4.0.
+fn confirm_at(cluster: &mut Cluster, id: i32, partition_epoch: i32) {
+    let synced = SyncedReplica {
+        topic_id: cluster.image.topic("t").unwrap().id.0,
+        partition_epoch,
+        ..Default::default()
+    };
+    let heartbeat = BrokerHeartbeatRequest {
+        broker_id: id,
+        broker_epoch: cluster.epoch(id),
+        current_metadata_offset: cluster.offset(),
+        ..Default::default()
+    };
+    cluster.beat_with(heartbeat.with_synced_replicas(vec![synced]).unwrap()).unwrap();
+}
+
+fn confirm(cluster: &mut Cluster, id: i32) {
+    confirm_at(cluster, id, cluster.partition("t").partition_epoch);
+}
+
+/// Five brokers that confirm their syncs, and `t` on these.
+fn confirming(replicas: &[i32]) -> Cluster {
     let mut cluster = Cluster::of(5);
-    cluster.on_replicas(&[1, 2, 3]);
+    cluster.on_replicas(replicas);
+    (1..=5).for_each(|id| confirm(&mut cluster, id));
+    cluster
+}
+
+#[test]
+fn a_confirmation_from_before_a_replica_left_the_isr_does_not_count() {
+    let mut cluster = confirming(&[1, 2, 3]);
+    reassign(&mut cluster, Some(&[2, 3]));
+    let stale = cluster.partition("t").partition_epoch;
+    confirm(&mut cluster, 2);
+    propose(&mut cluster, &[1, 3]).unwrap();
+    propose(&mut cluster, &[1, 2, 3]).unwrap();
+    confirm(&mut cluster, 3);
+    confirm_at(&mut cluster, 2, stale);
+    assert_eq!(moving(&cluster)[2], [1]);
+    confirm(&mut cluster, 2);
+    assert_eq!(moving(&cluster), [vec![2, 3], vec![], vec![]]);
+}
+
+#[test]
+fn a_new_controller_waits_for_the_confirmation_even_if_the_old_replica_is_down() {
+    let mut cluster = confirming(&[1, 2]);
+    reassign(&mut cluster, Some(&[2]));
+    cluster.soft = Soft::default();
+    cluster.fence(1);
+    assert_eq!(moving(&cluster)[2], [1]);
+    cluster.soft = Soft::default();
+    cluster.ask(ControllerRequest::FenceSilentBrokers);
+    confirm(&mut cluster, 2);
+    assert_eq!(moving(&cluster)[0], [2]);
+}
+
+#[test]
+fn an_unregistered_replica_is_removed_without_a_heartbeat() {
+    let mut cluster = confirming(&[1, 2]);
+    cluster.ask(ControllerRequest::UnregisterBroker(UnregisterBrokerRequest {
+        broker_id: 2,
+        ..Default::default()
+    }));
+    reassign(&mut cluster, Some(&[1]));
+    assert_eq!(moving(&cluster)[0], [1]);
+}
+
+#[test]
+fn only_a_sole_source_or_target_may_be_left_alone() {
+    let table: [[&[i32]; 3]; 4] = [
+        [&[1], &[2], &[1, 2]],
+        [&[1], &[2, 3], &[1]],
+        [&[1, 2], &[2], &[2]],
+        [&[1, 2], &[1, 3], &[]],
+    ];
+    for [from, to, alone] in table {
+        let mut cluster = confirming(from);
+        reassign(&mut cluster, Some(to));
+        let found = (1..=3).filter(|id| cluster.partition("t").may_leave_alone(BrokerId(*id)));
+        assert_eq!(Vec::from_iter(found), alone, "{from:?} to {to:?}");
+    }
+}
+
+#[test]
+fn replicas_go_when_all_that_remain_are_in_sync_and_have_synced() {
+    let mut cluster = confirming(&[1, 2, 3]);
     assert_eq!(reassign(&mut cluster, Some(&[4, 5, 2])), done());
     assert_eq!(moving(&cluster), [vec![4, 5, 2, 1, 3], vec![4, 5], vec![1, 3]]);
     assert_eq!(cluster.led("t"), (1, vec![1, 2, 3]));
     propose(&mut cluster, &[1, 2, 3, 4]).unwrap();
     assert_eq!(moving(&cluster)[1], [4, 5]);
     let epoch = cluster.partition("t").leader_epoch.0;
-    assert_eq!(propose(&mut cluster, &[1, 2, 3, 4, 5]), Err(ErrorCode::NewLeaderElected));
+    propose(&mut cluster, &[1, 2, 3, 4, 5]).unwrap();
+    for id in [1, 4, 5, 2] {
+        assert_eq!(moving(&cluster)[2], [1, 3]);
+        confirm(&mut cluster, id);
+    }
     assert_eq!(moving(&cluster), [vec![4, 5, 2], vec![], vec![]]);
     assert_eq!(cluster.led("t"), (4, vec![2, 4, 5]));
     assert_eq!(cluster.partition("t").leader_epoch.0, epoch + 1);
@@ -67,13 +154,13 @@ fn a_leader_that_stays_leads_on_in_a_new_epoch() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2]);
     reassign(&mut cluster, Some(&[1, 3]));
-    let result = propose(&mut cluster, &[1, 2, 3]).unwrap();
-    assert_eq!((result.leader_id, result.leader_epoch, result.isr), (1, 1, vec![1, 3]));
+    propose(&mut cluster, &[1, 2, 3]).unwrap();
+    assert_eq!((cluster.led("t"), cluster.partition("t").leader_epoch.0), ((1, vec![1, 3]), 1));
     assert_eq!(moving(&cluster), [vec![1, 3], vec![], vec![]]);
 }
 
 #[test]
-fn what_needs_no_copy_is_done_at_once() {
+fn what_needs_no_copy_is_done_at_once_on_brokers_that_confirm_no_syncs() {
     type Led = (i32, Vec<i32>);
     let table: [(&[i32], Led); 3] = [(&[3, 2, 1], (1, vec![1, 2, 3])), (&[2, 3], (2, vec![2, 3])), (&[1], (1, vec![1]))];
     for (target, led) in table {

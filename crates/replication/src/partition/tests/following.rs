@@ -36,6 +36,8 @@ fn led_by(leader: i32, epoch: i32) -> Assignment {
         replicas: ids(&[1, 2, 3]),
         isr: ids(&[1, 2, 3]),
         is_moving_sole_replica: false,
+        may_be_left_alone: false,
+        awaits_sync: false,
     }
 }
 

@@ -1,0 +1,88 @@
+//! The last step of a reassignment: removes the old replicas once the remaining ones have synced their logs.
+//!
+//! A replica in the ISR may have its whole log in the page cache, or may have lost power a moment ago. So each target replica syncs when it
+//! sees [`PartitionImage::awaits_syncs`], and confirms that in its heartbeats. A confirmation holds for one partition epoch, so a crash, an
+//! election or a new target voids it. Nothing is stored: brokers repeat their confirmations to the next controller.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
+use dohle_protocol::messages::broker_heartbeat::SyncedReplica;
+
+use super::Controller;
+use super::draft::Draft;
+use super::partition_change::PartitionChange;
+use crate::image::ClusterImage;
+use crate::image::balancer::PartitionKey;
+use crate::image::topics::PartitionImage;
+use crate::record::MetadataRecord;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct PendingRemovals {
+    /// The partitions that await syncs, with the partition epoch that each replica has confirmed.
+    partitions: BTreeMap<PartitionKey, BTreeMap<BrokerId, i32>>,
+    has_scanned_image: bool,
+    /// Brokers of releases up to 0.4.0. They never confirm, so their place in the ISR has to do.
+    legacy_brokers: BTreeSet<BrokerId>,
+}
+
+impl PendingRemovals {
+    /// Adds the partitions that await syncs after a decision.
+    pub(super) fn track(&mut self, image: &ClusterImage, records: &[MetadataRecord]) {
+        if !std::mem::replace(&mut self.has_scanned_image, true) {
+            for topic in image.topics().iter() {
+                let waiting = topic.partitions.iter().filter(|(_, partition)| partition.awaits_syncs());
+                self.partitions
+                    .extend(waiting.map(|(index, _)| ((topic.id, *index), BTreeMap::new())));
+            }
+        }
+        for record in records {
+            let MetadataRecord::PartitionChange(change) = record else {
+                continue;
+            };
+            let key = (TopicId(change.topic_id), PartitionIndex(change.partition_index));
+            let partition = image.topic_by_id(key.0).and_then(|topic| topic.partitions.get(&key.1));
+            if partition.is_some_and(PartitionImage::awaits_syncs) {
+                self.partitions.entry(key).or_default();
+            }
+        }
+    }
+
+    pub(super) fn on_heartbeat(&mut self, broker: BrokerId, synced: Option<Vec<SyncedReplica>>) {
+        let Some(synced) = synced else {
+            self.legacy_brokers.insert(broker);
+            return;
+        };
+        self.legacy_brokers.remove(&broker);
+        for replica in synced {
+            let key = (TopicId(replica.topic_id), PartitionIndex(replica.partition_index));
+            if let Some(confirmed) = self.partitions.get_mut(&key) {
+                confirmed.insert(broker, replica.partition_epoch);
+            }
+        }
+    }
+}
+
+impl Controller {
+    /// Completes the reassignments whose target replicas have all confirmed.
+    pub(super) fn remove_old_replicas(&self, draft: &mut Draft, pending: &mut PendingRemovals) {
+        pending.partitions.retain(|(id, index), confirmed| {
+            let image = draft.image();
+            let Some(topic) = image.topic_by_id(*id) else { return false };
+            let Some(partition) = topic.partitions.get(index).filter(|partition| partition.awaits_syncs()) else {
+                return false;
+            };
+            let has_synced = |id| confirmed.get(&id) == Some(&partition.partition_epoch) || pending.legacy_brokers.contains(&id);
+            // Unregistered brokers are given up already, and the last broker of a cluster may send no heartbeats.
+            let removes_copy = partition.removing_replicas.iter().any(|id| image.broker(*id).is_some());
+            if removes_copy && !partition.target_replicas().all(has_synced) {
+                return true;
+            }
+            let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));
+            change.are_targets_synced = true;
+            let record = change.record(*id, *index, &|id| image.brokers().is_active(id));
+            draft.extend(record.map(Into::into));
+            false
+        });
+    }
+}
