@@ -250,6 +250,7 @@ impl LocalReplica {
                 return true;
             }
             let failed = state.write_pending_unless_synced(state.storage.settings, assignment.replicas.len());
+            state.storage.is_recovering = assignment.is_recovering;
             let assigned = state.replica.assign(&mut state.storage, assignment, clock::steady_ms());
             state.storage.defer_writes_if_safe(state.replica.replica_count());
             let Some(mut assigned) = assigned else {

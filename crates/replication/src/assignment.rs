@@ -20,6 +20,8 @@ pub struct Assignment {
     pub may_be_left_alone: bool,
     /// A reassignment removes other replicas once this one has synced what it has now.
     pub awaits_sync: bool,
+    /// The leader may lack committed records, and no follower has joined it since its election.
+    pub is_recovering: bool,
 }
 
 impl Assignment {
@@ -34,6 +36,7 @@ impl Assignment {
             is_moving_sole_replica: false,
             may_be_left_alone: false,
             awaits_sync: false,
+            is_recovering: false,
         }
     }
 }

@@ -67,6 +67,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
+    /// Gives a file a second name. Not every file system can.
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     fn remove_file(&self, path: &Path) -> io::Result<()>;
 
     /// Removes a directory and all that is in it. Of what a link leads to, only the files of a log go, and the directory if it is empty then.

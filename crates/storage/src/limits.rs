@@ -153,3 +153,6 @@ pub const RECENT_BYTES_MAX: u64 = 2 << 20;
 
 /// A compacted log is synced in the background after so many bytes, because the append that closes its segment waits for the rest.
 pub const COMPACTED_SYNC_STEP_BYTES: u64 = 8 << 20;
+
+/// Bytes that are copied at a time when records are set aside.
+pub const SET_ASIDE_STEP_BYTES: u64 = 1 << 20;

@@ -34,7 +34,7 @@ pub const METADATA_PREFIX: &str = "__cluster_metadata";
 pub const KAFKA_BOOTSTRAP: &str = "bootstrap.checkpoint";
 /// Keys and passwords of a cluster that protects itself lie beside the logs.
 pub const SECURITY_DIR: &str = "security";
-/// Holds the records that a failback has removed from their logs.
+/// Holds the committed records that a truncation or a failback has removed from their logs.
 pub const SET_ASIDE_DIR: &str = "set-aside";
 pub const DELETE_SUFFIX: &str = "-delete";
 pub const STRAY_SUFFIX: &str = "-stray";

@@ -11,6 +11,7 @@ mod recovery;
 mod repair;
 mod retention;
 mod segment_recovery;
+mod set_aside;
 mod tiering;
 mod truncate;
 

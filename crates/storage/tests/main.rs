@@ -15,5 +15,6 @@ mod missing_segments;
 mod model;
 mod moving;
 mod recovery;
+mod set_aside;
 mod stored_batches;
 mod tiered;

@@ -77,6 +77,7 @@ impl<'a> Assignments<'a> {
                 is_moving_sole_replica: partition.replicas.len() == 2 && self.image.balancer().moves.contains_key(&(topic.id, index)),
                 may_be_left_alone: partition.may_leave_alone(self.me),
                 awaits_sync: partition.awaits_sync_of(self.me),
+                is_recovering: partition.recovering,
             };
             (index, assignment)
         });

@@ -28,6 +28,10 @@ pub(super) struct ReplicaStorage {
     pub(super) last_append: Option<Instant>,
     /// For a follower that is about to restart its log behind the tiered records.
     pub(super) seed: Option<Box<TierSeed>>,
+    /// See [`dohle_replication::Assignment::is_recovering`].
+    pub(super) is_recovering: bool,
+    /// The start and end of the records that were set aside for a truncation that has not succeeded yet.
+    set_aside: Option<(Offset, Offset)>,
     services: Arc<ReplicaServices>,
     /// The policy in `settings` that applies to the present size of the ISR.
     flush: FlushPolicy,
@@ -66,6 +70,8 @@ impl ReplicaStorage {
             tail: TailCache::new(Arc::clone(&services.tail_budget)),
             last_append: None,
             seed: None,
+            is_recovering: false,
+            set_aside: None,
             services: Arc::clone(services),
             flush: settings.flush(1),
             has_logged_error: false,
@@ -179,6 +185,34 @@ impl ReplicaStorage {
         } else {
             WriteError::Retriable
         }
+    }
+
+    /// This may be the last copy of committed records, so they are not truncated unless they can be set aside. The high watermark lags
+    /// after a crash, so it is not relied on against a recovering leader. A mirror's records are in its source, or saved by the failback.
+    fn set_aside_committed(&mut self, offset: Offset, high_watermark: Offset) -> Result<(), WriteError> {
+        let range = Some((offset, self.log.log_end_offset()));
+        let may_be_committed = offset < high_watermark || self.is_recovering;
+        if !may_be_committed || self.is_mirrored() || self.set_aside == range {
+            return Ok(());
+        }
+        let (topic, partition) = (&self.log.identity().topic, self.log.identity().partition.0);
+        match bulk::run(bulk::ITEMS_MIN, || self.log.set_aside_from(offset)) {
+            Ok(None) => {}
+            Ok(Some(folder)) => tracing::warn!(
+                "{topic}-{partition}: the truncated records are set aside in {}. Read them with `dohle dump-log`, and then delete the folder",
+                folder.display()
+            ),
+            // The directory may still have room for its other partitions.
+            Err(error) if error.trouble().is_some() => {
+                if !std::mem::replace(&mut self.has_logged_error, true) {
+                    tracing::error!("{topic}-{partition}: this replica stays out of sync until it can set records aside: {error}");
+                }
+                return Err(WriteError::Retriable);
+            }
+            Err(error) => return Err(self.on_follower_error(&AppendError::Storage(error))),
+        }
+        self.set_aside = range;
+        Ok(())
     }
 
     fn log_truncation(&self, truncation: Truncation) {
@@ -309,6 +343,9 @@ impl ReplicaLog for ReplicaStorage {
     }
 
     fn truncate(&mut self, truncation: Truncation) -> Result<(), WriteError> {
+        if let Truncation::Diverged { offset, high_watermark } = truncation {
+            self.set_aside_committed(offset, high_watermark)?;
+        }
         self.tail.clear();
         self.log_truncation(truncation);
         let end_before = self.log.log_end_offset();
@@ -330,6 +367,7 @@ impl ReplicaLog for ReplicaStorage {
             self.has_logged_error = true;
         }
         truncated.map_err(|error| self.on_follower_error(&AppendError::Storage(error)))?;
+        self.set_aside = None;
         self.location.directory.checkpoint_is_wrong();
         Ok(())
     }

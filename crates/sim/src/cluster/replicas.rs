@@ -39,6 +39,7 @@ impl World {
             is_moving_sole_replica: false,
             may_be_left_alone: known.may_leave_alone(id),
             awaits_sync: known.awaits_sync_of(id),
+            is_recovering: known.recovering,
         };
         let has_new_leader = known.leader_epoch > replica.role().leader_epoch() && known.leader != id && !known.leader.is_none();
         if mutant == Some(Mutant::TruncateToHighWatermark) && has_new_leader && replica.high_watermark() < log.end() {

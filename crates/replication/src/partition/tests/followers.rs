@@ -25,6 +25,7 @@ pub(super) fn of_three(partition_epoch: i32, isr: &[i32]) -> Assignment {
         is_moving_sole_replica: false,
         may_be_left_alone: false,
         awaits_sync: false,
+        is_recovering: false,
     }
 }
 

@@ -38,6 +38,7 @@ fn led_by(leader: i32, epoch: i32) -> Assignment {
         is_moving_sole_replica: false,
         may_be_left_alone: false,
         awaits_sync: false,
+        is_recovering: false,
     }
 }
 

@@ -1,0 +1,93 @@
+//! Saves the end of a log for an operator, before a truncation removes committed records.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use dohle_protocol::id::Offset;
+use uuid::Uuid;
+
+use super::{LogError, PartitionLog};
+use crate::disk::DiskFile;
+use crate::file_name;
+use crate::limits::SET_ASIDE_STEP_BYTES;
+use crate::log_dir::SET_ASIDE_DIR;
+use crate::scan::{Scan, ScanError};
+use crate::segment::Segment;
+
+impl PartitionLog {
+    /// Durably saves what [`PartitionLog::truncate_to`] is about to remove, as segment files in a new folder. Returns that folder, or
+    /// `None` if there are no such records. Copies at most one segment if the file system has hard links. Blocks.
+    pub fn set_aside_from(&self, offset: Offset) -> Result<Option<PathBuf>, LogError> {
+        let from = offset.max(self.log_start);
+        if from >= self.log_end {
+            return Ok(None);
+        }
+        let mut folder = self.dir.path().with_file_name(SET_ASIDE_DIR);
+        folder.push(format!("{}-{}", self.identity.topic, self.identity.partition));
+        folder.push(format!("truncated-{from}-{}.{}", self.log_end - 1, Uuid::new_v4().simple()));
+        if let Err(source) = self.save_into(&folder, from) {
+            // Retries must not fill the disk. The log still has all records.
+            let _ = self.dir.disk().remove_dir(&folder);
+            return Err(self.error("setting aside the end of", source));
+        }
+        Ok(Some(folder))
+    }
+
+    fn save_into(&self, folder: &Path, from: Offset) -> io::Result<()> {
+        let disk = self.dir.disk();
+        disk.create_dir(folder)?;
+        let first = self
+            .segments
+            .partition_point(|segment| segment.base_offset() <= from)
+            .saturating_sub(1);
+        for (index, segment) in self.segments.iter().enumerate().skip(first) {
+            segment.log().finish(segment.size())?;
+            let (position, base_offset) = if index == first {
+                find_batch(segment, from)?
+            } else {
+                (0, segment.base_offset())
+            };
+            let path = folder.join(file_name::of(base_offset, file_name::LOG));
+            let file = disk.file(path.clone());
+            // The truncation may shorten the first file in place, and only unlinks the others.
+            if index == first || disk.hard_link(&segment.log().path(), &path).is_err() {
+                // A copy that fills the disk would stop the other partitions too.
+                if disk.free_bytes(folder).is_ok_and(|free| free / 2 < segment.size() - position) {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+                disk.create_file(&path)?;
+                copy(segment, position, &*file)?;
+            }
+            file.sync_data()?;
+        }
+        // The three folders may be new, and so the log directory has changed too.
+        folder.ancestors().take(4).try_for_each(|dir| disk.sync_dir(dir))
+    }
+}
+
+/// The position and base offset of the first batch that reaches `offset`; those of the whole segment if damage hides it.
+fn find_batch(segment: &Segment, offset: Offset) -> io::Result<(u64, Offset)> {
+    let mut scan = Scan::new(
+        &**segment.log(),
+        segment.lookup(offset)?.position,
+        segment.size(),
+        segment.base_offset(),
+    );
+    loop {
+        match scan.next_header() {
+            Ok(Some((_, header))) if header.last_offset() < offset => {}
+            Ok(Some((position, header))) => return Ok((position, header.base_offset)),
+            Ok(None) => return Ok((segment.size(), offset)),
+            Err(ScanError::Invalid { .. }) => return Ok((0, segment.base_offset())),
+            Err(ScanError::Io(error)) => return Err(error),
+        }
+    }
+}
+
+fn copy(segment: &Segment, start: u64, to: &dyn DiskFile) -> io::Result<()> {
+    for position in (start..segment.size()).step_by(SET_ASIDE_STEP_BYTES as usize) {
+        let length = (segment.size() - position).min(SET_ASIDE_STEP_BYTES);
+        to.write_at(position - start, &segment.log().read_at(position, length as usize)?)?;
+    }
+    Ok(())
+}
