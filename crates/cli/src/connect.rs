@@ -80,9 +80,15 @@ pub(crate) fn properties_of(file: Option<&PathBuf>) -> anyhow::Result<Properties
 
 /// Runs the asynchronous part of a tool.
 pub(crate) fn block_on<T>(tool: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     // As one type, for which the runtime is compiled once.
-    let result = runtime.block_on(tool.boxed_local());
+    let tool = tool.boxed_local();
+    if let Some(simulator) = dohle_service::system::installed() {
+        let mut result = None;
+        simulator.run_process(std::pin::pin!(async { result = Some(tool.await) }));
+        return result.expect("the process has finished");
+    }
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let result = runtime.block_on(tool);
     // A thread may be stuck in a read of standard input.
     runtime.shutdown_background();
     result

@@ -7,30 +7,29 @@ use anyhow::{Context, Result, ensure};
 use dohle_client::admin::offsets::at;
 use dohle_client::config::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
 use dohle_client::consumer::StartAt;
-use dohle_client::{Admin, TopicPartition};
+use dohle_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
 use dohle_protocol::node_report::{NodeQuestion, flush_step};
 
+use crate::Cluster;
 use crate::clients::{POLL_TIMEOUT, Shared, id_of};
 use crate::history::{Log, Logs};
 use crate::operator::partitions;
 use crate::os::now;
-use crate::plan::Plan;
 use crate::status;
 use crate::topics::{self, EVENTS};
 
 const STALL_MAX: Duration = Duration::from_secs(20);
 
 /// All replicas are in sync, no node reports a problem, and `dohle status` agrees.
-pub(crate) async fn health(admin: &Admin, shared: &Shared) -> Result<()> {
-    let plan = &shared.plan;
+pub(crate) async fn health(admin: &Admin, cluster: &Cluster) -> Result<()> {
     for (name, partition) in partitions(admin).await? {
-        let is_complete = [&partition.replicas, &partition.in_sync].map(Vec::len) == [plan.replication_factor(); 2];
+        let is_complete = [&partition.replicas, &partition.in_sync].map(Vec::len) == [cluster.replication_factor(); 2];
         ensure!(is_complete && partition.leader >= 0, "{name} is {partition:?}");
     }
     let quorum = admin.describe_quorum().await?;
     let caught_up = quorum.voters.iter().filter(|voter| voter.log_end_offset >= quorum.high_watermark);
-    ensure!(caught_up.count() == plan.controllers, "a voter lags in {quorum:?}");
-    for id in plan.broker_ids() {
+    ensure!(caught_up.count() == cluster.controllers().count(), "a voter lags in {quorum:?}");
+    for id in cluster.brokers() {
         let report = admin
             .node_report(id as i32, &NodeQuestion::default())
             .await?
@@ -45,16 +44,16 @@ pub(crate) async fn health(admin: &Admin, shared: &Shared) -> Result<()> {
             );
         }
     }
-    status::ensure_healthy(shared).await
+    status::ensure_healthy(cluster).await
 }
 
 /// One step of `dohle cluster flush`, which completes only if the store has every object that a pointer names.
-pub(crate) async fn flush(admin: &Admin, plan: &Plan, step: i8) -> Result<()> {
+pub(crate) async fn flush(admin: &Admin, cluster: &Cluster, step: i8) -> Result<()> {
     let question = NodeQuestion {
         flush_step: step,
         ..NodeQuestion::default()
     };
-    for id in plan.broker_ids() {
+    for id in cluster.brokers() {
         let report = admin.node_report(id as i32, &question).await?.context("no node report")?;
         ensure!(report.is_flush_accepted, "node {id} does not flush");
         ensure!(
@@ -66,7 +65,12 @@ pub(crate) async fn flush(admin: &Admin, plan: &Plan, step: i8) -> Result<()> {
     Ok(())
 }
 
-async fn offsets(admin: &Admin, of: &[TopicPartition], time: i64, isolation: IsolationLevel) -> Result<BTreeMap<TopicPartition, i64>> {
+pub(crate) async fn offsets(
+    admin: &Admin,
+    of: &[TopicPartition],
+    time: i64,
+    isolation: IsolationLevel,
+) -> Result<BTreeMap<TopicPartition, i64>> {
     let found = admin
         .list_offsets(&of.iter().map(|partition| (partition.clone(), time)).collect(), isolation)
         .await?;
@@ -76,9 +80,9 @@ async fn offsets(admin: &Admin, of: &[TopicPartition], time: i64, isolation: Iso
         .collect()
 }
 
-/// Reads all topics of the plan, once no transaction is open.
+/// Reads all topics of the workload, once no transaction is open.
 pub(crate) async fn logs(admin: &Admin, shared: &Shared) -> Result<Logs> {
-    let topics = topics::of(&shared.plan);
+    let topics = topics::of(shared);
     let all = Vec::from_iter(partitions(admin).await?.into_keys().filter(|name| topics.contains(&&*name.topic)));
     let ends = offsets(admin, &all, at::LATEST, ReadUncommitted).await?;
     for (partition, stable) in offsets(admin, &all, at::LATEST, ReadCommitted).await? {
@@ -97,6 +101,16 @@ pub(crate) async fn logs(admin: &Admin, shared: &Shared) -> Result<Logs> {
     }
     let mut consumer = shared.consumer(&[("auto.offset.reset", "none")]).await?;
     consumer.assign(logs.iter().map(|(partition, log)| (partition.clone(), StartAt::Offset(log.start))));
+    for record in read_up_to(&mut consumer, &ends).await? {
+        let log = logs.entry(TopicPartition::new(record.topic.clone(), record.partition)).or_default();
+        log.records.push((record.offset, id_of(&record)));
+    }
+    Ok(logs)
+}
+
+/// Polls until the consumer has reached `ends` in all partitions.
+pub(crate) async fn read_up_to(consumer: &mut Consumer, ends: &BTreeMap<TopicPartition, i64>) -> Result<Vec<ConsumerRecord>> {
+    let mut records = Vec::new();
     let mut last_record = now();
     while let Some((partition, end)) = ends.iter().find(|(partition, end)| consumer.position(partition) < Some(**end)) {
         ensure!(
@@ -105,12 +119,11 @@ pub(crate) async fn logs(admin: &Admin, shared: &Shared) -> Result<Logs> {
             consumer.position(partition)
         );
         for record in consumer.poll(POLL_TIMEOUT).await? {
-            let log = logs.entry(TopicPartition::new(record.topic.clone(), record.partition)).or_default();
-            log.records.push((record.offset, id_of(&record)));
+            records.push(record);
             last_record = now();
         }
     }
-    Ok(logs)
+    Ok(records)
 }
 
 /// The group has committed an offset behind the last record of each partition of [`EVENTS`].

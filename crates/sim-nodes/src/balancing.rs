@@ -13,10 +13,10 @@ use dohle_protocol::messages::balancer::operation::{
 use dohle_sim_core::random::Random;
 use serde::{Deserialize, Serialize};
 
+use crate::Cluster;
 use crate::operator::{partitions, set};
 use crate::os::{self, now};
-use crate::plan::Plan;
-use crate::world::World;
+use crate::time::retry;
 
 const MODE: &str = "cluster.balancer.mode";
 
@@ -51,7 +51,7 @@ impl Balancing {
     }
 }
 
-pub(crate) async fn instruct(admin: &Admin, plan: &Plan) -> Result<()> {
+pub(crate) async fn instruct(admin: &Admin, cluster: &Cluster) -> Result<()> {
     let operations = [
         DRAIN,
         DRAIN,
@@ -61,29 +61,33 @@ pub(crate) async fn instruct(admin: &Admin, plan: &Plan) -> Result<()> {
         REBALANCE,
         CANCEL_REBALANCE,
     ];
-    let broker = plan.broker_ids().start() + os::below(plan.brokers);
+    let broker = cluster.brokers().start() + os::below(cluster.brokers().count());
     admin
         .balancer(BalancerRequest::new(operations[os::below(operations.len())], broker as i32))
         .await?;
     Ok(())
 }
 
-/// Waits until nothing moves while the clients work. Then turns the balancer off, because the later checks reassign partitions.
-pub(crate) async fn settle(world: &mut World, admin: &Admin, plan: &Plan) {
+/// If the cluster sets a mode, waits until nothing moves while the clients work.
+/// Then turns the balancer off, because the later checks reassign partitions.
+pub(crate) fn settle(admin: &Admin, cluster: &Cluster) {
+    if cluster.setting(MODE).is_none() {
+        return;
+    }
     let mut resting = None;
     let is_at_rest = async || {
         let before = resting.take();
-        let layout = idle_layout(admin, plan).await?;
+        let layout = idle_layout(admin, cluster).await?;
         let since = before.filter(|(_, earlier)| *earlier == layout).map_or(now(), |(since, _)| since);
         resting = Some((since, layout));
         ensure!(now() >= since + REST, "replicas or leaders have moved at {since:?}");
         Ok(admin.alter_configs(&Resource::BrokerDefault, &set(MODE, "off")).await?)
     };
-    world.wait_for("the balancer to rest", is_at_rest).await;
+    retry("the balancer to rest", is_at_rest);
 }
 
 /// Removes the operator's marks, and fails unless the balancer has nothing left to do.
-async fn idle_layout(admin: &Admin, plan: &Plan) -> Result<BTreeMap<TopicPartition, Vec<i32>>> {
+async fn idle_layout(admin: &Admin, cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Vec<i32>>> {
     let state = admin.describe_balancer().await?.context("the cluster has no balancer")?;
     for broker in &state.marked_brokers {
         for operation in [CANCEL_DRAIN, DISABLE_MAINTENANCE] {
@@ -99,7 +103,8 @@ async fn idle_layout(admin: &Admin, plan: &Plan) -> Result<BTreeMap<TopicPartiti
             .map(|(name, partition)| (name, partition.replicas)),
     );
     let counts = Vec::from_iter(
-        plan.broker_ids()
+        cluster
+            .brokers()
             .map(|id| layout.values().filter(|replicas| replicas.contains(&(id as i32))).count()),
     );
     let is_even = counts.iter().all(|one| counts.iter().all(|other| one.abs_diff(*other) <= 1));

@@ -3,21 +3,21 @@
 mod consumers;
 mod producers;
 mod streams;
+mod supervisor;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use dohle_client::{Admin, ClientConfig, Consumer, ConsumerConfig, ConsumerRecord, Properties};
+use dohle_client::{Admin, Consumer, ConsumerRecord, Properties};
 
 use crate::history::{Checked, History, RecordId};
-use crate::node::CLIENT_PORT;
-use crate::os::{self, MachineId, host_name};
-use crate::plan::{Client, Plan};
-use crate::{status, trace};
+use crate::os::{self, MachineId};
+use crate::plan::Client;
+use crate::{Cluster, WorkloadOptions, status, trace};
 
 pub(crate) const CONSUMER_GROUP: &str = "readers";
 pub(crate) const COPIER_GROUP: &str = "copiers";
@@ -25,9 +25,13 @@ pub(crate) const SHARE_GROUP: &str = "workers";
 pub(crate) const STREAMS_GROUP: &str = "processors";
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What all clients share with the scenario.
+/// What all clients share with their workload.
 pub(crate) struct Shared {
-    pub(crate) plan: Plan,
+    pub(crate) cluster: Cluster,
+    pub(crate) clients: Vec<Client>,
+    pub(crate) options: WorkloadOptions,
+    applications: RefCell<Vec<supervisor::Application>>,
+    copiers_are_classic: bool,
     pub(crate) history: RefCell<History>,
     /// The kinds of clients that have completed some work since this was cleared.
     pub(crate) progress: RefCell<BTreeSet<Client>>,
@@ -35,20 +39,23 @@ pub(crate) struct Shared {
     pub(crate) leader: Cell<MachineId>,
     /// New connections go to the second cluster.
     pub(crate) uses_mirror: Cell<bool>,
-    /// The nodes whose process is not running.
-    pub(crate) down_since: RefCell<BTreeMap<MachineId, Duration>>,
 }
 
 impl Shared {
-    pub(crate) fn new(plan: Plan) -> Rc<Shared> {
-        Rc::new(Shared {
-            leader: Cell::new(plan.nodes),
+    pub(crate) fn new(cluster: &Cluster, clients: &[Client], options: WorkloadOptions) -> Rc<Shared> {
+        let shared = Rc::new(Shared {
+            cluster: cluster.clone(),
+            clients: clients.to_vec(),
+            options,
+            applications: RefCell::default(),
+            copiers_are_classic: os::below(2) == 0,
+            leader: Cell::new(*cluster.brokers().end()),
             uses_mirror: Cell::new(false),
-            plan,
             history: RefCell::default(),
             progress: RefCell::default(),
-            down_since: RefCell::default(),
-        })
+        });
+        supervisor::start(Rc::clone(&shared));
+        shared
     }
 
     /// Fails the run at a violation.
@@ -63,43 +70,29 @@ impl Shared {
         self.progress.borrow_mut().insert(client);
     }
 
-    pub(crate) fn servers(&self, of_mirror: bool) -> String {
-        let ids = if of_mirror {
-            self.plan.mirror_ids()
-        } else {
-            self.plan.broker_ids()
-        };
-        Vec::from_iter(ids.map(|id| format!("{}:{CLIENT_PORT}", host_name(id)))).join(",")
+    pub(crate) fn mirror(&self) -> &Cluster {
+        self.options.mirror.as_ref().expect("the workload's options name no mirror")
+    }
+
+    /// The cluster to which new connections go.
+    pub(crate) fn active(&self) -> &Cluster {
+        if self.uses_mirror.get() { self.mirror() } else { &self.cluster }
     }
 
     fn properties(&self, settings: &[(&str, &str)]) -> Properties {
-        let mut properties = Properties::default();
-        properties.set("bootstrap.servers", self.servers(self.uses_mirror.get()));
-        let common = [
-            ("request.timeout.ms", "8000"),
-            ("default.api.timeout.ms", "20000"),
-            ("metadata.max.age.ms", "10000"),
-        ];
-        common.iter().chain(settings).for_each(|(key, value)| properties.set(*key, *value));
-        properties
+        self.active().client_properties(settings)
     }
 
     pub(crate) async fn admin(&self) -> Result<Admin> {
-        Ok(Admin::connect(ClientConfig::from_properties(&self.properties(&[]))?).await?)
+        self.active().connect_admin().await
     }
 
     pub(crate) async fn consumer(&self, settings: &[(&str, &str)]) -> Result<Consumer> {
-        let common = [
-            ("isolation.level", "read_committed"),
-            ("auto.offset.reset", "earliest"),
-            ("enable.auto.commit", "false"),
-        ];
-        let properties = self.properties(&[&common, settings].concat());
-        Ok(Consumer::connect(ConsumerConfig::from_properties(&properties)?).await?)
+        self.active().connect_consumer(settings).await
     }
 }
 
-/// `index` tells the clients of a plan apart.
+/// `index` tells the clients of a workload apart.
 pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Result<()> {
     match client {
         Client::Producer => producers::produce(&shared).await,
@@ -111,7 +104,7 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
         Client::Copier => consumers::copy(&shared, index).await,
         Client::Replayer => consumers::replay(&shared).await,
         Client::Monitor => loop {
-            status::check_outages(&shared).await?;
+            status::check_outages(shared.active()).await?;
             shared.completed(client);
             think(6_000).await;
         },

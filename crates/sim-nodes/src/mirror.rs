@@ -9,21 +9,21 @@ use dohle_protocol::messages::mirror::{self, MirrorRequest, PartitionStatus};
 use dohle_sim_core::random::Random;
 use serde::{Deserialize, Serialize};
 
+use crate::checks::{check_contents, check_groups, wait_for_progress};
 use crate::clients::Shared;
 use crate::history::Logs;
-use crate::os::{self, STORE, now};
+use crate::os::{self, STORE};
 use crate::plan::{Action, Client, NodeFault, Operation, Plan, Step};
-use crate::scenario::{check_contents, check_groups, inject_faults, wait_for_progress};
+use crate::time::{block_on, retry, sleep};
 use crate::topics::EVENTS;
-use crate::world::World;
-use crate::{audit, operator, trace};
+use crate::{audit, balancing, network, operator, trace};
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct MirrorPlan {
     pub(crate) nodes: usize,
     /// The first cluster is lost under load. Otherwise its clients stop, and the mirror is promoted.
-    fails_over: bool,
+    pub(crate) fails_over: bool,
 }
 
 /// A plan of one cluster, without the operations at which a mirror has to stop, and with faults of a second one.
@@ -93,134 +93,137 @@ async fn call(admin: &Admin, request: &MirrorRequest) -> Result<Vec<PartitionSta
     Ok(partitions)
 }
 
-async fn verify(world: &mut World, admin: &Admin) {
+fn verify(admin: &Admin) {
     let is_equal = async || {
         for it in call(admin, &request(mirror::VERIFY)).await? {
             ensure!(it.verified_records >= 0 && (it.lag == 0 || it.stored.is_sealed), "{it:?}");
         }
         Ok(())
     };
-    world.wait_for("equal logs", is_equal).await;
+    retry("equal logs", is_equal);
 }
 
 /// Also sends all later clients to that cluster.
-async fn connect(world: &mut World, shared: &Shared, to_mirror: bool) -> Admin {
+fn connect(shared: &Shared, to_mirror: bool) -> Admin {
     shared.uses_mirror.set(to_mirror);
-    world.wait_for("a connection", async || shared.admin().await).await
+    shared.active().admin()
 }
 
 /// The logs of [`EVENTS`], once no transaction is open in any topic.
-async fn events(world: &mut World, shared: &Shared, of_mirror: bool) -> Logs {
-    let admin = connect(world, shared, of_mirror).await;
-    let mut logs = world.wait_for("the logs", async || audit::logs(&admin, shared).await).await;
+fn events(shared: &Shared, of_mirror: bool) -> Logs {
+    let admin = connect(shared, of_mirror);
+    let mut logs = retry("the logs", async || audit::logs(&admin, shared).await);
     logs.retain(|partition, _| *partition.topic == *EVENTS);
     logs
 }
 
-pub(crate) async fn run(world: &mut World, shared: &Shared, plan: MirrorPlan) {
-    let (second, mut create) = (connect(world, shared, true).await, creation(shared.servers(false), plan.nodes));
-    if shared.plan.tiered {
+/// Makes the second cluster mirror the first.
+pub(crate) fn create(shared: &Shared) {
+    let second = shared.mirror().admin();
+    let mut create = creation(shared.cluster.bootstrap_servers(), shared.mirror().replication_factor());
+    if shared.mirror().is_tiered() {
         create.settings.topic_config = vec![
             Setting::new("remote.storage.enable", "true"),
             Setting::new("local.retention.ms", "5000"),
         ];
     }
-    world.wait_for("the mirror", async || call(&second, &create).await).await;
-    let first = connect(world, shared, false).await;
-    world.start_clients();
-    wait_for_progress(world, shared).await;
-    inject_faults(world, &shared.plan).await;
-    if plan.fails_over {
-        Box::pin(fail_over(world, shared, &second)).await;
+    retry("the mirror", async || call(&second, &create).await);
+}
+
+/// Moves the clients to the mirror, and makes the first cluster follow it.
+pub(crate) fn switch_and_fail_back(shared: &Shared, fails_over: bool) {
+    let first = shared.cluster.admin();
+    let second = shared.mirror().admin();
+    if fails_over {
+        fail_over(shared, &second);
     } else {
-        Box::pin(promote(world, shared, &second)).await;
+        promote(shared, &second);
     }
     // Records in the store cannot be set aside, and the source may have got a partition that was never mirrored.
-    let (old, new) = (events(world, shared, false).await, events(world, shared, true).await);
-    if plan.fails_over && (shared.plan.tiered || old.len() > new.len()) {
+    let (old, new) = (events(shared, false), events(shared, true));
+    if fails_over && (shared.cluster.is_tiered() || old.len() > new.len()) {
         return;
     }
-    let mut back = creation(shared.servers(true), 1);
+    let mut back = creation(shared.mirror().bootstrap_servers(), 1);
     (back.is_failback, back.settings.topics) = (true, vec![EVENTS.to_owned()]);
-    world.wait_for("the failback", async || call(&first, &back).await).await;
-    verify(world, &first).await;
-    if shared.plan.balancing.is_some() {
-        crate::balancing::settle(world, &first, &shared.plan).await;
-    }
-    move_leaders(world, &first).await;
-    if events(world, shared, false).await != events(world, shared, true).await {
+    retry("the failback", async || call(&first, &back).await);
+    verify(&first);
+    balancing::settle(&first, &shared.cluster);
+    move_leaders(&first);
+    if events(shared, false) != events(shared, true) {
         trace::fail("the logs differ after a failback".to_owned());
     }
     trace::count("mirror: failed back");
 }
 
 /// Other replicas must have the same records.
-async fn move_leaders(world: &mut World, admin: &Admin) {
-    world
-        .wait_for("a reassignment", async || operator::prefer_followers(admin).await)
-        .await;
-    world.wait_for("new leaders", async || operator::elect_preferred(admin).await).await;
-    verify(world, admin).await;
+fn move_leaders(admin: &Admin) {
+    retry("a reassignment", async || operator::prefer_followers(admin).await);
+    retry("new leaders", async || operator::elect_preferred(admin).await);
+    verify(admin);
 }
 
 /// Crashes nodes of the mirror at random points of the operation, and repeats it until it has succeeded.
-async fn switch(world: &mut World, shared: &Shared, admin: &Admin, operation: i8) {
+fn switch(shared: &Shared, admin: &Admin, operation: i8) {
+    let latency_ms = os::with(|os| os.machines.latency.as_millis() as usize);
+    let nodes = Vec::from_iter(shared.mirror().nodes());
     for _ in 0..os::below(4) {
-        let after = Duration::from_millis(os::below(100 + 30 * shared.plan.latency_ms as usize) as u64);
-        let _ = tokio::time::timeout(after, call(admin, &request(operation))).await;
-        world.inject(
-            Action::Node(STORE + 1 + os::below(shared.plan.mirror_ids().count()), NodeFault::Crash),
-            Duration::from_secs(1),
-        );
-        world.run_until(now() + Duration::from_millis(os::below(5_000) as u64)).await;
+        let after = Duration::from_millis(os::below(100 + 30 * latency_ms) as u64);
+        let _ = block_on(tokio::time::timeout(after, call(admin, &request(operation))));
+        shared
+            .mirror()
+            .inject(nodes[os::below(nodes.len())], NodeFault::Crash, Duration::from_secs(1));
+        sleep(Duration::from_millis(os::below(5_000) as u64));
     }
-    world.wait_for("the switch", async || call(admin, &request(operation)).await).await;
+    retry("the switch", async || call(admin, &request(operation)).await);
     shared.uses_mirror.set(true);
 }
 
 /// The clients go on as if nothing had happened: no record is lost, skipped or copied twice.
-async fn promote(world: &mut World, shared: &Shared, admin: &Admin) {
-    world.kill_clients(|_| true);
+fn promote(shared: &Shared, admin: &Admin) {
+    shared.kill_clients(|_| true);
     // Delayed requests arrive, and abandoned transactions time out.
-    world.run_until(now() + Duration::from_secs(25)).await;
-    events(world, shared, false).await;
-    verify(world, admin).await;
-    switch(world, shared, admin, mirror::PROMOTE).await;
-    check_contents(world, shared, admin).await;
-    world.start_clients();
-    wait_for_progress(world, shared).await;
-    world.kill_clients(|client| matches!(client, Client::Producer | Client::Transactor | Client::OffsetCommitter));
-    world.run_until(now() + Duration::from_secs(1)).await;
-    let logs = check_contents(world, shared, admin).await;
-    check_groups(world, shared, admin, &logs).await;
-    world.kill_clients(|_| true);
-    let logs = check_contents(world, shared, admin).await;
-    if shared.plan.clients.contains(&Client::Copier) {
+    sleep(Duration::from_secs(25));
+    events(shared, false);
+    verify(admin);
+    switch(shared, admin, mirror::PROMOTE);
+    check_contents(shared, admin);
+    shared.start_clients();
+    wait_for_progress(shared);
+    shared.kill_clients(|client| matches!(client, Client::Producer | Client::Transactor | Client::OffsetCommitter));
+    sleep(Duration::from_secs(1));
+    let logs = check_contents(shared, admin);
+    check_groups(shared, admin, &logs);
+    shared.kill_clients(|_| true);
+    let logs = check_contents(shared, admin);
+    if shared.clients.contains(&Client::Copier) {
         shared.check(|history| history.check_copy(&logs));
     }
     trace::count("mirror: promoted");
 }
 
 /// The mirror has a prefix of each log, no transaction stays open, and no uncommitted record becomes visible.
-async fn fail_over(world: &mut World, shared: &Shared, admin: &Admin) {
-    for id in shared.plan.mirror_ids() {
-        world.inject(Action::SlowNetwork(id, 1_000), Duration::from_secs(3));
+fn fail_over(shared: &Shared, admin: &Admin) {
+    for id in shared.mirror().nodes() {
+        network::slow_down_for(id, Duration::from_secs(1), Duration::from_secs(3));
     }
-    world.run_until(now() + Duration::from_secs(2)).await;
-    world.kill_clients(|_| true);
-    world.inject(Action::AllNodes(NodeFault::Crash), Duration::from_secs(30));
-    switch(world, shared, admin, mirror::FAILOVER).await;
-    for (partition, log) in events(world, shared, true).await {
+    sleep(Duration::from_secs(2));
+    shared.kill_clients(|_| true);
+    for id in shared.cluster.nodes() {
+        shared.cluster.inject(id, NodeFault::Crash, Duration::from_secs(30));
+    }
+    switch(shared, admin, mirror::FAILOVER);
+    for (partition, log) in events(shared, true) {
         shared.check(|history| {
             log.records
                 .iter()
                 .try_for_each(|(offset, id)| history.read(&partition, *offset, *id))
         });
     }
-    verify(world, admin).await;
-    move_leaders(world, admin).await;
-    world.start_clients();
-    wait_for_progress(world, shared).await;
-    world.kill_clients(|_| true);
+    verify(admin);
+    move_leaders(admin);
+    shared.start_clients();
+    wait_for_progress(shared);
+    shared.kill_clients(|_| true);
     trace::count("mirror: failed over");
 }

@@ -61,7 +61,7 @@ pub(crate) fn validate(names: &[String]) -> Result<()> {
 
 /// For the calling thread, which runs all nodes.
 pub(crate) fn enable(names: &[String]) {
-    let mutants = select(names).expect("the plan was validated");
+    let mutants = select(names).unwrap_or_else(|error| panic!("{error}"));
     mutants.iter().for_each(|mutant| (mutant.enable)());
 }
 

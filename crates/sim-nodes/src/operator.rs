@@ -7,17 +7,15 @@ use anyhow::{Result, ensure};
 use dohle_client::admin::configs::{ConfigChange, Resource};
 use dohle_client::admin::elections::Election;
 use dohle_client::admin::entity_configs::EntityType;
-use dohle_client::cluster::Topics;
 use dohle_client::cluster_metadata::{ClusterMetadata, Leader, Partition};
 use dohle_client::{Admin, TopicPartition};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::metadata::MetadataRequest;
 
 use crate::clients::{SHARE_GROUP, Shared};
-use crate::node::MIN_INSYNC_REPLICAS;
-use crate::plan::{Operation, Plan};
+use crate::plan::Operation;
 use crate::topics::{self, ARCHIVE, EVENTS, SCRATCH};
-use crate::{balancing, os, trace};
+use crate::{Cluster, balancing, os, trace};
 
 const PARTITIONS_MAX: usize = 6;
 
@@ -38,18 +36,17 @@ pub(crate) async fn partitions(admin: &Admin) -> Result<BTreeMap<TopicPartition,
 /// Creates what is missing, once all brokers are up.
 pub(crate) async fn set_up(shared: &Shared) -> Result<()> {
     let admin = shared.admin().await?;
-    let brokers = Vec::from_iter(admin.cluster().refresh(Topics::None).await?.brokers.keys().copied());
-    ensure!(brokers.len() == shared.plan.brokers, "only the brokers {brokers:?} are up");
-    for topic in topics::of(&shared.plan) {
-        create(&admin, &shared.plan, topic).await?;
+    shared.cluster.ensure_brokers_are_up(&admin).await?;
+    for topic in topics::of(shared) {
+        create(&admin, shared, topic).await?;
     }
     Ok(admin
         .alter_entity_configs(EntityType::Group, SHARE_GROUP, &set("share.auto.offset.reset", "earliest"), false)
         .await?)
 }
 
-async fn create(admin: &Admin, plan: &Plan, topic: &str) -> Result<()> {
-    match admin.create_topic(&topics::definition(plan, topic)).await {
+async fn create(admin: &Admin, shared: &Shared, topic: &str) -> Result<()> {
+    match admin.create_topic(&topics::definition(shared, topic)).await {
         Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error.into()),
         _ => Ok(()),
     }
@@ -62,9 +59,9 @@ pub(crate) fn set(key: &str, value: &str) -> [ConfigChange; 1] {
 pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> {
     let (admin, archive) = (shared.admin().await?, Resource::Topic(ARCHIVE.to_owned()));
     match operation {
-        Operation::Reassign => reassign(&admin, &shared.plan).await?,
+        Operation::Reassign => reassign(&admin, &shared.cluster).await?,
         Operation::ElectLeaders => drop(admin.elect_leaders(Election::Preferred, None).await?),
-        Operation::InstructBalancer => balancing::instruct(&admin, &shared.plan).await?,
+        Operation::InstructBalancer => balancing::instruct(&admin, &shared.cluster).await?,
         Operation::AddPartition => {
             let count = partitions(&admin)
                 .await?
@@ -78,7 +75,7 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
             if admin.delete_topic(SCRATCH).await.is_ok() {
                 shared.history.borrow_mut().mark_gone(doomed);
             }
-            create(&admin, &shared.plan, SCRATCH).await?;
+            create(&admin, &shared, SCRATCH).await?;
         }
         Operation::DeleteRecords => {
             let before = os::below(shared.history.borrow().acknowledged_in(ARCHIVE).len() + 1) as i64;
@@ -89,7 +86,7 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
             let results = admin.delete_records(&BTreeMap::from([(partition, before)])).await;
             results.into_values().try_for_each(|result| result.map(drop))?;
             // Otherwise a replica that has missed the deletion may be elected.
-            if is_at_min_isr(&admin, &shared.plan, leader).await? {
+            if is_at_min_isr(&admin, &shared.cluster, leader).await? {
                 raise(&mut shared.history.borrow_mut().archive_start_min, before);
                 trace::count("operator: deleted records for good");
             }
@@ -106,14 +103,14 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
 }
 
 /// Whether `leader` still leads the archive, with enough replicas in sync. The metadata of other brokers may be outdated.
-async fn is_at_min_isr(admin: &Admin, plan: &Plan, leader: Leader) -> Result<bool> {
+async fn is_at_min_isr(admin: &Admin, cluster: &Cluster, leader: Leader) -> Result<bool> {
     let request = MetadataRequest {
         topics: None,
         ..MetadataRequest::default()
     };
     let metadata = ClusterMetadata::empty().updated(admin.cluster().call_node(leader.node, &request).await?);
     let partition = metadata.topic(ARCHIVE).and_then(|topic| topic.partitions.first());
-    let min = plan.brokers.min(MIN_INSYNC_REPLICAS);
+    let min = cluster.setting("min.insync.replicas").unwrap_or_default().parse::<usize>()?;
     Ok(partition.is_some_and(|partition| partition.leader_epoch == leader.epoch && partition.in_sync.len() >= min))
 }
 
@@ -122,11 +119,11 @@ fn raise(bound: &mut i64, to: i64) {
 }
 
 /// Moves about half of all partitions to random brokers.
-async fn reassign(admin: &Admin, plan: &Plan) -> Result<()> {
+async fn reassign(admin: &Admin, cluster: &Cluster) -> Result<()> {
     let mut targets = BTreeMap::new();
     for partition in partitions(admin).await?.into_keys().filter(|_| os::below(2) == 0) {
-        let mut brokers = Vec::from_iter(plan.broker_ids());
-        let replicas = (0..plan.replication_factor()).map(|_| brokers.swap_remove(os::below(brokers.len())) as i32);
+        let mut brokers = Vec::from_iter(cluster.brokers());
+        let replicas = (0..cluster.replication_factor()).map(|_| brokers.swap_remove(os::below(brokers.len())) as i32);
         targets.insert(partition, Some(replicas.collect()));
     }
     Ok(admin

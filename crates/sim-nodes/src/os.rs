@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use dohle_sim_core::random::Random;
 
-pub(crate) use c_library::now;
+pub use c_library::now;
 pub(crate) use disk_steps::DiskSteps;
-pub(crate) use machines::{CLIENTS, LAST, MachineId, STORE, Slowdown, host_name};
-pub(crate) use scheduler::{Pid, run};
+pub use machines::{CLIENTS, MachineId, STORE};
+pub(crate) use machines::{LAST, NEVER, Slowdown, host_name};
+pub(crate) use scheduler::{Pid, become_script, destroy_killed, run_in_script};
 
 /// Everything outside the processes.
 pub(crate) struct Os {

@@ -40,8 +40,9 @@ pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
 }
 
+/// A kind of application in a [`Workload`](crate::Workload).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Client {
+pub enum Client {
     Producer,
     Transactor,
     OffsetCommitter,
@@ -66,8 +67,9 @@ pub(crate) struct Step {
     pub(crate) action: Action,
 }
 
+/// A fault or an operation in a schedule. See [`Workload::play`](crate::Workload::play).
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Action {
+pub enum Action {
     Node(MachineId, NodeFault),
     /// Strikes the broker that has acknowledged the latest record.
     Leader(NodeFault),
@@ -88,21 +90,25 @@ pub(crate) enum Action {
     Operate(Operation),
 }
 
+/// A fault of one node. See [`Cluster::inject`](crate::Cluster::inject).
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) enum NodeFault {
+pub enum NodeFault {
     Shutdown,
     Crash,
     PowerCut,
     Pause,
+    /// No space is free, and every 200 ms another program takes what the node has freed.
     FullDisk,
+    /// Each operation takes up to this many milliseconds longer.
     SlowDisk(u32),
     /// The disk fails after this many operations. At the end of the step the machine is power-cycled.
     FailDisk(u32),
     ReplaceDisk,
 }
 
+/// What an operator does to the topics of a [`Workload`](crate::Workload), with seeded arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Operation {
+pub enum Operation {
     Reassign,
     ElectLeaders,
     /// Starts or ends a drain, a maintenance or a rebalance.
@@ -122,10 +128,6 @@ impl Plan {
     /// The nodes of the second cluster, each a broker and a controller.
     pub(crate) fn mirror_ids(&self) -> RangeInclusive<MachineId> {
         STORE + 1..=STORE + self.mirror.map_or(0, |mirror| mirror.nodes)
-    }
-
-    pub(crate) fn replication_factor(&self) -> usize {
-        self.brokers.min(3)
     }
 
     /// Checks a plan from a file.

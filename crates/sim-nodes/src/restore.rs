@@ -8,11 +8,10 @@ use anyhow::{Context, Result};
 use dohle_storage::{Disk, FaultyDisk, MetaProperties};
 
 use crate::clients::Shared;
-use crate::node::{self, DATA_DIR, Node};
-use crate::os::now;
-use crate::plan::{Action, Client, NodeFault, Plan};
-use crate::world::World;
-use crate::{audit, operator, trace};
+use crate::node::{self, DATA_DIR};
+use crate::plan::Client;
+use crate::time::{block_on, retry, sleep};
+use crate::{Cluster, audit, operator, trace};
 
 /// Without faults, a record or a commit reaches the store within this time.
 pub(crate) const LOSS_WINDOW: Duration = Duration::from_secs(60);
@@ -21,49 +20,48 @@ const DOWNTIME: Duration = Duration::from_secs(60);
 /// A copier that has crashed keeps its partitions for so long. Until then they may have no commit, which a restore reports as a risk.
 const CONSUMER_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
-pub(crate) async fn run(world: &mut World, shared: &Shared, delay: Duration) {
+/// Returns false if the restore has stopped at a risk, as it may after a short `delay`.
+pub(crate) fn run(shared: &Shared, delay: Duration) -> bool {
     let is_settled = delay >= LOSS_WINDOW;
-    if is_settled && shared.plan.clients.contains(&Client::Copier) {
-        world.run_until(now() + CONSUMER_SESSION_TIMEOUT).await;
+    if is_settled && shared.clients.contains(&Client::Copier) {
+        sleep(CONSUMER_SESSION_TIMEOUT);
     }
     let (kept_records, kept_commits) = match shared.history.borrow() {
         history if is_settled => (history.next_id(), history.committed_groups.len()),
         _ => (0, 0),
     };
-    world.run_until(now() + delay).await;
-    world.kill_clients(|_| true);
-    world.inject(Action::AllNodes(NodeFault::ReplaceDisk), DOWNTIME);
-    world.nodes.clear();
-    world.run_until(now() + DOWNTIME).await;
-    world.nodes = match Box::pin(restored_nodes(&shared.plan)).await {
-        Ok(nodes) => nodes,
+    sleep(delay);
+    shared.kill_clients(|_| true);
+    let cluster = &shared.cluster;
+    cluster.nodes().for_each(|id| cluster.replace_disk(id, FaultyDisk::new()));
+    sleep(DOWNTIME);
+    match block_on(restore_disks(cluster)) {
+        Ok(()) => cluster.nodes().for_each(|id| cluster.boot(id)),
         // Right after an outage, a restore may have to ask the operator, and then it promises less.
         Err(error) if !is_settled && format!("{error:#}").contains("--accept") => {
             trace::line(format_args!("{error:#}"));
             trace::count("restore: stopped at a risk");
-            trace::finish()
+            return false;
         }
         Err(error) => trace::fail(format!("restore failed: {error:#}")),
-    };
+    }
     trace::count("restore: completed");
-    world
-        .wait_for("the restored cluster", async || operator::set_up(shared).await)
-        .await;
-    let logs = world
-        .wait_for("the restored logs", async || audit::logs(&shared.admin().await?, shared).await)
-        .await;
+    retry("the restored cluster", async || operator::set_up(shared).await);
+    let logs = retry("the restored logs", async || audit::logs(&shared.admin().await?, shared).await);
     shared.check(|history| history.check_restored(&logs, kept_records));
     shared.history.borrow_mut().committed_groups.truncate(kept_commits);
-    world.start_clients();
+    shared.start_clients();
+    true
 }
 
 /// A restore writes real files. They go to the run's temporary working directory, and from there to simulated disks.
-async fn restored_nodes(plan: &Plan) -> Result<Vec<Node>> {
-    let mut flag = format!("--brokers={}", Vec::from_iter(plan.broker_ids().map(|id| id.to_string())).join(","));
-    let mut nodes = Vec::new();
-    for id in 1..=plan.nodes {
-        let (real_dir, disk, dir) = (format!("restored-{id}"), FaultyDisk::new(), Path::new(DATA_DIR));
-        Box::pin(dohle_restore::restore(&["--execute", &flag], node::config(plan, id, &real_dir))).await?;
+async fn restore_disks(cluster: &Cluster) -> Result<()> {
+    let mut flag = format!("--brokers={}", Vec::from_iter(cluster.brokers().map(|id| id.to_string())).join(","));
+    for id in cluster.nodes() {
+        let (real_dir, disk, dir) = (format!("restored-{id}"), cluster.disk(id), Path::new(DATA_DIR));
+        let mut settings = cluster.node(id).settings.clone();
+        settings.insert("log.dirs".to_owned(), real_dir.clone());
+        Box::pin(dohle_restore::restore(&["--execute", &flag], node::config(settings))).await?;
         copy(Path::new(&real_dir), &disk, dir)?;
         fs::remove_dir_all(&real_dir)?;
         disk.sync_file_system(dir)?;
@@ -71,9 +69,8 @@ async fn restored_nodes(plan: &Plan) -> Result<Vec<Node>> {
             "--cluster-id={}",
             MetaProperties::read(&disk, dir)?.context("no meta.properties")?.cluster_id
         );
-        nodes.push(Node::new(id, disk));
     }
-    Ok(nodes)
+    Ok(())
 }
 
 fn copy(from: &Path, disk: &FaultyDisk, to: &Path) -> Result<()> {

@@ -1,8 +1,8 @@
 //! The part of S3 that nodes use, served over the simulated network to their real client.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -15,7 +15,6 @@ use hyper::http::request::Parts;
 use hyper::{Request, Response, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
-use parking_lot::Mutex;
 
 use crate::os::{self, STORE, host_name, now};
 use crate::trace;
@@ -26,8 +25,9 @@ pub(crate) fn endpoint() -> String {
     format!("http://{}:{PORT}", host_name(STORE))
 }
 
-#[derive(Clone, Default)]
-pub(crate) struct Store(Arc<Mutex<Bucket>>);
+thread_local! {
+    static BUCKET: RefCell<Bucket> = RefCell::default();
+}
 
 #[derive(Default)]
 struct Bucket {
@@ -45,26 +45,37 @@ struct Object {
 
 type Reply = Result<Response<Full<Bytes>>>;
 
-impl Store {
-    pub(crate) fn fail(&self, percent: usize, until: Duration) {
-        let mut bucket = self.0.lock();
-        (bucket.failing_percent, bucket.failing_until) = (percent, until);
-    }
+/// The names of the objects that begin with `prefix`, in order.
+pub fn list(prefix: &str) -> Vec<String> {
+    BUCKET.with_borrow(|bucket| bucket.objects.keys().filter(|name| name.starts_with(prefix)).cloned().collect())
+}
 
-    pub(crate) async fn serve(self) -> Result<()> {
-        let listener = BoundPort::bind(([0, 0, 0, 0], PORT).into())?.into_listener()?;
-        loop {
-            let (socket, _) = listener.accept(drop).await;
-            let store = self.clone();
-            let service = service_fn(move |request| store.clone().respond(request));
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(Stream::from(socket)), service));
-        }
-    }
+/// Deletes an object without the nodes' knowledge.
+#[track_caller]
+pub fn lose(name: &str) {
+    trace::line(format_args!("the store loses {name}"));
+    let lost = BUCKET.with_borrow_mut(|bucket| bucket.objects.remove(name));
+    assert!(lost.is_some(), "the store has no object {name}");
+}
 
-    async fn respond(self, request: Request<Incoming>) -> Reply {
-        let (request, body) = request.into_parts();
-        let body = body.collect().await?.to_bytes();
-        let mut bucket = self.0.lock();
+/// Fails this percentage of requests, some after they have taken effect. It replaces an earlier call.
+pub fn fail_for(percent: usize, duration: Duration) {
+    trace::line(format_args!("the store fails {percent} % of requests for {duration:?}"));
+    BUCKET.with_borrow_mut(|bucket| (bucket.failing_percent, bucket.failing_until) = (percent, now() + duration));
+}
+
+pub(crate) async fn serve() -> Result<()> {
+    let listener = BoundPort::bind(([0, 0, 0, 0], PORT).into())?.into_listener()?;
+    loop {
+        let (socket, _) = listener.accept(drop).await;
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(Stream::from(socket)), service_fn(respond)));
+    }
+}
+
+async fn respond(request: Request<Incoming>) -> Reply {
+    let (request, body) = request.into_parts();
+    let body = body.collect().await?.to_bytes();
+    BUCKET.with_borrow_mut(|bucket| {
         let fails = now() < bucket.failing_until && os::below(100) < bucket.failing_percent;
         if fails && os::below(2) == 0 {
             return status(503);
@@ -74,7 +85,7 @@ impl Store {
         trace::count(&format!("store: {} {}", request.method, response.status().as_u16()));
         anyhow::ensure!(!fails, "the connection is closed without a response");
         Ok(response)
-    }
+    })
 }
 
 impl Bucket {

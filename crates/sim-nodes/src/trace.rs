@@ -3,7 +3,10 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 
 use serde::{Deserialize, Serialize};
 use tracing::field::Field;
@@ -15,14 +18,22 @@ use crate::{os, rare_events};
 
 /// Where a run leaves its [`Outcome`], in its working directory.
 pub(crate) const OUTCOME_FILE: &str = "outcome.json";
+/// Marks the line of a failure. Only a backtrace follows it.
+pub(crate) const FAILED: &str = "FAILED: ";
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Outcome {
-    pub(crate) hash: u32,
-    pub(crate) virtual_seconds: u64,
-    pub(crate) counts: BTreeMap<String, u64>,
-    /// `KIND: DETAILS`.
-    pub(crate) failure: Option<String>,
+/// How a simulation has ended.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Outcome {
+    /// A checksum of all packets and their times.
+    pub hash: u32,
+    pub virtual_seconds: u64,
+    /// How often each event has occurred, by its name in the summary of `cargo xtask simulate`.
+    pub counts: BTreeMap<String, u64>,
+    /// Why the run has failed, as `KIND: DETAILS`.
+    pub failure: Option<String>,
+    /// The whole trace of a script.
+    #[serde(skip)]
+    pub trace: String,
 }
 
 impl Outcome {
@@ -35,18 +46,21 @@ thread_local! {
     static OUTCOME: RefCell<Outcome> = RefCell::default();
     static PROCESS: RefCell<String> = const { RefCell::new(String::new()) };
     static VERBOSITY: Cell<u8> = const { Cell::new(0) };
+    /// A copy of standard output, which stays in place while that of a tool is captured.
+    static OUTPUT: File = io::stdout().as_fd().try_clone_to_owned().expect("cannot copy standard output").into();
+    /// The lines that a script can read, each with its process. They do not depend on the verbosity.
+    static LINES: RefCell<Vec<(String, String)>> = const { RefCell::new(Vec::new()) };
     static IS_MUTED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// From now on any panic fails the run, even one that a node would catch.
 pub(crate) fn start(verbosity: u8) {
     VERBOSITY.set(verbosity);
+    // Ends the line that a test harness may have begun.
+    print("\n");
     let targets = Targets::new().with_target("dohle", if verbosity > 1 { Level::DEBUG } else { Level::INFO });
     tracing::subscriber::set_global_default(tracing_subscriber::registry().with(Logs).with(targets)).expect("it is set once");
     std::panic::set_hook(Box::new(|panic| {
-        if VERBOSITY.get() > 0 {
-            println!("{}", std::backtrace::Backtrace::force_capture());
-        }
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
         fail(format!("panic at {location}: {}", panic.payload_as_str().unwrap_or_default()))
     }));
@@ -63,17 +77,43 @@ pub(crate) fn while_muted(action: impl FnOnce()) {
     IS_MUTED.set(false);
 }
 
-pub(crate) fn line(text: fmt::Arguments<'_>) {
+fn print(text: &str) {
     if VERBOSITY.get() > 0 {
-        PROCESS.with_borrow(|process| println!("{:10.6} {process:<14} {text}", os::now().as_secs_f64()));
+        // The reader may have gone, as `head` does.
+        let _ = OUTPUT.with(|mut output| output.write_all(text.as_bytes()));
     }
+}
+
+fn stamped(text: fmt::Arguments<'_>) -> String {
+    PROCESS.with_borrow(|process| format!("{:10.6} {process:<14} {text}\n", os::now().as_secs_f64()))
+}
+
+pub(crate) fn line(text: fmt::Arguments<'_>) {
+    let line = stamped(text);
+    print(&line);
+    LINES.with_borrow_mut(|lines| lines.push((PROCESS.with_borrow(String::clone), line)));
+}
+
+/// The trace so far: the script's actions, and what all processes have logged at INFO or above.
+pub fn trace() -> String {
+    LINES.with_borrow(|lines| lines.iter().map(|(_, line)| line.as_str()).collect())
+}
+
+pub(crate) fn of_process(name: &str) -> String {
+    LINES.with_borrow(|lines| {
+        let own = lines.iter().filter(|(process, _)| process == name);
+        own.map(|(_, line)| line.as_str()).collect()
+    })
 }
 
 pub(crate) fn packet(from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
     let time = os::now().as_micros().to_be_bytes();
     OUTCOME.with_borrow_mut(|outcome| outcome.hash = [&time[..], bytes].into_iter().fold(outcome.hash, crc32c::crc32c_append));
     if VERBOSITY.get() > 2 {
-        line(format_args!("{from} > {to} {}", bytes[..bytes.len().min(200)].escape_ascii()));
+        print(&stamped(format_args!(
+            "{from} > {to} {}",
+            bytes[..bytes.len().min(200)].escape_ascii()
+        )));
     }
 }
 
@@ -82,7 +122,10 @@ pub(crate) fn count(event: &str) {
 }
 
 pub(crate) fn fail(failure: String) -> ! {
-    line(format_args!("FAILED: {failure}"));
+    line(format_args!("{FAILED}{failure}"));
+    if VERBOSITY.get() > 0 && std::thread::panicking() {
+        print(&std::backtrace::Backtrace::force_capture().to_string());
+    }
     OUTCOME.with_borrow_mut(|outcome| outcome.failure = Some(failure));
     finish()
 }
@@ -115,7 +158,9 @@ impl<S: Subscriber> Layer<S> for Logs {
         });
         if level <= Level::INFO {
             rare_events::in_log(&text).for_each(count);
+            line(format_args!("{level}{text}"));
+        } else {
+            print(&stamped(format_args!("{level}{text}")));
         }
-        line(format_args!("{level}{text}"));
     }
 }

@@ -24,6 +24,9 @@ pub trait Simulator: Sync {
 
     /// The time that passes before a blocking job takes effect, and again before its result is seen.
     fn blocking_delay(&self) -> Pending<()>;
+
+    /// Runs `main` as a new process, and the other processes beside it, until it has finished.
+    fn run_process(&self, main: Pin<&mut dyn Future<Output = ()>>);
 }
 
 /// A bound socket. It refuses connections until it listens.
@@ -53,9 +56,9 @@ pub fn install(simulator: &'static dyn Simulator) {
     assert!(INSTALLED.set(simulator).is_ok(), "a process runs one simulation");
 }
 
-/// A constant `None` without the feature `simulation`.
+/// The simulator of this process. A constant `None` without the feature `simulation`.
 #[inline]
-pub(super) fn installed() -> Option<&'static dyn Simulator> {
+pub fn installed() -> Option<&'static dyn Simulator> {
     if cfg!(feature = "simulation") {
         INSTALLED.get().copied()
     } else {

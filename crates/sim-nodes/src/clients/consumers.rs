@@ -74,9 +74,7 @@ pub(super) async fn share(shared: &Shared) -> Result<()> {
 
 pub(super) async fn copy(shared: &Shared, index: usize) -> Result<()> {
     let producer = producers::connect(shared, Some(format!("copier-{index}"))).await?;
-    let mut consumer = shared
-        .consumer(&member_of(COPIER_GROUP, shared.plan.seed.is_multiple_of(2)))
-        .await?;
+    let mut consumer = shared.consumer(&member_of(COPIER_GROUP, shared.copiers_are_classic)).await?;
     consumer.subscribe([EVENTS])?;
     loop {
         let records = consumer.poll(POLL_TIMEOUT).await?;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use dohle_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use dohle_client::{Producer, ProducerRecord, TopicPartition};
 use futures_util::future::try_join_all;
 
 use super::{Shared, think, value_of};
@@ -16,20 +16,11 @@ use crate::topics::{self, COPY, EVENTS, TABLE};
 
 pub(super) async fn connect(shared: &Shared, transactional_id: Option<String>) -> Result<Producer> {
     let compression = ["none", "none", "lz4", "zstd"][os::below(4)];
-    let mut settings = vec![
-        ("acks", "all"),
-        ("enable.idempotence", "true"),
-        ("delivery.timeout.ms", "30000"),
-        ("compression.type", compression),
-    ];
+    let mut settings = vec![("compression.type", compression)];
     if let Some(id) = &transactional_id {
         settings.extend([("transactional.id", id.as_str()), ("transaction.timeout.ms", "10000")]);
     }
-    let producer = Producer::connect(ProducerConfig::from_properties(&shared.properties(&settings))?).await?;
-    if transactional_id.is_some() {
-        producer.init_transactions().await?;
-    }
-    Ok(producer)
+    shared.active().connect_producer(&settings).await
 }
 
 struct Writer<'a> {
@@ -89,7 +80,7 @@ impl Writer<'_> {
 /// A topic that is unavailable does not hold up the others. A round is complete when each has taken records.
 pub(super) async fn produce(shared: &Shared) -> Result<()> {
     let writer = Writer::connect(shared, None).await?;
-    let topics = Vec::from_iter(topics::of(&shared.plan).into_iter().filter(|topic| *topic != COPY));
+    let topics = Vec::from_iter(topics::of(shared).into_iter().filter(|topic| *topic != COPY));
     let round = RefCell::new(BTreeSet::new());
     let written = |topic| {
         let mut round = round.borrow_mut();

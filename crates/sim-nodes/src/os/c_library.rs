@@ -1,4 +1,4 @@
-//! Replaces four functions of the C library in this executable.
+//! Replaces four functions of the C library in each executable that links this crate.
 //!
 //! That reaches what no seam in our own code could: the keys of hash tables, the order of `select!`, and the clocks and random numbers of
 //! tokio, openraft and `object_store`. Threads other than the simulation's get the real functions.
@@ -6,6 +6,7 @@
 #![expect(unsafe_code, reason = "defines and calls C functions")]
 
 use std::cell::{Cell, RefCell};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::time::Duration;
 
 use dohle_sim_core::random::Random;
@@ -22,7 +23,7 @@ pub(super) fn take_over(seed: u64) {
 }
 
 /// The virtual time since the simulation began.
-pub(crate) fn now() -> Duration {
+pub fn now() -> Duration {
     NOW.get()
 }
 
@@ -40,6 +41,13 @@ pub(super) fn reset_watchdog() {
     const REAL_SECONDS_MAX: u32 = 120;
     // SAFETY: it has no preconditions.
     unsafe { libc::alarm(REAL_SECONDS_MAX) };
+}
+
+/// Makes a standard stream of the real process write to `target`.
+pub(crate) fn redirect(stream: BorrowedFd<'_>, target: BorrowedFd<'_>) {
+    // SAFETY: both descriptors are open, and stay so.
+    let result = unsafe { libc::dup2(target.as_raw_fd(), stream.as_raw_fd()) };
+    assert!(result >= 0, "dup2: {}", std::io::Error::last_os_error());
 }
 
 /// Exits without the destructors of thread-local values, which would run simulated processes.

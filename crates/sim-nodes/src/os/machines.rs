@@ -8,16 +8,19 @@ use dohle_sim_core::random::Random;
 
 use super::{Os, now, up_to};
 
-/// A node's machine has its `node.id`, 1 to 5.
-pub(crate) type MachineId = usize;
-pub(crate) const CLIENTS: MachineId = 0;
-pub(crate) const STORE: MachineId = 6;
-/// The nodes of a second cluster follow the store.
+/// Identifies a machine. A node's machine has its `node.id`: 1 to 5 in the first cluster, and 7 to 9 in later ones.
+pub type MachineId = usize;
+/// The machine of the script, the tools and all clients.
+pub const CLIENTS: MachineId = 0;
+/// The machine of the object store.
+pub const STORE: MachineId = 6;
 pub(crate) const LAST: MachineId = STORE + 3;
 const COUNT: usize = LAST + 1;
 
+/// The end of a fault that lasts until the script ends it.
+pub(crate) const NEVER: Duration = Duration::from_secs(1 << 32);
 /// How long TCP may take to retransmit once a link works again.
-const RETRANSMISSION_MAX: Duration = Duration::from_secs(1);
+pub(super) const RETRANSMISSION_MAX: Duration = Duration::from_secs(1);
 const DISK_DELAY_MAX: Duration = Duration::from_millis(2);
 
 pub(crate) fn host_name(machine: MachineId) -> String {
@@ -55,7 +58,7 @@ pub(crate) struct Machine {
 
 pub(crate) struct Machines {
     all: [Machine; COUNT],
-    latency: Duration,
+    pub(crate) latency: Duration,
 }
 
 impl Machines {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::io::ReadBuf;
 
-use super::{MachineId, Os, Pid, now};
+use super::scheduler::Scheduler;
+use super::{MachineId, NEVER, Os, Pid, now};
 
 /// One end of a connection. The two ends differ in the lowest bit.
 pub(super) type EndId = u64;
@@ -44,6 +45,16 @@ struct End {
     /// Each is readable from its time on, once those before it are read.
     incoming: VecDeque<(Duration, Packet)>,
     reader: Option<Waker>,
+}
+
+impl End {
+    fn wake_reader(&mut self, scheduler: &mut Scheduler) {
+        if let Some((arrival, _)) = self.incoming.front().filter(|(arrival, _)| *arrival < NEVER)
+            && let Some(reader) = self.reader.take()
+        {
+            scheduler.wake_at(*arrival, self.owner, reader);
+        }
+    }
 }
 
 pub(super) enum Packet {
@@ -103,9 +114,21 @@ impl Os {
     fn deliver(&mut self, id: EndId, arrival: Duration, packet: Packet) {
         let Some(end) = self.network.ends.get_mut(&id) else { return };
         end.incoming.push_back((arrival, packet));
-        if let Some(reader) = end.reader.take() {
-            self.scheduler.wake_at(end.incoming[0].0, end.owner, reader);
+        end.wake_reader(&mut self.scheduler);
+    }
+
+    /// Sends the packets again that an open-ended fault has held back.
+    pub(crate) fn retransmit(&mut self) {
+        let mut ends = std::mem::take(&mut self.network.ends);
+        for end in ends.values_mut() {
+            for (arrival, _) in end.incoming.iter_mut().filter(|(arrival, _)| *arrival >= NEVER) {
+                // A reset is held back because the peer cannot be reached.
+                let outbound = self.arrival(end.machine, end.peer_machine);
+                *arrival = outbound.max(self.arrival(end.peer_machine, end.machine));
+            }
+            end.wake_reader(&mut self.scheduler);
         }
+        self.network.ends = ends;
     }
 
     pub(super) fn poll_readable(&mut self, id: EndId, waker: &Waker) -> Poll<()> {
@@ -114,8 +137,8 @@ impl Os {
         };
         match end.incoming.front() {
             Some((arrival, _)) if *arrival <= now() => return Poll::Ready(()),
-            Some((arrival, _)) => self.scheduler.wake_at(*arrival, end.owner, waker.clone()),
-            None => end.reader = Some(waker.clone()),
+            Some((arrival, _)) if *arrival < NEVER => self.scheduler.wake_at(*arrival, end.owner, waker.clone()),
+            _ => end.reader = Some(waker.clone()),
         }
         Poll::Pending
     }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 thread_local! {
     /// Wakes the `block_on` of the running process.
@@ -49,13 +49,23 @@ impl Process {
         }
     }
 
+    pub(super) fn handle(&self) -> Handle {
+        self.runtime.handle().clone()
+    }
+
+    pub(super) fn wake_main(&self) {
+        self.main_woken.wake_by_ref();
+    }
+
     /// Runs ready tasks. Returns how long the process wants to sleep, or `None` if its main future has finished.
-    pub(super) fn run(&mut self) -> Option<Duration> {
+    /// `main` takes the place of the process's own main future, and may borrow from the script.
+    pub(super) fn run<'a>(&mut self, main: Option<Pin<&mut (dyn Future<Output = ()> + 'a)>>) -> Option<Duration> {
+        let mut main = main.unwrap_or(self.main.as_mut());
         let waker = Waker::from(Arc::clone(&self.main_woken));
         self.runtime.block_on(poll_fn(|cx| {
             let parked_for = PARKED_FOR.take();
             let is_woken = self.main_woken.0.swap(false, Ordering::Relaxed);
-            if is_woken && self.main.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
+            if is_woken && main.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
                 return Poll::Ready(None);
             }
             match parked_for {

@@ -1,11 +1,13 @@
 //! Runs the process that is due next, and moves the clock straight to that time.
 
 use std::collections::BTreeMap;
+use std::future::{pending, ready};
+use std::pin::{Pin, pin};
 use std::task::Waker;
 use std::time::Duration;
 
 use super::process::Process;
-use super::{MachineId, Os, c_library, now, with};
+use super::{CLIENTS, MachineId, Os, c_library, now, with};
 use crate::trace;
 
 /// The virtual cost of running a process once, so that a busy one cannot stop the clock.
@@ -15,6 +17,9 @@ const BUSY_RUNS_MAX: u32 = 300;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Pid(u64);
+
+/// The first process. Whenever the script is not waiting, this is the one that runs.
+const SCRIPT: Pid = Pid(1);
 
 struct Entry {
     name: String,
@@ -88,6 +93,17 @@ impl Os {
         }
     }
 
+    pub(crate) fn resume(&mut self, pid: Pid) {
+        if let Some(entry) = self.scheduler.entries.get_mut(&pid) {
+            entry.paused_until = Duration::ZERO;
+        }
+    }
+
+    fn idle_process(&self, pid: Pid) -> &Process {
+        let process = self.scheduler.entries[&pid].process.as_ref();
+        process.expect("a blocking function of the simulator was called within block_on")
+    }
+
     /// Lets a process notice that the caller has woken one of its tasks.
     pub(crate) fn signal(&mut self, pid: Pid) {
         self.scheduler.wake_at(now(), pid, Waker::noop().clone());
@@ -96,7 +112,7 @@ impl Os {
     fn take_next(&mut self) -> (Process, Vec<(Duration, Waker)>) {
         let due = |entry: &Entry| entry.next_run.max(entry.paused_until);
         let next = self.scheduler.entries.iter_mut().min_by_key(|(_, entry)| due(entry));
-        let (pid, entry) = next.expect("the scenario runs until the end");
+        let (pid, entry) = next.expect("the script runs until the end");
         if due(entry).as_secs() > now().as_secs() {
             c_library::reset_watchdog();
         }
@@ -124,19 +140,46 @@ impl Os {
     }
 }
 
-/// Runs until a process calls [`trace::finish`] or [`trace::fail`].
-pub(crate) fn run() -> ! {
+/// Makes the calling code the script's process, and returns its runtime.
+pub(crate) fn become_script() -> tokio::runtime::Handle {
     c_library::reset_watchdog();
+    assert_eq!(with(|os| os.spawn("script".to_owned(), CLIENTS, pending())), SCRIPT);
+    run_in_script(pin!(ready(())));
+    with(|os| os.idle_process(SCRIPT).handle())
+}
+
+pub(crate) fn run_in_script(main: Pin<&mut dyn Future<Output = ()>>) {
+    run_in(SCRIPT, main);
+}
+
+pub(super) fn run_in_new_process(name: &str, main: Pin<&mut dyn Future<Output = ()>>) {
+    let pid = with(|os| os.spawn(name.to_owned(), CLIENTS, pending()));
+    run_in(pid, main);
+    with(|os| os.kill(pid));
+    run_in_script(pin!(ready(())));
+}
+
+/// Runs all processes until `main` has finished in the process `pid`, which stays alive.
+fn run_in(pid: Pid, mut main: Pin<&mut dyn Future<Output = ()>>) {
+    with(|os| {
+        os.idle_process(pid).wake_main();
+        os.signal(pid);
+    });
     loop {
+        destroy_killed();
         let (mut process, wakers) = with(Os::take_next);
         wakers.into_iter().for_each(|(_, waker)| waker.wake());
-        let sleep = process.run();
-        let killed = with(|os| {
-            os.put_back(process, sleep);
-            std::mem::take(&mut os.scheduler.killed)
-        });
-        for process in killed {
-            trace::while_muted(|| process.destroy());
+        let runs_main = with(|os| os.scheduler.pid == pid);
+        match process.run(runs_main.then_some(main.as_mut())) {
+            None if runs_main => return with(|os| os.put_back(process, Some(TIME_SLICE))),
+            sleep => with(|os| os.put_back(process, sleep)),
         }
+    }
+}
+
+/// Runs the destructors of the killed processes. Not to be called from within a future.
+pub(crate) fn destroy_killed() {
+    for process in with(|os| std::mem::take(&mut os.scheduler.killed)) {
+        trace::while_muted(|| process.destroy());
     }
 }

@@ -10,9 +10,10 @@ use dohle_service::system::{Pending, SimulatedListener, SimulatedStream, Simulat
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::sleep;
 
+use super::machines::RETRANSMISSION_MAX;
 use super::network::{Endpoints, Listener, Packet, Port};
-use super::{Os, now, with};
-use crate::trace;
+use super::{MachineId, NEVER, Os, now, scheduler, with};
+use crate::{time, trace};
 
 pub(super) struct Seam;
 
@@ -47,15 +48,29 @@ impl Simulator for Seam {
         Box::pin(async move {
             let from = with(|os| os.scheduler.machine);
             let to = with(|os| os.machines.at(from, address.ip())).ok_or(io::ErrorKind::HostUnreachable)?;
-            sleep(with(|os| os.arrival(from, to)) - now()).await;
+            send_handshake(from, to).await;
             let connected = with(|os| os.establish(to, address)).map(Stream);
-            sleep(with(|os| os.arrival(to, from)) - now()).await;
+            send_handshake(to, from).await;
             Ok(Box::new(connected?) as _)
         })
     }
 
     fn blocking_delay(&self) -> Pending<()> {
         Box::pin(sleep(with(Os::disk_delay)))
+    }
+
+    fn run_process(&self, main: Pin<&mut dyn Future<Output = ()>>) {
+        scheduler::run_in_new_process("tool", std::pin::pin!(time::bounded(main)));
+    }
+}
+
+/// Waits until a packet of the handshake has arrived.
+async fn send_handshake(from: MachineId, to: MachineId) {
+    loop {
+        match with(|os| os.arrival(from, to)) {
+            arrival if arrival < NEVER => return sleep(arrival - now()).await,
+            _ => sleep(RETRANSMISSION_MAX).await,
+        }
     }
 }
 

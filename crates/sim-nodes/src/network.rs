@@ -1,0 +1,77 @@
+//! Faults of the network between machines: nodes, [`CLIENTS`] and [`STORE`](crate::STORE). All functions return at once.
+//!
+//! As with TCP, a cut link delays packets and does not lose them.
+
+use std::time::Duration;
+
+use crate::os::{self, CLIENTS, LAST, MachineId, NEVER, Slowdown, now};
+use crate::trace;
+
+/// Cuts a link in both directions, until [`heal`].
+pub fn cut(one: MachineId, other: MachineId) {
+    trace::line(format_args!("cuts the link between {one} and {other}"));
+    cut_until(one, other, NEVER);
+    cut_until(other, one, NEVER);
+}
+
+/// Cuts all links of a machine, until [`heal`].
+pub fn isolate(id: MachineId) {
+    trace::line(format_args!("isolates {id}"));
+    isolate_until(id, NEVER);
+}
+
+/// Ends every [`cut`] and [`isolate`]. Faults with a duration run their course.
+pub fn heal() {
+    trace::line(format_args!("heals the network"));
+    os::with(|os| {
+        for id in CLIENTS..=LAST {
+            let open_ended = os.machines[id].cut_until.iter_mut().filter(|until| **until == NEVER);
+            open_ended.for_each(|until| *until = now());
+        }
+        os.retransmit();
+    });
+}
+
+/// Cuts a link in one direction.
+pub fn cut_one_way_for(from: MachineId, to: MachineId, duration: Duration) {
+    trace::line(format_args!("cuts the link from {from} to {to} for {duration:?}"));
+    cut_until(from, to, now() + duration);
+}
+
+/// Cuts all links of a machine.
+pub fn isolate_for(id: MachineId, duration: Duration) {
+    trace::line(format_args!("isolates {id} for {duration:?}"));
+    isolate_until(id, now() + duration);
+}
+
+/// Delays each packet from or to a machine by up to `max`.
+pub fn slow_down_for(id: MachineId, max: Duration, duration: Duration) {
+    trace::line(format_args!("delays the packets of {id} by up to {max:?} for {duration:?}"));
+    let until = now() + duration;
+    os::with(|os| os.machines[id].slow_network = Slowdown { until, max });
+}
+
+/// Resets both ends of all connections of a machine, as a firewall may.
+pub fn reset_connections(id: MachineId) {
+    trace::line(format_args!("resets the connections of {id}"));
+    os::with(|os| os.reset_connections(id));
+}
+
+/// Gives two machines each other's addresses. Their names resolve to the old ones for `stale_for`.
+pub fn swap_addresses(one: MachineId, other: MachineId, stale_for: Duration) {
+    trace::line(format_args!(
+        "swaps the addresses of {one} and {other}; DNS follows in {stale_for:?}"
+    ));
+    os::with(|os| os.machines.swap_addresses(one, other, now() + stale_for));
+}
+
+fn isolate_until(id: MachineId, until: Duration) {
+    for other in CLIENTS..=LAST {
+        cut_until(id, other, until);
+        cut_until(other, id, until);
+    }
+}
+
+fn cut_until(from: MachineId, to: MachineId, until: Duration) {
+    os::with(|os| os.machines[from].cut_until[to] = os.machines[from].cut_until[to].max(until));
+}

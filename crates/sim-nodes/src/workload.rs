@@ -1,0 +1,164 @@
+//! Clients that work in the background of a script, and the check of their history.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::clients::Shared;
+use crate::os::{self, CLIENTS, MachineId, Pid, now};
+use crate::plan::{Action, Client, NodeFault, Operation};
+use crate::time::{millis, retry, secs, sleep};
+use crate::{Cluster, checks, mirror, network, operator, restore, store, topics, trace};
+
+/// Long enough for the most delayed packet to arrive.
+const DRAIN_TIME: Duration = secs(8);
+
+/// What a [`Workload`] must know before it creates its topics.
+#[derive(Clone, Default)]
+pub struct WorkloadOptions {
+    /// The operations that the script may run. Some need a topic of their own.
+    pub operations: Vec<Operation>,
+    /// Whether the script may call [`Workload::restore_after`].
+    pub is_restorable: bool,
+    /// A second cluster, which is to mirror the first.
+    pub mirror: Option<Cluster>,
+}
+
+/// The clients of seeded runs, on their own topics. A client that exits is restarted, and one that sees a wrong record fails the test.
+///
+/// End all faults, and then call [`Workload::check`]. A tiered cluster needs [`short_intervals`](crate::ClusterBuilder::short_intervals).
+#[must_use = "only its final check finds lost records"]
+pub struct Workload {
+    shared: Rc<Shared>,
+    operators: Vec<Pid>,
+    is_restored: bool,
+}
+
+impl Workload {
+    /// Creates the topics, starts the clients, and waits until each kind has made progress.
+    #[track_caller]
+    pub fn start(cluster: &Cluster, clients: &[Client]) -> Workload {
+        Workload::start_with(cluster, clients, WorkloadOptions::default())
+    }
+
+    /// Like [`Workload::start`], with options.
+    #[track_caller]
+    pub fn start_with(cluster: &Cluster, clients: &[Client], options: WorkloadOptions) -> Workload {
+        assert!(clients.contains(&Client::Producer), "the clients must include a Producer");
+        let shared = Shared::new(cluster, clients, options);
+        retry("the topics", async || operator::set_up(&shared).await);
+        if shared.options.mirror.is_some() {
+            mirror::create(&shared);
+        }
+        shared.start_clients();
+        checks::wait_for_progress(&shared);
+        Workload {
+            shared,
+            operators: Vec::new(),
+            is_restored: false,
+        }
+    }
+
+    /// The broker that has acknowledged the latest record.
+    pub fn leader(&self) -> MachineId {
+        self.shared.leader.get()
+    }
+
+    /// How many records have been acknowledged so far.
+    pub fn acknowledged(&self) -> usize {
+        let history = self.shared.history.borrow();
+        topics::of(&self.shared)
+            .iter()
+            .map(|topic| history.acknowledged_in(topic).len())
+            .sum()
+    }
+
+    /// Starts an operation in the background. It may fail; otherwise the trace says that it "has succeeded".
+    #[track_caller]
+    pub fn operate(&mut self, operation: Operation) {
+        assert!(
+            self.shared.options.operations.contains(&operation),
+            "the workload's options lack {operation:?}"
+        );
+        trace::line(format_args!("begins {operation:?}"));
+        let main = operator::run(Rc::clone(&self.shared), operation);
+        self.operators.push(os::with(|os| os.spawn("operator".to_owned(), CLIENTS, main)));
+    }
+
+    /// Follows a schedule of overlapping faults until all are over. A step is `(at_ms, for_ms, action)`, as in a reduced plan.
+    pub fn play(&mut self, steps: &[(u64, u64, Action)]) {
+        let start = now();
+        let mut end = start;
+        for &(at_ms, for_ms, action) in steps {
+            sleep((start + millis(at_ms)).saturating_sub(now()));
+            let duration = millis(for_ms.max(1));
+            self.inject(action, duration);
+            end = end.max(now() + duration);
+        }
+        sleep(end.saturating_sub(now()));
+    }
+
+    fn inject(&mut self, action: Action, duration: Duration) {
+        let cluster = &self.shared.cluster;
+        match action {
+            Action::Node(id, fault) if cluster.nodes().contains(&id) => cluster.inject(id, fault, duration),
+            Action::Node(id, fault) => self.shared.mirror().inject(id, fault, duration),
+            Action::Leader(fault) => self.inject(Action::Node(self.leader(), fault), duration),
+            Action::AllNodes(fault) => cluster.nodes().for_each(|id| cluster.inject(id, fault, duration)),
+            Action::Cut(from, to) => network::cut_one_way_for(from, to, duration),
+            Action::Isolate(id) => network::isolate_for(id, duration),
+            Action::SlowNetwork(id, max_ms) => network::slow_down_for(id, millis(max_ms.into()), duration),
+            Action::ResetConnections(id) => network::reset_connections(id),
+            Action::SkewClock(id, ms) => {
+                trace::line(format_args!("sets the clock of {id} {ms} ms ahead"));
+                os::with(|os| os.machines[id].clock_skew = millis(ms.into()));
+            }
+            Action::SwapAddresses(one, other) => {
+                cluster.inject(one, NodeFault::Crash, duration / 4);
+                cluster.inject(other, NodeFault::Crash, duration / 4);
+                network::swap_addresses(one, other, duration);
+            }
+            Action::FailStore(percent) => store::fail_for(percent, duration),
+            Action::KillClient(client) => self.shared.kill_one_for(client, duration),
+            Action::PauseClient(client) => self.shared.pause_one_for(client, duration),
+            Action::Operate(operation) => self.operate(operation),
+        }
+    }
+
+    /// After `delay`, destroys all disks, restores the cluster from its store, and checks what was lost.
+    ///
+    /// After less than a minute, the restore may stop and ask the operator to accept a risk. Then this returns false, and no node runs.
+    #[must_use]
+    #[track_caller]
+    pub fn restore_after(&mut self, delay: Duration) -> bool {
+        assert!(self.shared.options.is_restorable, "the workload's options allow no restore");
+        self.end_faults();
+        self.is_restored = true;
+        restore::run(&self.shared, delay)
+    }
+
+    /// Waits until the cluster is healthy, stops the clients, and checks their history against the logs of two replicas in turn.
+    pub fn check(mut self) {
+        if !self.is_restored {
+            self.end_faults();
+            sleep(DRAIN_TIME);
+        }
+        checks::run(&self.shared);
+    }
+
+    /// Promotes the mirror while its nodes crash, checks the history there, and fails back.
+    pub fn check_promotion(mut self) {
+        self.end_faults();
+        mirror::switch_and_fail_back(&self.shared, false);
+    }
+
+    /// Crashes the first cluster under load, fails over to the mirror, checks that it has a prefix of each log, and fails back if possible.
+    pub fn check_failover(mut self) {
+        self.end_faults();
+        mirror::switch_and_fail_back(&self.shared, true);
+    }
+
+    fn end_faults(&mut self) {
+        self.operators.drain(..).for_each(|pid| os::with(|os| os.kill(pid)));
+        trace::line(format_args!("the faults are over"));
+    }
+}

@@ -1,0 +1,50 @@
+//! `dohle-client` on a bad network, and across restarts.
+
+use dohle_sim_nodes::Client::Producer;
+use dohle_sim_nodes::Operation::RecreateTopic;
+use dohle_sim_nodes::{CLIENTS, Cluster, Workload, WorkloadOptions, block_on, millis, network, secs, simulate, sleep, wait_until};
+
+/// The simulator fails a run in which a process spins.
+#[test]
+fn a_producer_without_a_leader_sleeps_during_a_slow_metadata_request() {
+    simulate(|| {
+        let cluster = Cluster::builder(1).short_intervals().start();
+        let options = WorkloadOptions {
+            operations: vec![RecreateTopic],
+            ..WorkloadOptions::default()
+        };
+        let mut load = Workload::start_with(&cluster, &[Producer], options);
+        network::slow_down_for(CLIENTS, millis(1_500), secs(90));
+        for _ in 0..6 {
+            load.operate(RecreateTopic);
+            sleep(secs(12));
+        }
+        sleep(secs(18));
+        load.check();
+    });
+}
+
+#[test]
+fn a_transaction_commits_its_records_and_offsets_after_a_crash_of_its_coordinator() {
+    simulate(|| {
+        let cluster = Cluster::start(1);
+        let input = cluster.topic("t").partitions(2).replication_factor(1).create();
+        let output = cluster.partition("t", 1);
+        input.write(["a"]);
+        let mut consumer = cluster.consumer(&[("group.id", "copiers")]);
+        consumer.subscribe(["t"]).unwrap();
+        wait_until("the input is read", || !block_on(consumer.poll(secs(1))).unwrap().is_empty());
+
+        let producer = cluster.producer(&[("transactional.id", "copier")]);
+        producer.begin_transaction().unwrap();
+        output.write_with(&producer, ["A"]).unwrap();
+        block_on(producer.send_offsets_to_transaction(&consumer.positions(), &consumer.group_metadata().unwrap())).unwrap();
+        cluster.crash(1);
+        cluster.restart(1);
+        assert_eq!((output.read().len(), input.committed_offset("copiers")), (0, None));
+
+        block_on(producer.commit_transaction()).unwrap();
+        wait_until("the output is visible", || output.read() == ["A"]);
+        wait_until("the offset is committed", || input.committed_offset("copiers") == Some(1));
+    });
+}

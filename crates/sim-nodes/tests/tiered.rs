@@ -1,0 +1,179 @@
+//! Tiered storage with several replicas.
+
+use std::ops::Range;
+
+use dohle_client::ProducerRecord;
+use dohle_client::admin::offsets::at::{EARLIEST_LOCAL, LATEST_TIERED};
+use dohle_sim_nodes::Client::Producer;
+use dohle_sim_nodes::Operation::{DisableTiering, EnableTiering};
+use dohle_sim_nodes::{
+    Cluster, DATA_DIR, Partition, TopicBuilder, Workload, WorkloadOptions, now, secs, simulate, sleep, store, trace, wait_until,
+};
+
+use crate::{assert_contains, starts};
+
+const DISABLED: &[(&str, &str)] = &[("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")];
+
+fn tiered_cluster() -> Cluster {
+    Cluster::builder(3)
+        .tiered()
+        .set("remote.log.manager.task.interval.ms", "100")
+        .set("log.segment.delete.delay.ms", "0")
+        .start()
+}
+
+/// A topic whose segments leave the disk as soon as they are uploaded.
+fn tiered_topic(cluster: &Cluster) -> TopicBuilder {
+    cluster
+        .topic("t")
+        .set("remote.storage.enable", "true")
+        .set("segment.bytes", "1048576")
+        .set("local.retention.bytes", "1")
+        .set("retention.ms", "-1")
+}
+
+/// Writes records with old timestamps. Each is a batch, and ten fill a segment.
+fn write_large(cluster: &Cluster, log: &Partition, numbers: Range<i64>) {
+    let record = |number| ProducerRecord {
+        timestamp_ms: Some(1_700_000_000_000 + number),
+        ..log.record(&format!("{}{number:10}", " ".repeat(99_990)))
+    };
+    log.send(&cluster.producer(&[]), numbers.map(record).collect()).unwrap();
+}
+
+#[test]
+fn leader_changes_do_not_put_off_an_upload() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = tiered_topic(&cluster).set("segment.ms", "8000").create();
+        write_large(&cluster, &log, 0..1);
+        let deadline = now() + secs(25);
+        while log.objects().is_empty() {
+            let term_start = now();
+            assert!(term_start < deadline, "the record is not uploaded");
+            cluster.stop(log.leader());
+            cluster.restart_all();
+            log.wait_for_isr(&[1, 2, 3]);
+            sleep(secs(1));
+            assert!(now() < term_start + secs(8), "a term must be shorter than segment.ms");
+        }
+    });
+}
+
+#[test]
+fn tiering_is_not_disabled_while_a_replica_lacks_retained_records() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = tiered_topic(&cluster).on(&[1, 2]).set("min.insync.replicas", "1").create();
+        cluster.stop(2);
+        write_large(&cluster, &log, 0..11);
+        wait_until("a segment is only in the store", || log.offset(EARLIEST_LOCAL) >= 10);
+        log.alter_topic(&[("local.retention.bytes", "1500000")]).unwrap();
+        write_large(&cluster, &log, 11..21);
+        wait_until("a local segment is uploaded", || log.offset(LATEST_TIERED) == 19);
+        assert_contains(&log.alter_topic(DISABLED).unwrap_err().to_string(), "broker 2 has not reported");
+
+        cluster.restart(2);
+        log.wait_for_isr(&[1, 2]);
+        assert_contains(
+            &log.alter_topic(DISABLED).unwrap_err().to_string(),
+            "broker 2 lacks offsets 10 to 19",
+        );
+
+        // The leader still has those offsets, but only because it deletes whole segments.
+        write_large(&cluster, &log, 21..27);
+        assert_eq!(log.offset(EARLIEST_LOCAL), 10);
+        let configs = "{remote.storage.enable: false, remote.log.delete.on.disable: true}";
+        let file = format!("topics:\n  t: {{partitions: 1, replication-factor: 2, configs: {configs}}}\n");
+        std::fs::write("cluster.yaml", file).unwrap();
+        assert_contains(&cluster.dohle("apply cluster.yaml --yes").failure(), "up to 20 of 27 records");
+
+        assert!(!log.objects().is_empty());
+        log.alter_topic(DISABLED).unwrap();
+        wait_until("the replicas begin at one offset", || log.start_offset() == 20);
+        wait_until("the objects are deleted", || log.objects().is_empty());
+        cluster.stop(1);
+        assert_eq!(log.read_numbers(), Vec::from_iter(20..27));
+    });
+}
+
+#[test]
+fn tiering_is_not_disabled_while_one_replica_has_the_last_copy() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = tiered_topic(&cluster).on(&[1, 2]).set("min.insync.replicas", "1").create();
+        cluster.stop(2);
+        write_large(&cluster, &log, 0..11);
+        wait_until("a segment is only in the store", || log.offset(EARLIEST_LOCAL) >= 10);
+        log.alter_topic(&[("local.retention.bytes", "-2")]).unwrap();
+        for end in [21, 31] {
+            write_large(&cluster, &log, end - 10..end);
+            wait_until("the closed segments are uploaded", || log.offset(LATEST_TIERED) == end - 2);
+        }
+        cluster.restart(2);
+        log.wait_for_isr(&[1, 2]);
+
+        store::lose(log.objects().iter().filter(|name| name.ends_with(".log")).nth_back(1).unwrap());
+        log.alter_topic(&[("local.retention.bytes", "1")]).unwrap();
+        wait_until("the leader has noticed", || cluster.log(1).contains("t-0: cannot apply retention"));
+        assert_contains(
+            &log.alter_topic(DISABLED).unwrap_err().to_string(),
+            "broker 2 lacks offsets 10 to 29",
+        );
+        assert_eq!(log.read_numbers(), Vec::from_iter(0..31));
+        log.delete_records(20);
+    });
+}
+
+#[test]
+fn tiering_is_turned_off_and_on_before_two_restores() {
+    simulate(|| {
+        let cluster = Cluster::builder(2).controllers(1).tiered().short_intervals().start();
+        let options = WorkloadOptions {
+            operations: vec![DisableTiering, EnableTiering],
+            is_restorable: true,
+            mirror: None,
+        };
+        let mut load = Workload::start_with(&cluster, &[Producer], options);
+        sleep(secs(20));
+        load.operate(DisableTiering);
+        sleep(secs(5));
+        load.operate(EnableTiering);
+        sleep(secs(3));
+        assert_contains(&trace(), "DisableTiering has succeeded");
+        assert_contains(&trace(), "EnableTiering has succeeded");
+
+        assert!(load.restore_after(secs(60)));
+        assert!(load.restore_after(secs(20)));
+        load.check();
+        assert_eq!(starts(&trace()), 6);
+    });
+}
+
+#[test]
+fn replicas_keep_their_start_while_the_end_of_tiering_waits_for_the_controller() {
+    simulate(|| {
+        let cluster = Cluster::builder(4).controllers(1).brokers(3).tiered().short_intervals().start();
+        let options = WorkloadOptions {
+            operations: vec![DisableTiering],
+            ..WorkloadOptions::default()
+        };
+        let mut load = Workload::start_with(&cluster, &[Producer], options);
+        sleep(secs(45));
+        cluster.crash(1);
+        sleep(secs(1));
+        let requested = trace().len();
+        load.operate(DisableTiering);
+        sleep(secs(13));
+        cluster.restart(1);
+        wait_until("tiering is disabled", || trace().contains("DisableTiering has succeeded"));
+        load.check();
+
+        let trace = trace();
+        let (waiting, _) = trace[requested..].split_once("DisableTiering has succeeded").unwrap();
+        let deletion = format!("deleted old segments dir={DATA_DIR}/");
+        assert_contains(&trace, &deletion);
+        assert_contains(waiting, " is ready");
+        assert!(!waiting.contains(&format!("{deletion}archive-0")), "{waiting}");
+    });
+}
