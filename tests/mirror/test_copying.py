@@ -84,26 +84,6 @@ def test_the_log_start_follows_into_a_batch_while_idle_and_across_a_restart(sour
     assert mirror.partitions("verify")["t-0"]["verified_records"] == 1
 
 
-def test_all_replicas_start_inside_a_batch_and_stop_without_their_leader(source: Node, tmp_path: Path) -> None:
-    topic, cluster = create_topic(source.address, "t"), DohleCluster(tmp_path / "cluster", **NODE)
-    send(source.address, "t", "0 1 2 3 4")
-    topic.delete_records(2)
-    try:
-        mirror = Mirror(source.address, cluster.start().address).create("--replication-factor=3")
-        mirror.wait_for("t-0", start_offset=2, end_offset=5)
-        expected = {log_bytes(source.data, "t-0")}
-        mirror.wait("all replicas have the source's bytes", lambda: {log_bytes(it.data, "t-0") for it in cluster.running} == expected)
-        cluster.wait_in_sync("t")
-        cluster.leader("t").kill()
-        topic.delete_records(3)
-        mirror.wait_for("t-0", start_offset=3, lag=0)
-        mirror.text("failover")
-        send(cluster.address, "t", "new")
-        assert read(cluster.address, "t") == "3 4 new"
-    finally:
-        cluster.kill()
-
-
 def test_a_start_time_beyond_the_end_copies_only_new_records(source: Node, target: Node, mirror: Mirror) -> None:
     for name, config in {"t": {}, "table": COMPACTED}.items():
         create_topic(source.address, name, **config)

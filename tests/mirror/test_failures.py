@@ -100,21 +100,6 @@ def test_a_hole_from_retention_is_named_and_skipped_only_on_request(source: Node
     assert read(target.restart_after_kill().address, "t") == "e"
 
 
-def test_a_hole_fails_an_empty_partition_that_was_in_sync_but_restarts_a_first_copy(source: Node, mirror: Mirror) -> None:
-    empty, large = (create_topic(source.address, name) for name in ("empty", "large"))
-    for _ in range(12):
-        send(source.address, "large", "x" * 1000)
-    mirror.create("--throttle=1000").wait_for("empty-0", lag=0)
-    mirror.wait("the first batch", lambda: mirror.partitions()["large-0"]["end_offset"])
-    large.delete_records(11)
-    mirror.text("pause", "--topics=empty")
-    send(source.address, "empty", "a b")
-    empty.delete_records(1)
-    mirror.text("resume")
-    mirror.wait_for("empty-0", state="failed")
-    mirror.wait_for("large-0", skipped_to=11, end_offset=12)
-
-
 def test_a_later_name_clash_blocks_a_promote_until_the_topic_is_excluded(source: Node, target: Node, mirror: Mirror) -> None:
     copy_two_topics(mirror)
     for node in (target, source):

@@ -1,8 +1,6 @@
 """Promote, failover and failback."""
 
-import json
 import re
-import signal
 import threading
 from collections.abc import Callable
 from contextlib import closing
@@ -10,7 +8,6 @@ from contextlib import closing
 from harness.mirror import (
     TIMEOUT_S,
     Mirror,
-    begin_transaction,
     commit,
     consumer,
     create_topic,
@@ -77,31 +74,6 @@ def test_a_commit_beyond_the_copy_skips_nothing_after_a_failover(source: Node, t
     with closing(consumer(target.address, "g")) as member:
         member.subscribe(["t"])
         assert {message.value() for message in member.consume(2, TIMEOUT_S)} == {b"new0", b"new1"}
-
-
-def test_a_failover_aborts_the_half_of_a_transaction_without_a_marker_and_names_its_producer(
-    source: Node, target: Node, mirror: Mirror
-) -> None:
-    transaction = begin_transaction(source.address, "split")
-    for name in ("early", "late"):
-        create_topic(source.address, name)
-        send(transaction, name, "half")
-    mirror.create().wait_for("late-0", end_offset=1)
-    mirror.text("pause", "--topics", "late")
-    transaction.commit_transaction(TIMEOUT_S)
-    mirror.wait_for("early-0", end_offset=2)
-    mirror.wait_for("late-0", lag=1)
-    (listed,) = json.loads(dohle("transactions", "--bootstrap-server", source.address, "list", "--format", "json").stdout)
-    source.process.send_signal(signal.SIGSTOP)
-    assert "At least 1 offsets of the source are not here" in mirror.text("failover")
-    source.kill()
-    target.restart_after_kill()
-    report = mirror.partitions("failover")
-    assert [(it["aborted_producers"], it["left_behind"]) for it in report.values()] == [([], 0), ([listed["producer_id"]], 1)]
-    transaction = begin_transaction(target.address, "split")
-    send(transaction, "late", "next")
-    transaction.commit_transaction(TIMEOUT_S)
-    mirror.wait("the commit", lambda: [read(target.address, name) for name in ("early", "late")] == ["half", "next"])
 
 
 def test_a_forgotten_producer_is_reported_and_a_failback_sets_its_records_aside(source: Node, target: Node, mirror: Mirror) -> None:

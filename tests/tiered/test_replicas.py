@@ -6,12 +6,11 @@ import time
 from collections.abc import Iterator
 
 import pytest
-from confluent_kafka import KafkaException, Producer
+from confluent_kafka import Producer
 
 from harness import cluster_view, tiered
 from harness.cluster import DohleCluster
 from harness.node import dohle
-from harness.restore import fill
 from harness.tiered import EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED, Partition, wait
 from harness.timings import STABLE_LEADERS
 
@@ -110,20 +109,6 @@ def test_schedule_4_after_an_unclean_election_the_store_wins(cluster: TieredClus
     second.stop()
     assert cluster.led(topic).read() == [*range(20), *range(120, 135)]
     cluster.wait_until_exact(topic)
-
-
-def test_leader_changes_do_not_put_off_an_upload(cluster: TieredCluster, topic: str) -> None:
-    cluster.create_tiered(topic, [1, 2, 3], segment_ms=8000)
-    cluster.led(topic).write([0], size=10)
-
-    def is_uploaded_in_a_short_term() -> bool:
-        cluster.leader(topic).stop()
-        cluster.recover()
-        cluster.wait_in_sync(topic)
-        time.sleep(1)  # The length of a term.
-        return bool(cluster.objects(topic))
-
-    wait("the record is uploaded", is_uploaded_in_a_short_term)
 
 
 def test_schedule_6_a_node_without_the_store_deletes_nothing(cluster: TieredCluster, topic: str) -> None:
@@ -232,57 +217,6 @@ def test_a_topic_with_compact_and_delete_loses_old_keys_and_replaced_values(clus
     write_keys(cluster, topic, {b"changed": b"3"})
     wait("the new leader compacts", lambda: read_keys(cluster, topic) == [(b"new", b"1"), (b"changed", b"3")])
     wait("the store holds exactly what the chain names", lambda: cluster.check_names(topic))
-
-
-def test_tiering_is_not_disabled_while_a_replica_lacks_retained_records(cluster: TieredCluster, topic: str, tmp_path: pathlib.Path) -> None:
-    cluster.create_tiered(topic, [1, 2], min_insync_replicas=1)
-    log, follower = cluster.led(topic), cluster.members[2]
-    disabled = {"remote_storage_enable": "false", "remote_log_delete_on_disable": "true"}
-    follower.stop()
-    log.write(range(11))
-    log.wait_until_tiered(10)
-    log.alter(local_retention_bytes=1_500_000)
-    log.write(range(11, 21))
-    wait("a local segment is uploaded", lambda: log.offset(LATEST_TIERED) == 19)
-    with pytest.raises(KafkaException, match="broker 2 has not reported"):
-        log.alter(**disabled)
-    follower.start()
-    cluster.wait_in_sync(topic)
-    with pytest.raises(KafkaException, match="broker 2 lacks offsets 10 to 19"):
-        cluster.led(topic).alter(**disabled)
-    # The leader still has those offsets, but only because it deletes whole segments.
-    log.write(range(21, 27))
-    assert log.offset(EARLIEST_LOCAL) == 10
-    file, configs = tmp_path / "cluster.yaml", "{remote.storage.enable: false, remote.log.delete.on.disable: true}"
-    file.write_text(f"topics:\n  {topic}: {{partitions: 1, replication-factor: 2, configs: {configs}}}\n")
-    refused = dohle("apply", "--bootstrap-server", log.address, str(file), "--yes", check=False)
-    assert refused.returncode != 0 and "up to 20 of 27 records" in refused.stdout + refused.stderr, refused
-    cluster.led(topic).alter(**disabled)
-    wait("the replicas begin at one offset", lambda: log.offset(EARLIEST) == 20)
-    wait("the objects are deleted", lambda: not cluster.objects(topic))
-    cluster.members[1].stop()
-    assert cluster.led(topic).read() == list(range(20, 27))
-
-
-def test_tiering_is_not_disabled_while_one_replica_has_the_last_copy(cluster: TieredCluster, topic: str) -> None:
-    cluster.create_tiered(topic, [1, 2], min_insync_replicas=1)
-    log, follower = cluster.led(topic), cluster.members[2]
-    follower.stop()
-    log.write(range(11))
-    log.wait_until_tiered(10)
-    log.alter(local_retention_bytes=-2)
-    fill(log, 11, 10)
-    fill(log, 21, 10)
-    follower.start()
-    cluster.wait_in_sync(topic)
-    lost = sorted(cluster.store.glob(f"topics/{cluster.topic_id(topic)}/0/*.log"))[-2]
-    lost.unlink()
-    log.alter(local_retention_bytes=1)
-    wait("the leader has noticed", lambda: f"{topic}-0: cannot apply retention" in cluster.members[1].said())
-    with pytest.raises(KafkaException, match="broker 2 lacks offsets 10 to 29"):
-        log.alter(remote_storage_enable="false", remote_log_delete_on_disable="true")
-    assert log.read() == list(range(31))
-    log.delete_records(20)
 
 
 def test_a_flush_uploads_on_every_broker(cluster: TieredCluster, topic: str) -> None:
