@@ -63,6 +63,7 @@ def replace_voter(cluster: DohleCluster, joining: Member) -> None:
     cluster.write(f"after-{joining.id}", b"after")
 
 
+@pytest.mark.long
 @pytest.mark.since("0.3.0")
 def test_a_voter_of_either_version_leaves_the_others_quorum_and_returns_by_snapshot(cluster: DohleCluster, released: str) -> None:
     cluster.create("t")
