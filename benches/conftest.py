@@ -1,10 +1,14 @@
 """Options of the benchmark, the course of a run, and the brokers that all tests share."""
 
+import datetime
+import itertools
+import math
 import os
 import pathlib
 import sys
 import tempfile
 import time
+from collections.abc import Generator
 
 import pytest
 
@@ -21,10 +25,16 @@ import plan
 import provenance
 import publish
 import render
+import results
 from page import Alone, Page
 
 PAGE = pytest.StashKey[Page]()
+# The rows of the test that is running.
+RESULT = pytest.StashKey[Page]()
+KEPT = pytest.StashKey[results.Results]()
+IS_SKIPPED = pytest.StashKey[bool]()
 BEGIN = time.monotonic()
+STARTED = datetime.datetime.now(datetime.UTC).isoformat()
 # An optional test is ended when it has taken so many times what the plan expects.
 OVERRUN_MAX = 3
 FAILURE_TAIL = 3000
@@ -35,9 +45,12 @@ def pytest_addoption(parser):
     parser.addoption("--page", default=str(ROOT / "target/bench"), help="folder for the raw values, the page and the report on goals")
     parser.addoption("--for-page", action="store_true", help="the tests and rounds of plan.py, from which the manual's page is written")
     parser.addoption("--minutes", type=float, default=plan.MINUTES, help="with --for-page: when the optional tests have to end")
+    parser.addoption("--section", choices=list(plan.SECTIONS), help="like --for-page, but only this section, and all of its tests")
+    parser.addoption("--restart", action="store_true", help="discard the kept results of the selected tests")
 
 
 def pytest_configure(config):
+    config.option.for_page |= bool(config.option.section)
     # rounds.py reads them when it is imported.
     if config.option.quick:
         os.environ["DOHLE_BENCH_QUICK"] = "1"
@@ -47,10 +60,14 @@ def pytest_configure(config):
 
 def pytest_sessionstart(session):
     option = session.config.option
-    facts = provenance.describe(pathlib.Path(option.basetemp).parent if option.basetemp else pathlib.Path(tempfile.gettempdir()))
+    data_folder = pathlib.Path(option.basetemp).parent if option.basetemp else pathlib.Path(tempfile.gettempdir())
+    facts = provenance.describe(data_folder)
+    if not option.collectonly:
+        session.config.stash[KEPT] = results.Results(pathlib.Path(option.page, "results", results.key(facts, data_folder)))
     facts |= {"is_quick": option.quick, "is_for_page": option.for_page and not option.keyword, "is_finished": False}
-    facts |= {"method": plan.METHOD, "repeated": [], "failed": [], "left_out": []}
-    if facts["is_for_page"] and not option.quick and (objections := publish.objections_at_start(facts)):
+    facts |= {"method": plan.METHOD, "repeated": [], "failed": [], "left_out": [], "section": option.section}
+    objections = publish.objections_at_start(facts) + (publish.objections_to_renewal(ROOT) if option.section else [])
+    if facts["is_for_page"] and not option.quick and objections:
         raise pytest.UsageError(f"this run could not become the page: {'; '.join(objections)}")
     session.config.stash[PAGE] = Page(facts)
 
@@ -61,23 +78,18 @@ def name_of(item):
 
 def pytest_collection_modifyitems(config, items):
     if config.option.for_page:
+        planned = plan.SECTIONS[config.option.section].tests if config.option.section else plan.TESTS
         found = {name_of(item): item for item in items}
         if config.stash[PAGE].facts["is_for_page"]:
-            config.stash[PAGE].facts["failed"] += [name for name in plan.TESTS if name not in found]
-        items[:] = [found[name] for name in plan.TESTS if name in found]
+            config.stash[PAGE].facts["failed"] += [name for name in planned if name not in found]
+        items[:] = [found[name] for name in planned if name in found]
 
 
-def save(config):
-    from rounds import FOREIGN_SHARE_MAX, Disturbances
-
-    page = config.stash[PAGE]
-    counts = {name: getattr(Disturbances, name) for name in ("measured", "voided", "kept")}
-    page.facts |= {
-        "minutes": round((time.monotonic() - BEGIN) / 60, 1),
-        "disturbances": {**counts, "share_max": FOREIGN_SHARE_MAX},
-        "versions": provenance.versions({name for table in page.tables.values() for row in table.rows for name in row.values}),
-    }
-    render.save(page, pathlib.Path(config.option.page))
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    item.stash[IS_SKIPPED] |= report.skipped
+    return report
 
 
 def pytest_runtest_logreport(report):
@@ -86,17 +98,20 @@ def pytest_runtest_logreport(report):
         print(f"\n{report.nodeid} failed:\n{report.longreprtext[-FAILURE_TAIL:]}", flush=True)
 
 
-def passes(item, following):
+def attempt(item: pytest.Item, following: pytest.Item | None) -> Page:
+    result = item.stash[RESULT] = Page({"test": name_of(item), "run_started": STARTED})
+    item.stash[IS_SKIPPED] = False
     failed, begin = item.session.testsfailed, time.monotonic()
     item.config.hook.pytest_runtest_protocol(item=item, nextitem=following)
     print(f" {name_of(item)}: {time.monotonic() - begin:.0f} s; {(time.monotonic() - BEGIN) / 60:.1f} minutes so far", flush=True)
-    return item.session.testsfailed == failed
+    result.facts["outcome"] = "failed" if item.session.testsfailed > failed else "skipped" if item.stash[IS_SKIPPED] else "passed"
+    return result
 
 
 def keep_to_the_time(item, page):
-    """Leaves out an optional test that does not fit any more, and limits one that does."""
+    """Leaves out an optional test that does not fit any more, and limits one that does. In a section all tests fit."""
     expected_s = plan.OPTIONAL[name_of(item)]
-    left_s = item.config.option.minutes * 60 - (time.monotonic() - BEGIN)
+    left_s = math.inf if item.config.option.section else item.config.option.minutes * 60 - (time.monotonic() - BEGIN)
     if left_s < expected_s:
         page.facts["left_out"].append(name_of(item))
         item.add_marker(pytest.mark.skip("no time is left"))
@@ -104,33 +119,54 @@ def keep_to_the_time(item, page):
         item.add_marker(pytest.mark.timeout(min(left_s + 30, OVERRUN_MAX * expected_s + 30)), append=False)
 
 
-def run(item, following, page):
+def run(item: pytest.Item, following: pytest.Item | None, page: Page) -> Page:
     """A failure costs the rows that the test has not added yet. If the page cannot do without them, the test gets a second attempt."""
-    name, is_for_page = name_of(item), item.config.option.for_page
-    if is_for_page and name in plan.OPTIONAL:
+    from rounds import Disturbances
+
+    name, option = name_of(item), item.config.option
+    if option.for_page and name in plan.OPTIONAL:
         keep_to_the_time(item, page)
-    counts = {table: len(table.rows) for table in page.tables.values()}
-    if passes(item, following):
-        return
-    measured = {row.key for _, row in render.headline_rows(page)}
-    if is_for_page and any(headline.test == name and headline.key not in measured for headline in plan.HEADLINES):
-        page.facts["repeated"].append(name)
-        for table, count in counts.items():
-            del table.rows[count:]
-        if passes(item, following):
-            return
-    page.facts["failed"].append(name)
+    begin = time.monotonic()
+    before = {counter: getattr(Disturbances, counter) for counter in results.COUNTERS}
+    result = attempt(item, following)
+    measured = {row.key for _, row in render.headline_rows(result)}
+    lacks_headline = any(headline.test == name and headline.key not in measured for headline in plan.HEADLINES)
+    is_repeated = option.for_page and lacks_headline and result.facts["outcome"] == "failed"
+    if is_repeated:
+        result = attempt(item, following)
+    result.facts |= {counter: getattr(Disturbances, counter) - count for counter, count in before.items()}
+    result.facts |= {"is_repeated": is_repeated, "seconds": time.monotonic() - begin, "versions": provenance.versions(result.columns)}
+    if result.facts["outcome"] == "passed":
+        item.config.stash[KEPT].put(name, result)
+    elif result.facts["outcome"] == "failed":
+        page.facts["failed"].append(name)
+    return result
 
 
 def pytest_runtestloop(session):
-    """What is measured is on disk before the next test begins."""
-    if session.config.option.collectonly:
+    """Runs the tests that have no kept result. What is measured is on disk before the next test begins."""
+    from rounds import FOREIGN_SHARE_MAX
+
+    config = session.config
+    if config.option.collectonly:
         return True
-    page = session.config.stash[PAGE]
-    for item, following in zip(session.items, [*session.items[1:], None], strict=False):
-        run(item, following, page)
-        page.facts["is_finished"] = following is None
-        save(session.config)
+    if config.option.restart:
+        for item in session.items:
+            config.stash[KEPT].discard(name_of(item))
+    kept = {item: config.stash[KEPT].get(name_of(item)) for item in session.items}
+    following = dict(itertools.pairwise(item for item in session.items if not kept[item]))
+    page = config.stash[PAGE]
+    done = []
+    for item in session.items:
+        if result := kept[item]:
+            print(f"{name_of(item)}: kept from {result.facts['run_started'][:16]} UTC; --restart measures it again")
+            print("".join(f"{row.line()}\n" for table in result.tables.values() for row in table.rows), end="", flush=True)
+        else:
+            result = run(item, following.get(item), page)
+        done.append(result)
+        page.extend(result)
+        page.facts |= results.totals(done, FOREIGN_SHARE_MAX) | {"is_finished": item is session.items[-1]}
+        render.save(page, pathlib.Path(config.option.page))
         if session.shouldfail:
             break
     return True
@@ -146,9 +182,10 @@ def pytest_terminal_summary(terminalreporter, config):
         terminalreporter.line(goals.verdict_table(verdicts))
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture
 def page(request):
-    return request.config.stash[PAGE]
+    """Has only this test's rows, so that none can be computed from the values of another run."""
+    return request.node.stash[RESULT]
 
 
 @pytest.fixture

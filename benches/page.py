@@ -6,11 +6,14 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
+from plan import SECTIONS
 from tables import Goal, Row, Table
 
 
 class Page:
-    """Each table is an attribute. `facts` describes the run: see provenance.py, and conftest.py for how it went."""
+    """Each table is an attribute. `facts` describes the run: see provenance.py, and conftest.py for how it went.
+
+    On the published page, `facts["renewed"]` has the facts of each later run, by the name of the section that it has replaced."""
 
     def __init__(self, facts: dict[str, Any]) -> None:
         self.facts = facts
@@ -96,6 +99,30 @@ class Page:
     @property
     def tables(self) -> dict[str, Table]:
         return {name: table for name, table in vars(self).items() if isinstance(table, Table)}
+
+    @property
+    def columns(self) -> set[str]:
+        return {name for table in self.tables.values() for row in table.rows for name in row.values}
+
+    def run_of(self, row: Row) -> dict[str, Any]:
+        """The facts of the run that measured this row."""
+        for section, facts in self.facts.get("renewed", {}).items():
+            if any(row is other for name in SECTIONS[section].tables for other in self.tables[name].rows):
+                return facts
+        return self.facts
+
+    def renew(self, run: "Page") -> None:
+        """Replaces the section that `run` has measured."""
+        section = SECTIONS[run.facts["section"]]
+        for name in section.tables:
+            self.tables[name].rows = run.tables[name].rows
+        for remark in ("repeated", "failed", "left_out"):
+            self.facts[remark] = [test for test in self.facts[remark] if not test.startswith(section.prefixes)]
+        self.facts.setdefault("renewed", {})[run.facts["section"]] = run.facts
+
+    def extend(self, other: "Page") -> None:
+        for name, table in other.tables.items():
+            self.tables[name].rows += table.rows
 
     def find(self, key: str) -> Row | None:
         return next((row for table in self.tables.values() for row in table.rows if row.key == key), None)

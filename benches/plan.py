@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-# The optional tests end by then, counted from the start of the run.
+# The optional tests end by then, counted from when the run was started or resumed.
 MINUTES = 75
 HEADLINE_ROUNDS = 3
 # Recorded with each run, because the page describes only this method.
@@ -92,3 +92,33 @@ OPTIONAL = {
 }
 
 TESTS = [*MAIN, *OPTIONAL]
+
+
+class Section(NamedTuple):
+    """A part of the page that can be renewed alone: attributes of Page, and prefixes of the names of all tests that add rows to them."""
+
+    tables: tuple[str, ...]
+    prefixes: tuple[str, ...]
+
+    @property
+    def tests(self) -> list[str]:
+        return [test for test in TESTS if test.startswith(self.prefixes)]
+
+
+SECTIONS = {
+    "steady": Section(("steady",), (RDKAFKA, JAVA)),
+    "disk": Section(("disk",), ("test_disk.py",)),
+    "rates": Section(("rates",), ("test_steady.py::test_offered_rate",)),
+    # These tables share their tests, and a line of the summary has ratios from two of them.
+    "one-node": Section(("durable", "beside", "against"), ("test_peers.py", "test_reads.py", "test_transactions.py")),
+    "both-sync": Section(("synced",), ("test_synced.py",)),
+    "three-nodes": Section(("three",), (THREE,)),
+    "partitions": Section(("many",), ("test_partitions.py",)),
+    "security": Section(("security",), ("test_security.py",)),
+    "groups": Section(("groups",), ("test_group_protocols.py",)),
+    "balancer": Section(("balancer",), ("test_balancer.py",)),
+    "mirrors": Section(("mirror",), ("test_mirror.py",)),
+    "keeper": Section(("keeper",), ("test_keeper.py",)),
+    "agent": Section(("agent",), ("test_agent.py", "test_hbase.py")),
+    "other": Section(("alone",), ("test_groups.py", "test_schemas.py", "test_tiered.py")),
+}

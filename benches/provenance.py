@@ -13,6 +13,8 @@ from typing import Any
 from harness.node import BINARY, ROOT
 
 SERVERS = ROOT / "tests/servers"
+# What a run has published does not keep it from being resumed.
+NOT_PUBLISHED = (":!README.md", ":!docs/reference/benchmarks*")
 
 
 def printed(*command: object) -> str:
@@ -56,7 +58,7 @@ def describe(data_folder: pathlib.Path) -> dict[str, Any]:
     processors = pathlib.Path("/proc/cpuinfo").read_text()
     return {
         "commit": printed("git", "rev-parse", "HEAD") or "unknown",
-        "is_dirty": bool(printed("git", "status", "--porcelain")),
+        "is_dirty": bool(printed("git", "status", "--porcelain", "--", *NOT_PUBLISHED)),
         "binary": printed(BINARY, "--version"),
         # `cargo xtask bench` gives this name to the binary of the packages.
         "is_packaged": pathlib.Path(BINARY).name == "dohle-static",

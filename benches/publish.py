@@ -1,6 +1,8 @@
 """Writes the manual's benchmark page, its plot, its raw values and the README's figures from one finished run.
+The run of a section replaces only that section.
 
 python publish.py BENCHMARKS_JSON
+python publish.py --check-section NAME
 """
 
 import pathlib
@@ -9,11 +11,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from page import Page
-from plan import HEADLINE_ROUNDS, HEADLINES, METHOD
+from plan import HEADLINE_ROUNDS, HEADLINES, METHOD, SECTIONS
 from render import page_files, readme_figures
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = "docs/reference"
+PUBLISHED = f"{FOLDER}/benchmarks.json"
+UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError)
 BEGIN, END = "<!-- Written by `cargo xtask bench`. Do not edit. -->\n", "<!-- End of the figures. -->\n"
 
 
@@ -30,8 +34,23 @@ def objections_at_start(facts: Mapping[str, Any]) -> list[str]:
     return [text for text, is_so in objections.items() if is_so]
 
 
-def objections(page: Page) -> list[str]:
-    facts = page.facts
+def objections_to_renewal(root: pathlib.Path) -> list[str]:
+    """Why no section of the published page can be renewed."""
+    try:
+        return [f"the published run cannot be kept: {text}" for text in objections_to_run(Page.read(root / PUBLISHED).facts)]
+    except UNREADABLE as error:
+        return [f"there is no page to renew in {PUBLISHED}: {error!r}"]
+
+
+def objections_to_section(run: Page) -> list[str]:
+    """A section is replaced whole, so a missing test would drop published rows."""
+    section = SECTIONS[run.facts["section"]]
+    found = [f"{test} did not pass" for test in section.tests if test not in run.facts["passed"]]
+    outside = [name for name, table in run.tables.items() if table.rows and name not in section.tables]
+    return found + [f"it has rows in the table `{name}`, which plan.py does not list for this section" for name in outside]
+
+
+def objections_to_run(facts: Mapping[str, Any]) -> list[str]:
     found = objections_at_start(facts)
     if facts["is_quick"] or not facts["is_for_page"]:
         found.append("it was made with --quick, --all or --only")
@@ -39,6 +58,14 @@ def objections(page: Page) -> list[str]:
         found.append("it was measured by another method than the page describes")
     if not facts["is_finished"]:
         found.append("it did not finish")
+    return found
+
+
+def objections(page: Page) -> list[str]:
+    found = objections_to_run(page.facts)
+    for section, facts in page.facts.get("renewed", {}).items():
+        reasons = objections_to_run(facts) if section in SECTIONS else ["plan.py has no such section"]
+        found += [f"{section}: {text}" for text in reasons]
     for headline in HEADLINES:
         row = page.find(headline.key)
         if not row or row.ratio("kafka") is None or any(len(row.values[name]) < HEADLINE_ROUNDS for name in ("dohle", "kafka")):
@@ -56,11 +83,21 @@ def files(page: Page, root: pathlib.Path) -> dict[pathlib.Path, str]:
     return {root / FOLDER / name: text for name, text in page_files(page).items()} | {root / "README.md": readme}
 
 
+def page_after(run: Page, root: pathlib.Path) -> tuple[Page, list[str]]:
+    """The page that this run gives, and the objections to it."""
+    if not run.facts.get("section"):
+        return run, objections(run)
+    if found := objections_to_renewal(root) + objections_to_section(run):
+        return run, found
+    page = Page.read(root / PUBLISHED)
+    page.renew(run)
+    return page, objections(page)
+
+
 def publish(source: pathlib.Path, root: pathlib.Path) -> None:
     try:
-        page = Page.read(source)
-        found = objections(page)
-    except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
+        page, found = page_after(Page.read(source), root)
+    except UNREADABLE as error:
         raise SystemExit(f"{source} is not the benchmarks.json of a run: {error!r}") from None
     if found:
         raise SystemExit(f"The page is not written from {source}:" + "".join(f"\n- {text}" for text in found))
@@ -70,6 +107,11 @@ def publish(source: pathlib.Path, root: pathlib.Path) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2:
-        raise SystemExit(__doc__)
-    publish(pathlib.Path(sys.argv[1]), ROOT)
+    match sys.argv[1:]:
+        case ["--check-section", name]:
+            if name not in SECTIONS:
+                raise SystemExit(f"unknown section `{name}`; there are {', '.join(SECTIONS)}")
+        case [source]:
+            publish(pathlib.Path(source), ROOT)
+        case _:
+            raise SystemExit(__doc__)

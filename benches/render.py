@@ -3,13 +3,16 @@
 import pathlib
 import re
 import textwrap
+from collections.abc import Iterable
+from typing import Any
 
 from goals import verdict_table, verdicts
 from page import Page
-from plan import HEADLINES, Headline
+from plan import HEADLINES, SECTIONS, Headline
 from plot import latency_by_rate, shares_of_kafka
-from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, STEAL_SHARE_MAX, Row, factor, markdown_table, median, number
+from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, STEAL_SHARE_MAX, Row, Table, factor, markdown_table, median, number
 
+Facts = dict[str, Any]
 LINE_MAX = 150
 
 CONDITIONS = (
@@ -42,13 +45,14 @@ METHOD = f"""## Method
   how much of a cost is the kernel's.
 """
 
-REPEATING = """## Run it yourself
+REPEATING = f"""## Run it yourself
 
 `cargo xtask setup` installs the clients, Kafka and the other programs that are compared. Then:
 
 | Command | Result |
 |---|---|
 | `cargo xtask bench` | Measures for 75 minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
+| `cargo xtask bench --section NAME` | Measures one section, and replaces it on this page: {", ".join(f"`{name}`" for name in SECTIONS)}. |
 | `cargo xtask bench --all` | Every measurement, with more rounds. Takes hours, and writes to `target/bench`. |
 | `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name. Writes to `target/bench`. |
 | `cargo xtask bench --only cost_of_syncing` | `commit` against `os` and beside a cold reader, in three minutes, without Kafka. |
@@ -57,6 +61,8 @@ REPEATING = """## Run it yourself
 
 `--all` adds quotas, ACLs, overload, large groups, many partitions, the schema registry, the REST proxy and more faults. The data goes to
 `TMPDIR`, which needs 20 GB on a disk.
+
+A run resumes: with the same binary, benchmark and machine, it measures only the tests that have not passed yet. `--restart` measures all again.
 
 ### Against your own brokers
 
@@ -97,9 +103,14 @@ def like_for_like(page: Page, headline: Headline, row: Row) -> float | None:
 
 def headline_table(page: Page) -> str:
     head, rows = ["Measure", "Dohle", "Kafka", "Dohle / Kafka", "Like for like", "Caveats"], []
+    has_several_runs = len(headline_runs(page)) > 1
+    if has_several_runs:
+        head.insert(-1, "Run")
     for headline, row in headline_rows(page):
         values = [f"{number(median(row.values[name]))} {row.unit}" for name in ("dohle", "kafka")]
         rows.append([headline.label, *values, factor(row.ratio("kafka")), factor(like_for_like(page, headline, row)), row.caveats()])
+        if has_several_runs:
+            rows[-1].insert(-1, label(page.run_of(row)))
     end = None if any(cells[-1] for cells in rows) else -1
     return markdown_table(head[:end], [cells[:end] for cells in rows]) + "\n"
 
@@ -114,27 +125,58 @@ def plots(page: Page) -> dict[str, str]:
     return {"benchmarks.svg": shares_of_kafka(bars)} | ({"benchmarks-rates.svg": latency_by_rate(curves)} if curves else {})
 
 
-def origin(page: Page) -> str:
-    facts = page.facts
+def runs_of(page: Page, rows: Iterable[Row]) -> list[Facts]:
+    """The distinct runs that measured these rows."""
+    return list({id(facts): facts for facts in map(page.run_of, rows)}.values())
+
+
+def headline_runs(page: Page) -> list[Facts]:
+    return runs_of(page, (row for _, row in headline_rows(page)))
+
+
+def label(facts: Facts) -> str:
+    return f"{facts['commit'][:8]}, {facts['date']}"
+
+
+def origin(facts: Facts) -> str:
     return f"one run of commit {facts['commit'][:8]} beside Apache Kafka {facts['versions']['Kafka']}, on {facts['cores']} cores"
 
 
-def conditions(page: Page) -> str:
+def build(facts: Facts) -> str:
     packaged = "the static release build of the packages; one built with cargo takes more memory when idle"
-    build = packaged if page.facts.get("is_packaged", True) else "built with cargo"
-    return f"The binary is `{page.facts['binary']}`, {build}. {CONDITIONS} {LOAD}"
+    return f"The binary is `{facts['binary']}`, {packaged if facts.get('is_packaged', True) else 'built with cargo'}."
+
+
+def conditions(page: Page, with_origin: bool = False) -> str:
+    runs = headline_runs(page)
+    if len(runs) > 1:
+        sources = dict.fromkeys(f"Rows of {label(facts)} are from {origin(facts)}. {build(facts)}" for facts in runs)
+        return f"The rows come from {len(runs)} runs, so compare only within a row. {' '.join(sources)} {CONDITIONS} {LOAD}"
+    return f"From {origin(runs[0])}. " * with_origin + f"{build(runs[0])} {CONDITIONS} {LOAD}"
 
 
 def readme_figures(page: Page) -> str:
-    return paragraph(f"From {origin(page)}. {conditions(page)}") + "\n" + headline_table(page)
+    return paragraph(conditions(page, with_origin=True)) + "\n" + headline_table(page)
 
 
-def this_run(page: Page) -> str:
-    facts = page.facts
+def run_title(facts: Facts) -> str:
+    return f"Renewal of {facts['section']}" if facts.get("section") else "The full run"
+
+
+def section(page: Page, table: Table) -> str:
+    if "renewed" not in page.facts:
+        return table.markdown()
+    facts = page.run_of(table.rows[0])
+    anchor = run_title(facts).lower().replace(" ", "-")
+    return f"{table.markdown()}\nFrom [the run of commit {label(facts)}](#{anchor}).\n"
+
+
+def describe_run(facts: Facts, title: str = "This run") -> str:
+    resumed = f", in {facts['parts']} parts with the same binary; each row is from one part" if facts.get("parts", 1) > 1 else ""
     notes = [" with uncommitted changes" * facts["is_dirty"], ", with the smaller counts of `--quick`" * facts["is_quick"]]
     rows = [
         ["Commit", f"{facts['commit']}{notes[0]} (`{facts['binary']}`)"],
-        ["Date", f"{facts['date']}; {facts['minutes']:.0f} minutes{notes[1]}"],
+        ["Date", f"{facts['date']}; {facts['minutes']:.0f} minutes{notes[1]}{resumed}"],
         ["Processor", f"{facts['processor']}, {facts['cores']} cores{', virtual machine' * facts['is_virtual']}"],
         ["Memory", f"{facts['memory_gib']:.0f} GiB"],
         ["Kernel", facts["kernel"]],
@@ -143,7 +185,7 @@ def this_run(page: Page) -> str:
     ]
     counts = facts["disturbances"]
     parts = [
-        "## This run\n",
+        f"## {title}\n",
         markdown_table(["Item", "Value"], rows) + "\n",
         paragraph(
             f"Of {counts['measured']} measurements under load, {counts['voided']} were repeated because other programs took more than "
@@ -163,10 +205,17 @@ def this_run(page: Page) -> str:
 
 
 def users_page(page: Page) -> str:
+    tables = [table for table in page.tables.values() if table.rows and table is not page.floor]
+    if "renewed" in page.facts:
+        source = "The sections of this page come from different runs, and each names its own. Both sides of a ratio come from the same run."
+        runs = [describe_run(facts, run_title(facts)) for facts in runs_of(page, (table.rows[0] for table in tables))]
+    else:
+        source = f"Every figure on this page comes from {origin(page.facts)}. [This run](#this-run) describes the machine."
+        runs = [describe_run(page.facts)]
     parts = [
         "# Benchmarks\n",
         "<!-- Written by `cargo xtask bench` from benchmarks.json. Do not edit. -->\n",
-        paragraph(f"Every figure on this page comes from {origin(page)}. [This run](#this-run) describes the machine."),
+        paragraph(source),
     ]
     if headline_rows(page):
         picture = "![Dohle as a share of Apache Kafka, for each row of the table below](benchmarks.svg)\n"
@@ -176,13 +225,14 @@ def users_page(page: Page) -> str:
             picture,
             headline_table(page),
         ]
-    tables = [table.markdown() for table in page.tables.values() if table.rows and table is not page.floor]
-    return "\n".join([*parts, METHOD, *tables, this_run(page), REPEATING])
+    return "\n".join([*parts, METHOD, *(section(page, table) for table in tables), *runs, REPEATING])
 
 
 def goals_report(page: Page) -> str:
     tables = [table.markdown(with_goals=True) for table in page.tables.values() if table.rows]
-    return "\n".join(["# Goals\n", paragraph(f"From {origin(page)}."), verdict_table(verdicts(page)), *tables, this_run(page)])
+    return "\n".join(
+        ["# Goals\n", paragraph(f"From {origin(page.facts)}."), verdict_table(verdicts(page)), *tables, describe_run(page.facts)]
+    )
 
 
 def page_files(page: Page) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""The benchmark page and the README's figures are what one run gives, and only a whole run of one commit gives them."""
+"""The benchmark page and the README's figures are what their runs give, and only a whole run of the page or a section counts."""
 
 import json
 import pathlib
@@ -118,6 +118,57 @@ def test_any_other_run_is_refused(clone: pathlib.Path, run: Run, spoil: Callable
     finished = publish(clone, json.dumps(run))
     assert finished.returncode == 1 and reason in finished.stderr and "Traceback" not in finished.stderr
     assert (clone / "README.md").read_text() == README and not any((clone / "docs/reference").iterdir())
+
+
+def renewal(run: Run) -> Run:
+    """A later run of the section `partitions`. Moves the last headline row of `run` into that section."""
+    next(each for each in run["rows"] if each["key"] == "idle memory")["table"] = "many"
+    return run | {
+        "section": "partitions", "commit": "fedcba9876543210", "binary": "dohle 9.9.9 (fedcba9)", "date": "2000-03-04",
+        "processor": "Slide rule", "passed": PLAN["SECTIONS"]["partitions"].tests, "failed": [], "left_out": [],
+        "rows": [row("many", "memory", "idle memory", dohle=[10] * 3, kafka=[20] * 3)],
+    }  # fmt: skip
+
+
+def test_each_headline_row_names_its_run_after_a_renewal(clone: pathlib.Path, run: Run) -> None:
+    for each in (run, renewal(run)):
+        assert publish(clone, json.dumps(each)).returncode == 0
+    readme, raw, page, _ = written = [(clone / name).read_text() for name in WRITTEN]
+    for text in (readme, page):
+        assert "| 10 s | 20 s | 0.50 |  | fedcba98, 2000-03-04 |" in text and "come from 2 runs" in text
+        assert text.count("| 2 s | 8 s | 0.25 |  | 01234567, 2000-01-02 |") == len(PLAN["HEADLINES"]) - 1
+    assert "Abacus" in page and "Slide rule" in page and "Every figure" not in page
+    headings = {title.lower().replace(" ", "-") for title in re.findall(r"(?m)^## (.*)", page)}
+    assert set(re.findall(r"\(#(.*?)\)", page)) == {"the-full-run", "renewal-of-partitions"} <= headings
+    assert publish(clone, raw).returncode == 0
+    assert [(clone / name).read_text() for name in WRITTEN] == written
+
+
+@pytest.mark.parametrize(
+    ("spoil", "reason"),
+    [
+        (lambda run: run.update(is_dirty=True), "uncommitted changes"),
+        (lambda run: run.update(is_quick=True), "--quick"),
+        (lambda run: run["passed"].pop(), "did not pass"),
+        (lambda run: run["rows"][0]["values"].pop("kafka"), "lacks 3 rounds"),
+        (lambda run: run["rows"].append(row("keeper", "stray", dohle=[1])), "rows in the table `keeper`"),
+    ],
+)
+def test_a_flawed_renewal_leaves_the_page_alone(clone: pathlib.Path, run: Run, spoil: Callable[[Run], object], reason: str) -> None:
+    later = renewal(run)
+    assert publish(clone, json.dumps(run)).returncode == 0
+    before = [(clone / name).read_text() for name in WRITTEN]
+    spoil(later)
+    finished = publish(clone, json.dumps(later))
+    assert finished.returncode == 1 and reason in finished.stderr
+    assert [(clone / name).read_text() for name in WRITTEN] == before
+
+
+def test_each_planned_test_and_published_table_is_in_one_section() -> None:
+    sections = PLAN["SECTIONS"].values()
+    assert sorted(test for section in sections for test in section.tests) == sorted(PLAN["TESTS"])
+    tables = [table for section in sections for table in section.tables]
+    assert {tables.count(each["table"]) for each in json.loads((ROOT / "docs/reference/benchmarks.json").read_text())["rows"]} == {1}
 
 
 def test_the_published_files_are_what_their_run_gives(clone: pathlib.Path) -> None:

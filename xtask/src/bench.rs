@@ -22,8 +22,8 @@ const REMOTE_FLAGS: &[&str] = &["--dohle", "--kafka", "--dohle-metrics", "--kafk
 
 #[derive(Debug, PartialEq)]
 enum Bench<'a> {
-    /// The run that writes the manual's page.
-    Page,
+    /// The run that writes the manual's page or one of its sections, with its arguments for pytest.
+    Page(Vec<&'a str>),
     /// Any other run on this machine, with its arguments for pytest.
     Local(Vec<&'a str>),
     /// Writes the page from this file of raw values.
@@ -36,7 +36,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let bench = parse(&Vec::from_iter(arguments.iter().map(String::as_str)))?;
     ensure!(setup::python().exists(), "the clients are not installed; run `cargo xtask setup`");
     match bench {
-        Bench::Page => write_page(),
+        Bench::Page(options) => write_page(&options),
         Bench::Local(options) => measure(FOLDER, &options),
         Bench::From(file) => publish(&std::path::absolute(file)?),
         Bench::Remote(options) => {
@@ -50,6 +50,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 
 fn parse<'a>(arguments: &[&'a str]) -> Result<Bench<'a>> {
     let (mut is_quick, mut is_all, mut only, mut from, mut remote) = (false, false, None, None, Vec::new());
+    let mut section = None;
+    let mut restart: &[&str] = &[];
     let mut words = arguments.iter().copied();
     while let Some(flag) = words.next() {
         let mut value = || {
@@ -60,30 +62,48 @@ fn parse<'a>(arguments: &[&'a str]) -> Result<Bench<'a>> {
             "--quick" => is_quick = true,
             "--all" => is_all = true,
             "--only" => only = Some(value()?),
+            "--section" => section = Some(value()?),
+            "--restart" => restart = &["--restart"],
             "--from" => from = Some(value()?),
             _ if REMOTE_FLAGS.contains(&flag) => remote.extend([flag, value()?]),
             _ => bail!(
-                "unknown option `{flag}`; there are --quick, --all, --only, --from, {}",
+                "unknown option `{flag}`; there are --quick, --all, --only, --section, --restart, --from, {}",
                 REMOTE_FLAGS.join(", ")
             ),
         }
     }
     let quick: &[&str] = if is_quick { &["--quick"] } else { &[] };
-    Ok(match (from, remote.is_empty(), only, is_all) {
-        (Some(file), true, None, false) if !is_quick => Bench::From(file),
-        (Some(_), ..) => bail!("--from takes no other option"),
-        (None, false, None, false) => Bench::Remote([&remote, quick].concat()),
-        (None, false, ..) => bail!("--all and --only are for runs on this machine, not for brokers given by address"),
-        (None, true, Some(name), _) => Bench::Local([&["-k", name], quick].concat()),
-        (None, true, None, true) => Bench::Local(quick.to_vec()),
-        (None, true, None, false) if is_quick => Bench::Local(vec!["--for-page", "--quick"]),
-        (None, true, None, false) => Bench::Page,
+    if let Some(file) = from {
+        ensure!(arguments.len() == 2, "--from takes no other option");
+        return Ok(Bench::From(file));
+    }
+    if !remote.is_empty() {
+        ensure!(
+            !is_all && only.is_none() && section.is_none() && restart.is_empty(),
+            "--all, --only, --section and --restart are for runs on this machine, not for brokers given by address"
+        );
+        return Ok(Bench::Remote([&remote, quick].concat()));
+    }
+    let (selection, is_for_page) = match (section, only, is_all) {
+        (Some(name), None, false) => (vec!["--section", name], true),
+        (Some(_), ..) => bail!("--section cannot be combined with --all or --only"),
+        (None, Some(name), _) => (vec!["-k", name], false),
+        (None, None, true) => (Vec::new(), false),
+        (None, None, false) => (vec!["--for-page"], true),
+    };
+    let options = [&selection, quick, restart].concat();
+    Ok(if is_for_page && !is_quick {
+        Bench::Page(options)
+    } else {
+        Bench::Local(options)
     })
 }
 
 /// A failed test does not prevent the page unless it costs a headline row: the page names it, and the command fails afterwards.
-fn write_page() -> Result<()> {
-    let changes = crate::process::output(command("git", &["status", "--porcelain"]))?;
+fn write_page(options: &[&str]) -> Result<()> {
+    // What a run has published does not keep it from being resumed.
+    let status = ["status", "--porcelain", "--", ":!README.md", ":!docs/reference/benchmarks*"];
+    let changes = crate::process::output(command("git", &status))?;
     ensure!(
         changes.is_empty(),
         "the page names one commit, but the work tree has uncommitted changes; commit them, or use --quick, --only or --all"
@@ -92,7 +112,7 @@ fn write_page() -> Result<()> {
     if raw.exists() {
         fs::rename(&raw, raw.with_file_name("previous.json"))?;
     }
-    let measured = measure(PAGE_FOLDER, &["--for-page"]);
+    let measured = measure(PAGE_FOLDER, options);
     if raw.exists() {
         publish(&raw)?;
     }
@@ -100,6 +120,10 @@ fn write_page() -> Result<()> {
 }
 
 fn measure(folder: &str, options: &[&str]) -> Result<()> {
+    if let ["--section", name, ..] = options {
+        // Rejects an unknown name before the build, which takes minutes.
+        python("benches/publish.py", &["--check-section", name])?;
+    }
     let binary = shipped_binary()?;
     let peers = ["--package", "dohle-floor", "--package", "dohle-load"];
     run_command(cargo(&[&["build", "--release", "--locked"], &peers[..]].concat()))?;
@@ -111,12 +135,32 @@ fn measure(folder: &str, options: &[&str]) -> Result<()> {
 
 /// The static binary of the packages, where this machine can link it. The load program has to be beside it.
 fn shipped_binary() -> Result<PathBuf> {
+    build::release()?;
     if !package::binary::has_suitable_glibc() {
-        return build::release().map(|()| release_binary());
+        return Ok(release_binary());
     }
     let binary = root().join("target/release/dohle-static");
-    package::binary::make(&Source::Profile("release".to_owned()), &binary)?;
+    link_if_stale(&release_binary(), &binary, || {
+        package::binary::make(&Source::Profile("release".to_owned()), &binary)
+    })?;
     Ok(binary)
+}
+
+/// Calls `link` unless it has completed since `built` and `linked` last changed. The order of the functions comes from a running node,
+/// so a second link can give another hash, under which the kept results would not be found.
+fn link_if_stale(built: &Path, linked: &Path, link: impl FnOnce() -> Result<()>) -> Result<()> {
+    let stamp = linked.with_extension("stamp");
+    let times = || {
+        format!(
+            "{:?}",
+            [built, linked].map(|path| path.metadata().and_then(|file| file.modified()).ok())
+        )
+    };
+    if fs::read_to_string(&stamp).ok() != Some(times()) {
+        link()?;
+        fs::write(stamp, times())?;
+    }
+    Ok(())
 }
 
 fn publish(raw: &Path) -> Result<()> {
@@ -139,8 +183,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_run_without_options_writes_the_page() {
-        assert_eq!(parsed("").unwrap(), Bench::Page);
+    fn only_a_full_run_of_the_plan_or_a_section_writes_the_page() {
+        assert_eq!(parsed("").unwrap(), Bench::Page(vec!["--for-page"]));
+        assert_eq!(
+            parsed("--restart --section a").unwrap(),
+            Bench::Page(vec!["--section", "a", "--restart"])
+        );
+        assert_eq!(
+            parsed("--section a --quick").unwrap(),
+            Bench::Local(vec!["--section", "a", "--quick"])
+        );
         assert_eq!(parsed("--quick").unwrap(), Bench::Local(vec!["--for-page", "--quick"]));
         assert_eq!(parsed("--all").unwrap(), Bench::Local(Vec::new()));
         assert_eq!(parsed("--quick --only a").unwrap(), Bench::Local(vec!["-k", "a", "--quick"]));
@@ -152,12 +204,31 @@ mod tests {
     }
 
     #[test]
+    fn the_binary_is_linked_again_only_after_a_build_or_a_failed_link() {
+        let folder = std::env::temp_dir().join(format!("dohle-bench-link-{}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        let [built, linked] = ["built", "linked"].map(|name| folder.join(name));
+        let link = |content: &str| {
+            link_if_stale(&built, &linked, || Ok(fs::write(&linked, content)?)).unwrap();
+            fs::read_to_string(&linked).unwrap()
+        };
+        let file = fs::File::create(&built).unwrap();
+        assert_eq!([link("first"), link("second")], ["first", "first"]);
+        file.set_modified(std::time::UNIX_EPOCH).unwrap();
+        assert!(link_if_stale(&built, &linked, || bail!("interrupted")).is_err());
+        assert_eq!(link("third"), "third");
+        fs::remove_dir_all(folder).unwrap();
+    }
+
+    #[test]
     fn bad_options_are_refused() {
         for (line, expected) in [
             ("--quik", "unknown option `--quik`"),
             ("--only", "--only needs a value"),
             ("--dohle --quick", "--dohle needs a value"),
             ("--from a --quick", "no other option"),
+            ("--section a --only b", "cannot be combined"),
+            ("--dohle a:1 --restart", "on this machine"),
             ("--dohle a:1 --all", "on this machine"),
         ] {
             let error = parsed(line).unwrap_err().to_string();
