@@ -126,7 +126,8 @@ def load_bare(search):
     index = next(names)
     search.create(index, body="text")
     document = json.dumps({"body": LINE.decode().strip()})
-    items = [f'{{"create":{{"_index":"{index}","_id":"{index}-{"0" * 32}-0-{number}"}}}}\n{document}\n' for number in range(DOCUMENTS)]
+    ids = (f"{index}-{'0' * 32}-0-{number}.{'f' * 16}" for number in range(DOCUMENTS))
+    items = [f'{{"create":{{"_index":"{index}","_id":"{name}"}}}}\n{document}\n' for name in ids]
     bodies = ["".join(items[first : first + BATCH]).encode() for first in range(0, DOCUMENTS, BATCH)]
     with requests.Session() as session:
         began = time.monotonic()

@@ -131,14 +131,7 @@ pub(crate) fn encode<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<u8> {
 
 /// The event with the id that it had. One that has never been in a channel gets a new id.
 pub(crate) fn restore(line: &Line) -> Taken {
-    let id = line.id.as_deref().and_then(|id| {
-        let mut parts = id.rsplitn(3, '-');
-        Some(EventId {
-            offset: parts.next()?.parse().ok()?,
-            partition: parts.next()?.parse().ok()?,
-            channel: parts.next()?.into(),
-        })
-    });
+    let id = line.id.as_deref().and_then(EventId::parse);
     Taken {
         event: Event {
             headers: line.headers.clone(),
@@ -148,6 +141,7 @@ pub(crate) fn restore(line: &Line) -> Taken {
             channel: uuid::Uuid::new_v4().simple().to_string().into(),
             partition: 0,
             offset: 0,
+            tag: None,
         }),
     }
 }

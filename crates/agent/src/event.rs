@@ -29,21 +29,41 @@ impl Event {
     }
 }
 
-/// Where an event stands in its channel. No other event ever has the same place, and it keeps the place through a restart if the channel is durable:
-/// so a destination can recognise what comes twice.
+/// Identifies an event, so that a destination can recognise a retry. It survives a restart if the channel is durable.
 ///
-/// Its text, `channel-partition-offset`, serves as the id of a document or the key of a row.
+/// Its text, `channel-partition-offset.tag`, serves as the id of a document or the key of a row.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct EventId {
     /// A topic with its id, or a name that a channel has given to itself.
     pub(crate) channel: Arc<str>,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
+    /// Separates the events that copies of a channel have at the same offset. `None` for an event that 0.4.0 or earlier may have sent.
+    pub(crate) tag: Option<u64>,
+}
+
+impl EventId {
+    /// The inverse of `to_string`.
+    pub(crate) fn parse(text: &str) -> Option<EventId> {
+        let (rest, last) = text.rsplit_once('-')?;
+        let (channel, partition) = rest.rsplit_once('-')?;
+        let (offset, tag) = match last.split_once('.') {
+            Some((offset, tag)) => (offset, Some(u64::from_str_radix(tag, 16).ok()?)),
+            None => (last, None),
+        };
+        Some(EventId {
+            channel: channel.into(),
+            partition: partition.parse().ok()?,
+            offset: offset.parse().ok()?,
+            tag,
+        })
+    }
 }
 
 impl fmt::Display for EventId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-{}", self.channel, self.partition, self.offset)
+        write!(f, "{}-{}-{}", self.channel, self.partition, self.offset)?;
+        self.tag.map_or(Ok(()), |tag| write!(f, ".{tag:x}"))
     }
 }
 

@@ -24,6 +24,7 @@ mod file_watch;
 mod flume_rpc;
 mod gathering;
 mod host_names;
+mod id_tag;
 mod in_memory;
 mod interceptors;
 mod kafka;

@@ -12,6 +12,7 @@ mod file_lines;
 mod http;
 mod ip_filter;
 mod kafka;
+mod line_ids;
 mod listener;
 mod netcat;
 mod netcat_udp;
@@ -22,6 +23,8 @@ mod spooldir;
 mod stress;
 mod syslog;
 mod taildir;
+
+pub(crate) use taildir::replace as replace_file;
 
 #[cfg(test)]
 pub(crate) use {avro::serve_for_tests as serve_avro, netcat::serve_for_tests as serve_netcat};

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dohle_client::{ConsumerConfig, ProducerRecord};
 use dohle_protocol::record::Header;
+use dohle_service::clock::now_ms;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -29,9 +30,11 @@ use crate::settings::Settings;
 
 mod reader;
 mod replay;
+mod tags;
 mod taker;
 
 use reader::Reader;
+use tags::Tags;
 use taker::LogTaker;
 
 /// The header that is the key of a record, as in Flume.
@@ -60,6 +63,9 @@ struct Shared {
     writer: TopicWriter,
     written: Arc<Written>,
     topic_file: TopicFile,
+    opened_ms: i64,
+    /// Loaded by the first taker. A tool that opens the channel beside a running agent must not write their file.
+    tags: OnceLock<Arc<Tags>>,
     consumer: ConsumerConfig,
     format: Format,
     dead_letters: Arc<DeadLetters>,
@@ -159,6 +165,8 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
             writer: TopicWriter::new(producer.clone()).noting(Arc::clone(&topic), Arc::clone(&written)),
             written,
             topic_file: topic_file.clone(),
+            opened_ms: now_ms(),
+            tags: OnceLock::new(),
             consumer: consumer.clone(),
             format: format.clone(),
             dead_letters: Arc::clone(&dead_letters),
@@ -223,7 +231,12 @@ impl Channel for LogChannel {
         let mut lags = shared.lags.lock();
         lags.retain(|lag| lag.strong_count() > 0);
         lags.push(Arc::downgrade(&lag));
+        let tags = shared.tags.get_or_init(|| {
+            let upgraded_ms = shared.topic_file.predates_tags().then_some(shared.opened_ms);
+            Arc::new(Tags::load(shared.topic_file.sibling("backlog"), upgraded_ms))
+        });
         Box::new(LogTaker::new(Reader {
+            tags: Arc::clone(tags),
             config: shared.consumer.clone(),
             topic: Arc::clone(&shared.topic),
             format: shared.format.clone(),

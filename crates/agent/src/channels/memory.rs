@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use crate::channel::{Channel, ChannelFull, OpenChannel, Taker};
 use crate::event::{Event, EventId, Taken};
 use crate::failure::Failure;
+use crate::id_tag;
 use crate::room::{Capacity, Reserved, Room, Used};
 use crate::settings::Settings;
 
@@ -102,6 +103,7 @@ impl Channel for MemoryChannel {
                     channel: Arc::clone(&queue.id),
                     partition: 0,
                     offset: queue.next,
+                    tag: None,
                 };
                 queue.next += 1;
                 queue.events.push_back(Taken { event, id });
@@ -138,7 +140,12 @@ impl Taker for MemoryTaker {
                     let mut queue = self.0.queue.lock();
                     let count = queue.events.len().min(events_max);
                     if count > 0 {
-                        let taken = queue.events.drain(..count).collect();
+                        let mut taken: Vec<Taken> = queue.events.drain(..count).collect();
+                        // Not in `put`, whose batches are often single events. Those that were given back keep their tag.
+                        let tag = id_tag::random();
+                        for taken in &mut taken {
+                            taken.id.tag.get_or_insert(tag);
+                        }
                         if !queue.events.is_empty() {
                             self.0.filled.notify_one();
                         }
@@ -223,5 +230,17 @@ mod tests {
         assert_eq!(channel.len(), 1);
         assert_eq!(channel.leftover(), [Event::new("d")]);
         assert_eq!(channel.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn copies_of_a_running_process_give_different_ids() {
+        let (original, copy) = (channel(), channel());
+        copy.shared.queue.lock().id = Arc::clone(&original.shared.queue.lock().id);
+        let mut ids = Vec::new();
+        for channel in [original, copy] {
+            put(&channel, &["a"]).await.unwrap();
+            ids.push(channel.taker().take(1).await.unwrap()[0].id.to_string());
+        }
+        assert_ne!(ids[0], ids[1]);
     }
 }

@@ -28,6 +28,9 @@ struct Content {
     /// Cluster id and group. What was known of others does not apply.
     reader: String,
     topics: BTreeMap<String, Entry>,
+    /// False in the files of 0.4.0 and earlier.
+    #[serde(default)]
+    tagged_ids: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -43,6 +46,19 @@ impl TopicFile {
         TopicFile {
             path: home().join(".flume/topics").join(name.replace('/', "_")),
         }
+    }
+
+    /// Whether its last writer was a release whose event ids have no tags.
+    pub(crate) fn predates_tags(&self) -> bool {
+        let content = fs::read(&self.path)
+            .ok()
+            .and_then(|bytes| serde_json::from_slice::<Content>(&bytes).ok());
+        content.is_some_and(|content| !content.tagged_ids)
+    }
+
+    /// The path of another file of the same component.
+    pub(crate) fn sibling(&self, extension: &str) -> PathBuf {
+        self.path.with_extension(extension)
     }
 
     pub(super) fn read(&self, reader: &str) -> Identities {
@@ -68,6 +84,7 @@ impl TopicFile {
         let content = Content {
             reader: reader.to_owned(),
             topics: identities.iter().map(entry).collect(),
+            tagged_ids: true,
         };
         // The sinks of a channel share its file.
         let temporary = self.path.with_extension(Uuid::new_v4().simple().to_string());
@@ -126,6 +143,9 @@ mod tests {
         file.write("cluster/group", &identities);
         assert_eq!(file.read("cluster/group"), identities);
         assert!(file.read("cluster/other").is_empty());
+        assert!(!file.predates_tags());
+        fs::write(&file.path, r#"{"reader":"cluster/group","topics":{}}"#).unwrap();
+        assert!(file.predates_tags());
         fs::write(&file.path, "{").unwrap();
         assert!(file.read("cluster/group").is_empty());
     }

@@ -211,6 +211,7 @@ mod tests {
             channel: "c".into(),
             partition: 0,
             offset: 0,
+            tag: None,
         };
         Taken {
             event: Event {

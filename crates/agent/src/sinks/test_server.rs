@@ -70,6 +70,7 @@ pub(super) fn batch(bodies: &[&str]) -> Vec<Taken> {
             channel: "events".into(),
             partition: 0,
             offset: offset as i64,
+            tag: None,
         },
     };
     bodies.iter().enumerate().map(taken).collect()

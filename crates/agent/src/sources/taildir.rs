@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use positions::replace;
+pub(crate) use positions::replace;
 
 use super::file_events::{EventReader, Multiline};
 use super::patience::{on_disk, put_until_taken, while_watching};

@@ -1,4 +1,4 @@
-//! Events as the records of a batch: the body is the value, headers are headers.
+//! Events as the records of a batch: the body is the value, headers are headers. The first key is the tag of all their ids.
 
 use std::sync::Arc;
 
@@ -9,6 +9,7 @@ use dohle_protocol::record::{DecodeLimits, Header, Record};
 
 use crate::event::{Event, EventId, Taken};
 use crate::failure::Failure;
+use crate::id_tag;
 
 /// They are not compressed: a batch is as long in memory as in its file.
 const LIMITS: DecodeLimits = DecodeLimits {
@@ -26,7 +27,8 @@ pub(super) fn encode(events: &[Event], now_ms: i64, bytes_enough: usize) -> Vec<
         }
         let header = |(name, value): (&String, &String)| Header::new(name.clone(), value.clone());
         let headers: Vec<Header> = event.headers.iter().map(header).collect();
-        batch.append(now_ms, None, Some(&event.body), &headers);
+        let tag = batch.is_empty().then(|| id_tag::random().to_be_bytes());
+        batch.append(now_ms, tag.as_ref().map(|tag| &tag[..]), Some(&event.body), &headers);
     }
     batches.push(batch.build());
     batches
@@ -36,17 +38,21 @@ pub(super) fn encode(events: &[Event], now_ms: i64, bytes_enough: usize) -> Vec<
 pub(super) fn decode(batches: Bytes, id: &Arc<str>, next: i64) -> Result<Vec<Taken>, Failure> {
     let mut events = Vec::new();
     for batch in batch::batches(batches) {
+        let mut tag = None;
         for record in batch?.records(LIMITS)? {
             let record = record?;
+            if let Some(key) = &record.key {
+                tag = key.first_chunk().copied().map(u64::from_be_bytes);
+            }
             if record.offset.0 >= next {
-                events.push(taken(record, id));
+                events.push(taken(record, id, tag));
             }
         }
     }
     Ok(events)
 }
 
-fn taken(record: Record, id: &Arc<str>) -> Taken {
+fn taken(record: Record, id: &Arc<str>, tag: Option<u64>) -> Taken {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let header = |header: &Header| (text(&header.key), text(header.value.as_deref().unwrap_or_default()));
     Taken {
@@ -58,6 +64,7 @@ fn taken(record: Record, id: &Arc<str>) -> Taken {
             channel: Arc::clone(id),
             partition: 0,
             offset: record.offset.0,
+            tag,
         },
     }
 }

@@ -194,3 +194,27 @@ async fn a_full_disk_is_told_before_another_channel_has_the_batch() {
     );
     assert_eq!(full.len(), 0);
 }
+
+#[tokio::test]
+async fn clones_share_only_the_ids_of_the_events_that_were_copied() {
+    let folder = tempfile::tempdir().unwrap();
+    let dirs = ["original", "clone"].map(|name| folder.path().join(name));
+    put(&channel(&dirs[0]), 0..2).await;
+    assert!(std::process::Command::new("cp").arg("-R").args(&dirs).status().unwrap().success());
+    let mut ids = std::collections::BTreeSet::new();
+    for dir in &dirs {
+        let channel = channel(dir);
+        put(&channel, 2..5).await;
+        ids.extend(channel.taker().take(10).await.unwrap().iter().map(|taken| taken.id.to_string()));
+    }
+    assert_eq!(ids.len(), 2 + 3 + 3, "{ids:?}");
+}
+
+#[test]
+fn events_that_an_earlier_release_has_stored_keep_their_ids() {
+    let mut batch = dohle_protocol::builder::RecordBatchBuilder::new().base_offset(Offset(1));
+    batch.append(0, None, Some(b"old"), &[]);
+    let batches = [records::encode(&[Event::new("new")], 0, 100).remove(0), batch.build()].concat();
+    let events = records::decode(batches.into(), &"c1-9f".into(), 1).unwrap();
+    assert_eq!(events[0].id.to_string(), "c1-9f-0-1");
+}

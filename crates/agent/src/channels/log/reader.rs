@@ -3,15 +3,17 @@
 //! It polls all the time, also while the destination is away for a day: a member that does not poll loses its partitions. Until the taker has room for
 //! more, the partitions are paused, and nothing is fetched.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use dohle_service::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Format;
+use super::{Format, Tags};
 use crate::counters::ChannelCounters;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
@@ -31,6 +33,7 @@ pub(super) struct Reader {
     pub(super) config: ConsumerConfig,
     pub(super) topic: Arc<str>,
     pub(super) format: Format,
+    pub(super) tags: Arc<Tags>,
     pub(super) watched: Watched,
     pub(super) counters: Arc<ChannelCounters>,
 }
@@ -138,7 +141,7 @@ impl Reader {
                         commit.runs.iter().for_each(|(last, count)| held.release(&last.channel, *count));
                         let offsets = self.offsets_of(&consumer, &commit);
                         watch.deliver(&offsets);
-                        start_commit(&mut consumer, offsets, commit);
+                        start_commit(&mut consumer, offsets, commit, Arc::clone(&self.tags));
                     }
                     None => break,
                 },
@@ -153,10 +156,12 @@ impl Reader {
                     let polled = polled?;
                     let noted = watch.note(&mut consumer, &polled);
                     self.counters.expired.add(noted.expired);
+                    self.tags.note_ends(unread_ends(&consumer, &polled));
                     if !polled.is_empty() || !noted.recreated.is_empty() {
                         held.current = self.name_of_log(&consumer);
                         *held.counts.entry(Arc::clone(&held.current)).or_default() += polled.len();
-                        held.ahead.extend(polled.iter().map(|record| self.taken(record, &held.current)));
+                        let tagged = polled.iter().zip(self.tags.of(&polled, now_ms()));
+                        held.ahead.extend(tagged.map(|(record, tag)| self.taken(record, &held.current, tag)));
                     }
                     if !held.ahead.is_empty() {
                         let owned = consumer.assignment();
@@ -192,25 +197,39 @@ impl Reader {
         offsets.filter(|(partition, _)| owned.contains(partition)).collect()
     }
 
-    fn taken(&self, record: &ConsumerRecord, log: &Arc<str>) -> Taken {
+    fn taken(&self, record: &ConsumerRecord, log: &Arc<str>, tag: Option<u64>) -> Taken {
         Taken {
             event: self.format.event(record),
             id: EventId {
                 channel: Arc::clone(log),
                 partition: record.partition,
                 offset: record.offset,
+                tag,
             },
         }
     }
 }
 
+/// The end offsets of the fetched partitions; 0 for those that had nothing to read before this poll.
+fn unread_ends(consumer: &Consumer, polled: &[ConsumerRecord]) -> impl Iterator<Item = (i32, i64)> {
+    let runs = polled.chunk_by(|one, next| one.partition == next.partition);
+    let polled = LazyCell::new(|| BTreeSet::from_iter(runs.map(|run| run[0].partition)));
+    consumer.assignment().into_iter().filter_map(move |owned| {
+        let end = consumer.ends(&owned)?.high_watermark;
+        let has_unread = polled.contains(&owned.partition) || consumer.position(&owned)? < end;
+        Some((owned.partition, if has_unread { end } else { 0 }))
+    })
+}
+
 /// Starts it; commits are carried out one after the other.
-fn start_commit(consumer: &mut Consumer, offsets: Offsets, commit: Commit) {
+fn start_commit(consumer: &mut Consumer, offsets: Offsets, commit: Commit, tags: Arc<Tags>) {
+    let committed = Vec::from_iter(offsets.iter().map(|(owned, next)| (owned.partition, next.offset)));
     match consumer.start_commit_of(offsets) {
         Ok(pending) => {
             tokio::spawn(async move {
+                let outcome = pending.wait().await.inspect(|()| tags.note_commit(&committed));
                 // The taker may not want to know any more.
-                let _ = commit.done.send(pending.wait().await.map_err(Failure::from));
+                let _ = commit.done.send(outcome.map_err(Failure::from));
             });
         }
         Err(error) => drop(commit.done.send(Err(Failure::new(error)))),
@@ -230,6 +249,7 @@ mod tests {
                 channel: Arc::clone(&current),
                 partition: 0,
                 offset: 7,
+                tag: None,
             };
             let event = Event::new("event");
             let mut held = Held {

@@ -156,6 +156,7 @@ mod tests {
         assert_eq!(settings.finish(), []);
         let mut events = batch(&["one", "two"]);
         events[0].event.headers.insert("timestamp".to_owned(), "7".to_owned());
+        events[1].event.headers.insert("id".to_owned(), String::new());
         assert!(sink.deliver(&events).await.unwrap_err().to_string().contains("404"));
         assert_eq!(sink.deliver(&events).await.unwrap(), Delivered::all());
         let (line, body) = asked.lock()[1].clone();

@@ -172,7 +172,10 @@ impl Rows {
             }
         }
         row.key.extend_from_slice(self.key_prefix.as_bytes());
-        match key.as_ref().or_else(|| event.headers.get(self.id_header.as_ref()?)) {
+        match key
+            .as_ref()
+            .or_else(|| event.headers.get(self.id_header.as_ref()?).filter(|id| !id.is_empty()))
+        {
             Some(key) => row.key.extend_from_slice(key.as_bytes()),
             None => write!(row.key, "{}", taken.id).expect("writing to a vector cannot fail"),
         }

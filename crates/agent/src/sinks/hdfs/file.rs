@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use dohle_service::clock::now_ms;
-use uuid::Uuid;
 
 use super::file_system::FileSystem;
 use super::web::{Cause, Trouble};
 use crate::event::Taken;
+use crate::id_tag;
 use crate::limits::EMPTY_FILES_REMEMBERED_MAX;
 use crate::settings::Settings;
 use crate::sinks::file_form::Form;
@@ -65,8 +65,6 @@ pub(super) struct Files {
     closed: VecDeque<Written>,
     /// Stands in the name of the last file.
     last_number: i64,
-    /// Stands there, too: other agents write into the same folders at the same time.
-    token: String,
 }
 
 struct Written {
@@ -95,7 +93,6 @@ impl Files {
             open: BTreeMap::new(),
             closed: VecDeque::new(),
             last_number: 0,
-            token: Uuid::new_v4().simple().to_string()[..8].to_owned(),
         }
     }
 
@@ -144,7 +141,8 @@ impl Files {
             self.close(&oldest.map(|(name, _)| name.clone()).unwrap_or_default());
         }
         self.last_number = now_ms().max(self.last_number + 1);
-        let number = format!("{}-{}", self.last_number, self.token);
+        // Other agents write into the same folders at the same time, and may be clones of this process.
+        let number = format!("{}-{:08x}", self.last_number, id_tag::random() as u32);
         self.open.insert(name.to_owned(), Written::new(name, &number, &self.rules));
     }
 

@@ -164,7 +164,18 @@ fn write_json(json: &[u8], out: &mut Vec<u8>) {
 }
 
 pub(super) fn write_text(text: &str, out: &mut Vec<u8>) {
-    serde_json::to_writer(out, text).expect("text can be written into memory");
+    // Ids and most lines need no escapes. Without an early exit, the compiler can vectorise the search.
+    let needs_escapes = text
+        .as_bytes()
+        .iter()
+        .fold(false, |found, &byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\'));
+    if needs_escapes {
+        serde_json::to_writer(out, text).expect("text can be written into memory");
+    } else {
+        out.push(b'"');
+        out.extend_from_slice(text.as_bytes());
+        out.push(b'"');
+    }
 }
 
 #[cfg(test)]

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
-use uuid::Uuid;
 
 use super::spool::explain;
 use crate::loss::{Loss, Losses};
 use crate::positions::{Place, Position};
 use crate::sources::file_head::Head;
+use crate::sources::line_ids::LineIds;
 use crate::sources::taildir::replace;
 
 const TRACKER: &str = "position.json";
@@ -27,8 +27,7 @@ pub(super) struct Current {
     tracker: PathBuf,
     /// Bytes that the channels have.
     pub(super) offset: u64,
-    /// Names this file in the ids of its events.
-    pub(super) token: String,
+    pub(super) ids: LineIds,
     head: Head,
     /// Size and time of change, and when they were first seen to be so.
     seen: (u64, SystemTime, Instant),
@@ -51,7 +50,7 @@ impl Current {
             inode: metadata.ino(),
             tracker: trackers.join(TRACKER),
             offset: 0,
-            token: Uuid::new_v4().simple().to_string(),
+            ids: LineIds::random(),
             head: Head::of(&file, metadata.len()).map_err(|error| explain(&path, &error))?,
             seen: (metadata.len(), metadata.modified()?, Instant::now()),
             is_delay_told: false,
@@ -64,7 +63,9 @@ impl Current {
                 && left.path == current.path
                 && left.is_of(&current.file)?
             {
-                (current.offset, current.token, current.tracker) = (left.offset, left.token, tracker);
+                (current.offset, current.ids, current.tracker) = (left.offset, left.ids, tracker);
+                current.ids.seal(metadata.len());
+                current.ids.renew(current.offset);
                 break;
             }
         }
@@ -82,7 +83,7 @@ impl Current {
                     self.path.display()
                 );
                 self.record_unread(losses, "the file was overwritten before it was read");
-                (self.offset, self.token) = (0, Uuid::new_v4().simple().to_string());
+                (self.offset, self.ids) = (0, LineIds::random());
             }
             self.seen = (metadata.len(), metadata.modified()?, Instant::now());
             self.head = Head::of(&self.file, metadata.len()).map_err(|error| explain(&self.path, &error))?;
@@ -129,16 +130,16 @@ impl Current {
     }
 
     pub(super) fn save(&self) -> io::Result<()> {
-        let content = json!({
+        let mut content = json!({
             "file": self.path.to_string_lossy(),
             "inode": self.inode,
             "offset": self.offset,
-            "token": self.token,
             "headBytes": self.head.bytes,
             "headCrc": self.head.crc,
             "length": self.seen.0,
             "completed": self.completed_at.is_some(),
         });
+        self.ids.write(&mut content);
         replace(&self.tracker, content.to_string().as_bytes()).map_err(|error| explain(&self.tracker, &error))
     }
 
@@ -173,7 +174,7 @@ struct Tracker {
     path: PathBuf,
     inode: u64,
     offset: u64,
-    token: String,
+    ids: LineIds,
     /// How the file begins: the next one may get its name and its inode.
     head: Head,
     /// Version 0.2.0 does not store it.
@@ -185,16 +186,17 @@ impl Tracker {
     /// Nothing if it cannot be read: then the file is read from its start.
     fn load(tracker: &Path) -> Option<Tracker> {
         let content: Value = serde_json::from_slice(&fs::read(tracker).ok()?).ok()?;
+        let length = content["length"].as_u64().unwrap_or(0);
         Some(Tracker {
             path: content["file"].as_str()?.into(),
             inode: content["inode"].as_u64()?,
             offset: content["offset"].as_u64()?,
-            token: content["token"].as_str()?.to_owned(),
+            ids: LineIds::read(&content, length)?,
             head: Head {
                 bytes: content["headBytes"].as_u64()? as usize,
                 crc: content["headCrc"].as_u64()? as u32,
             },
-            length: content["length"].as_u64().unwrap_or(0),
+            length,
             is_completed: content["completed"] == true,
         })
     }

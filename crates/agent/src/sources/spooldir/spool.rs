@@ -18,10 +18,12 @@ use super::listing::Listing;
 use super::writers::Writers;
 use crate::counters::SourceCounters;
 use crate::event::Event;
+use crate::id_tag::Digest;
 use crate::limits::FOLDER_LISTED_EVERY;
 use crate::loss::Losses;
 use crate::pattern::Pattern;
 use crate::sources::file_events::{EventReader, Writer};
+use crate::sources::line_ids::LineIds;
 
 /// Files with a stalled writer that are put aside. A further one holds up the files behind it.
 const STALLED_FILES_MAX: usize = 64;
@@ -99,18 +101,19 @@ pub(super) struct Spool {
 pub(super) struct Batch {
     parts: Vec<(u64, Bytes)>,
     headers: BTreeMap<String, String>,
-    /// A header, and what its value begins with.
-    id: Option<(String, String)>,
+    /// A header, and the source of its values.
+    id: Option<(String, LineIds)>,
     /// Where the next ones begin.
     pub(super) end: u64,
 }
 
 impl Batch {
     pub(super) fn events(&self) -> Vec<Event> {
+        let mut digest = Digest::default();
         let event = |(offset, body): &(u64, Bytes)| {
             let mut headers = self.headers.clone();
-            if let Some((name, token)) = &self.id {
-                headers.insert(name.clone(), format!("{token}-{offset}"));
+            if let Some((name, ids)) = &self.id {
+                headers.insert(name.clone(), ids.of(*offset, body, &mut digest));
             }
             let body = body.clone();
             Event { headers, body }
@@ -338,7 +341,7 @@ impl Spool {
         if let (Some(name), Some(file)) = (&self.choices.name_header, current.path.file_name()) {
             headers.insert(name.clone(), file.to_string_lossy().into_owned());
         }
-        let id = self.choices.id_header.clone().map(|name| (name, current.token.clone()));
+        let id = self.choices.id_header.clone().map(|name| (name, current.ids.clone()));
         Ok(Some(Batch { parts, headers, id, end }))
     }
 

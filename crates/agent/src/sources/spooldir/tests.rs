@@ -94,7 +94,8 @@ async fn a_file_that_was_left_in_the_middle_goes_on_with_the_same_ids() {
     let (token, _) = first[0].headers["id"].split_once('-').unwrap();
     let number: usize = String::from_utf8_lossy(&next[0].body).parse().unwrap();
     assert!(number > 10, "what the channel has does not come again");
-    assert_eq!(next[0].headers["id"], format!("{token}-{}", 101 * number));
+    let tag = crate::id_tag::Digest::default().number(0).bytes(&next[0].body).finish();
+    assert_eq!(next[0].headers["id"], format!("{token}-{}.{tag:x}", 101 * number));
 }
 
 #[tokio::test]

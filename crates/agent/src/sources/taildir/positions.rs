@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::fingerprint::{Fingerprint, Span};
 use crate::sources::file_head::Head;
+use crate::sources::line_ids::LineIds;
 
 /// What is known of one file. It passes to a copy when the file is truncated or compressed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,8 +24,8 @@ pub(super) struct Position {
     pub(super) path: PathBuf,
     /// Another file may get its inode. Empty in Flume's positions.
     pub(super) fingerprint: Fingerprint,
-    /// Names this file in the ids of its events.
-    pub(super) token: Option<String>,
+    /// The ids of its events, once `idHeader` has needed one.
+    pub(super) ids: Option<LineIds>,
     /// Bytes of text that the file is known to have had. Flume and version 0.2.0 do not store it.
     pub(super) length: Option<u64>,
     /// The size of a gzip file when `length` was measured.
@@ -82,7 +83,7 @@ fn read(entry: &Value) -> Option<Position> {
             head: checksum("headBytes", "headCrc").map(|(bytes, crc)| Head { bytes, crc }),
             end: end.map(|(offset, (bytes, crc))| Span { offset, bytes, crc }),
         },
-        token: entry["token"].as_str().map(str::to_owned),
+        ids: LineIds::read(entry, offset("length").unwrap_or(0)),
         length: offset("length"),
         gzip_size: offset("gzipSize"),
         is_rotated: entry["rotated"] == true,
@@ -104,8 +105,10 @@ pub(super) fn save<'a>(path: &Path, positions: impl Iterator<Item = &'a Position
             entry["endBytes"] = end.bytes.into();
             entry["endCrc"] = end.crc.into();
         }
+        if let Some(ids) = &position.ids {
+            ids.write(&mut entry);
+        }
         let optional = [
-            ("token", position.token.as_deref().map(Value::from)),
             ("length", position.length.map(Value::from)),
             ("gzipSize", position.gzip_size.map(Value::from)),
             ("rotated", position.is_rotated.then_some(Value::Bool(true))),
@@ -123,7 +126,7 @@ pub(super) fn save<'a>(path: &Path, positions: impl Iterator<Item = &'a Position
 }
 
 /// Writes a file beside the old one, and puts it into its place when it is safe.
-pub(in crate::sources) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let folder = folder_of(path);
     fs::create_dir_all(folder)?;
     let mut beside = path.as_os_str().to_owned();
@@ -162,7 +165,7 @@ mod tests {
                     crc: 3,
                 }),
             },
-            token: Some("t".to_owned()),
+            ids: Some(LineIds::random()),
             length: Some(8),
             gzip_size: Some(30),
             is_rotated: true,

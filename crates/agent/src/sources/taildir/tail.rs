@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
-use uuid::Uuid;
 
 use super::content::{Format, OpenFiles};
 use super::group::Group;
@@ -25,10 +24,12 @@ use super::names;
 use super::position_file::{Location, PositionFile};
 use super::tailed::{Name, Serial, Stage, Tailed};
 use crate::event::Event;
+use crate::id_tag::Digest;
 use crate::loss::{Loss, Losses};
 use crate::positions as shown;
 use crate::sources::file_events::{EventReader, Writer};
 use crate::sources::file_lines::FileLines;
+use crate::sources::line_ids::LineIds;
 use later::Interrupted;
 use missing::{Cause, Missing};
 
@@ -104,19 +105,20 @@ pub(super) struct Batch {
     lines: Vec<(u64, Bytes)>,
     headers: BTreeMap<String, String>,
     offset_header: Option<String>,
-    /// A header, and what its value begins with.
-    id: Option<(String, String)>,
+    /// A header, and the source of its values.
+    id: Option<(String, LineIds)>,
 }
 
 impl Batch {
     pub(super) fn events(&self) -> Vec<Event> {
+        let mut digest = Digest::default();
         let event = |(offset, body): &(u64, Bytes)| {
             let mut headers = self.headers.clone();
             if let Some(name) = &self.offset_header {
                 headers.insert(name.clone(), offset.to_string());
             }
-            if let Some((name, token)) = &self.id {
-                headers.insert(name.clone(), format!("{token}-{offset}"));
+            if let Some((name, ids)) = &self.id {
+                headers.insert(name.clone(), ids.of(*offset, body, &mut digest));
             }
             Event {
                 headers,
@@ -289,13 +291,16 @@ impl Tail {
         if let Some(name) = &self.choices.file_header {
             headers.insert(name.clone(), file.position.path.to_string_lossy().into_owned());
         }
-        let is_new = self.choices.id_header.is_some() && file.position.token.is_none();
-        if is_new {
-            file.position.token = Some(Uuid::new_v4().simple().to_string());
-        }
-        let token = file.position.token.clone();
+        let needs_ids = self.choices.id_header.is_some() && file.position.ids.as_ref().is_none_or(LineIds::is_sealed);
         self.has_news = true;
-        if is_new {
+        if needs_ids {
+            file.position.ids.get_or_insert_with(LineIds::random);
+            // All files at once, so that a start costs one write of the positions.
+            for Tailed { position, .. } in self.files.values_mut() {
+                if let Some(ids) = &mut position.ids {
+                    ids.renew(position.offset);
+                }
+            }
             // Known before its first event is: after a crash the same lines get the same ids.
             self.save();
         }
@@ -304,7 +309,7 @@ impl Tail {
             lines: found.lines,
             headers,
             offset_header: self.choices.offset_header.clone(),
-            id: self.choices.id_header.clone().zip(token),
+            id: self.choices.id_header.clone().zip(self.files[&serial].position.ids.clone()),
         }
     }
 
@@ -369,6 +374,12 @@ impl Tail {
         }
         self.missing.values_mut().for_each(Missing::hurry);
         self.find_missing();
+        for Tailed { position, .. } in self.files.values_mut() {
+            if let (Some(ids), Some(length)) = (&mut position.ids, position.length) {
+                ids.seal(length);
+                self.has_news = true;
+            }
+        }
         self.save();
     }
 

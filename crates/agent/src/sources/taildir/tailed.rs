@@ -267,6 +267,9 @@ impl Tailed {
             self.seen = None;
         }
         self.take_over(known);
+        if let (Some(ids), Format::Text) = (&mut self.position.ids, self.format) {
+            ids.seal(metadata.len());
+        }
         (self.position.length, self.position.fingerprint) = (known.length, known.fingerprint);
         (self.position.offset, self.position.gzip_size) = (known.offset, known.gzip_size);
         Ok(true)
@@ -275,7 +278,7 @@ impl Tailed {
     /// Continues from the position of the file that this is a copy of.
     pub(super) fn take_over(&mut self, known: &Position) {
         self.position.offset = known.offset.min(self.position.length.unwrap_or(0));
-        self.position.token.clone_from(&known.token);
+        self.position.ids.clone_from(&known.ids);
         self.position.is_ignored = known.is_ignored;
         if self.name != Name::Listed {
             self.position.path.clone_from(&known.path);

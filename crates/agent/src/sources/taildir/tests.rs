@@ -238,3 +238,37 @@ fn a_folder_that_is_away_for_a_while_is_not_read_again() {
     append(&folder.join("a.log"), "3\n");
     assert_eq!(read(&mut second), ["3"]);
 }
+
+#[test]
+fn clones_of_a_machine_give_their_own_lines_different_ids() {
+    // After a kill, a line that is there at the start may have been sent, and only its text can tell the clones apart.
+    for (is_killed, at_boot) in [(false, ["up\n", "up\n"]), (true, ["a1\n", "b2\n"])] {
+        let folder = tempfile::tempdir().unwrap();
+        let [log, positions] = ["a.log", "positions.json"].map(|name| folder.path().join(name));
+        append(&log, "image\n");
+        let mut original = tail(folder.path(), |_| {});
+        let mut ids = std::collections::BTreeSet::from([original.next_after_look().unwrap().events()[0].headers["id"].clone()]);
+        if !is_killed {
+            original.stop();
+        }
+        let image = fs::read(&positions).unwrap();
+        for line in at_boot {
+            fs::write(&positions, &image).unwrap();
+            fs::write(&log, format!("image\n{line}")).unwrap();
+            let mut clone = tail(folder.path(), |_| {});
+            for _ in 0..2 {
+                ids.extend(
+                    clone
+                        .next_after_look()
+                        .unwrap()
+                        .events()
+                        .iter()
+                        .map(|event| event.headers["id"].clone()),
+                );
+                clone.commit();
+                append(&log, "the same on both\n");
+            }
+        }
+        assert_eq!(ids.len(), 1 + 2 + 2, "{ids:?}");
+    }
+}
