@@ -70,6 +70,8 @@ struct Attempt<'a> {
     fallbacks: BTreeMap<usize, (Layout, String)>,
     /// The events that have been sent again with a time field.
     stamped: BTreeSet<usize>,
+    /// The data streams whose time field was unknown when the attempt began.
+    new_streams: BTreeSet<String>,
     /// To be sent again at once, as different documents.
     rewritten: Vec<usize>,
     /// To be sent again after a pause, and the latest reason.
@@ -317,15 +319,7 @@ impl OpenSearch {
                 _ => return Err(Failure::new(format!("the cluster responded with {}", answer.summary()))),
             }
             for (place, verdict, reason) in verdict::unwritten(&answer.body, part.len()).map_err(Failure::new)? {
-                match verdict {
-                    Verdict::NoTimestamp(field) if attempt.stamped.insert(part[place]) => {
-                        let headers = &attempt.batch[part[place]].event.headers;
-                        let stream = self.documents.index_name(headers, attempt.arrival_ms);
-                        self.documents.timestamp_fields.insert(stream, field);
-                        attempt.rewritten.push(part[place]);
-                    }
-                    verdict => attempt.settle(&self.documents, part[place], &verdict, reason),
-                }
+                attempt.settle(&mut self.documents, part[place], &verdict, reason);
             }
         }
         Ok(())
@@ -339,6 +333,7 @@ impl<'a> Attempt<'a> {
             arrival_ms,
             fallbacks: BTreeMap::new(),
             stamped: BTreeSet::new(),
+            new_streams: BTreeSet::new(),
             rewritten: Vec::new(),
             waiting: Vec::new(),
             reason: String::new(),
@@ -350,17 +345,44 @@ impl<'a> Attempt<'a> {
         self.fallbacks.get(&place).map(|(layout, _)| *layout).unwrap_or_default()
     }
 
+    /// Changes how the event is written, if that may get it accepted. Each change is tried once.
+    fn rewrite(&mut self, documents: &mut Documents, place: usize, verdict: &Verdict, reason: &str) -> bool {
+        let event = &self.batch[place].event;
+        let index = documents.index_name(&event.headers, self.arrival_ms);
+        let missing_field = match verdict {
+            Verdict::NoTimestamp(field) => Some(field.as_str()),
+            // Only data streams have a failure store.
+            Verdict::FailureStore if documents.timestamp_field(&index).is_none() || self.new_streams.contains(&index) => Some(TIMESTAMP),
+            _ => None,
+        };
+        if let Some(field) = missing_field
+            && self.stamped.insert(place)
+        {
+            documents.timestamp_fields.insert(index.clone(), field.to_owned());
+            self.new_streams.insert(index);
+            return true;
+        }
+        let layout = match verdict {
+            Verdict::Mapping | Verdict::FieldLimit => self.layout(place).fallback(documents.form, event, reason),
+            Verdict::FailureStore => self.layout(place).next_guess(documents.form, event),
+            _ => None,
+        };
+        if let Some(layout) = layout {
+            self.fallbacks.entry(place).or_insert_with(|| (layout, reason.to_owned())).0 = layout;
+        }
+        layout.is_some()
+    }
+
     /// Decides what happens to an event that was not written.
-    fn settle(&mut self, documents: &Documents, place: usize, verdict: &Verdict, mut reason: String) {
+    fn settle(&mut self, documents: &mut Documents, place: usize, verdict: &Verdict, mut reason: String) {
+        if self.rewrite(documents, place, verdict, &reason) {
+            return self.rewritten.push(place);
+        }
         let taken = &self.batch[place];
-        if matches!(verdict, Verdict::Mapping | Verdict::FieldLimit) {
-            if let Some(layout) = self.layout(place).fallback(documents.form, &taken.event, &reason) {
-                self.fallbacks.entry(place).or_insert((layout, reason)).0 = layout;
-                return self.rewritten.push(place);
-            }
-            if let Some((_, first)) = self.fallbacks.remove(&place) {
-                reason = format!("{first}; and as text: {reason}");
-            }
+        if matches!(verdict, Verdict::Mapping | Verdict::FieldLimit)
+            && let Some((_, first)) = self.fallbacks.remove(&place)
+        {
+            reason = format!("{first}; and as text: {reason}");
         }
         let is_outage = match verdict {
             Verdict::ClusterUnavailable => true,

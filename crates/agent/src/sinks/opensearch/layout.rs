@@ -37,6 +37,33 @@ const CURED_BY_RENAMING: [&str; 8] = [
 ];
 
 impl Layout {
+    /// The layout to try after a rejection without a reason; `None` if none is left.
+    pub(super) fn next_guess(self, form: Form, event: &Event) -> Option<Layout> {
+        use Encoding::{Detected, Renamed, Text};
+        let has_object = is_object(&event.body) || event.headers.values().any(|value| is_object(value.as_bytes()));
+        let has_headers = !event.headers.is_empty();
+        let guesses = [
+            (Text, Text, has_object),
+            (Detected, Renamed, has_headers),
+            (Renamed, Detected, true),
+            (Renamed, Renamed, has_headers),
+        ];
+        let useful = guesses.into_iter().filter(|(.., is_useful)| *is_useful && form != Form::Body);
+        useful
+            .map(|(body, headers, _)| Layout { body, headers })
+            .find(|guess| guess.rank() > self.rank())
+    }
+
+    /// Grows with every guess and every fallback, so that no layout is tried twice.
+    fn rank(self) -> u8 {
+        let weight = |encoding, renamed| match encoding {
+            Encoding::Detected => 0,
+            Encoding::Text => 1,
+            Encoding::Renamed => renamed,
+        };
+        weight(self.body, 4) + weight(self.headers, 3)
+    }
+
     /// The layout to try after `error`; `None` if none is left. Every call gives up something, so there are at most four.
     pub(super) fn fallback(self, form: Form, event: &Event, error: &str) -> Option<Layout> {
         let body_field = match form {

@@ -230,3 +230,34 @@ fn what_cannot_work_is_said_by_key() {
         assert!(problems.iter().any(|problem| problem.contains(words)), "{problems:?}");
     }
 }
+
+/// The response of a data stream that puts into its failure store what `fits` does not accept, given the action and the document.
+fn with_failure_store(request: &str, fits: fn(&Value, &Value) -> bool) -> (u16, String) {
+    let lines: Vec<Value> = request.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let item = |pair: &[Value]| match pair[1][TIMESTAMP].is_string() && fits(&pair[0]["create"], &pair[1]) {
+        true => json!({"create": {"status": 201}}),
+        false => json!({"create": {"status": 201, "failure_store": "used"}}),
+    };
+    let items: Vec<Value> = lines.chunks(2).map(item).collect();
+    (200, json!({"errors": false, "items": items}).to_string())
+}
+
+#[tokio::test]
+async fn a_document_in_the_failure_store_is_sent_in_another_layout_or_refused() {
+    let answers: Answers = |_, request| {
+        with_failure_store(request, |_, document| {
+            !document["body"].is_object() && !document.to_string().contains("bad")
+        })
+    };
+    let (mut sink, asked) = sink(answers, &[("serializer", "dynamic")]).await;
+    assert_eq!(sink.deliver(&batch(&["a", "b"])).await.unwrap(), Delivered::all());
+    assert_eq!(last_document(&asked), json!({"body": "b"}));
+    assert_eq!(sink.deliver(&batch(&["{}"])).await.unwrap(), Delivered::all());
+    assert_eq!(last_document(&asked), json!({"body": "{}"}));
+    let refused = sink.deliver(&batch(&["good", "bad"])).await.unwrap().refused;
+    assert!(
+        matches!(&refused[..], [(1, reason)] if reason.contains("failure store")),
+        "{refused:?}"
+    );
+    assert!(asked.lock()[0].0.contains("items.*.failure_store"));
+}

@@ -6,8 +6,7 @@
 use serde_json::Value;
 
 /// Only what is looked at, so that the answer to a thousand documents is short.
-pub(super) const ANSWER_FILTER: &str =
-    "errors,items.*.status,items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason,items.*.error.header";
+pub(super) const ANSWER_FILTER: &str = "errors,items.*.status,items.*.failure_store,items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason,items.*.error.header";
 
 /// Why a document was not written.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +24,8 @@ pub(super) enum Verdict {
     FieldLimit,
     /// A data stream requires this field.
     NoTimestamp(String),
+    /// A data stream has acknowledged it, but only put it into its failure store. The response does not say why.
+    FailureStore,
     /// It will never be accepted.
     Invalid,
     /// The document or the index may be at fault.
@@ -83,13 +84,13 @@ const REQUEST_REASONS: [&str; 7] = [
 
 /// The documents that were not written, by their place in the request, with the server's reason.
 pub(super) fn unwritten(answer: &[u8], documents: usize) -> Result<Vec<(usize, Verdict, String)>, String> {
-    if answer.starts_with(b"{\"errors\":false") {
+    if answer.starts_with(b"{\"errors\":false") && memchr::memmem::find(answer, b"failure_store").is_none() {
         return Ok(Vec::new());
     }
     let answer: Value = serde_json::from_slice(answer).map_err(|error| format!("its response is not JSON: {error}"))?;
     match (&answer["errors"], &answer["items"]) {
-        (Value::Bool(false), _) => Ok(Vec::new()),
-        (Value::Bool(true), Value::Array(items)) if items.len() == documents => {
+        (Value::Bool(false), Value::Null) => Ok(Vec::new()),
+        (Value::Bool(_), Value::Array(items)) if items.len() == documents => {
             let judged = items.iter().map(judge).enumerate();
             Ok(judged
                 .filter_map(|(index, judged)| judged.map(|(verdict, text)| (index, verdict, text)))
@@ -102,6 +103,10 @@ pub(super) fn unwritten(answer: &[u8], documents: usize) -> Result<Vec<(usize, V
 fn judge(item: &Value) -> Option<(Verdict, String)> {
     let result = item.as_object().and_then(|item| item.values().next()).unwrap_or(&Value::Null);
     let status = result["status"].as_u64().unwrap_or_default();
+    if result["failure_store"] == "used" {
+        let reason = "the data stream redirected the document to its failure store; search STREAM::failures for the cause";
+        return Some((Verdict::FailureStore, reason.to_owned()));
+    }
     // 409: an earlier attempt wrote the document, and its response was lost.
     if matches!(status, 200..=299 | 409) {
         return None;
