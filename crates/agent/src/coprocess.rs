@@ -10,6 +10,7 @@ use crate::event::{Event, Taken};
 use crate::failure::Failure;
 use crate::limits;
 use crate::settings::Settings;
+use crate::surrogates;
 
 mod process;
 mod protocol;
@@ -70,7 +71,8 @@ impl Coprocess {
         self.last_batch += 1;
         let batch = self.last_batch;
         let request = protocol::request(batch, events.iter().map(|taken| (&taken.event, Some(&taken.id))));
-        self.call(&request, |line| protocol::stored(line, batch, events.len())).await
+        self.call(&request, |line| protocol::stored(&surrogates::repair(line), batch, events.len()))
+            .await
     }
 
     /// Closes the child's input, and kills it if it does not exit in time.

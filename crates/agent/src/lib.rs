@@ -48,6 +48,7 @@ mod sinks;
 mod source;
 mod sources;
 mod start;
+mod surrogates;
 mod template;
 mod this_machine;
 mod zone;

@@ -125,6 +125,9 @@ pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// A bulk request ends with the document that reaches this size. Servers take 100 MB by default.
 pub(crate) const BULK_BYTES: usize = 10 * 1024 * 1024;
 
+/// Above this size, a bulk request may fail for its size without saying so: with 429, or on a connection that a proxy closes.
+pub(crate) const BULK_LARGE_BYTES: usize = 1024 * 1024;
+
 /// Documents that a cluster has no room for are sent again so often before the whole batch is, with a pause that doubles.
 pub(crate) const BULK_ROUNDS_MAX: u32 = 4;
 pub(crate) const BULK_PAUSE: Duration = Duration::from_millis(100);

@@ -88,3 +88,16 @@ async fn a_missing_program_is_named() {
     assert!(failure.starts_with("\"/no/such/program\" cannot be started") && !failure.contains("secret"));
     assert!(settings.finish()[0].reason.contains("shell=/bin/sh -c"));
 }
+
+#[tokio::test]
+async fn a_rejection_may_quote_half_a_surrogate_pair() {
+    let folder = tempfile::tempdir().unwrap();
+    let response = r#"{"batch":1,"ok":true,"rejected":[{"index":0,"reason":"\ud83d"}]}"#;
+    let mut child = script(folder.path(), &format!("read -r batch; printf '%s\\n' '{response}'; cat"));
+    let taken = Taken {
+        event: Event::new("a"),
+        id: crate::event::EventId::parse("c-0-0").unwrap(),
+    };
+    assert_eq!(child.store(&[taken]).await.unwrap(), [(0, "\u{fffd}".to_owned())]);
+    child.close().await;
+}

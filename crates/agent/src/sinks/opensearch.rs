@@ -4,6 +4,7 @@
 //! from taking documents (429, 5xx, missing rights, blocked indices, a broken connection) is waited out; a document that can never be taken is
 //! refused with the cluster's reason, and the others go on. They also go on past an event whose own index is unavailable, which is deferred.
 
+mod cluster;
 mod document;
 mod layout;
 mod verdict;
@@ -14,29 +15,24 @@ use bytes::Bytes;
 use dohle_service::clock::now_ms;
 use dohle_text::date_format::format_ms;
 use futures_util::future::BoxFuture;
-use hyper::header::{AUTHORIZATION, HeaderValue};
-use hyper::{Method, StatusCode};
 
-use super::http_client::HttpClient;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
-use crate::limits::{BULK_BYTES, BULK_PAUSE, BULK_ROUNDS_MAX};
+use crate::limits::{BULK_BYTES, BULK_LARGE_BYTES, BULK_PAUSE, BULK_ROUNDS_MAX};
 use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
 use crate::template::{Template, timestamp_ms};
 use crate::zone::Zone;
+use cluster::{Cluster, Outcome};
 use document::{Form, TIMESTAMP};
 use layout::Layout;
 use verdict::Verdict;
-
-const PORT: u16 = 9200;
 
 /// Data streams whose time field is remembered. Beyond that, they are forgotten and have to ask again.
 const STREAMS_MAX: usize = 10_000;
 
 struct OpenSearch {
-    client: HttpClient,
-    path: String,
+    cluster: Cluster,
     documents: Documents,
     batch_size: usize,
     arrivals: Arrivals,
@@ -81,27 +77,7 @@ struct Attempt<'a> {
 }
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
-    let hosts = settings.text_or("hostNames", "");
-    if hosts.contains(":9300") {
-        settings.refuse(
-            "hostNames",
-            "9300 is the port of the transport protocol, which clusters no longer offer to clients; use the HTTP port, 9200",
-        );
-    }
-    let mut client = HttpClient::read(settings, "hostNames", PORT, 60_000);
-    if let Some(key) = settings.optional("apiKey") {
-        match HeaderValue::try_from(format!("ApiKey {key}")) {
-            Ok(mut value) => {
-                value.set_sensitive(true);
-                client.headers.insert(AUTHORIZATION, value);
-            }
-            Err(_) => settings.refuse("apiKey", "it must be the encoded form of the key, without spaces"),
-        }
-    }
-    let pipeline = settings.optional("pipeline").map_or_else(String::new, |name| {
-        let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
-        format!("&pipeline={name}")
-    });
+    let cluster = Cluster::read(settings);
     if settings.optional("ttl").is_some() {
         settings.warn(
             "ttl",
@@ -113,8 +89,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         settings.optional(key);
     }
     Some(Box::new(OpenSearch {
-        client,
-        path: format!("/_bulk?filter_path={}{pipeline}", verdict::ANSWER_FILTER),
+        cluster,
         documents: Documents::read(settings)?,
         batch_size: settings.number("batchSize", 1000, 1..=100_000),
         arrivals: Arrivals::default(),
@@ -294,32 +269,27 @@ impl OpenSearch {
     async fn send(&mut self, attempt: &mut Attempt<'_>, events: Vec<usize>) -> Result<(), Failure> {
         // The last part is sent first; order does not matter to an index.
         let mut parts = vec![events];
+        let mut suspects = BTreeSet::new();
         while let Some(mut part) = parts.pop() {
             let (body, rest) = self.documents.request(attempt, &mut part);
             parts.extend((!rest.is_empty()).then_some(rest));
             if part.is_empty() {
                 continue;
             }
-            let answer = self.client.send(&Method::POST, &self.path, "application/x-ndjson", body).await?;
-            match (answer.status, &part[..]) {
-                (StatusCode::OK, _) => {}
-                (StatusCode::BAD_REQUEST, _) if !verdict::is_about_documents(&answer.body) => {
-                    return Err(Failure::new(format!("the request was rejected with {}", answer.summary())));
+            match (self.cluster.write(body, part.len()).await?, &part[..]) {
+                (Outcome::Processed(unwritten), _) => {
+                    for (place, verdict, reason) in unwritten {
+                        attempt.settle(&mut self.documents, part[place], &verdict, reason);
+                    }
                 }
-                // One of them spoils the request, or all are too much at once.
-                (StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE, [index]) => {
-                    attempt.delivered.refused.push((*index, answer.summary()));
-                    continue;
-                }
-                (StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE, _) => {
+                (Outcome::Rejected(reason), [place]) => attempt.delivered.refused.push((*place, reason)),
+                // An outage may just have ended.
+                (Outcome::Suspect(_), [place]) if suspects.insert(*place) => parts.push(part),
+                (Outcome::Suspect(failure), [place]) => attempt.delivered.deferred.push((*place, failure.to_string())),
+                _ => {
                     let half = part.split_off(part.len() / 2);
                     parts.extend([half, part]);
-                    continue;
                 }
-                _ => return Err(Failure::new(format!("the cluster responded with {}", answer.summary()))),
-            }
-            for (place, verdict, reason) in verdict::unwritten(&answer.body, part.len()).map_err(Failure::new)? {
-                attempt.settle(&mut self.documents, part[place], &verdict, reason);
             }
         }
         Ok(())
@@ -386,6 +356,8 @@ impl<'a> Attempt<'a> {
         }
         let is_outage = match verdict {
             Verdict::ClusterUnavailable => true,
+            // A node never has room for a document above its limit of indexing memory.
+            Verdict::Overloaded => taken.event.size() <= BULK_LARGE_BYTES,
             // Old indices often live on nodes of their own.
             Verdict::DiskFull => !documents.was_late(taken, self.arrival_ms),
             Verdict::IndexUnavailable | Verdict::InvalidIndexName => documents.is_for_current_index(taken, self.arrival_ms),
@@ -396,7 +368,7 @@ impl<'a> Attempt<'a> {
             self.reason = reason;
         } else if matches!(
             verdict,
-            Verdict::IndexUnavailable | Verdict::DiskFull | Verdict::FieldLimit | Verdict::Unclear
+            Verdict::IndexUnavailable | Verdict::DiskFull | Verdict::FieldLimit | Verdict::Overloaded | Verdict::Unclear
         ) {
             self.delivered.deferred.push((place, reason));
         } else {

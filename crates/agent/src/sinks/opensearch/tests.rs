@@ -54,9 +54,10 @@ async fn an_outage_is_a_failure_whatever_the_cluster_says() {
         0 => (429, "too much".to_owned()),
         1 => (401, "who?".to_owned()),
         2 => (503, String::new()),
-        3 => (200, "<html>".to_owned()),
-        4 => (400, "<html>a proxy".to_owned()),
-        5 => (400, refusal("pipeline with id [p] does not exist")),
+        // Also for the empty request that follows.
+        3 | 4 => (200, "<html>".to_owned()),
+        5 | 6 => (400, "<html>a proxy".to_owned()),
+        7 => (400, refusal("pipeline with id [p] does not exist")),
         _ => (200, answer(&[201])),
     };
     let (mut sink, _) = sink(answers, &[]).await;
@@ -260,4 +261,49 @@ async fn a_document_in_the_failure_store_is_sent_in_another_layout_or_refused() 
         "{refused:?}"
     );
     assert!(asked.lock()[0].0.contains("items.*.failure_store"));
+}
+
+#[tokio::test]
+async fn errors_may_quote_anything() {
+    let answers: Answers = |number, _| match number {
+        0 => (200, answer(&[400]).replace("\"r\"", r#""cut \ud83d""#)),
+        _ => (400, refusal(r"Validation Failed: 1: id [Content-Type \ude00] is too long")),
+    };
+    let (mut sink, _) = sink(answers, &[]).await;
+    for words in ["cut \u{fffd}", "is too long"] {
+        assert!(sink.deliver(&batch(&["a"])).await.unwrap().refused[0].1.contains(words));
+    }
+}
+
+#[tokio::test]
+async fn an_event_that_fails_whole_requests_is_deferred_alone() {
+    let answers: Answers = |_, request| match request.split_once("fails with ") {
+        Some((_, status)) => (status[..3].parse().unwrap(), "<html>".to_owned()),
+        None if request.contains("no room") => (200, answer(&[201, 429, 201])),
+        None if request == "\n" => (
+            400,
+            refusal("no requests added").replace("illegal_argument", "action_request_validation"),
+        ),
+        None => (200, answer(&vec![201; request.lines().count() / 2])),
+    };
+    let (mut sink, asked) = sink(answers, &[]).await;
+    let large = ["fails with 429", "no room"].map(|text| text.to_owned() + &" ".repeat(BULK_LARGE_BYTES));
+    for body in ["fails with 200", "fails with 403", "fails with 500", &large[0], &large[1]] {
+        let Delivered { refused, deferred } = sink.deliver(&batch(&["first", body, "last"])).await.unwrap();
+        assert!(refused.is_empty() && matches!(deferred[..], [(1, _)]), "{refused:?} {deferred:?}");
+        assert!(asked.lock().last().unwrap().1.contains("last"));
+    }
+    for body in ["fails with 429", "fails with 503", "fails with 401"] {
+        assert!(sink.deliver(&batch(&[body])).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn any_timestamp_makes_an_index_name() {
+    let (mut sink, _) = sink(|_, _| (200, answer(&[201])), &[("indexName", "%a%B%c%D%e%I%j%p%s%t%y%z")]).await;
+    for time_ms in [i64::MIN, -1, i64::MAX] {
+        let mut events = batch(&["a"]);
+        events[0].event.headers.insert("timestamp".to_owned(), time_ms.to_string());
+        assert_eq!(sink.deliver(&events).await.unwrap(), Delivered::all());
+    }
 }

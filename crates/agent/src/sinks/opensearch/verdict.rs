@@ -5,14 +5,18 @@
 
 use serde_json::Value;
 
+use crate::surrogates;
+
 /// Only what is looked at, so that the answer to a thousand documents is short.
 pub(super) const ANSWER_FILTER: &str = "errors,items.*.status,items.*.failure_store,items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason,items.*.error.header";
 
 /// Why a document was not written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Overload, a missing shard or pipeline.
+    /// A missing shard or pipeline.
     ClusterUnavailable,
+    /// A queue or the memory of a node is full.
+    Overloaded,
     /// Its index is read-only because a node that holds it has a full disk.
     DiskFull,
     /// Its index accepts no documents now, but others may.
@@ -43,15 +47,28 @@ const INDEX_ERRORS: [&str; 6] = [
 ];
 
 /// The same, for errors of general types: how their reasons begin. Further on, a reason may quote an event, which must not stop the channel.
-const INDEX_REASONS: [&str; 8] = [
+const INDEX_REASONS: [&str; 7] = [
     "no write index is defined",
     "alias [",
     "Alias [",
     "Validation Failed: 1: this action would add",
-    "Failed to parse mapping",
     "unknown setting",
     "index request with op_type",
     "only write ops with an op_type",
+];
+
+/// Parts of the types of errors with status 500 that no document causes.
+const NODE_ERRORS: [&str; 10] = [
+    "node_",
+    "i_o_",
+    "file",
+    "corrupt",
+    "shard",
+    "transport",
+    "translog",
+    "timeout",
+    "closed",
+    "engine",
 ];
 
 const MAPPING_ERRORS: [&str; 4] = [
@@ -87,7 +104,8 @@ pub(super) fn unwritten(answer: &[u8], documents: usize) -> Result<Vec<(usize, V
     if answer.starts_with(b"{\"errors\":false") && memchr::memmem::find(answer, b"failure_store").is_none() {
         return Ok(Vec::new());
     }
-    let answer: Value = serde_json::from_slice(answer).map_err(|error| format!("its response is not JSON: {error}"))?;
+    let answer: Value =
+        serde_json::from_slice(&surrogates::repair(answer)).map_err(|error| format!("its response is not JSON: {error}"))?;
     match (&answer["errors"], &answer["items"]) {
         (Value::Bool(false), Value::Null) => Ok(Vec::new()),
         (Value::Bool(_), Value::Array(items)) if items.len() == documents => {
@@ -125,8 +143,9 @@ fn judge(item: &Value) -> Option<(Verdict, String)> {
         403 if kind == "cluster_block_exception" && !reason.starts_with("index [") => Verdict::ClusterUnavailable,
         403 | 404 => Verdict::IndexUnavailable,
         429 if kind == "cluster_block_exception" && reason.starts_with("index [") => Verdict::DiskFull,
+        429 => Verdict::Overloaded,
         _ if kind == "fail_processor_exception" => Verdict::Invalid,
-        500 if is_from_processor => Verdict::Unclear,
+        500 if is_from_processor || !mentions(kind, &NODE_ERRORS) => Verdict::Unclear,
         _ => Verdict::ClusterUnavailable,
     };
     Some((verdict, format!("{status} {kind}: {reason}")))
@@ -145,6 +164,9 @@ fn judge_bad_request(kind: &str, reason: &str) -> Verdict {
         Verdict::NoTimestamp(field.to_owned())
     } else if reason.contains("Limit of total fields") {
         Verdict::FieldLimit
+    } else if reason.starts_with("Failed to parse mapping") {
+        // Of a template, or of the fields that this document adds.
+        Verdict::Unclear
     } else if MAPPING_ERRORS.contains(&kind) || mentions(reason, &MAPPING_REASONS) {
         Verdict::Mapping
     } else if kind == "illegal_argument_exception" && !mentions(reason, &INVALID_REASONS) {
@@ -170,13 +192,17 @@ fn mentions(reason: &str, phrases: &[&str]) -> bool {
     phrases.iter().any(|phrase| reason.contains(phrase))
 }
 
-/// Whether an answer of 400 to the whole request is about what is in it. Others come from a proxy, or can be mended.
-pub(super) fn is_about_documents(answer: &[u8]) -> bool {
-    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
-    let reason = answer["error"]["reason"].as_str().unwrap_or_default();
-    answer["error"]["type"]
-        .as_str()
-        .is_some_and(|kind| !is_about_index(kind, reason) && !mentions(reason, &REQUEST_REASONS))
+/// The type and the reason of the cluster's error for a whole request. `None` if the response is something else, such as a proxy's page.
+pub(super) fn request_error(answer: &[u8]) -> Option<(String, String)> {
+    let answer: Value = serde_json::from_slice(&surrogates::repair(answer)).ok()?;
+    let text = |field: &str| answer["error"][field].as_str().map(str::to_owned);
+    Some((text("type")?, text("reason").unwrap_or_default()))
+}
+
+/// Whether the cluster's 400 for a whole request is about what is in it. Others can be mended.
+pub(super) fn is_about_documents(kind: &str, reason: &str) -> bool {
+    // This one quotes a header, which may contain any of the words.
+    reason.starts_with("Validation Failed: 1: id [") || !is_about_index(kind, reason) && !mentions(reason, &REQUEST_REASONS)
 }
 
 #[cfg(test)]
@@ -190,7 +216,7 @@ mod tests {
     fn errors_are_classified_by_their_cause() {
         let no_timestamp = |field: &str| NoTimestamp(field.to_owned());
         for (error, expected) in [
-            ("429 rejected_execution: full", ClusterUnavailable),
+            ("429 rejected_execution: full", Overloaded),
             (
                 "429 cluster_block: index [i] blocked by: [TOO_MANY_REQUESTS/12/disk usage]",
                 DiskFull,
@@ -214,7 +240,10 @@ mod tests {
             ),
             ("400 illegal_argument: no write index is defined for alias [a]", IndexUnavailable),
             ("400 routing_missing: routing is required", IndexUnavailable),
-            ("400 mapper_parsing: Failed to parse mapping [_doc]: no analyzer", IndexUnavailable),
+            ("400 mapper_parsing: Failed to parse mapping [_doc]: no analyzer", Unclear),
+            ("500 array_index_out_of_bounds: Index -1 out of bounds for length 0", Unclear),
+            ("500 i_o: No space left on device", ClusterUnavailable),
+            ("500 node_closed: node closed", ClusterUnavailable),
             ("400 invalid_index_name: Invalid index name [_i]", InvalidIndexName),
             ("400 mapper_parsing: failed. Preview of field's value: 'unknown setting'", Mapping),
             (

@@ -1,0 +1,113 @@
+//! Sends bulk requests, and tells an outage of the cluster from a request that fails for its content.
+
+use bytes::Bytes;
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::{Method, StatusCode};
+
+use super::verdict::{self, Verdict};
+use crate::failure::Failure;
+use crate::limits::BULK_LARGE_BYTES;
+use crate::settings::Settings;
+use crate::sinks::http_client::{Answer, HttpClient};
+
+const PORT: u16 = 9200;
+
+/// The types of the error for a bulk request without documents.
+const EMPTY_ERRORS: [&str; 2] = ["action_request_validation_exception", "parse_exception"];
+
+pub(super) struct Cluster {
+    client: HttpClient,
+    path: String,
+}
+
+/// The result of a bulk request to a cluster that is up.
+pub(super) enum Outcome {
+    /// The documents that were not written, by their index in the request.
+    Processed(Vec<(usize, Verdict, String)>),
+    /// One of the documents is invalid, or they are too large.
+    Rejected(String),
+    /// The request has failed in a way that its content may have caused.
+    Suspect(Failure),
+}
+
+impl Cluster {
+    pub(super) fn read(settings: &mut Settings) -> Cluster {
+        let hosts = settings.text_or("hostNames", "");
+        if hosts.contains(":9300") {
+            settings.refuse(
+                "hostNames",
+                "9300 is the port of the transport protocol, which clusters no longer offer to clients; use the HTTP port, 9200",
+            );
+        }
+        let mut client = HttpClient::read(settings, "hostNames", PORT, 60_000);
+        if let Some(key) = settings.optional("apiKey") {
+            match HeaderValue::try_from(format!("ApiKey {key}")) {
+                Ok(mut value) => {
+                    value.set_sensitive(true);
+                    client.headers.insert(AUTHORIZATION, value);
+                }
+                Err(_) => settings.refuse("apiKey", "it must be the encoded form of the key, without spaces"),
+            }
+        }
+        let pipeline = settings.optional("pipeline").map_or_else(String::new, |name| {
+            let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
+            format!("&pipeline={name}")
+        });
+        Cluster {
+            client,
+            path: format!("/_bulk?filter_path={}{pipeline}", verdict::ANSWER_FILTER),
+        }
+    }
+
+    /// An error is an outage. A request is only suspect if an empty one passes right after it.
+    pub(super) async fn write(&mut self, body: Bytes, documents: usize) -> Result<Outcome, Failure> {
+        let is_large = body.len() > BULK_LARGE_BYTES;
+        let outcome = match self.post(body).await {
+            Ok(response) => classify(&response, documents, is_large)?,
+            Err(failure) if is_large => Outcome::Suspect(failure),
+            Err(failure) => return Err(failure),
+        };
+        if let Outcome::Suspect(failure) = &outcome
+            && self.write_nothing().await.is_err()
+        {
+            return Err(failure.clone());
+        }
+        Ok(outcome)
+    }
+
+    /// Succeeds if a request without documents gets through authentication to the bulk API.
+    async fn write_nothing(&mut self) -> Result<(), Failure> {
+        let response = self.post(Bytes::from_static(b"\n")).await?;
+        let is_expected = match response.status {
+            StatusCode::OK => verdict::unwritten(&response.body, 0).is_ok(),
+            StatusCode::BAD_REQUEST => {
+                verdict::request_error(&response.body).is_some_and(|(kind, _)| EMPTY_ERRORS.contains(&kind.as_str()))
+            }
+            _ => false,
+        };
+        if is_expected { Ok(()) } else { Err(unexpected(&response)) }
+    }
+
+    async fn post(&mut self, body: Bytes) -> Result<Answer, Failure> {
+        self.client.send(&Method::POST, &self.path, "application/x-ndjson", body).await
+    }
+}
+
+fn classify(response: &Answer, documents: usize, is_large: bool) -> Result<Outcome, Failure> {
+    if response.status == StatusCode::OK {
+        let unwritten = verdict::unwritten(&response.body, documents).map_err(Failure::new);
+        return Ok(unwritten.map_or_else(Outcome::Suspect, Outcome::Processed));
+    }
+    match (response.status.as_u16(), verdict::request_error(&response.body)) {
+        (400, Some((kind, reason))) if verdict::is_about_documents(&kind, &reason) => Ok(Outcome::Rejected(response.summary())),
+        (413, _) => Ok(Outcome::Rejected(response.summary())),
+        // A firewall that inspects the content, or a bug of the server.
+        (400 | 403 | 406, None) | (500, _) => Ok(Outcome::Suspect(unexpected(response))),
+        (429 | 502 | 504, _) if is_large => Ok(Outcome::Suspect(unexpected(response))),
+        _ => Err(unexpected(response)),
+    }
+}
+
+fn unexpected(response: &Answer) -> Failure {
+    Failure::new(format!("the cluster responded with {}", response.summary()))
+}
