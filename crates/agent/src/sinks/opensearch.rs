@@ -28,14 +28,22 @@ use document::{Form, TIMESTAMP};
 use layout::Layout;
 use verdict::Verdict;
 
-/// Data streams whose time field is remembered. Beyond that, they are forgotten and have to ask again.
+/// Indices whose requirements are remembered. Beyond that, they are forgotten and have to ask again.
 const STREAMS_MAX: usize = 10_000;
+
+/// Stored events that are remembered. They pile up if another sink of the group finishes their batches.
+const STORED_MAX: usize = 200_000;
+
+/// How often an index that has rejected ids gets one again. A rollover can change its mode.
+const ID_TRIAL_INTERVAL_MS: i64 = 60_000;
 
 struct OpenSearch {
     cluster: Cluster,
     documents: Documents,
     batch_size: usize,
     arrivals: Arrivals,
+    /// Of batches that have failed, the events that are stored without their ids. The cluster would not recognise them in a retry.
+    stored: BTreeSet<EventId>,
 }
 
 /// The first event of the last two batches, and when it came: events without a time get the same one in each attempt, and so the same index.
@@ -51,6 +59,9 @@ struct Documents {
     zone: Zone,
     form: Form,
     id_header: Option<String>,
+    routing_header: Option<String>,
+    /// The indices that have accepted a document only without its id, and when to try one with its id again.
+    assigning_ids: BTreeMap<String, i64>,
     /// Whether headers select the index.
     is_routed_by_headers: bool,
     /// By data stream: the time field that it has asked for.
@@ -68,6 +79,12 @@ struct Attempt<'a> {
     stamped: BTreeSet<usize>,
     /// The data streams whose time field was unknown when the attempt began.
     new_streams: BTreeSet<String>,
+    /// The events that are sent without their ids.
+    without_id: BTreeSet<usize>,
+    /// The events for which that is a guess, because every layout went to the failure store.
+    guessed: BTreeSet<usize>,
+    /// The events that test whether their index still rejects ids.
+    id_trials: BTreeSet<usize>,
     /// To be sent again at once, as different documents.
     rewritten: Vec<usize>,
     /// To be sent again after a pause, and the latest reason.
@@ -93,6 +110,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         documents: Documents::read(settings)?,
         batch_size: settings.number("batchSize", 1000, 1..=100_000),
         arrivals: Arrivals::default(),
+        stored: BTreeSet::new(),
     }))
 }
 
@@ -144,13 +162,15 @@ impl Documents {
             zone,
             form,
             id_header: settings.optional("idHeader"),
+            routing_header: settings.optional("routingHeader"),
+            assigning_ids: BTreeMap::new(),
             is_routed_by_headers: name.contains("%{"),
             timestamp_fields: BTreeMap::new(),
         })
     }
 
     /// A request with as many of the events as it should hold. `part` keeps those; the others are returned.
-    fn request(&self, attempt: &mut Attempt<'_>, part: &mut Vec<usize>) -> (Bytes, Vec<usize>) {
+    fn request(&mut self, attempt: &mut Attempt<'_>, part: &mut Vec<usize>) -> (Bytes, Vec<usize>) {
         let mut body = Vec::new();
         let mut written = Vec::with_capacity(part.len());
         let mut rest = Vec::new();
@@ -162,8 +182,23 @@ impl Documents {
             let before = body.len();
             let taken = &attempt.batch[index];
             let index_name = self.index_name(&taken.event.headers, attempt.arrival_ms);
-            self.write_action(taken, &index_name, &mut body);
-            let timestamp = self.timestamp_field(&index_name).map(|field| (field, attempt.arrival_ms));
+            match self
+                .assigning_ids
+                .get_mut(&index_name)
+                .filter(|_| !attempt.id_trials.contains(&index))
+            {
+                Some(due_ms) if *due_ms <= attempt.arrival_ms && !attempt.without_id.contains(&index) => {
+                    *due_ms = attempt.arrival_ms + ID_TRIAL_INTERVAL_MS;
+                    attempt.id_trials.insert(index);
+                }
+                Some(_) => _ = attempt.without_id.insert(index),
+                None => {}
+            }
+            let has_id = !attempt.without_id.contains(&index);
+            self.write_action(taken, &index_name, has_id, &mut body);
+            // In a time series, the time is a part of the id.
+            let default_ms = attempt.arrival_ms + if has_id { 0 } else { index as i64 % 1000 };
+            let timestamp = self.timestamp_field(&index_name).map(|field| (field, default_ms));
             match document::write(self.form, attempt.layout(index), timestamp, &taken.event, &mut body) {
                 Ok(()) => {
                     body.push(b'\n');
@@ -209,19 +244,20 @@ impl Documents {
         asked_for.or((self.form == Form::Logstash).then_some(TIMESTAMP))
     }
 
-    fn write_action(&self, taken: &Taken, index_name: &str, body: &mut Vec<u8>) {
-        let headers = &taken.event.headers;
+    fn write_action(&self, taken: &Taken, index_name: &str, has_id: bool, body: &mut Vec<u8>) {
+        let header = |name: &Option<String>| taken.event.headers.get(name.as_ref()?).filter(|value| !value.is_empty());
         body.extend_from_slice(b"{\"create\":{\"_index\":");
         document::write_text(index_name, body);
-        body.extend_from_slice(b",\"_id\":");
-        match self
-            .id_header
-            .as_ref()
-            .and_then(|name| headers.get(name))
-            .filter(|id| !id.is_empty())
-        {
-            Some(id) => document::write_text(id, body),
-            None => document::write_text(&taken.id.to_string(), body),
+        if has_id {
+            body.extend_from_slice(b",\"_id\":");
+            match header(&self.id_header) {
+                Some(id) => document::write_text(id, body),
+                None => document::write_text(&taken.id.to_string(), body),
+            }
+        }
+        if let Some(routing) = header(&self.routing_header) {
+            body.extend_from_slice(b",\"routing\":");
+            document::write_text(routing, body);
         }
         body.extend_from_slice(b"}}\n");
     }
@@ -232,11 +268,15 @@ impl Sink for OpenSearch {
         Box::pin(async move {
             let Some(first) = batch.first() else { return Ok(Delivered::all()) };
             let arrival_ms = self.arrivals.time_ms(&first.id, now_ms());
-            if self.documents.timestamp_fields.len() > STREAMS_MAX {
+            if self.documents.timestamp_fields.len() + self.documents.assigning_ids.len() > STREAMS_MAX {
                 self.documents.timestamp_fields.clear();
+                self.documents.assigning_ids.clear();
+            }
+            if self.stored.len() > STORED_MAX {
+                self.stored.clear();
             }
             let mut attempt = Attempt::new(batch, arrival_ms);
-            let mut left: Vec<usize> = (0..batch.len()).collect();
+            let mut left: Vec<usize> = (0..batch.len()).filter(|place| !self.stored.contains(&batch[*place].id)).collect();
             for round in 0..=BULK_ROUNDS_MAX {
                 while !left.is_empty() {
                     self.send(&mut attempt, left).await?;
@@ -244,6 +284,9 @@ impl Sink for OpenSearch {
                 }
                 left = std::mem::take(&mut attempt.waiting);
                 if left.is_empty() {
+                    for taken in batch {
+                        self.stored.remove(&taken.id);
+                    }
                     return Ok(attempt.delivered);
                 }
                 if round == BULK_ROUNDS_MAX {
@@ -265,6 +308,34 @@ impl Sink for OpenSearch {
 }
 
 impl OpenSearch {
+    /// Learns from the documents that were written whether their indices take ids.
+    fn note_written(&mut self, attempt: &Attempt<'_>, part: &[usize], unwritten: &[(usize, Verdict, String)]) {
+        if attempt.without_id.is_empty() && attempt.id_trials.is_empty() {
+            return;
+        }
+        for (position, place) in part.iter().enumerate() {
+            if unwritten.binary_search_by_key(&position, |(position, ..)| *position).is_ok() {
+                continue;
+            }
+            let taken = &attempt.batch[*place];
+            let index = self.documents.index_name(&taken.event.headers, attempt.arrival_ms);
+            if !attempt.without_id.contains(place) {
+                self.documents.assigning_ids.remove(&index);
+                continue;
+            }
+            self.stored.insert(taken.id.clone());
+            self.documents.assigning_ids.entry(index).or_insert_with_key(|index| {
+                tracing::info!("{index} assigns its own document ids, so it cannot recognise retries by their event ids");
+                // A guess also succeeds if somebody has just repaired the stream.
+                if attempt.guessed.contains(place) {
+                    0
+                } else {
+                    attempt.arrival_ms + ID_TRIAL_INTERVAL_MS
+                }
+            });
+        }
+    }
+
     /// Sends the events once, and notes in `attempt` what has become of those that were not written.
     async fn send(&mut self, attempt: &mut Attempt<'_>, events: Vec<usize>) -> Result<(), Failure> {
         // The last part is sent first; order does not matter to an index.
@@ -278,6 +349,7 @@ impl OpenSearch {
             }
             match (self.cluster.write(body, part.len()).await?, &part[..]) {
                 (Outcome::Processed(unwritten), _) => {
+                    self.note_written(attempt, &part, &unwritten);
                     for (place, verdict, reason) in unwritten {
                         attempt.settle(&mut self.documents, part[place], &verdict, reason);
                     }
@@ -304,6 +376,9 @@ impl<'a> Attempt<'a> {
             fallbacks: BTreeMap::new(),
             stamped: BTreeSet::new(),
             new_streams: BTreeSet::new(),
+            without_id: BTreeSet::new(),
+            guessed: BTreeSet::new(),
+            id_trials: BTreeSet::new(),
             rewritten: Vec::new(),
             waiting: Vec::new(),
             reason: String::new(),
@@ -334,17 +409,27 @@ impl<'a> Attempt<'a> {
         }
         let layout = match verdict {
             Verdict::Mapping | Verdict::FieldLimit => self.layout(place).fallback(documents.form, event, reason),
-            Verdict::FailureStore => self.layout(place).next_guess(documents.form, event),
+            Verdict::FailureStore if !self.guessed.contains(&place) => self.layout(place).next_guess(documents.form, event),
             _ => None,
         };
         if let Some(layout) = layout {
             self.fallbacks.entry(place).or_insert_with(|| (layout, reason.to_owned())).0 = layout;
+            return true;
         }
-        layout.is_some()
+        let omits_id = matches!(verdict, Verdict::IdForbidden | Verdict::FailureStore) && self.without_id.insert(place);
+        if omits_id && *verdict == Verdict::FailureStore {
+            self.guessed.insert(place);
+            self.fallbacks.remove(&place);
+        }
+        omits_id
     }
 
     /// Decides what happens to an event that was not written.
     fn settle(&mut self, documents: &mut Documents, place: usize, verdict: &Verdict, mut reason: String) {
+        if *verdict == Verdict::Conflict && !self.without_id.contains(&place) {
+            // An earlier attempt wrote the document, and its response was lost.
+            return;
+        }
         if self.rewrite(documents, place, verdict, &reason) {
             return self.rewritten.push(place);
         }
@@ -354,7 +439,13 @@ impl<'a> Attempt<'a> {
         {
             reason = format!("{first}; and as text: {reason}");
         }
+        match verdict {
+            Verdict::Conflict => reason.push_str("; the time series has this event already, or another with the same dimensions and time"),
+            Verdict::NoRouting => reason.push_str("; routingHeader must name a header that has the value"),
+            _ => {}
+        }
         let is_outage = match verdict {
+            Verdict::NoRouting if documents.routing_header.is_none() => documents.is_for_current_index(taken, self.arrival_ms),
             Verdict::ClusterUnavailable => true,
             // A node never has room for a document above its limit of indexing memory.
             Verdict::Overloaded => taken.event.size() <= BULK_LARGE_BYTES,
@@ -363,13 +454,16 @@ impl<'a> Attempt<'a> {
             Verdict::IndexUnavailable | Verdict::InvalidIndexName => documents.is_for_current_index(taken, self.arrival_ms),
             _ => false,
         };
+        let may_pass_later = match verdict {
+            Verdict::IndexUnavailable | Verdict::DiskFull | Verdict::FieldLimit | Verdict::Overloaded | Verdict::Unclear => true,
+            Verdict::NoRouting => documents.routing_header.is_none(),
+            Verdict::Conflict => !document::has_own_time(documents.form, &taken.event),
+            _ => false,
+        };
         if is_outage {
             self.waiting.push(place);
             self.reason = reason;
-        } else if matches!(
-            verdict,
-            Verdict::IndexUnavailable | Verdict::DiskFull | Verdict::FieldLimit | Verdict::Overloaded | Verdict::Unclear
-        ) {
+        } else if may_pass_later {
             self.delivered.deferred.push((place, reason));
         } else {
             self.delivered.refused.push((place, reason));

@@ -73,6 +73,15 @@ pub(super) fn write(form: Form, layout: Layout, timestamp: Option<(&str, i64)>, 
     Ok(())
 }
 
+/// Whether the event's document is the same at any time of delivery.
+pub(super) fn has_own_time(form: Form, event: &Event) -> bool {
+    let at = |time_ms| {
+        let mut out = Vec::new();
+        write(form, Layout::default(), Some((TIMESTAMP, time_ms)), event, &mut out).map(|()| out)
+    };
+    at(0) == at(1)
+}
+
 /// Writes a body that is a document, without its closing brace. Returns whether it has `timestamp_field`.
 fn write_body(body: &[u8], timestamp_field: Option<&str>, out: &mut Vec<u8>) -> Result<bool, String> {
     let body = body.trim_ascii();

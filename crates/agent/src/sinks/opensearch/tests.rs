@@ -307,3 +307,59 @@ async fn any_timestamp_makes_an_index_name() {
         assert_eq!(sink.deliver(&events).await.unwrap(), Delivered::all());
     }
 }
+
+#[tokio::test]
+async fn a_time_series_gets_no_ids_and_its_conflicts_are_not_deliveries() {
+    let answers: Answers = |number, request| match number {
+        0 => judged(request, |_, _| {
+            Some((400, "document_parsing_exception", "_id must be unset or set to [a]"))
+        }),
+        1 => (200, answer(&[201, 429, 429])),
+        2 => (503, String::new()),
+        _ => (200, answer(&[409, 409])),
+    };
+    let (mut sink, asked) = sink(answers, &[("indexNameBuilder", "simple")]).await;
+    let mut events = batch(&["stored", "with a time", "without"]);
+    events[1].event.headers.insert("timestamp".to_owned(), "7".to_owned());
+    assert!(sink.deliver(&events).await.is_err());
+    let Delivered { refused, deferred } = sink.deliver(&events).await.unwrap();
+    assert!(
+        matches!((&refused[..], &deferred[..]), ([(1, _)], [(2, _)])),
+        "{refused:?} {deferred:?}"
+    );
+    assert!(asked.lock()[1..].iter().all(|(_, request)| !request.contains("_id")));
+}
+
+#[tokio::test]
+async fn a_time_series_is_recognised_behind_a_failure_store() {
+    let answers: Answers = |_, request| with_failure_store(request, |action, _| action["_id"].is_null());
+    let (mut sink, asked) = sink(answers, &[("indexNameBuilder", "simple")]).await;
+    for requests in [3, 6, 7] {
+        assert_eq!(sink.deliver(&batch(&["a"])).await.unwrap(), Delivered::all());
+        assert_eq!(last_document(&asked)["@message"], "a");
+        assert_eq!(asked.lock().len(), requests);
+    }
+}
+
+#[tokio::test]
+async fn an_event_without_its_routing_header_does_not_hold_up_the_others() {
+    let answers: Answers = |_, request| match request.contains(r#""routing":"ann""#) {
+        true => (200, answer(&[201])),
+        false => judged(request, |_, _| Some((400, "routing_missing_exception", "routing is required"))),
+    };
+    let (mut sink, _) = sink(answers, &[("routingHeader", "user")]).await;
+    let mut events = batch(&["a"]);
+    assert!(sink.deliver(&events).await.unwrap().refused[0].1.contains("routingHeader"));
+    events[0].event.headers.insert("user".to_owned(), "ann".to_owned());
+    assert_eq!(sink.deliver(&events).await.unwrap(), Delivered::all());
+}
+
+#[tokio::test]
+async fn a_stream_that_is_repaired_between_two_guesses_keeps_getting_ids() {
+    let answers: Answers = |number, request| with_failure_store(request, if number < 2 { |_, _| false } else { |_, _| true });
+    let (mut sink, asked) = sink(answers, &[("indexNameBuilder", "simple")]).await;
+    for has_id in [false, true, true] {
+        assert_eq!(sink.deliver(&batch(&["a"])).await.unwrap(), Delivered::all());
+        assert_eq!(asked.lock().last().unwrap().1.contains("_id"), has_id);
+    }
+}

@@ -30,6 +30,12 @@ pub(super) enum Verdict {
     NoTimestamp(String),
     /// A data stream has acknowledged it, but only put it into its failure store. The response does not say why.
     FailureStore,
+    /// Its id is taken.
+    Conflict,
+    /// Its index assigns the ids itself.
+    IdForbidden,
+    /// Its index requires a routing value.
+    NoRouting,
     /// It will never be accepted.
     Invalid,
     /// The document or the index may be at fault.
@@ -37,10 +43,9 @@ pub(super) enum Verdict {
 }
 
 /// Types of errors with status 400 that an operator can resolve.
-const INDEX_ERRORS: [&str; 6] = [
+const INDEX_ERRORS: [&str; 5] = [
     "index_closed_exception",
     "validation_exception",
-    "routing_missing_exception",
     "index_creation_exception",
     "resource_already_exists_exception",
     "invalid_alias_name_exception",
@@ -71,6 +76,9 @@ const NODE_ERRORS: [&str; 10] = [
     "engine",
 ];
 
+/// From Elasticsearch's time series, and from OpenSearch's append-only indices.
+const ID_REASONS: [&str; 2] = ["_id must be unset or set to", "is not allowed with a custom doc id"];
+
 const MAPPING_ERRORS: [&str; 4] = [
     "mapper_parsing_exception",
     "document_parsing_exception",
@@ -85,8 +93,14 @@ const MAPPING_REASONS: [&str; 4] = [
     "immense term",
 ];
 
-/// A time series data stream takes no late documents, and Lucene no negative offsets.
-const INVALID_REASONS: [&str; 4] = ["is outside of ranges of", "startOffset must be", "failed to parse", "is too long"];
+/// A time series data stream takes no late documents and none without dimensions, and Lucene no negative offsets.
+const INVALID_REASONS: [&str; 5] = [
+    "is outside of ranges of",
+    "Error extracting",
+    "startOffset must be",
+    "failed to parse",
+    "is too long",
+];
 
 /// Reasons for rejecting a whole request that have nothing to do with its documents.
 const REQUEST_REASONS: [&str; 7] = [
@@ -125,8 +139,7 @@ fn judge(item: &Value) -> Option<(Verdict, String)> {
         let reason = "the data stream redirected the document to its failure store; search STREAM::failures for the cause";
         return Some((Verdict::FailureStore, reason.to_owned()));
     }
-    // 409: an earlier attempt wrote the document, and its response was lost.
-    if matches!(status, 200..=299 | 409) {
+    if matches!(status, 200..=299) {
         return None;
     }
     let error = &result["error"];
@@ -139,6 +152,7 @@ fn judge(item: &Value) -> Option<(Verdict, String)> {
     let verdict = match status {
         400 if is_from_processor => Verdict::Invalid,
         400 => judge_bad_request(kind, &reason),
+        409 => Verdict::Conflict,
         413 => Verdict::Invalid,
         403 if kind == "cluster_block_exception" && !reason.starts_with("index [") => Verdict::ClusterUnavailable,
         403 | 404 => Verdict::IndexUnavailable,
@@ -156,6 +170,10 @@ fn judge_bad_request(kind: &str, reason: &str) -> Verdict {
     let reason = reason.split("Preview of field's value").next().unwrap_or(reason);
     if reason.starts_with("pipeline with id [") {
         Verdict::ClusterUnavailable
+    } else if mentions(reason, &ID_REASONS) {
+        Verdict::IdForbidden
+    } else if kind == "routing_missing_exception" {
+        Verdict::NoRouting
     } else if is_about_index(kind, reason) {
         Verdict::IndexUnavailable
     } else if kind == "invalid_index_name_exception" {
@@ -180,7 +198,9 @@ fn judge_bad_request(kind: &str, reason: &str) -> Verdict {
 fn missing_timestamp(reason: &str) -> Option<&str> {
     match reason.split_once("single-valued timestamp field '") {
         Some((_, rest)) => rest.split('\'').next(),
-        None => (reason.contains("data stream timestamp field") && reason.contains("missing")).then_some("@timestamp"),
+        None => {
+            (reason.contains("data stream timestamp field") && mentions(reason, &["missing", "Error extracting"])).then_some("@timestamp")
+        }
     }
 }
 
@@ -212,6 +232,33 @@ mod tests {
     use super::Verdict::*;
     use super::*;
 
+    /// For `STATUS TYPE: REASON`.
+    fn verdict_of(error: &str) -> Verdict {
+        let (status, (kind, reason)) = (error[..3].parse::<u16>().unwrap(), error[4..].split_once(": ").unwrap());
+        let item = json!({"create": {"status": status, "error": {"type": format!("{kind}_exception"), "reason": reason}}});
+        judge(&item).unwrap().0
+    }
+
+    #[test]
+    fn errors_of_time_series_are_recognised() {
+        for (error, expected) in [
+            (
+                "400 document_parsing: [1:9] failed to parse: _id must be unset or set to [a] but was [b]",
+                IdForbidden,
+            ),
+            (
+                "400 illegal_argument: Error extracting data stream timestamp field: Failed to parse object",
+                NoTimestamp("@timestamp".to_owned()),
+            ),
+            (
+                "400 illegal_argument: Error extracting routing: source didn't contain any routing fields",
+                Invalid,
+            ),
+        ] {
+            assert_eq!(verdict_of(error), expected, "{error}");
+        }
+    }
+
     #[test]
     fn errors_are_classified_by_their_cause() {
         let no_timestamp = |field: &str| NoTimestamp(field.to_owned());
@@ -239,7 +286,7 @@ mod tests {
                 IndexUnavailable,
             ),
             ("400 illegal_argument: no write index is defined for alias [a]", IndexUnavailable),
-            ("400 routing_missing: routing is required", IndexUnavailable),
+            ("400 routing_missing: routing is required", NoRouting),
             ("400 mapper_parsing: Failed to parse mapping [_doc]: no analyzer", Unclear),
             ("500 array_index_out_of_bounds: Index -1 out of bounds for length 0", Unclear),
             ("500 i_o: No space left on device", ClusterUnavailable),
@@ -277,9 +324,7 @@ mod tests {
             ),
             ("400 illegal_argument: unable to parse date [ERROR unknown setting [x]]", Unclear),
         ] {
-            let (status, (kind, reason)) = (error[..3].parse::<u16>().unwrap(), error[4..].split_once(": ").unwrap());
-            let item = json!({"create": {"status": status, "error": {"type": format!("{kind}_exception"), "reason": reason}}});
-            assert_eq!(judge(&item).unwrap().0, expected, "{error}");
+            assert_eq!(verdict_of(error), expected, "{error}");
         }
     }
 
@@ -291,6 +336,7 @@ mod tests {
             {"create":{"status":400,"error":{"type":"illegal_argument_exception","reason":"r","header":{"processor_type":"grok"}}}},
             {"create":{"status":500,"error":{"type":"exception","reason":"r","header":{"processor_type":"date"}}}}]}"#;
         let expected = [
+            (1, Conflict, "409 version_conflict_engine_exception: exists".to_owned()),
             (2, Mapping, "400 mapper_parsing_exception: failed (a number)".to_owned()),
             (3, Invalid, "400 illegal_argument_exception: r".to_owned()),
             (4, Unclear, "500 exception: r".to_owned()),

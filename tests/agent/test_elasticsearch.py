@@ -1,0 +1,93 @@
+"""The search sink against real Elasticsearch. DOHLE_ELASTICSEARCH lists the versions."""
+
+import json
+import os
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from harness.destinations import OpenSearch
+from harness.sink_driver import Drive
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+
+VERSIONS = os.environ.get("DOHLE_ELASTICSEARCH", "7.17.29 8.19.21").split()
+MIXED = ["text", '{"a":1}', r'{"msg":"cut here \ud83d"}', "last"]
+FAILURE_STORE = {"data_stream_options": {"failure_store": {"enabled": True}}}
+SERIES = {
+    "settings": {
+        "index.mode": "time_series",
+        "index.routing_path": ["host"],
+        "index.time_series.start_time": "2020-01-01T00:00:00Z",
+        "index.time_series.end_time": "2200-01-01T00:00:00Z",
+    },
+    "mappings": {"properties": {"@timestamp": {"type": "date"}, "host": {"type": "keyword", "time_series_dimension": True}}},
+}
+
+
+@pytest.fixture
+def search(version: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Iterator[OpenSearch]:
+    monkeypatch.setenv("ENGINE", f"elasticsearch:{version}")
+    monkeypatch.setenv("FAILURE_STORE", "" if version.startswith("7.") else "1")
+    monkeypatch.setenv("SHORT_LIVED", "1")
+    server = OpenSearch(tmp_path_factory.mktemp("elasticsearch"))
+    try:
+        yield server.start()
+    finally:
+        server.kill()
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_each_kind_of_index_stores_what_counts_as_delivered(version: str, search: OpenSearch, drive: Drive) -> None:
+    """One test, because the server takes long to start."""
+    search.ask("PUT", "/behind-alias", {"aliases": {"alias": {"is_write_index": True}}})
+    for index in ("plain", "alias"):
+        check_mixed_lines(search, drive, index)
+    check_routing(search, drive)
+    # The distribution of version 7 on Maven Central has no data streams.
+    if not version.startswith("7."):
+        check_data_streams(search, drive)
+
+
+def sink(search: OpenSearch, index: str, **more: str) -> dict[str, str]:
+    return {"type": "elasticsearch", "hostNames": search.address, "indexName": index, "indexNameBuilder": "simple", **more}
+
+
+def check_data_streams(search: OpenSearch, drive: Drive) -> None:
+    logs = {"stream": {}, "logsdb": {"settings": {"index.mode": "logsdb"}}, "failures": FAILURE_STORE}
+    series = {"series": SERIES, "series-failures": SERIES | FAILURE_STORE}
+    for name, template in (logs | series).items():
+        search.ask("PUT", f"/_index_template/{name}", {"index_patterns": [name], "data_stream": {}, "template": template})
+    search.ask("PUT", "/lookup", {"settings": {"index.mode": "lookup"}})
+    search.ask("PUT", "/series-index", SERIES)
+    for name in [*logs, "lookup"]:
+        check_mixed_lines(search, drive, name)
+    assert search.count("failures::failures") == 2
+    for name in [*series, "series-index"]:
+        check_time_series(search, drive, name)
+
+
+def check_mixed_lines(search: OpenSearch, drive: Drive, index: str) -> None:
+    driver = drive(sink(search, index))
+    driver.deliver(*MIXED)
+    assert sorted(document["@message"] for document in search.documents(index)) == sorted(MIXED), driver.agent.log()
+
+
+def check_routing(search: OpenSearch, drive: Drive) -> None:
+    search.ask("PUT", "/routed", {"mappings": {"_routing": {"required": True}}})
+    driver = drive(sink(search, "routed", routingHeader="user"))
+    driver.deliver("nobody's", {"headers": {"user": "ann"}, "body": "hers"})
+    assert [document["@message"] for document in search.documents("routed")] == ["hers"]
+    assert [letter["body"] for letter in driver.agent.dead_letters()] == ["nobody's"]
+
+
+def check_time_series(search: OpenSearch, drive: Drive, index: str) -> None:
+    point = {"host": "a", "@timestamp": int(time.time() * 1000)}
+    stored = [point | {"n": 0}, {"host": "b", "n": 1}, {"host": "b", "n": 2}]
+    # The same series and time; no dimension; too early.
+    rejected = [point | {"n": 3}, {"n": 4}, point | {"@timestamp": "2001-01-01T00:00:00Z", "n": 5}]
+    driver = drive(sink(search, index, serializer="json"))
+    driver.deliver(*map(json.dumps, stored + rejected))
+    assert sorted(document["n"] for document in search.documents(index)) == [0, 1, 2], driver.agent.log()
+    assert sorted(json.loads(letter["body"])["n"] for letter in driver.agent.dead_letters()) == [3, 4, 5], driver.agent.log()
