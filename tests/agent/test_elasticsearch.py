@@ -7,12 +7,16 @@ from collections.abc import Iterator
 
 import pytest
 
+from harness.agent import expect_check
 from harness.destinations import OpenSearch
-from harness.sink_driver import Drive
+from harness.polling import poll
+from harness.sink_driver import WAIT_S, Drive
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 VERSIONS = os.environ.get("DOHLE_ELASTICSEARCH", "7.17.29 8.19.21").split()
+# Requests without credentials may monitor the cluster, and do what `grant` allows.
+SECURITY = ["enabled: true", "authc.anonymous.roles: [remote_monitoring_collector, tester]"]
 MIXED = ["text", '{"a":1}', r'{"msg":"cut here \ud83d"}', "last"]
 FAILURE_STORE = {"data_stream_options": {"failure_store": {"enabled": True}}}
 SERIES = {
@@ -31,6 +35,7 @@ def search(version: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: 
     monkeypatch.setenv("ENGINE", f"elasticsearch:{version}")
     monkeypatch.setenv("FAILURE_STORE", "" if version.startswith("7.") else "1")
     monkeypatch.setenv("SHORT_LIVED", "1")
+    monkeypatch.setenv("SETTINGS", "\n".join(f"xpack.security.{line}" for line in SECURITY))
     server = OpenSearch(tmp_path_factory.mktemp("elasticsearch"))
     try:
         yield server.start()
@@ -41,6 +46,7 @@ def search(version: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_each_kind_of_index_stores_what_counts_as_delivered(version: str, search: OpenSearch, drive: Drive) -> None:
     """One test, because the server takes long to start."""
+    grant(search, {"cluster": ["all"], "indices": [{"names": ["*"], "privileges": ["all"]}]}, 0, "may write to other")
     search.ask("PUT", "/behind-alias", {"aliases": {"alias": {"is_write_index": True}}})
     for index in ("plain", "alias"):
         check_mixed_lines(search, drive, index)
@@ -48,6 +54,7 @@ def test_each_kind_of_index_stores_what_counts_as_delivered(version: str, search
     # The distribution of version 7 on Maven Central has no data streams.
     if not version.startswith("7."):
         check_data_streams(search, drive)
+    check_privileges(search, drive)
 
 
 def sink(search: OpenSearch, index: str, **more: str) -> dict[str, str]:
@@ -91,3 +98,20 @@ def check_time_series(search: OpenSearch, drive: Drive, index: str) -> None:
     driver.deliver(*map(json.dumps, stored + rejected))
     assert sorted(document["n"] for document in search.documents(index)) == [0, 1, 2], driver.agent.log()
     assert sorted(json.loads(letter["body"])["n"] for letter in driver.agent.dead_letters()) == [3, 4, 5], driver.agent.log()
+
+
+def grant(search: OpenSearch, role: dict[str, object], status: int, words: str) -> None:
+    """Replaces the role, and waits until the check of the index `other` ends as given."""
+    (search.folder / "config/roles.yml").write_text(f"tester:\n  {json.dumps(role)}\n")
+    other = sink(search, "other")
+    poll("the role applies", lambda: expect_check(status, words, other) or True, WAIT_S, ignoring=(AssertionError,), pause_s=1)
+
+
+def check_privileges(search: OpenSearch, drive: Drive) -> None:
+    assert search.ask("GET", "/other*").json() == {}
+    grant(search, {"indices": [{"names": ["allowed"], "privileges": ["create_doc", "auto_configure"]}]}, 1, "create_doc")
+    expect_check(1, "401", sink(search, "allowed", username="nobody", password="wrong"))
+    expect_check(0, "may write to allowed\n", sink(search, "allowed"))
+    driver = drive(sink(search, "allowed"))
+    driver.deliver("a")
+    assert driver.agent.counted("SINK.k1", "EventDrainSuccessCount") == 1

@@ -8,7 +8,7 @@ import time
 import pytest
 import requests
 
-from harness.agent import append_lines, is_read, pipeline, tailing
+from harness.agent import append_lines, expect_check, is_read, pipeline, tailing
 from harness.certificates import Authority
 from harness.cloud_mocks import AwsRoles
 from harness.ports import free_port
@@ -181,3 +181,11 @@ def test_a_topic_keeps_what_is_gathered_when_the_agent_is_killed(store, node, to
     soon(lambda: agent.counted("SINK.k1", "EventDrainSuccessCount") == 11_000, WAIT_S, agent)
     objects = sorted(list(map(int, content.split())) for content in store.objects().values())
     assert objects == [list(range(5500)), list(range(5500, 11_000))]
+
+
+def test_check_connect_needs_the_bucket_and_the_keys_and_leaves_no_object(store: Store) -> None:
+    sink = {"type": "s3", "path": "s3://logs/app/%Y", "endpoint": store.address, "accessKey": store.key, "secretKey": store.secret}
+    expect_check(0, "may write to s3://logs", sink)
+    expect_check(1, "SignatureDoesNotMatch", sink | {"secretKey": "wrong"})
+    expect_check(1, "NoSuchBucket", sink | {"path": "s3://missing"})
+    assert store.objects() == {}

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.agent import Agent, append_lines, pipeline, tailing
+from harness.agent import Agent, append_lines, expect_check, pipeline, tailing
 from harness.destinations import Hdfs
 from harness.hbase import HBaseCluster, payloads, write_site
 from harness.kdc import Kdc
@@ -63,9 +63,12 @@ def test_secure_hbase_at_each_protection_level_and_through_its_gateway(kdc: Kdc,
         drivers = {name: drive(sink | keys, environment=cluster.environment) for name, keys in ways.items()}
         for name, driver in drivers.items():
             driver.expect_held_back("Insufficient permissions", name)
+            expect_check(1, "Insufficient permissions", sink | ways[name], environment=cluster.environment)
         cluster.do("grant", "events", "flume")
         for name, driver in drivers.items():
             driver.deliver(*[name * 20] * 1000)
+            expect_check(0, "may write", sink | ways[name], environment=cluster.environment)
+            expect_check(1, "NoSuchColumnFamily", sink | ways[name] | {"columnFamily": "x"}, environment=cluster.environment)
         # The next connections need new tickets.
         time.sleep(TICKET_LIFE_S)
         cluster.do("move", "events")

@@ -164,6 +164,8 @@ class ScriptedHBase:
             [qualifier], [value], is_put = cell[1], cell[2], mutation[2] == [2]
             if is_put:
                 self.rows[key][qualifier] = value
+            elif mutation[2] == [3]:
+                self.rows.get(key, {}).pop(qualifier, None)
             elif (nonce := (nonce_group[0], mutation[9][0])) not in self.nonces:
                 self.nonces.add(nonce)
                 self.rows[key][qualifier] = (int.from_bytes(self.rows[key].get(qualifier, b"")) + int.from_bytes(value)).to_bytes(8)

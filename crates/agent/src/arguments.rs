@@ -25,6 +25,7 @@ Commands:
 Options:
   -n, --name NAME       the name of the agent; required if the file defines several
   -c, --conf DIR        the directory with Hadoop's core-site.xml and hdfs-site.xml
+      --connect         makes check try the address, authentication and permissions of each destination
       --component NAME  replays only the dead letters of this sink or channel
       --metrics ADDRESS serves metrics on this host and port: Flume's JSON, and Prometheus' format
       --no-reload-conf  reloads the configuration only on SIGHUP, not when the file changes
@@ -39,7 +40,9 @@ const COMMANDS: &str = "run, check, translate, replay or losses";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Command {
     Run,
-    Check,
+    Check {
+        connects: bool,
+    },
     Translate,
     /// Of one sink or channel, or of all.
     Replay {
@@ -71,6 +74,7 @@ struct Typed {
     name: Option<String>,
     metrics: Option<String>,
     keeps_conf: bool,
+    connects: bool,
     component: Option<String>,
     class_path: Vec<PathBuf>,
     properties: BTreeMap<String, String>,
@@ -90,13 +94,14 @@ impl Arguments {
                 "-n" | "--name" => typed.name = Some(value()?),
                 "-c" | "--conf" => typed.class_path.insert(0, PathBuf::from(value()?)),
                 "--component" => typed.component = Some(value()?),
+                "--connect" if inline.is_none() => typed.connects = true,
                 "--metrics" => typed.metrics = Some(value()?),
                 "--no-reload-conf" => typed.keeps_conf = true,
                 "-D" => typed.add_property(&value()?)?,
                 _ if text.starts_with("-D") => typed.add_property(&text[2..])?,
                 _ if text.starts_with('-') && text.len() > 1 => return Err(format!("unknown option {flag}")),
                 "run" if typed.command.is_none() => typed.command = Some(Command::Run),
-                "check" if typed.command.is_none() => typed.command = Some(Command::Check),
+                "check" if typed.command.is_none() => typed.command = Some(Command::Check { connects: false }),
                 "translate" if typed.command.is_none() => typed.command = Some(Command::Translate),
                 "replay" if typed.command.is_none() => typed.command = Some(Command::Replay { component: None }),
                 "losses" if typed.command.is_none() => typed.command = Some(Command::Losses),
@@ -123,6 +128,10 @@ impl Typed {
         let of_flume = monitoring(&self.properties)?;
         let command = match (self.command, self.component) {
             (None, _) => return Err(format!("the command is missing: {COMMANDS}")),
+            (Some(Command::Check { .. }), None) => Command::Check { connects: self.connects },
+            (Some(Command::Run | Command::Translate | Command::Replay { .. } | Command::Losses), _) if self.connects => {
+                return Err("--connect is an option of check".to_owned());
+            }
             (Some(Command::Replay { .. }), component) => Command::Replay { component },
             (Some(_), Some(_)) => return Err("--component is an option of replay".to_owned()),
             (Some(command), None) => command,
@@ -198,6 +207,7 @@ mod tests {
             (&["run", "a", "b"], "b: only one file"),
             (&["run", "--nme", "x"], "unknown option --nme"),
             (&["run", "f", "--component", "k1"], "an option of replay"),
+            (&["run", "f", "--connect"], "an option of check"),
             (&["run", "f", "--name"], "--name needs a value"),
             (&["run", "f", "-Dflume.monitoring.type=ganglia"], "it must be http or prometheus"),
         ] {

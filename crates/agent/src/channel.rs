@@ -68,6 +68,11 @@ pub(crate) trait Channel: Send + Sync {
         None
     }
 
+    /// Checks that sinks may read the channel's topic; `None` if it has none.
+    fn probe_reading(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
+        None
+    }
+
     /// Makes durable what is not yet. Nobody puts or takes any more.
     fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {})

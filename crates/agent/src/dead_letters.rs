@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use dohle_service::clock::now_ms;
+use futures_util::future::BoxFuture;
 
 use crate::event::{Event, EventId, Taken};
 use crate::failure::Failure;
@@ -76,6 +77,12 @@ impl DeadLetters {
             file: LetterFile::new(file),
             deferred: LetterFile::new(deferred),
         }))
+    }
+
+    /// Checks their topic; `None` if they have none.
+    pub(crate) fn probe(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
+        let topic = self.store()?.topic.as_ref()?;
+        Some(Box::pin(topic.writer.probe(Some(&topic.name))))
     }
 
     pub(crate) fn are_kept(&self) -> bool {

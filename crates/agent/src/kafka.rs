@@ -6,6 +6,7 @@ use dohle_client::{ConsumerConfig, ConsumerRecord, ProducerConfig, Properties, T
 
 use crate::settings::Settings;
 
+mod access;
 mod lag;
 mod probe;
 mod topic_file;
@@ -13,6 +14,7 @@ mod unread;
 mod watch;
 mod writer;
 
+pub(crate) use access::check_access;
 pub(crate) use topic_file::TopicFile;
 pub(crate) use watch::{Watch, Watched};
 pub(crate) use writer::{TopicWriter, Written};

@@ -39,6 +39,7 @@ mod outage;
 mod pattern;
 mod plan;
 mod positions;
+mod probes;
 mod progress;
 mod room;
 mod selector;

@@ -151,3 +151,7 @@ pub(crate) const GATHERED_AT_ONCE: usize = 1000;
 
 /// How long the HDFS sink reuses a delegation token. By default it is valid for a day.
 pub(crate) const DELEGATION_TOKEN_REUSED_FOR: Duration = Duration::from_secs(3600);
+
+/// How long `agent check --connect` waits for one destination, and how long it retries the connection to a Kafka cluster.
+pub(crate) const PROBE_MAX: Duration = Duration::from_secs(60);
+pub(crate) const PROBE_CONNECT_MAX: Duration = Duration::from_secs(10);

@@ -16,6 +16,11 @@ pub(crate) trait Sink: Send {
     /// Returns when the destination has all events of the batch but those that it refuses. May be cancelled.
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>>;
 
+    /// Tries the address, authentication and permissions without writing an event. Returns what that has shown, and what it has not.
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async { Ok("has nothing to connect to".to_owned()) })
+    }
+
     /// How many events to hand over at once, at most.
     fn batch_size(&self) -> usize {
         limits::BATCH_EVENTS
@@ -30,6 +35,11 @@ pub(crate) trait Sink: Send {
     fn close(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }
+}
+
+/// A name for a probe's file or row that nothing else has. Hadoop's readers skip files that begin with a dot.
+pub(crate) fn probe_name() -> String {
+    format!(".dohle-check-{}", uuid::Uuid::new_v4().simple())
 }
 
 /// What has become of a batch.

@@ -20,6 +20,7 @@ use crate::limits;
 use crate::loss;
 use crate::monitoring;
 use crate::plan::Plan;
+use crate::probes;
 use crate::progress::Progress;
 use crate::settings::Settings;
 
@@ -45,7 +46,7 @@ fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
         }
         Ok(Some(arguments)) => match &arguments.command {
             Command::Run => run(&arguments),
-            Command::Check => check(&arguments),
+            Command::Check { connects } => check(&arguments, *connects),
             Command::Translate => translate(&arguments),
             Command::Replay { component } => replay(&arguments, component.as_deref()),
             Command::Losses => agent_text(&arguments).and_then(|text| loss::print(&text.name)),
@@ -109,7 +110,7 @@ fn translate(arguments: &Arguments) -> Result<(), String> {
     io::stdout().write_all(short.as_bytes()).map_err(|error| error.to_string())
 }
 
-fn check(arguments: &Arguments) -> Result<(), String> {
+fn check(arguments: &Arguments, connects: bool) -> Result<(), String> {
     let (plan, problems) = load(arguments, &read(arguments)?);
     let errors = problems.iter().filter(|problem| problem.is_error()).count();
     let mut text = listed(&problems);
@@ -119,6 +120,7 @@ fn check(arguments: &Arguments) -> Result<(), String> {
     }
     let _ = io::stdout().write_all(text.as_bytes());
     match errors {
+        0 if connects => block_on(probes::run(plan, &channels_in_topics(arguments)?, &mut io::stdout())),
         0 => Ok(()),
         1 => Err(format!("{} has 1 error", arguments.file.display())),
         errors => Err(format!("{} has {errors} errors", arguments.file.display())),
@@ -128,17 +130,29 @@ fn check(arguments: &Arguments) -> Result<(), String> {
 fn replay(arguments: &Arguments, component: Option<&str>) -> Result<(), String> {
     start_log(&arguments.properties, Progress::on_stderr());
     let plan = load_valid(arguments)?;
-    // Only channels in a topic have dead letters. The others belong to the running agent, and must not be opened.
+    block_on(dead_letters::replay(
+        plan,
+        &channels_in_topics(arguments)?,
+        component,
+        &mut io::stdout(),
+    ))
+}
+
+/// Other channels belong to the running agent, and a tool must not open them.
+fn channels_in_topics(arguments: &Arguments) -> Result<Vec<String>, String> {
     let in_topic = |channel| {
         let mut settings = Settings::new(channel);
         let kind = settings.text_or("type", "").to_ascii_lowercase();
         (kind == "log" || kind.ends_with(".kafkachannel")).then(|| settings.name().to_owned())
     };
     let channels = agent_text(arguments)?.take_components(Kind::Channel);
-    let channels: Vec<String> = channels.into_iter().filter_map(in_topic).collect();
+    Ok(channels.into_iter().filter_map(in_topic).collect())
+}
+
+fn block_on(command: impl Future<Output = Result<(), String>>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let outcome = runtime.block_on(Box::pin(dead_letters::replay(plan, &channels, component, &mut io::stdout())));
+    let outcome = runtime.block_on(Box::pin(command));
     runtime.shutdown_background();
     outcome
 }

@@ -99,6 +99,14 @@ impl Template {
         }
     }
 
+    /// The text before the first escape that depends on an event.
+    pub(crate) fn fixed_prefix(&self) -> &str {
+        match self.0.first() {
+            Some(Part::Text(text)) => text,
+            _ => "",
+        }
+    }
+
     /// The name for an event of that time; a header that it does not have leaves nothing.
     pub(crate) fn fill(&self, headers: &BTreeMap<String, String>, time_ms: i64, zone: &Zone) -> String {
         self.fill_rounded(headers, time_ms, time_ms, zone)

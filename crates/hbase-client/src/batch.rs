@@ -6,6 +6,7 @@ use std::ops::Range;
 use dohle_schema::protobuf_wire::Writer;
 
 use crate::limits::ROW_KEY_BYTES_MAX;
+use crate::request::Operation;
 use crate::{Row, request};
 
 /// The state of one mutation.
@@ -49,7 +50,15 @@ impl Batch {
     }
 
     pub fn put(&mut self, row: &Row) {
-        self.push(row, None);
+        self.push(row, Operation::Put);
+    }
+
+    /// Deletes the latest version of a cell, if there is one.
+    pub fn delete(&mut self, key: &[u8], qualifier: &[u8]) {
+        let mut row = Row::default();
+        row.key.extend_from_slice(key);
+        row.add_cell(qualifier, &[]);
+        self.push(&row, Operation::Delete);
     }
 
     /// Adds `amount` to a counter. All nonces of a batch must have the same group.
@@ -58,12 +67,12 @@ impl Batch {
         let mut row = Row::default();
         row.key.extend_from_slice(key);
         row.add_cell(qualifier, &amount.to_be_bytes());
-        self.push(&row, Some(nonce.number));
+        self.push(&row, Operation::Increment { nonce: nonce.number });
     }
 
-    fn push(&mut self, row: &Row, increment_nonce: Option<u64>) {
+    fn push(&mut self, row: &Row, operation: Operation) {
         let start = self.encoded.0.len();
-        let key = request::mutation(&mut self.encoded, row, &self.family, self.skips_wal, increment_nonce);
+        let key = request::mutation(&mut self.encoded, row, &self.family, self.skips_wal, operation);
         self.ranges.push((key, start..self.encoded.0.len()));
         // The server would fail the whole request.
         self.outcomes.push(match row.key.len() {

@@ -15,6 +15,7 @@ const META_REGION: &[u8] = b"hbase:meta,,1";
 /// Values of `MutationType`, `Durability` and `RegionSpecifierType`.
 const INCREMENT: i32 = 1;
 const PUT: i32 = 2;
+const DELETE: i32 = 3;
 const SKIP_WAL: i32 = 1;
 const REGION_NAME: i32 = 1;
 
@@ -73,11 +74,23 @@ pub(crate) fn region_lookup(table: &str, key: &[u8]) -> Vec<u8> {
     request.0
 }
 
-/// Appends a `MutationProto`: an increment if there is a nonce, otherwise a put. Returns the range of the row key in `out`.
-pub(crate) fn mutation(out: &mut Writer, row: &Row, family: &str, skips_wal: bool, increment_nonce: Option<u64>) -> Range<usize> {
+#[derive(Clone, Copy)]
+pub(crate) enum Operation {
+    Put,
+    Delete,
+    Increment { nonce: u64 },
+}
+
+/// Appends a `MutationProto`. Returns the range of the row key in `out`.
+pub(crate) fn mutation(out: &mut Writer, row: &Row, family: &str, skips_wal: bool, operation: Operation) -> Range<usize> {
+    let (mutation_type, increment_nonce) = match operation {
+        Operation::Put => (PUT, None),
+        Operation::Delete => (DELETE, None),
+        Operation::Increment { nonce } => (INCREMENT, Some(nonce)),
+    };
     out.bytes_field(1, &row.key);
     let key = out.0.len() - row.key.len()..out.0.len();
-    out.int_field(2, if increment_nonce.is_some() { INCREMENT } else { PUT });
+    out.int_field(2, mutation_type);
     let cell_size = |(qualifier, value): (&[u8], &[u8])| field_size(qualifier.len()) + field_size(value.len());
     let cells_size: usize = row.cells().map(cell_size).map(field_size).sum();
     begin_message(out, 3, field_size(family.len()) + cells_size); // column_value
@@ -175,7 +188,7 @@ mod tests {
             row.key.extend(b"key");
             sizes.iter().for_each(|&(qualifier, value)| row.add_cell(&vec![1; qualifier], &vec![2; value]));
             let mut encoded = Writer::default();
-            let key = mutation(&mut encoded, &row, "f", false, None);
+            let key = mutation(&mut encoded, &row, "f", false, Operation::Put);
             prop_assert_eq!(&encoded.0[key], b"key");
             let mut multi = Multi { actions: first, ..Multi::new(None) };
             multi.add_region(b"region", [&encoded.0[..]].into_iter());

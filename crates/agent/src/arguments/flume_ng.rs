@@ -38,7 +38,7 @@ impl Arguments {
                 "c" | "conf" => typed.class_path.insert(0, PathBuf::from(value()?)),
                 "C" | "classpath" => typed.class_path.extend(std::env::split_paths(&value()?)),
                 "plugins-path" => drop(value()?),
-                "d" | "dryrun" => typed.command = Some(Command::Check),
+                "d" | "dryrun" => typed.command = Some(Command::Check { connects: false }),
                 "z" | "zkConnString" | "p" | "zkBasePath" => {
                     return Err(format!(
                         "{flag}: a configuration in ZooKeeper is not supported; save it to a file with `zookeeper-shell.sh HOST:PORT get \

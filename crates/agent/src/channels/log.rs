@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dohle_client::{ConsumerConfig, ProducerRecord};
+use dohle_protocol::acl::Operation;
 use dohle_protocol::record::Header;
 use dohle_service::clock::now_ms;
 use futures_util::future::BoxFuture;
@@ -21,6 +22,7 @@ use crate::channel::{Channel, ChannelFull, OpenChannel, Taker};
 use crate::counters::ChannelCounters;
 use crate::dead_letters::{DeadLetters, Letter, Target};
 use crate::event::Event;
+use crate::failure::Failure;
 use crate::kafka::{self, TopicFile, TopicWriter, Watched, Written};
 use crate::limits::BACKOFF;
 use crate::outage::Outage;
@@ -223,6 +225,11 @@ impl Channel for LogChannel {
 
     fn replay_target(&self) -> Option<Target> {
         Some(replay::target(&self.shared))
+    }
+
+    fn probe_reading(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
+        let Shared { consumer, topic, .. } = &*self.shared;
+        Some(Box::pin(kafka::check_access(&consumer.client, Some(topic), Operation::Read)))
     }
 
     fn taker(&self) -> Box<dyn Taker> {

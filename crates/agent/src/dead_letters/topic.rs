@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 pub(crate) struct LetterTopic {
     pub(super) name: Arc<str>,
-    writer: TopicWriter,
+    pub(super) writer: TopicWriter,
     /// The producer's servers and credentials, which a replay also reads with.
     client: ClientConfig,
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dohle_client::producer::{Delivery, ProduceError};
 use dohle_client::{Producer, ProducerConfig, ProducerRecord};
 use dohle_protocol::ErrorCode;
+use dohle_protocol::acl::Operation;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use uuid::Uuid;
@@ -65,6 +66,11 @@ impl TopicWriter {
     pub(crate) fn noting(mut self, topic: Arc<str>, written: Arc<Written>) -> TopicWriter {
         self.noted = Some((topic, written));
         self
+    }
+
+    /// Checks that it may write to the topic. `None` if events choose that.
+    pub(crate) async fn probe(&self, topic: Option<&str>) -> Result<String, Failure> {
+        super::check_access(&self.config.client, topic, Operation::Write).await
     }
 
     /// Returns those that are not written, when all others are acknowledged.

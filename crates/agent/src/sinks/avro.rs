@@ -59,6 +59,13 @@ struct Connection {
 }
 
 impl Sink for Avro {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move {
+            self.deliver(&[]).await?;
+            Ok(format!("{} accepts an empty batch", self.address))
+        })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let is_old = |connection: &Connection| self.reset_interval.is_some_and(|interval| connection.since.elapsed() >= interval);

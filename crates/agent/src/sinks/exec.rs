@@ -16,6 +16,10 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
 }
 
 impl Sink for Exec {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async { Ok("is not checked, because that would run its command".to_owned()) })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move { self.0.store(batch).await.map(Delivered::except) })
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use jiff::civil::time;
 
 use crate::event::Taken;
+use crate::failure::Failure;
 use crate::limits::FILE_NAME_BYTES_MAX;
 use crate::settings::Settings;
-use crate::sink::Delivered;
+use crate::sink::{Delivered, probe_name};
 use crate::template::{Template, timestamp_ms};
 use crate::zone::Zone;
 
@@ -92,6 +93,14 @@ impl FileNames {
             }
         }
         (by_name, Delivered::except(refused))
+    }
+
+    /// A new name in the deepest folder that all events share.
+    pub(super) fn for_probe(&self) -> Result<String, Failure> {
+        let prefix = self.folder.fixed_prefix();
+        let folder = self.folder.fixed().unwrap_or(prefix.rsplit_once('/').unwrap_or_default().0);
+        let home = if prefix.starts_with('/') { "" } else { &self.home };
+        normal(&format!("{home}/{folder}/{}", probe_name())).map_err(Failure::new)
     }
 
     fn of(&self, taken: &Taken, now_ms: i64) -> Result<String, String> {

@@ -15,7 +15,7 @@ use super::file_form::Serializer;
 use crate::event::Taken;
 use crate::failure::Failure;
 use crate::settings::Settings;
-use crate::sink::{Delivered, Sink};
+use crate::sink::{Delivered, Sink, probe_name};
 use crate::zone::Zone;
 
 struct FileRoll {
@@ -74,6 +74,18 @@ fn read(settings: &mut Settings) -> FileRoll {
 }
 
 impl Sink for FileRoll {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        let folder = self.folder.clone();
+        Box::pin(on_disk(move || {
+            let path = folder.join(probe_name());
+            let probed = fs::create_dir_all(&folder)
+                .and_then(|()| File::create_new(&path))
+                .and_then(|_| fs::remove_file(&path));
+            probed.map_err(|error| Failure::new(format!("{}: {error}", folder.display())))?;
+            Ok(format!("may create files in {}", folder.display()))
+        }))
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let current = match self.current.take().filter(|current| !self.is_over(current)) {

@@ -126,6 +126,14 @@ impl Hdfs {
 }
 
 impl Sink for Hdfs {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move {
+            let path = self.names.for_probe()?;
+            self.files.lock().await.probe(&path).await.map_err(|trouble| trouble.failure)?;
+            Ok(format!("may create files in {}/", path.rsplit_once('/').unwrap_or_default().0))
+        })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             if self.closer.is_none() {

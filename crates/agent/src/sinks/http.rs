@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hyper::header::{ACCEPT, HeaderValue};
 use hyper::{Method, StatusCode};
@@ -83,6 +84,21 @@ fn is_one_url(text: &str) -> bool {
 }
 
 impl Sink for Http {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move {
+            let mut responses = Vec::new();
+            for mut client in self.client.for_each_server() {
+                let response = client.send(&Method::OPTIONS, "", &self.content_type, Bytes::new()).await?;
+                let text = format!("{} responds to OPTIONS with {}", client.server().host(), response.status);
+                if matches!(response.status.as_u16(), 401 | 403 | 407 | 500 | 502..) {
+                    return Err(Failure::new(text));
+                }
+                responses.push(text);
+            }
+            Ok(format!("{}; permission to POST is not checked", responses.join(", ")))
+        })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let mut refused = Vec::new();

@@ -23,6 +23,8 @@ use crate::settings::Settings;
 pub(super) struct Server {
     /// `host:port`.
     address: String,
+    /// Port 443, for an `https` URL without a port, until one of the two addresses has worked.
+    other_address: Option<String>,
     /// The path and query as written. It is the prefix of each request's own path.
     path: String,
     /// Name and password, if the address has them.
@@ -61,7 +63,7 @@ fn split_urls(list: &str) -> Vec<String> {
 }
 
 impl Server {
-    /// Where `default_port` is that of HTTP, an address of `https://` gets that of HTTPS.
+    /// Where `default_port` is that of HTTP, an address of `https://` gets that of HTTPS. Otherwise that is its second choice.
     pub(super) fn parse(text: &str, default_port: u16) -> Result<Server, String> {
         let text = text.trim();
         let with_scheme = if text.contains("://") {
@@ -94,7 +96,9 @@ impl Server {
         }
         let is_encrypted = uri.scheme_str() == Some("https");
         let default_port = if is_encrypted && default_port == 80 { 443 } else { default_port };
+        let may_mean_443 = is_encrypted && default_port != 443 && authority.port_u16().is_none();
         Ok(Server {
+            other_address: may_mean_443.then(|| format!("{}:443", authority.host())),
             address: format!("{}:{}", authority.host(), authority.port_u16().unwrap_or(default_port)),
             path: match (uri.path(), uri.query()) {
                 ("/", None) => String::new(),
@@ -110,6 +114,15 @@ impl Server {
     pub(super) fn host(&self) -> &str {
         let implied = if self.is_encrypted { ":443" } else { ":80" };
         self.address.strip_suffix(implied).unwrap_or(&self.address)
+    }
+
+    fn failure(&self, error: HttpError) -> Failure {
+        let address = &self.address;
+        Failure::new(match error {
+            HttpError::Connect(reason) => reason,
+            HttpError::Request(reason) => format!("{address}: {reason}"),
+            HttpError::Stalled(waited) => format!("the request to {address} timed out after {} ms", waited.as_millis()),
+        })
     }
 
     /// The URL that a request for `path` goes to.
@@ -141,6 +154,11 @@ pub(super) struct Answer {
 }
 
 impl Answer {
+    /// Whether it is a success, and not a web page: some other site at the address may respond to any request with 200.
+    pub(super) fn is_api_success(&self) -> bool {
+        self.status.is_success() && !self.body.trim_ascii_start().starts_with(b"<")
+    }
+
     /// The status and the beginning of what the server says, for messages.
     pub(super) fn summary(&self) -> String {
         let text: String = String::from_utf8_lossy(&self.body[..self.body.len().min(2000)])
@@ -159,6 +177,8 @@ pub(super) struct HttpClient {
     pools: [Option<http::HttpClient>; 2],
     encryption: Encryption,
     spnego: Option<Spnego>,
+    /// Recognises a response of the right service. Only a client that can do so tries a server's other address.
+    pub(super) is_service: Option<fn(&Answer) -> bool>,
     /// Of every request.
     pub(super) headers: HeaderMap,
     pub(super) connect_timeout: Duration,
@@ -173,6 +193,7 @@ impl HttpClient {
             pools: [None, None],
             encryption: Encryption::default(),
             spnego: None,
+            is_service: None,
             headers: HeaderMap::new(),
             connect_timeout,
             answer_timeout,
@@ -242,6 +263,18 @@ impl HttpClient {
         })
     }
 
+    /// One client for each of the servers.
+    pub(super) fn for_each_server(&self) -> Vec<HttpClient> {
+        let client = |server: &Server| HttpClient {
+            spnego: self.spnego.clone(),
+            is_service: self.is_service,
+            headers: self.headers.clone(),
+            encryption: self.encryption.clone(),
+            ..HttpClient::new(vec![server.clone()], self.connect_timeout, self.answer_timeout)
+        };
+        self.servers.iter().map(client).collect()
+    }
+
     /// Where the next request goes.
     pub(super) fn server(&self) -> &Server {
         &self.servers[self.current]
@@ -286,17 +319,39 @@ impl HttpClient {
     }
 
     async fn send_once(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
-        let time_max = self.connect_timeout.saturating_add(self.answer_timeout);
-        let outcome = tokio::time::timeout(time_max, Box::pin(self.attempt(method, path, content_type, body))).await;
-        let outcome = outcome.unwrap_or_else(|_| Err(self.failure(HttpError::Stalled(time_max))));
+        let outcome = self.attempt_addresses(method, path, content_type, body).await;
         if !outcome.as_ref().is_ok_and(|answer| !answer.status.is_server_error()) {
             self.current = (self.current + 1) % self.servers.len();
         }
         outcome
     }
 
-    async fn attempt(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
-        let (pool, server) = (self.pool()?, &self.servers[self.current]);
+    /// Tries the server's other address if the first does not respond, and keeps the one that works.
+    async fn attempt_addresses(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
+        let mut server = self.server().clone();
+        let mut outcome = self.attempt(&server, method, path, content_type, body.clone()).await;
+        let Some((other, is_service)) = server.other_address.take().zip(self.is_service) else {
+            return outcome;
+        };
+        if let Err(first) = outcome {
+            server.address = other;
+            let second = self.attempt(&server, method, path, content_type, body).await;
+            outcome = second.map_err(|second| Failure::new(format!("{first}; {second}")));
+        }
+        if outcome.as_ref().is_ok_and(is_service) {
+            self.servers[self.current] = server;
+        }
+        outcome
+    }
+
+    async fn attempt(&mut self, server: &Server, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
+        let time_max = self.connect_timeout.saturating_add(self.answer_timeout);
+        let outcome = tokio::time::timeout(time_max, Box::pin(self.exchange(server, method, path, content_type, body))).await;
+        outcome.unwrap_or_else(|_| Err(server.failure(HttpError::Stalled(time_max))))
+    }
+
+    async fn exchange(&mut self, server: &Server, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
+        let pool = self.pool()?;
         let host = host_port::split(&server.address).map_or("", |(host, _)| host);
         let request = Request::builder().method(method).uri(server.url(path)).body(Full::new(body));
         let mut request = request.map_err(|error| Failure::new(format!("{path:?} is not a valid path: {error}")))?;
@@ -307,7 +362,7 @@ impl HttpClient {
         if let Some(spnego) = &mut self.spnego {
             headers.extend(spnego.header(host).await?.map(|ticket| (AUTHORIZATION, ticket)));
         }
-        let (head, body) = pool.send(request).await.map_err(|error| self.failure(error))?.into_parts();
+        let (head, body) = pool.send(request).await.map_err(|error| server.failure(error))?.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(|error| Failure::new(format!("the response of {} was incomplete: {error}", server.address)))?;
         let body = body.to_bytes();
@@ -336,15 +391,6 @@ impl HttpClient {
         let tls = if is_encrypted { self.encryption.client()? } else { None };
         let pool = http::HttpClient::new(tls, ProxyRules::from_environment(), self.connect_timeout, self.answer_timeout);
         Ok(slot.insert(pool).clone())
-    }
-
-    fn failure(&self, error: HttpError) -> Failure {
-        let address = &self.server().address;
-        Failure::new(match error {
-            HttpError::Connect(reason) => reason,
-            HttpError::Request(reason) => format!("{address}: {reason}"),
-            HttpError::Stalled(waited) => format!("the request to {address} timed out after {} ms", waited.as_millis()),
-        })
     }
 }
 
@@ -413,5 +459,25 @@ mod tests {
             assert!(parsed(wrong).is_err(), "{wrong}");
         }
         assert_eq!(basic_login("Aladdin:open sesame"), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==");
+    }
+
+    #[tokio::test]
+    async fn https_without_a_port_falls_back_to_443_and_stays_once_that_works() {
+        let other = |url| Server::parse(url, 9200).unwrap().other_address;
+        assert_eq!(
+            ["https://h", "https://h:9200", "h"].map(other),
+            [Some("h:443".to_owned()), None, None]
+        );
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (open, _) = serve(|number, _| (200, ["<html>", "{}"][number].to_owned())).await;
+        let mut server = Server::parse(&closed.local_addr().unwrap().to_string(), 80).unwrap();
+        server.other_address = Some(open.clone());
+        let mut client = HttpClient::new(vec![server], Duration::from_secs(60), Duration::from_secs(60));
+        client.is_service = Some(Answer::is_api_success);
+        for stays in [false, true] {
+            client.send(&Method::POST, "/", "text/plain", Bytes::new()).await.unwrap();
+            assert_eq!(client.server().address == open, stays);
+        }
     }
 }

@@ -93,6 +93,10 @@ fn is_topic(name: &str) -> bool {
 }
 
 impl Sink for Kafka {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(self.writer.probe(self.records.topic.fixed()))
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let mut refused = Vec::new();

@@ -264,6 +264,11 @@ impl Documents {
 }
 
 impl Sink for OpenSearch {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        let index = (!self.documents.is_routed_by_headers).then(|| self.documents.index_name(&BTreeMap::new(), now_ms()));
+        Box::pin(self.cluster.probe(index))
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let Some(first) = batch.first() else { return Ok(Delivered::all()) };

@@ -122,6 +122,10 @@ impl Upload {
 }
 
 impl Sink for S3 {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move { self.bucket.probe(&self.names.for_probe()?).await })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let upload = Upload::of(batch, self.upload.take());

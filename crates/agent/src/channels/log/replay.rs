@@ -20,6 +20,10 @@ pub(super) fn target(shared: &Arc<Shared>) -> Target {
 }
 
 impl Sink for ChannelSink {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(self.0.writer.probe(Some(&self.0.topic)))
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let Shared { topic, writer, format, .. } = &*self.0;

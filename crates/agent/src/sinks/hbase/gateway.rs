@@ -13,9 +13,9 @@ use super::row::{Form, Rows};
 use crate::event::Taken;
 use crate::failure::Failure;
 use crate::settings::Settings;
-use crate::sink::{Delivered, Sink};
+use crate::sink::{Delivered, Sink, probe_name};
 use crate::sinks::hadoop::spnego::Spnego;
-use crate::sinks::http_client::{Answer, HttpClient};
+use crate::sinks::http_client::{Answer, HttpClient, encode_path};
 
 struct GatewaySink {
     client: HttpClient,
@@ -66,6 +66,24 @@ fn json_row(rows: &Rows, taken: &Taken) -> Result<Value, String> {
 }
 
 impl Sink for GatewaySink {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move {
+            // Deleting a cell takes the same permission as writing it.
+            let path = format!("{}{}/{}:probe", self.path, probe_name(), encode_path(&self.rows.family));
+            for mut client in self.client.for_each_server() {
+                let response = client.send(&Method::DELETE, &path, "application/json", Bytes::new()).await?;
+                if !response.is_api_success() {
+                    return Err(Failure::new(format!(
+                        "{} responded with {}",
+                        client.server().host(),
+                        response.summary()
+                    )));
+                }
+            }
+            Ok(format!("may write to column family {}", self.rows.family))
+        })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let mut refused = Vec::new();
@@ -96,7 +114,7 @@ impl Sink for GatewaySink {
                     .send(&Method::PUT, &self.path, "application/json", Bytes::from(body))
                     .await?;
                 match answer.status {
-                    status if status.is_success() => {}
+                    _ if answer.is_api_success() => {}
                     // One of them spoils the request, or all are too much at once.
                     StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE if is_about_rows(&answer) => match part[..] {
                         [index] => refused.push((index, answer.summary())),

@@ -13,7 +13,7 @@ use crate::event::{EventId, Taken};
 use crate::failure::Failure;
 use crate::file_watch::read_config;
 use crate::settings::Settings;
-use crate::sink::{Delivered, Sink};
+use crate::sink::{Delivered, Sink, probe_name};
 
 struct RpcSink {
     table: Table,
@@ -119,6 +119,19 @@ impl RpcSink {
 }
 
 impl Sink for RpcSink {
+    fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move {
+            // Deleting a cell takes the same permission as writing it.
+            let mut batch = Batch::new(&self.rows.family, self.skips_wal);
+            batch.delete(format!("{}{}", self.rows.key_prefix, probe_name()).as_bytes(), b"probe");
+            self.table.write(&mut batch).await?;
+            match batch.outcomes() {
+                [Outcome::Rejected(reason)] => Err(Failure::new(reason)),
+                _ => Ok(format!("may write to column family {}", self.rows.family)),
+            }
+        })
+    }
+
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
             let mut stored = Vec::with_capacity(batch.len());

@@ -96,6 +96,12 @@ impl Files {
         }
     }
 
+    /// Creates an empty file, which also takes a data node, and deletes it.
+    pub(super) async fn probe(&mut self, path: &str) -> Result<(), Trouble> {
+        self.file_system.create(path).await?;
+        self.file_system.delete(path).await
+    }
+
     /// Writes as many events as fit into one file, at least one. Returns their number when the file system has them.
     pub(super) async fn append(&mut self, name: &str, events: &[&Taken]) -> Result<usize, Trouble> {
         if self.open.get(name).is_some_and(|file| file.is_doubtful) {

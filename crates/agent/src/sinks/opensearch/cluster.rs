@@ -1,8 +1,11 @@
 //! Sends bulk requests, and tells an outage of the cluster from a request that fails for its content.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Method, StatusCode};
+use serde_json::{Value, json};
 
 use super::verdict::{self, Verdict};
 use crate::failure::Failure;
@@ -41,14 +44,17 @@ impl Cluster {
         }
         let mut client = HttpClient::read(settings, "hostNames", PORT, 60_000);
         if let Some(key) = settings.optional("apiKey") {
+            // Beats and Logstash take ID:KEY. Base64 has no colons.
+            let key = if key.contains(':') { STANDARD.encode(key) } else { key };
             match HeaderValue::try_from(format!("ApiKey {key}")) {
                 Ok(mut value) => {
                     value.set_sensitive(true);
                     client.headers.insert(AUTHORIZATION, value);
                 }
-                Err(_) => settings.refuse("apiKey", "it must be the encoded form of the key, without spaces"),
+                Err(_) => settings.refuse("apiKey", "it must be ID:KEY, or its encoded form"),
             }
         }
+        client.is_service = Some(|response| memchr::memmem::find(&response.body, b"\"errors\"").is_some());
         let pipeline = settings.optional("pipeline").map_or_else(String::new, |name| {
             let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
             format!("&pipeline={name}")
@@ -73,6 +79,44 @@ impl Cluster {
             return Err(failure.clone());
         }
         Ok(outcome)
+    }
+
+    /// Checks every server, and the permission for `index` if that is known.
+    pub(super) async fn probe(&mut self, index: Option<String>) -> Result<String, Failure> {
+        for client in self.client.for_each_server() {
+            let url = client.server().host().to_owned();
+            let mut server = Cluster {
+                client,
+                path: self.path.clone(),
+            };
+            server
+                .write_nothing()
+                .await
+                .map_err(|failure| Failure::new(format!("{url}: {failure}")))?;
+        }
+        let unchecked = |reason| Ok(format!("reaches the bulk API; permissions are not checked, because {reason}"));
+        let Some(index) = index else {
+            return unchecked("headers choose the index");
+        };
+        let request = json!({"index": [{"names": [index], "privileges": ["create_doc", "auto_configure", "create_index"]}]});
+        // A server without this API could take a POST for a document.
+        let response = self
+            .client
+            .send(
+                &Method::GET,
+                "/_security/user/_has_privileges",
+                "application/json",
+                request.to_string().into(),
+            )
+            .await?;
+        let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let granted = &response["index"][&index];
+        match granted["create_doc"].as_bool() {
+            None => unchecked("the cluster does not report them"),
+            Some(false) => Err(Failure::new(format!("the user lacks the privilege create_doc on {index}"))),
+            Some(true) if granted["auto_configure"] == true || granted["create_index"] == true => Ok(format!("may write to {index}")),
+            Some(true) => Ok(format!("may write to {index} if that exists, but may not create it")),
+        }
     }
 
     /// Succeeds if a request without documents gets through authentication to the bulk API.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::sinks::test_server::{Answers, Asked, batch, serve};
+use crate::sinks::test_server::{Answers, Asked, batch, serve, serve_with_headers};
 
 async fn sink(answers: Answers, pairs: &[(&str, &str)]) -> (Box<dyn Sink>, Asked) {
     let (address, asked) = serve(answers).await;
@@ -362,4 +362,33 @@ async fn a_stream_that_is_repaired_between_two_guesses_keeps_getting_ids() {
         assert_eq!(sink.deliver(&batch(&["a"])).await.unwrap(), Delivered::all());
         assert_eq!(asked.lock().last().unwrap().1.contains("_id"), has_id);
     }
+}
+
+#[tokio::test]
+async fn an_api_key_is_sent_encoded() {
+    let (address, _, headers) = serve_with_headers(|_, _| (200, answer(&[201]))).await;
+    for key in ["id:key", "aWQ6a2V5"] {
+        let mut sink = make(&mut Settings::of_pairs("a1.sinks.k1", &[("hostNames", &address), ("apiKey", key)])).unwrap();
+        sink.deliver(&batch(&["a"])).await.unwrap();
+        assert_eq!(headers.lock()["authorization"], "ApiKey aWQ6a2V5");
+    }
+}
+
+#[tokio::test]
+async fn a_probe_needs_authentication_and_the_privilege_to_write() {
+    let answers: Answers = |number, request| match number {
+        0 => (401, String::new()),
+        _ if request == "\n" => (200, answer(&[])),
+        2 | 4 => (
+            200,
+            json!({"index": {"flume": {"create_doc": number == 4, "auto_configure": true}}}).to_string(),
+        ),
+        _ => (400, String::new()),
+    };
+    let (mut sink, _) = sink(answers, &[("indexNameBuilder", "simple")]).await;
+    for words in ["401", "create_doc"] {
+        assert!(sink.probe().await.unwrap_err().to_string().contains(words));
+    }
+    assert_eq!(sink.probe().await.unwrap(), "may write to flume");
+    assert!(sink.probe().await.unwrap().contains("permissions are not checked"));
 }

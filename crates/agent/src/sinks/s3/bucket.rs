@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dohle_client::http::{HttpClient, ProxyRules};
-use dohle_remote_store::{Environment, S3Keys, S3Uploads, Store, StoreSettings};
+use dohle_remote_store::{Environment, Range, S3Keys, S3Uploads, Store, StoreSettings};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode_str;
 
@@ -14,10 +14,12 @@ use crate::failure::Failure;
 use crate::limits::OBJECT_KEY_BYTES_MAX;
 use crate::settings::Settings;
 
+const ENCRYPTION: &str = "x-amz-server-side-encryption";
+
 /// Keys of the configuration, and the headers that carry their values.
 const HEADERS: [(&str, &str); 3] = [
     ("storageClass", "x-amz-storage-class"),
-    ("serverSideEncryption", "x-amz-server-side-encryption"),
+    ("serverSideEncryption", ENCRYPTION),
     ("kmsKeyId", "x-amz-server-side-encryption-aws-kms-key-id"),
 ];
 
@@ -143,6 +145,12 @@ impl Bucket {
             };
             headers.extend(settings.parsed(key, None, "ASCII without spaces", word));
         }
+        if settings.optional("kmsKeyId").is_some() {
+            let algorithm = headers.entry(ENCRYPTION).or_insert(HeaderValue::from_static("aws:kms"));
+            if algorithm.as_bytes() == b"AES256" {
+                settings.refuse("serverSideEncryption", "with kmsKeyId, it must be aws:kms or aws:kms:dsse");
+            }
+        }
         Bucket {
             url: format!("s3://{}", location.bucket),
             address,
@@ -173,6 +181,38 @@ impl Bucket {
         match error.reason().split(": ").nth(1) {
             Some(code) if BAD_NAMES.contains(&code) => Ok(Stored::Never(reason)),
             _ => Err(Failure::new(reason)),
+        }
+    }
+
+    /// Uploads an object with a wrong checksum, which a store rejects only after it has authorized the request.
+    pub(super) async fn probe(&self, key: &str) -> Result<String, Failure> {
+        // MinIO compares the checksum before it looks for the bucket. Other errors of this read mean nothing: the sink needs only PutObject.
+        let reader = Bucket {
+            opened: None,
+            headers: HeaderMap::new(),
+            ..self.clone()
+        };
+        let (_, store) = tokio::task::spawn_blocking(move || reader.open()).await??;
+        if let Err(error) = store.get(key, Range::All).await
+            && error.reason().contains("NoSuchBucket")
+        {
+            return Err(Failure::new(error.reason()));
+        }
+        let mut bucket = Bucket {
+            opened: None,
+            ..self.clone()
+        };
+        bucket
+            .headers
+            .insert("content-md5", HeaderValue::from_static("AAAAAAAAAAAAAAAAAAAAAA=="));
+        match bucket.put(key, Bytes::from_static(b"\n")).await {
+            Err(failure) if failure.to_string().contains(": BadDigest") => Ok(format!("may write to {}", self.url)),
+            Err(failure) => Err(failure),
+            Ok(Stored::Never(reason)) => Err(Failure::new(reason)),
+            Ok(Stored::Yes) => Ok(format!(
+                "may write to {}, which ignores checksums and has kept the blank object {key}",
+                self.url
+            )),
         }
     }
 
@@ -220,12 +260,7 @@ mod tests {
         })
         .await;
         let endpoint = format!("http://{address}");
-        let pairs = [
-            ("endpoint", &*endpoint),
-            ("storageClass", "GLACIER_IR"),
-            ("serverSideEncryption", "aws:kms"),
-            ("kmsKeyId", "key"),
-        ];
+        let pairs = [("endpoint", &*endpoint), ("storageClass", "GLACIER_IR"), ("kmsKeyId", "key")];
         let mut settings = Settings::of_pairs("a1.sinks.k1", &pairs);
         let mut bucket = Bucket::read(&mut settings, &Location::parse("s3://me:secret@logs").unwrap(), &|_| None);
         assert!(bucket.put("/a", Bytes::new()).await.is_err() && !headers.lock().contains_key("x-amz-checksum-sha256"));
@@ -275,6 +310,19 @@ mod tests {
             "s3://id:@logs",
         ] {
             assert!(Location::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_kms_key_needs_a_kms_algorithm() {
+        for (algorithm, is_refused) in [("AES256", true), ("aws:kms:dsse", false)] {
+            let pairs = [("region", "eu-west-1"), ("kmsKeyId", "key"), ("serverSideEncryption", algorithm)];
+            let mut settings = Settings::of_pairs("a1.sinks.k1", &pairs);
+            let bucket = Bucket::read(&mut settings, &Location::parse("s3://me:secret@logs").unwrap(), &|_| None);
+            assert_eq!(
+                (settings.has_errors(), bucket.headers[ENCRYPTION].to_str().unwrap()),
+                (is_refused, algorithm)
+            );
         }
     }
 }
