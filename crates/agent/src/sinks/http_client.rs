@@ -46,7 +46,7 @@ pub(super) fn encode_path(path: &str) -> String {
 }
 
 /// Splits a list of servers at whitespace and commas, except for a comma in a query, as in `http://host/events?tags=a,b`.
-fn split_urls(list: &str) -> Vec<String> {
+pub(super) fn split_urls(list: &str) -> Vec<String> {
     let mut urls: Vec<String> = Vec::new();
     for word in list.split_whitespace() {
         let first = urls.len();
@@ -275,6 +275,11 @@ impl HttpClient {
         self.servers.iter().map(client).collect()
     }
 
+    /// Makes the next request go to another server.
+    pub(super) fn skip_server(&mut self) {
+        self.current = (self.current + 1) % self.servers.len();
+    }
+
     /// Where the next request goes.
     pub(super) fn server(&self) -> &Server {
         &self.servers[self.current]
@@ -321,7 +326,7 @@ impl HttpClient {
     async fn send_once(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
         let outcome = self.attempt_addresses(method, path, content_type, body).await;
         if !outcome.as_ref().is_ok_and(|answer| !answer.status.is_server_error()) {
-            self.current = (self.current + 1) % self.servers.len();
+            self.skip_server();
         }
         outcome
     }

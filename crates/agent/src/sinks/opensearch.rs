@@ -7,6 +7,7 @@
 mod cluster;
 mod document;
 mod layout;
+mod transport;
 mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,6 +7,7 @@ use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use super::transport::{self, NameCheck};
 use super::verdict::{self, Verdict};
 use crate::failure::Failure;
 use crate::limits::BULK_LARGE_BYTES;
@@ -21,6 +22,7 @@ const EMPTY_ERRORS: [&str; 2] = ["action_request_validation_exception", "parse_e
 pub(super) struct Cluster {
     client: HttpClient,
     path: String,
+    name_check: Option<NameCheck>,
 }
 
 /// The result of a bulk request to a cluster that is up.
@@ -35,14 +37,8 @@ pub(super) enum Outcome {
 
 impl Cluster {
     pub(super) fn read(settings: &mut Settings) -> Cluster {
-        let hosts = settings.text_or("hostNames", "");
-        if hosts.contains(":9300") {
-            settings.refuse(
-                "hostNames",
-                "9300 is the port of the transport protocol, which clusters no longer offer to clients; use the HTTP port, 9200",
-            );
-        }
-        let mut client = HttpClient::read(settings, "hostNames", PORT, 60_000);
+        let (hosts, name_check) = transport::read_hosts(settings);
+        let mut client = HttpClient::of_names(settings, "hostNames", &hosts, PORT, 60_000);
         if let Some(key) = settings.optional("apiKey") {
             // Beats and Logstash take ID:KEY. Base64 has no colons.
             let key = if key.contains(':') { STANDARD.encode(key) } else { key };
@@ -61,6 +57,7 @@ impl Cluster {
         });
         Cluster {
             client,
+            name_check,
             path: format!("/_bulk?filter_path={}{pipeline}", verdict::ANSWER_FILTER),
         }
     }
@@ -88,6 +85,7 @@ impl Cluster {
             let mut server = Cluster {
                 client,
                 path: self.path.clone(),
+                name_check: self.name_check.clone(),
             };
             server
                 .write_nothing()
@@ -133,7 +131,14 @@ impl Cluster {
     }
 
     async fn post(&mut self, body: Bytes) -> Result<Answer, Failure> {
-        self.client.send(&Method::POST, &self.path, "application/x-ndjson", body).await
+        if let Some(check) = &mut self.name_check {
+            check.ensure(&mut self.client).await?;
+        }
+        let response = self.client.send(&Method::POST, &self.path, "application/x-ndjson", body).await;
+        if let (Some(check), Err(_)) = (&mut self.name_check, &response) {
+            check.forget();
+        }
+        response
     }
 }
 
@@ -154,4 +159,37 @@ fn classify(response: &Answer, documents: usize, is_large: bool) -> Result<Outco
 
 fn unexpected(response: &Answer) -> Failure {
     Failure::new(format!("the cluster responded with {}", response.summary()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sinks::test_server::serve;
+
+    #[tokio::test]
+    async fn a_guessed_port_gets_events_only_if_its_cluster_has_the_name() {
+        let (other, asked_other) = serve(|_, _| (200, r#"{"cluster_name":"staging"}"#.to_owned())).await;
+        let (ours, asked) = serve(|number, _| match number {
+            0 => (405, String::new()),
+            1 => (200, r#"{"cluster_name":"logs"}"#.to_owned()),
+            _ => (200, r#"{"errors":false}"#.to_owned()),
+        })
+        .await;
+        let read = |hosts: &str| {
+            Cluster::read(&mut Settings::of_pairs(
+                "a1.sinks.k1",
+                &[("hostNames", hosts), ("clusterName", "logs")],
+            ))
+        };
+        let mut cluster = Cluster {
+            client: read(&format!("{other},{ours}")).client,
+            ..read("h:9300")
+        };
+        let failure = cluster.write(Bytes::new(), 1).await.err().unwrap().to_string();
+        assert!(failure.contains("staging") && failure.contains("clusterName"), "{failure}");
+        for _ in 0..2 {
+            assert!(matches!(cluster.write(Bytes::new(), 1).await, Ok(Outcome::Processed(_))));
+        }
+        assert_eq!((asked_other.lock().len(), asked.lock().len()), (1, 4));
+    }
 }

@@ -217,7 +217,6 @@ fn a_batch_keeps_its_time_while_deferred_events_are_retried() {
 fn what_cannot_work_is_said_by_key() {
     for (pairs, words) in [
         (&[][..], "hostNames: it must name at least one server"),
-        (&[("hostNames", "h:9300")], "9300 is the port of the transport protocol"),
         (&[("hostNames", "h"), ("indexName", "Logs")], "not contain uppercase letters"),
         (
             &[("hostNames", "h"), ("serializer", "org.example.Mine")],
