@@ -24,7 +24,7 @@ Commands:
 
 Options:
   -n, --name NAME       the name of the agent; required if the file defines several
-  -c, --conf DIR        the directory with Hadoop's core-site.xml and hdfs-site.xml
+  -c, --conf DIR        the directory with flume-env.sh, and Hadoop's core-site.xml and hdfs-site.xml
       --connect         makes check try the address, authentication and permissions of each destination
       --component NAME  replays only the dead letters of this sink or channel
       --metrics ADDRESS serves metrics on this host and port: Flume's JSON, and Prometheus' format
@@ -64,6 +64,8 @@ pub(crate) struct Arguments {
     pub(crate) properties: BTreeMap<String, String>,
     /// Where Hadoop's XML files are looked for first.
     pub(crate) class_path: Vec<PathBuf>,
+    /// The value of `--conf`.
+    pub(crate) conf_dir: Option<PathBuf>,
 }
 
 /// What was typed, while it is read.
@@ -77,6 +79,7 @@ struct Typed {
     connects: bool,
     component: Option<String>,
     class_path: Vec<PathBuf>,
+    conf_dir: Option<PathBuf>,
     properties: BTreeMap<String, String>,
 }
 
@@ -92,7 +95,7 @@ impl Arguments {
             match flag.as_str() {
                 "-h" | "--help" | "help" => return Ok(None),
                 "-n" | "--name" => typed.name = Some(value()?),
-                "-c" | "--conf" => typed.class_path.insert(0, PathBuf::from(value()?)),
+                "-c" | "--conf" => typed.set_conf_dir(value()?.into()),
                 "--component" => typed.component = Some(value()?),
                 "--connect" if inline.is_none() => typed.connects = true,
                 "--metrics" => typed.metrics = Some(value()?),
@@ -115,6 +118,11 @@ impl Arguments {
 }
 
 impl Typed {
+    fn set_conf_dir(&mut self, dir: PathBuf) {
+        self.class_path.insert(0, dir.clone());
+        self.conf_dir = Some(dir);
+    }
+
     fn add_property(&mut self, text: &str) -> Result<(), String> {
         let (name, value) = text.split_once('=').unwrap_or((text, ""));
         if name.is_empty() {
@@ -144,12 +152,13 @@ impl Typed {
             reloads: !self.keeps_conf,
             properties: self.properties,
             class_path: self.class_path,
+            conf_dir: self.conf_dir,
         })
     }
 }
 
 /// Flume's way to ask for metrics; they are on all addresses of the machine there.
-fn monitoring(properties: &BTreeMap<String, String>) -> Result<Option<String>, String> {
+pub(crate) fn monitoring(properties: &BTreeMap<String, String>) -> Result<Option<String>, String> {
     let Some(kind) = properties.get("flume.monitoring.type") else {
         return Ok(None);
     };

@@ -32,6 +32,7 @@ impl AgentBeside {
             metrics: None,
             reloads: true,
             class_path: Vec::new(),
+            conf_dir: None,
             properties: [("bootstrap.servers".to_owned(), bootstrap.to_owned())].into(),
         };
         let stop = CancellationToken::new();

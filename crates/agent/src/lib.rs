@@ -21,6 +21,7 @@ mod encryption;
 mod event;
 mod failure;
 mod file_watch;
+mod flume_env;
 mod flume_rpc;
 mod gathering;
 mod host_names;

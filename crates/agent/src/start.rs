@@ -16,6 +16,7 @@ use crate::arguments::{Arguments, Command, USAGE};
 use crate::dead_letters;
 use crate::failure::Failure;
 use crate::file_watch::{FileWatch, read_config};
+use crate::flume_env;
 use crate::limits;
 use crate::loss;
 use crate::monitoring;
@@ -26,31 +27,24 @@ use crate::settings::Settings;
 
 /// `dohle agent`; `arguments` are those after it.
 pub fn main_agent(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    carry_out(Arguments::parse(arguments))
+    let words = Vec::from_iter(arguments);
+    carry_out(Arguments::parse(words.clone()), "agent", &words)
 }
 
 /// Flume's `flume-ng`; `arguments` are those after it.
 pub fn main_flume_ng(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    carry_out(Arguments::parse_flume_ng(arguments))
+    let words = Vec::from_iter(arguments);
+    carry_out(Arguments::parse_flume_ng(words.clone()), "flume-ng", &words)
 }
 
-fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
-    if let Ok(Some(arguments)) = &parsed {
-        add_java_options(arguments);
-    }
+fn carry_out(parsed: Result<Option<Arguments>, String>, subcommand: &str, words: &[OsString]) -> ExitCode {
     let outcome = match parsed {
         Ok(None) => {
             // Standard output may be closed.
             let _ = io::stdout().write_all(USAGE.as_bytes());
             Ok(())
         }
-        Ok(Some(arguments)) => match &arguments.command {
-            Command::Run => run(&arguments),
-            Command::Check { connects } => check(&arguments, *connects),
-            Command::Translate => translate(&arguments),
-            Command::Replay { component } => replay(&arguments, component.as_deref()),
-            Command::Losses => agent_text(&arguments).and_then(|text| loss::print(&text.name)),
-        },
+        Ok(Some(mut arguments)) => flume_env::apply(&mut arguments, subcommand, words).and_then(|()| run_command(&arguments)),
         Err(reason) => Err(format!("{reason}\nTry `dohle agent --help`.")),
     };
     match outcome {
@@ -59,6 +53,17 @@ fn carry_out(parsed: Result<Option<Arguments>, String>) -> ExitCode {
             let _ = writeln!(io::stderr(), "dohle agent: {reason}");
             ExitCode::FAILURE
         }
+    }
+}
+
+fn run_command(arguments: &Arguments) -> Result<(), String> {
+    add_java_options(arguments);
+    match &arguments.command {
+        Command::Run => run(arguments),
+        Command::Check { connects } => check(arguments, *connects),
+        Command::Translate => translate(arguments),
+        Command::Replay { component } => replay(arguments, component.as_deref()),
+        Command::Losses => agent_text(arguments).and_then(|text| loss::print(&text.name)),
     }
 }
 

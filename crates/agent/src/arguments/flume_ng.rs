@@ -35,7 +35,7 @@ impl Arguments {
                 }
                 "no-reload-conf" => typed.keeps_conf = true,
                 // Java's class path, on which Hadoop finds its XML files.
-                "c" | "conf" => typed.class_path.insert(0, PathBuf::from(value()?)),
+                "c" | "conf" => typed.set_conf_dir(value()?.into()),
                 "C" | "classpath" => typed.class_path.extend(std::env::split_paths(&value()?)),
                 "plugins-path" => drop(value()?),
                 "d" | "dryrun" => typed.command = Some(Command::Check { connects: false }),
