@@ -18,6 +18,7 @@ mod jks;
 mod key_limit;
 mod limits;
 mod p12;
+mod p12_kdf;
 mod path;
 mod pbe;
 mod pem;

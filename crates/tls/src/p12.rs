@@ -3,12 +3,12 @@
 use hmac::digest::block_api::BlockSizeUser;
 use hmac::digest::{Digest, FixedOutputReset};
 use hmac::{KeyInit, Mac, SimpleHmac};
-use pkcs12::kdf::{Pkcs12KeyType, derive_key};
 use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512, Sha512_224, Sha512_256};
 
 use crate::ber;
 use crate::der::{self, Element};
+use crate::p12_kdf::{Purpose, derive_key};
 use crate::pbe::{self, DecryptError, Password};
 
 const DATA: &str = "1.2.840.113549.1.7.1";
@@ -142,8 +142,8 @@ fn is_valid_mac<D>(password: &Password, salt: &[u8], iterations: i32, data: &[u8
 where
     D: Digest + FixedOutputReset + BlockSizeUser,
 {
-    let key = derive_key::<D>(&password.bmp, salt, Pkcs12KeyType::Mac, iterations, <D as Digest>::output_size());
-    let mac = key.ok().and_then(|key| SimpleHmac::<D>::new_from_slice(&key).ok());
+    let key = derive_key::<D>(&password.bmp, salt, Purpose::Mac, iterations, <D as Digest>::output_size());
+    let mac = key.and_then(|key| SimpleHmac::<D>::new_from_slice(&key).ok());
     mac.is_some_and(|mac| mac.chain_update(data).verify_slice(expected).is_ok())
 }
 

@@ -7,13 +7,13 @@ use md5::{Digest, Md5};
 use pkcs5::EncryptionScheme;
 use pkcs5::der::Decode;
 use pkcs5::pbes2::Kdf;
-use pkcs12::kdf::{Pkcs12KeyType, derive_key};
 use rc2::Rc2;
 use rc4::Rc4;
 use sha1::Sha1;
 
 use crate::der::{self, Element};
 use crate::limits::{ITERATIONS_MAX, SCRYPT_BYTES_MAX};
+use crate::p12_kdf::{Purpose, derive_key};
 
 const PBES2: &str = "1.2.840.113549.1.5.13";
 
@@ -141,17 +141,17 @@ impl Derivation<'_> {
         })
     }
 
-    fn pkcs12_bytes(&self, purpose: Pkcs12KeyType, length: usize) -> Option<Vec<u8>> {
-        derive_key::<Sha1>(&self.password.bmp, self.salt, purpose, self.iterations, length).ok()
+    fn pkcs12_bytes(&self, purpose: Purpose, length: usize) -> Option<Vec<u8>> {
+        derive_key::<Sha1>(&self.password.bmp, self.salt, purpose, self.iterations, length)
     }
 
     fn pkcs12<C: BlockCipherDecrypt + KeyInit>(&self, key_bytes: usize, data: &[u8]) -> Option<Vec<u8>> {
-        let key = self.pkcs12_bytes(Pkcs12KeyType::EncryptionKey, key_bytes)?;
-        decrypt_cbc::<C>(&key, &self.pkcs12_bytes(Pkcs12KeyType::Iv, 8)?, data)
+        let key = self.pkcs12_bytes(Purpose::EncryptionKey, key_bytes)?;
+        decrypt_cbc::<C>(&key, &self.pkcs12_bytes(Purpose::Iv, 8)?, data)
     }
 
     fn rc4(&self, key_bytes: usize, data: &[u8]) -> Option<Vec<u8>> {
-        let key = self.pkcs12_bytes(Pkcs12KeyType::EncryptionKey, key_bytes)?;
+        let key = self.pkcs12_bytes(Purpose::EncryptionKey, key_bytes)?;
         let mut plain = data.to_vec();
         Rc4::new_from_slice(&key).ok()?.apply_keystream(&mut plain);
         Some(plain)
