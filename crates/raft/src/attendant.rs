@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::{self, Either};
 use openraft::async_runtime::watch::WatchReceiver;
@@ -28,6 +29,7 @@ pub(crate) struct Attendant<R: Runtime> {
     pub(crate) leader: watch::Sender<Option<Leader>>,
     /// Why openraft has ended without being told to: its own figures do not say so if it has panicked.
     pub(crate) failure: watch::Sender<Option<String>>,
+    pub(crate) is_stopping: Arc<AtomicBool>,
 }
 
 impl<R: Runtime> Attendant<R> {
@@ -56,8 +58,7 @@ impl<R: Runtime> Attendant<R> {
                 (leader, nodes, term, is_halfway, is_orphaned(&metrics))
             };
             // A node that is alone has nobody to watch, and sleeps when nothing is asked of it.
-            // The only voter would depose its leader at the next tick, before that has ended the change and handed over.
-            self.raft.runtime_config().tick(nodes > 1 && !is_orphaned);
+            self.raft.runtime_config().tick(nodes > 1);
             let leads = leader.as_ref().is_some_and(|leader| leader.node_id == self.identity.node_id);
             self.leader.send_if_modified(|known| {
                 let is_news = *known != leader;
@@ -86,17 +87,19 @@ impl<R: Runtime> Attendant<R> {
 
     async fn on_end(&self) {
         self.leader.send_replace(None);
-        if let Err(fatal) = self.raft.with_raft_state(|_| ()).await
-            && !matches!(fatal, Fatal::Stopped)
-        {
-            let group = self.identity.group.name;
-            tracing::error!("the {group} quorum has stopped on this node: {fatal}");
-            self.failure.send_replace(Some(fatal.to_string()));
-        }
+        let cause = match self.raft.with_raft_state(|_| ()).await {
+            Ok(()) => return,
+            Err(Fatal::Stopped) if self.is_stopping.load(Ordering::Relaxed) => return,
+            // openraft reports no cause for that.
+            Err(Fatal::Stopped) => "the state machine has panicked".to_owned(),
+            Err(fatal) => fatal.to_string(),
+        };
+        tracing::error!("the {} quorum has stopped on this node: {cause}", self.identity.group.name);
+        self.failure.send_replace(Some(cause));
     }
 
-    /// Nobody but this node can be elected, and it does not tick. Whoever led before hands over to it as a rule, unless that is gone, or was this
-    /// node itself in an earlier run, while another one was about to be added.
+    /// Nobody but this node can be elected, so it does not wait for the election timeout. The previous leader hands over to it as a rule,
+    /// unless that has stopped.
     fn stand_alone(&self) {
         let raft = self.raft.clone();
         drop(R::Async::spawn(async move {

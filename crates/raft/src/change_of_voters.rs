@@ -176,9 +176,9 @@ impl<R: Runtime> Voter<R> {
         match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(other)) => VoterChangeError::NotLeader { leader: other.leader_id },
             RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => VoterChangeError::TimedOut,
-            RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_))) => {
-                VoterChangeError::UnderWay
-            }
+            RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
+            )) => VoterChangeError::UnderWay,
             other => VoterChangeError::Failed(other.to_string()),
         }
     }

@@ -53,8 +53,11 @@ pub(crate) async fn lead_alone<R: Runtime>(
 ) -> Result<(), StartError> {
     let address = voters.get(raft.node_id()).cloned();
     if raft.is_initialized().await.map_err(to_start_error)? {
-        // Ignored if openraft takes up an earlier leadership; otherwise there is nobody to wait for.
-        raft.trigger().elect(false).await.map_err(to_start_error)?;
+        // openraft starts the election by itself unless the last vote was for another node, whose lease it would wait for.
+        let voted_for = raft.metrics().borrow_watched().vote.leader_id.voted_for;
+        if voted_for != *raft.node_id() {
+            raft.trigger().elect(false).await.map_err(to_start_error)?;
+        }
     } else {
         form(raft, voters).await?;
     }
@@ -128,7 +131,7 @@ pub(crate) fn raft_config<R: Runtime>(group: GroupId, alone: bool, timing: Timin
         election_timeout_max: timing.lease().as_millis() as u64,
         enable_tick: !alone,
         enable_pre_vote: Some(true),
-        // Among several, entries that a leader has lost with its power may be on another node: it must not write others in the same term.
+        // A restarted leader would start an election without a pre-vote, and could depose its successor.
         enable_leader_restore: Some(alone),
         // A voter whose disk was replaced begins with nothing: no reason for the leader to end.
         allow_log_reversion: Some(true),

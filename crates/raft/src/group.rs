@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use dohle_protocol::id::{LeaderEpoch, Offset};
@@ -162,7 +163,6 @@ impl<R: Runtime> Group<R> {
             }
         }
         let ((leads, leader), (fails, failure)) = (watch::channel(None), watch::channel(None));
-        let applied_end = Arc::clone(&progress.end);
         let voter = Voter {
             raft,
             store,
@@ -173,6 +173,7 @@ impl<R: Runtime> Group<R> {
             contacts,
             leader: leader.clone(),
             failure: fails,
+            is_stopping: Arc::default(),
             divergence,
             timing: caller.timing,
             assembly: Arc::default(),
@@ -181,7 +182,7 @@ impl<R: Runtime> Group<R> {
         spawn_tasks(&voter, caller, leads, stopped);
         Ok(Group {
             identity,
-            applied_end,
+            applied_end: Arc::clone(&voter.progress.end),
             leader,
             failure,
             member: Member::Voter(Box::new(voter)),
@@ -500,6 +501,7 @@ impl<R: Runtime> Group<R> {
     pub async fn shutdown(&self) -> io::Result<()> {
         if let Member::Voter(voter) = &self.member {
             voter.hand_over().await;
+            voter.is_stopping.store(true, Ordering::Relaxed);
             // In a task, because it is not cancel safe: every later call of openraft would panic.
             let raft = voter.raft.clone();
             let stopping = R::Async::spawn(async move { raft.shutdown().await.map_err(|error| error.to_string()) });
@@ -515,6 +517,7 @@ impl<R: Runtime> Group<R> {
     /// Ends without a handover or a last write to the disk, for tests of power cuts.
     pub async fn halt(&self) {
         if let Member::Voter(voter) = &self.member {
+            voter.is_stopping.store(true, Ordering::Relaxed);
             // What the old disk still gets is lost.
             let _ = voter.raft.shutdown().await;
         }
@@ -531,6 +534,7 @@ fn spawn_tasks<R: Runtime>(voter: &Voter<R>, caller: Caller, leader: watch::Send
         fitness: voter.store.fitness().clone(),
         leader,
         failure: voter.failure.clone(),
+        is_stopping: Arc::clone(&voter.is_stopping),
     };
     drop(R::Async::spawn(attendant.run(stopped.clone())));
     drop(R::Async::spawn(Abdication::of(voter, caller.clone()).run(stopped.clone())));

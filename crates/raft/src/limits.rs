@@ -8,6 +8,9 @@ pub const SNAPSHOT_AFTER_ENTRIES: u64 = 10_000;
 /// Records after the last snapshot that bring about the next one: an entry may have many.
 pub const SNAPSHOT_AFTER_RECORDS: u64 = 50_000;
 
+/// Bytes of records after the last snapshot that trigger the next one. At a start, openraft reads all of them into memory.
+pub const SNAPSHOT_AFTER_BYTES: u64 = 64 << 20;
+
 /// Entries or records that bring about a snapshot at a clean stop, which spares the next start their replay.
 pub const SNAPSHOT_AT_STOP_AFTER: u64 = 500;
 
@@ -44,9 +47,6 @@ pub const INDEX_INTERVAL_BYTES: u32 = 4 << 10;
 
 /// Bytes of the log that are read at once.
 pub const READ_BYTES: usize = 64 << 10;
-
-/// Bytes of entries that are in memory while they are applied, or one entry.
-pub const APPLY_BYTES_ENOUGH: usize = 1 << 20;
 
 /// A node that votes alone leads within this time, and then applies its log without a longer pause, or does not start.
 pub const FIRST_LEAD_TIMEOUT: Duration = Duration::from_secs(60);

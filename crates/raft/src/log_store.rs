@@ -15,7 +15,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use dohle_storage::{Disk, SyncError};
-use futures_util::{Stream, TryStreamExt, future, stream};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{AsyncRuntime, LogState, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
@@ -418,23 +417,6 @@ impl<R: Runtime> RaftLogReader<TypeConfig<R>> for LogStore<R> {
         let (start, end) = ends(&range);
         let reader = self.shared.log.lock().entries.reader();
         reader.read(start, end, usize::MAX)
-    }
-
-    /// The entries to be applied: at a start, all behind the snapshot. They are read as they are asked for.
-    async fn entries_stream<B: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: B,
-    ) -> impl Stream<Item = io::Result<Entry>> + OptionalSend {
-        let (start, end) = ends(&range);
-        let reader = self.shared.log.lock().entries.reader();
-        let parts = stream::try_unfold(start, move |next| {
-            let entries = reader.read(next, end, limits::APPLY_BYTES_ENOUGH);
-            future::ready(entries.map(|entries| {
-                let after = entries.last()?.log_id.index + 1;
-                Some((stream::iter(entries.into_iter().map(io::Result::Ok)), after))
-            }))
-        });
-        parts.try_flatten()
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {

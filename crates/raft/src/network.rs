@@ -10,7 +10,7 @@ use openraft::AsyncRuntime;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, BasicNode, OptionalSend};
 
@@ -236,7 +236,7 @@ impl<R: Runtime> RaftNetworkV2<TypeConfig<R>> for Peer<R> {
         &mut self,
         request: AppendEntriesRequest<TypeConfig<R>>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
+    ) -> Result<AppendResult<TypeConfig<R>>, RPCError<TypeConfig<R>>> {
         let append = Append::try_from(&request).map_err(network_error)?;
         // A heartbeat is worth nothing later; entries are to arrive at a slow disk, too.
         let timeout = if request.entries.is_empty() {
@@ -245,10 +245,10 @@ impl<R: Runtime> RaftNetworkV2<TypeConfig<R>> for Peer<R> {
             self.caller.timing.append_timeout()
         };
         let sent_ms = R::now_ms();
-        let response: AppendEntriesResponse<TypeConfig<R>> = self.call(&append, timeout).await?.try_into().map_err(network_error)?;
-        let end = end_of(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
-        self.contacts.heard(self.target, sent_ms, response.is_success().then_some(end));
-        Ok(response)
+        let result = self.call(&append, timeout).await?.into_result(&request).map_err(network_error)?;
+        let end = result.as_ref().ok().map(|last| end_of(*last));
+        self.contacts.heard(self.target, sent_ms, end);
+        Ok(result)
     }
 
     async fn vote(

@@ -61,8 +61,11 @@ impl<R: Runtime> Pacemaker<R> {
         match phase {
             Phase::Leading => self.send_heartbeats().await,
             Phase::Leaderless => self.send_pre_votes().await,
-            // The leader that a restarted voter remembers may be long gone.
-            Phase::Following if is_start => self.send_pre_votes().await,
+            // The leader that a restarted voter remembers may be long gone. openraft grants it one more lease, in case it is not.
+            Phase::Following if is_start => {
+                R::Async::sleep(self.timing.lease()).await;
+                self.send_pre_votes().await;
+            }
             Phase::Following | Phase::Alone => {}
         }
         future::pending().await

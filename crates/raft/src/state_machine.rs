@@ -12,7 +12,7 @@ use bytes::Bytes;
 use dohle_storage::{Disk, SyncError};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::{AsyncRuntime, BasicNode, EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::{AsyncRuntime, EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -21,10 +21,10 @@ use crate::replica::{AppliedEnd, Replica};
 use crate::runtime::{Runtime, blocking};
 use crate::snapshot::{self, SnapshotDraft, SnapshotFile, SnapshotFiles};
 use crate::start_error::StartError;
-use crate::type_config::{CommittedLeader, LogId, NodeId, Payload, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::type_config::{CommittedLeader, LogId, Membership, Payload, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// A snapshot as openraft passes it around: it stays on the disk.
-pub(crate) type Snapshot = openraft::Snapshot<CommittedLeader, NodeId, BasicNode, SnapshotFile>;
+pub(crate) type Snapshot = openraft::Snapshot<CommittedLeader, Membership, SnapshotFile>;
 
 pub(crate) struct StateMachine {
     replica: Replica,
@@ -127,7 +127,7 @@ impl Progress {
         let Snapshots { since, bytes, .. } = &*self.snapshots;
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let (entries, records) = (count(&since.entries), count(&since.records));
-        let is_enough = entries >= entries_enough || records >= records_enough;
+        let is_enough = entries >= entries_enough || records >= records_enough || count(&since.bytes) >= limits::SNAPSHOT_AFTER_BYTES;
         let is_worth_it = count(bytes) <= limits::SNAPSHOT_BYTES_SMALL || count(&since.bytes) >= count(bytes);
         is_enough && is_worth_it || entries.max(records) >= limits::SNAPSHOT_AFTER_RECORDS_MAX
     }
@@ -306,9 +306,8 @@ mod tests {
     use super::*;
     use crate::type_config::Proposal;
 
-    #[test]
-    fn a_large_state_is_written_again_when_the_log_has_as_much() {
-        let progress = Progress {
+    fn with_small_snapshot() -> Progress {
+        Progress {
             end: AppliedEnd::default(),
             snapshots: Arc::new(Snapshots {
                 files: SnapshotFiles::new(Arc::new(FaultyDisk::new()), Path::new("dir")),
@@ -316,7 +315,27 @@ mod tests {
                 bytes: AtomicU64::new(limits::SNAPSHOT_BYTES_SMALL),
                 since: Since::default(),
             }),
-        };
+        }
+    }
+
+    #[test]
+    fn a_few_large_entries_are_enough_for_a_snapshot() {
+        let progress = with_small_snapshot();
+        let entry = EntryPayload::Normal(Proposal {
+            decided_term: 1,
+            decided_by: 1,
+            records: vec![Bytes::from(vec![0; 1 << 20])],
+        });
+        for _ in 0..limits::SNAPSHOT_AFTER_BYTES >> 20 {
+            assert!(!progress.snapshot_is_due(limits::SNAPSHOT_AFTER_ENTRIES));
+            progress.snapshots.since.add(&entry);
+        }
+        assert!(progress.snapshot_is_due(limits::SNAPSHOT_AFTER_ENTRIES));
+    }
+
+    #[test]
+    fn a_large_state_is_written_again_when_the_log_has_as_much() {
+        let progress = with_small_snapshot();
         let record = Bytes::from(vec![0; limits::SNAPSHOT_BYTES_SMALL as usize]);
         let entry = EntryPayload::Normal(Proposal {
             decided_term: 1,

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use bytes::Bytes;
 use openraft::impls::{InlineBatch, OneshotResponder};
 use openraft::vote::leader_id_std;
-use openraft::{AnyError, BasicNode, EntryPayload, OptionalSend, RaftTypeConfig};
+use openraft::{AnyError, BasicNode, ChangeMembers, EntryPayload, OptionalSend, RaftTypeConfig};
 
 use crate::machine::AnyReply;
 use crate::runtime::{Runtime, Tokio};
@@ -19,11 +19,11 @@ pub(crate) type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
 pub(crate) type CommittedLeader = leader_id_std::CommittedLeaderId<u64>;
 pub(crate) type LogId = openraft::LogId<CommittedLeader>;
 pub(crate) type Vote = openraft::Vote<LeaderId>;
-pub(crate) type Payload = EntryPayload<Proposal, NodeId, BasicNode>;
+pub(crate) type Payload = EntryPayload<Proposal, Membership>;
 pub(crate) type Entry = openraft::Entry<CommittedLeader, Payload>;
 pub(crate) type Membership = openraft::Membership<NodeId, BasicNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeader, NodeId, BasicNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeader, NodeId, BasicNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<CommittedLeader, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeader, Membership>;
 
 /// The log id of `index` in `term`.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
@@ -85,6 +85,8 @@ impl<R: Runtime> RaftTypeConfig for TypeConfig<R> {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = ChangeMembers<NodeId, BasicNode>;
     type Payload = Payload;
     type Entry = Entry;
     type AsyncRuntime = R::Async;

@@ -2,13 +2,14 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{self, BoxFuture};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{Fatal, RaftError};
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::type_config::TypeConfigExt;
 use openraft::{AsyncRuntime, EntryPayload, Raft};
 use parking_lot::Mutex;
@@ -48,6 +49,8 @@ pub(crate) struct Voter<R: Runtime> {
     pub(crate) leader: watch::Receiver<Option<Leader>>,
     /// Why this node has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,
+    /// Set before openraft is told to stop.
+    pub(crate) is_stopping: Arc<AtomicBool>,
     pub(crate) divergence: DivergenceMarker,
     /// Locked by whoever writes a part of a snapshot, on a thread that may wait for the disk.
     pub(crate) assembly: Arc<Mutex<Assembly<SnapshotDraft>>>,
@@ -120,14 +123,26 @@ impl<R: Runtime> Voter<R> {
 
     async fn vote(&self, from: NodeId, ask: AskVote) -> Result<<AskVote as Call>::Reply, Refusal> {
         let trial = ask.trial;
-        let request: VoteRequest<TypeConfig<R>> = ask.try_into().map_err(invalid)?;
+        let request = ask.into_request::<R>(self.store.vote()).map_err(invalid)?;
         self.check_speaker(from, &request.vote, false)?;
         let response = if trial {
-            self.raft.pre_vote(request).await
+            self.pre_vote(request).await
         } else {
             self.raft.vote(request).await
         };
         Ok(response.map_err(|error| raft_error::<R>(&error))?.into())
+    }
+
+    /// A leader that runs for a later term has given up its lease. openraft allows for that in a vote but not in a pre-vote, so a group
+    /// whose voters have all restarted would wait for the lease to expire.
+    async fn pre_vote(&self, request: VoteRequest<TypeConfig<R>>) -> Result<VoteResponse<TypeConfig<R>>, RaftError<TypeConfig<R>>> {
+        let candidate = request.vote.leader_id;
+        let last_log_id = request.last_log_id;
+        let mut response = self.raft.pre_vote(request).await?;
+        let leader = response.vote.leader_id;
+        response.vote_granted |=
+            candidate.voted_for == leader.voted_for && candidate.term > leader.term && last_log_id >= response.last_log_id;
+        Ok(response)
     }
 
     async fn take_chunk(&self, from: NodeId, call: SnapshotChunk) -> Result<SnapshotChunkReply, Refusal> {

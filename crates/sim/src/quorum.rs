@@ -5,9 +5,6 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
-
 use crate::outcome::Outcome;
 use crate::violation::Violation;
 use check::Checker;
@@ -15,8 +12,10 @@ use world::World;
 
 mod check;
 mod client;
+mod executor;
 mod network;
 pub mod reconfig;
+mod runtime;
 mod surroundings;
 mod world;
 
@@ -28,9 +27,7 @@ pub fn run(seed: u64, print: bool) -> Outcome {
 fn simulate<F: Future<Output = Result<(), Violation>>>(seed: u64, print: bool, world: impl FnOnce(Checker) -> F) -> Outcome {
     surroundings::reseed(seed);
     let checker = Checker::new(print);
-    // The runtime ends last: what the nodes have left behind belongs to it.
-    let mut runtime = SimRuntime::with_seed(seed);
-    let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(world(checker.clone()))));
+    let result = catch_unwind(AssertUnwindSafe(|| executor::block_on(world(checker.clone()))));
     let (mut outcome, violation) = checker.outcome();
     outcome.violation = match result {
         Ok(result) => violation.or(result.err().map(|violation| violation.0)),

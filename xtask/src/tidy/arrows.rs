@@ -453,6 +453,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-floor", &["dohle-protocol"]),
     ("dohle-load", &["dohle-keeper", "dohle-protocol"]),
     ("dohle-instructions", &["dohle-protocol", "dohle-storage"]),
+    ("dohle-test-features", &[]),
     ("xtask", &[]),
 ];
 

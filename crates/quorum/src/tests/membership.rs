@@ -116,7 +116,7 @@ async fn a_lone_voter_that_moved_says_so_before_others_are_added() {
     assert_eq!(cluster.nodes[&1].status().voters[0].address, "1");
     cluster.kill(1).await;
     let again = cluster.start_node(1).await;
-    assert_eq!(again.status().high_watermark, offset, "it is said once");
+    assert_eq!(again.status().high_watermark.0, offset.0 + 1, "only the new term has an entry");
     start_unattached(&mut cluster, 2).await;
     again.add_voter(2, "2".to_owned()).await.unwrap();
     // The one that was added reaches it, too.

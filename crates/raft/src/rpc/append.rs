@@ -2,7 +2,7 @@
 
 use dohle_protocol::Message;
 use dohle_protocol::wire::TaggedFields;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 
 use super::Call;
 use super::values::{EntryValue, LogIdValue, VoteValue, entry_values, optional};
@@ -26,7 +26,7 @@ pub(crate) struct Append {
 #[message(versions = "0", flexible = "0+")]
 pub(crate) struct AppendReply {
     outcome: i8,
-    /// With `PARTIAL`: the last entry that was taken.
+    /// Always null: no release accepts only a part of a request.
     matching: Option<LogIdValue>,
     /// With `HIGHER_VOTE`: the one that stands in the way.
     vote: Option<VoteValue>,
@@ -34,7 +34,6 @@ pub(crate) struct AppendReply {
 }
 
 const SUCCESS: i8 = 0;
-const PARTIAL: i8 = 1;
 const CONFLICT: i8 = 2;
 const HIGHER_VOTE: i8 = 3;
 
@@ -88,33 +87,33 @@ impl<R: Runtime> TryFrom<Append> for AppendEntriesRequest<TypeConfig<R>> {
     }
 }
 
-impl<R: Runtime> From<AppendEntriesResponse<TypeConfig<R>>> for AppendReply {
-    fn from(response: AppendEntriesResponse<TypeConfig<R>>) -> AppendReply {
-        let (outcome, matching, vote) = match response {
-            AppendEntriesResponse::Success => (SUCCESS, None, None),
-            AppendEntriesResponse::PartialSuccess(matching) => (PARTIAL, matching.map(LogIdValue::from), None),
-            AppendEntriesResponse::Conflict => (CONFLICT, None, None),
-            AppendEntriesResponse::HigherVote(vote) => (HIGHER_VOTE, None, Some(vote.into())),
+impl<R: Runtime> From<AppendResult<TypeConfig<R>>> for AppendReply {
+    fn from(result: AppendResult<TypeConfig<R>>) -> AppendReply {
+        let (outcome, vote) = match result {
+            Ok(_) => (SUCCESS, None),
+            // Without the hint, the leader finds the last common entry by binary search.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => (CONFLICT, None),
+            Err(AppendError::HigherVote(vote)) => (HIGHER_VOTE, Some(vote.into())),
         };
         AppendReply {
             outcome,
-            matching,
             vote,
             ..AppendReply::default()
         }
     }
 }
 
-impl<R: Runtime> TryFrom<AppendReply> for AppendEntriesResponse<TypeConfig<R>> {
-    type Error = EntryCodecError;
-
-    fn try_from(reply: AppendReply) -> Result<AppendEntriesResponse<TypeConfig<R>>, EntryCodecError> {
-        match (reply.outcome, reply.vote) {
-            (SUCCESS, _) => Ok(AppendEntriesResponse::Success),
-            (PARTIAL, _) => Ok(AppendEntriesResponse::PartialSuccess(optional(reply.matching)?)),
-            (CONFLICT, _) => Ok(AppendEntriesResponse::Conflict),
-            (HIGHER_VOTE, Some(vote)) => Ok(AppendEntriesResponse::HigherVote(vote.try_into()?)),
-            (outcome, _) => Err(damaged(format!("unknown outcome {outcome} in an append response"))),
+impl AppendReply {
+    /// The response does not repeat the log ids of its request.
+    pub(crate) fn into_result<R: Runtime>(
+        self,
+        request: &AppendEntriesRequest<TypeConfig<R>>,
+    ) -> Result<AppendResult<TypeConfig<R>>, EntryCodecError> {
+        match (self.outcome, self.vote, request.prev_log_id) {
+            (SUCCESS, ..) => Ok(Ok(request.last_log_id())),
+            (CONFLICT, _, Some(log_id)) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+            (HIGHER_VOTE, Some(vote), _) => Ok(Err(AppendError::HigherVote(vote.try_into()?))),
+            (outcome, ..) => Err(damaged(format!("unexpected outcome {outcome} in an append response"))),
         }
     }
 }

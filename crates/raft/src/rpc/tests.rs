@@ -1,6 +1,7 @@
 //! The bytes of each message, and what is not a message.
 
 use bytes::Bytes;
+use openraft::raft::{AppendEntriesRequest, AppendError};
 
 use super::append::Append;
 use super::pull::Pull;
@@ -9,6 +10,8 @@ use super::transfer::Transfer;
 use super::values::{EntryValue, LogIdValue, VoteValue};
 use super::vote::AskVote;
 use super::*;
+use crate::runtime::Tokio;
+use crate::type_config::{TypeConfig, Vote, log_id};
 
 fn header() -> Header {
     Header {
@@ -183,10 +186,6 @@ fn a_request_that_claims_too_much_is_refused() {
 
 #[test]
 fn entries_with_holes_and_numbers_that_are_none_are_refused() {
-    use openraft::raft::AppendEntriesRequest;
-
-    use crate::runtime::Tokio;
-    use crate::type_config::TypeConfig;
     let decode = |append: Append| AppendEntriesRequest::<TypeConfig<Tokio>>::try_from(append);
     assert!(decode(append()).is_ok());
     let hole = Append {
@@ -215,4 +214,35 @@ fn entries_with_holes_and_numbers_that_are_none_are_refused() {
     for bad in [hole, negative, huge, falling, beyond] {
         assert!(decode(bad.clone()).is_err(), "{bad:?}");
     }
+}
+
+#[test]
+fn an_append_response_keeps_its_bytes_and_takes_its_log_ids_from_the_request() {
+    let request = AppendEntriesRequest::<TypeConfig>::try_from(append()).unwrap();
+    let conflict = AppendError::<TypeConfig>::Conflict {
+        log_id: log_id(6, 4),
+        hint: None,
+    };
+    for (result, golden) in [(Ok(Some(log_id(7, 5))), "010000ffff00"), (Err(conflict), "010002ffff00")] {
+        let bytes = encode_reply::<Append>(Ok(result.clone().into()));
+        assert_eq!(hex(&bytes), golden);
+        let response = decode_reply::<Append>(bytes).unwrap().unwrap();
+        assert_eq!(response.into_result(&request).unwrap(), result);
+    }
+}
+
+#[test]
+fn a_transfer_overrides_only_the_lease_of_the_previous_terms_leader() {
+    let overrides = |transfer, own_vote| {
+        let ask = AskVote {
+            vote: Vote::new(8, 2).into(),
+            transfer,
+            ..AskVote::default()
+        };
+        ask.into_request::<Tokio>(Some(own_vote)).unwrap().leadership_transfer_from == Some(own_vote)
+    };
+    assert!(overrides(true, Vote::new_committed(7, 1)));
+    assert!(!overrides(false, Vote::new_committed(7, 1)));
+    assert!(!overrides(true, Vote::new_committed(6, 1)));
+    assert!(!overrides(true, Vote::new_committed(8, 3)));
 }

@@ -8,7 +8,7 @@ use super::Call;
 use super::values::{LogIdValue, VoteValue, optional};
 use crate::entry_codec::EntryCodecError;
 use crate::runtime::Runtime;
-use crate::type_config::TypeConfig;
+use crate::type_config::{TypeConfig, Vote};
 
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
@@ -45,20 +45,22 @@ impl AskVote {
         AskVote {
             vote: request.vote.into(),
             last: request.last_log_id.map(LogIdValue::from),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
             trial,
             ..AskVote::default()
         }
     }
-}
 
-impl<R: Runtime> TryFrom<AskVote> for VoteRequest<TypeConfig<R>> {
-    type Error = EntryCodecError;
-
-    fn try_from(ask: AskVote) -> Result<VoteRequest<TypeConfig<R>>, EntryCodecError> {
-        let mut request = VoteRequest::new(ask.vote.try_into()?, optional(ask.last)?);
-        request.leadership_transfer = ask.transfer;
-        Ok(request)
+    /// `own_vote` is the receiver's. A transfer overrides only the lease of the leader that started it. The request does not name that
+    /// leader, but its successor runs in the next term, and a term has one leader.
+    pub(crate) fn into_request<R: Runtime>(self, own_vote: Option<Vote>) -> Result<VoteRequest<TypeConfig<R>>, EntryCodecError> {
+        let candidate: Vote = self.vote.try_into()?;
+        let is_predecessor = |vote: &Vote| vote.committed && vote.leader_id.term + 1 == candidate.leader_id.term;
+        Ok(VoteRequest {
+            vote: candidate,
+            last_log_id: optional(self.last)?,
+            leadership_transfer_from: own_vote.filter(|vote| self.transfer && is_predecessor(vote)),
+        })
     }
 }
 
@@ -77,7 +79,7 @@ impl<R: Runtime> TryFrom<VoteReply> for VoteResponse<TypeConfig<R>> {
     type Error = EntryCodecError;
 
     fn try_from(reply: VoteReply) -> Result<VoteResponse<TypeConfig<R>>, EntryCodecError> {
-        let vote: crate::type_config::Vote = reply.vote.try_into()?;
+        let vote: Vote = reply.vote.try_into()?;
         Ok(VoteResponse::new(vote, optional(reply.last)?, reply.granted))
     }
 }

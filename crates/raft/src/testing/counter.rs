@@ -11,6 +11,9 @@ use crate::machine::{EntryId, Frozen, Machine, Malformed};
 pub struct Counter(watch::Sender<i64>);
 
 impl Counter {
+    /// Applying this record panics.
+    pub const POISON: i64 = i64::MIN;
+
     /// A counter with this value.
     pub fn at(value: i64) -> Counter {
         Counter(watch::Sender::new(value))
@@ -38,6 +41,7 @@ impl Machine for Counter {
     }
 
     async fn apply(&mut self, at: EntryId, records: Vec<i64>) -> io::Result<i64> {
+        assert!(!records.contains(&Counter::POISON), "entry {at} is poisoned");
         let value = records
             .iter()
             .try_fold(*self.0.borrow(), |value, record| value.checked_add(*record));

@@ -330,3 +330,21 @@ async fn a_shutdown_that_times_out_makes_no_later_call_panic() {
         .await
         .unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_of_the_machine_fails_the_node() {
+    let cluster = Cluster::start(1).await;
+    let (_, node) = cluster.leader().await;
+    let term = node.proposer.term().unwrap();
+    // openraft notices it at the latest when it has the next entry to apply.
+    let proposing = async {
+        loop {
+            let _ = timeout(Duration::from_millis(100), node.proposer.propose(term, &[Counter::POISON])).await;
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        failure = timeout(PATIENCE, node.failed()) => assert!(failure.unwrap().contains("panic")),
+        () = proposing => {}
+    }
+}

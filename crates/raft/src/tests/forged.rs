@@ -1,6 +1,7 @@
 //! Requests that no node of ours sends: refused, and nobody is the worse for them.
 
 use bytes::Bytes;
+use openraft::raft::VoteResponse;
 
 use super::cluster::{Cluster, Node, PATIENCE};
 use super::*;
@@ -146,5 +147,30 @@ async fn requests_that_no_node_of_ours_sends_are_refused() {
         let status = node.status();
         assert_eq!(status.failure, None);
         assert!(i64::from(status.leader_epoch.0) < TERM);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_does_not_delay_the_pre_vote_of_its_own_restarted_leader() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.agree().await;
+    cluster.kill(2).await;
+    cluster.kill(3).await;
+    let node = &cluster.nodes[&1];
+    let whole_log = Some(LogIdValue::from(log_id(TERM as u64, 100)));
+    for (term, last, is_granted) in [
+        (TERM + 1, whole_log.clone(), true),
+        (TERM + 1, None, false),
+        (TERM, whole_log, false),
+    ] {
+        send(node, 2, 1, append(vote(TERM, 2, true), Vec::new())).await.unwrap();
+        let ask = AskVote {
+            vote: vote(term, 2, false),
+            last,
+            trial: true,
+            ..AskVote::default()
+        };
+        let response = VoteResponse::<TypeConfig>::try_from(send(node, 2, 1, ask).await.unwrap()).unwrap();
+        assert_eq!(response.vote_granted, is_granted, "{response}");
     }
 }

@@ -1,10 +1,6 @@
 //! What a store still has after it was closed, and what it refuses to be opened with.
 
-use dohle_storage::disk::Operation;
-use futures_util::TryStreamExt;
-
 use super::*;
-use crate::limits;
 use crate::start_error::StartError;
 
 fn disk() -> FaultyDisk {
@@ -43,19 +39,14 @@ async fn vote_and_entries_are_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_long_log_is_read_as_it_is_applied() {
+async fn a_range_of_large_entries_is_read_whole() {
     let disk = disk();
     let mut store = filled(&disk).await;
-    let record = Bytes::from(vec![7; limits::APPLY_BYTES_ENOUGH]);
+    let record = Bytes::from(vec![7; 1 << 20]);
     let large = |index| Entry::new(log_id(2, index), EntryPayload::Normal(proposal(2, vec![record.clone()])));
     append(&mut store, &[large(5), large(6), large(7)]).await.unwrap();
-    let before = disk.count(Operation::Read);
-    let mut entries = std::pin::pin!(store.entries_stream(1..8).await);
-    assert_eq!(entries.try_next().await.unwrap(), Some(entry(1, 1)));
-    let of_first = disk.count(Operation::Read) - before;
-    let rest: Vec<Entry> = entries.try_collect().await.unwrap();
-    assert_eq!(rest, [entry(1, 2), entry(2, 3), entry(2, 4), large(5), large(6), large(7)]);
-    assert!(disk.count(Operation::Read) - before > of_first, "everything was read at once");
+    let entries = store.try_get_log_entries(4..8).await.unwrap();
+    assert_eq!(entries, [entry(2, 4), large(5), large(6), large(7)]);
 }
 
 #[tokio::test]

@@ -188,7 +188,7 @@ impl Trial<'_> {
                     results.fill(OpResult::Error(0));
                     results.push(OpResult::Error(code as i32));
                     results.resize(parts.len(), OpResult::Error(Code::RuntimeInconsistency as i32));
-                    debug_assert!(before < parts.len());
+                    assert!(before < parts.len());
                     return (Ok(Response::Multi(results)), false);
                 }
             }

@@ -11,12 +11,12 @@ use dohle_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_quorum::{NodeId, Quorum, SubmitError};
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::check::Checker;
 use super::network::Life;
+use super::runtime::SimRuntime;
 use super::surroundings::{Simulated, chance, sleep_ms};
 
 /// The nodes that have power.

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use dohle_quorum::{NodeId, PeerError, Peers, Quorum};
 use futures_util::future::BoxFuture;
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 use parking_lot::Mutex;
 
+use super::runtime::SimRuntime;
 use super::surroundings::{Simulated, chance};
 use crate::random::Random;
 

@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use dohle_quorum::runtime::Runtime;
-use openraft::{AsyncRuntime, Instant};
-use openraft_rt_sim::{SimInstant, SimRuntime};
+use openraft::AsyncRuntime;
 
+use super::executor;
+use super::runtime::SimRuntime;
 use crate::random::Random;
 
 thread_local! {
@@ -24,7 +25,7 @@ pub(super) fn chance<T>(draw: impl FnOnce(&mut Random) -> T) -> T {
 
 /// Milliseconds since the beginning of the world.
 pub(super) fn elapsed_ms() -> i64 {
-    SimInstant::now().elapsed_since_start().as_millis() as i64
+    executor::now().as_millis() as i64
 }
 
 pub(super) async fn sleep_ms(ms: i64) {

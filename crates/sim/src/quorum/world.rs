@@ -9,11 +9,11 @@ use dohle_quorum::{NodeId, Quorum, QuorumConfig, Role};
 use dohle_storage::FaultyDisk;
 use dohle_storage::disk::Disk;
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 
 use super::check::Checker;
 use super::client::{Client, Nodes};
 use super::network::{Life, Network};
+use super::runtime::SimRuntime;
 use super::surroundings::{Simulated, elapsed_ms, sleep_ms};
 use crate::random::Random;
 use crate::violation::Violation;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use dohle_raft::NodeId;
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 use parking_lot::Mutex;
 
 use super::NODES;
@@ -13,6 +12,7 @@ use super::ledger::{Record, Roster};
 use super::member::{Answer, LOOK_MS, Member};
 use crate::quorum::check::Checker;
 use crate::quorum::network::Life;
+use crate::quorum::runtime::SimRuntime;
 use crate::quorum::surroundings::{chance, sleep_ms};
 
 /// Long enough for a leader that has lost its vote to have handed over.

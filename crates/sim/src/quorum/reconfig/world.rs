@@ -6,7 +6,6 @@ use std::sync::Arc;
 use dohle_raft::{Group, GroupConfig, GroupId, NodeId, Role};
 use dohle_storage::FaultyDisk;
 use openraft::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 
 use super::NODES;
 use super::clients::Clients;
@@ -14,6 +13,7 @@ use super::ledger::{Ledger, Record, Roster};
 use super::member::Member;
 use crate::quorum::check::Checker;
 use crate::quorum::network::{Life, Network};
+use crate::quorum::runtime::SimRuntime;
 use crate::quorum::surroundings::{Simulated, elapsed_ms, sleep_ms};
 use crate::random::Random;
 use crate::violation::{Violation, demand};
