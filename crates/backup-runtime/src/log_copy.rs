@@ -61,7 +61,7 @@ impl LogCopy {
                     copy.unconfirmed.insert((chunk.to_bytes()?, read.next_offset)).clone()
                 }
             };
-            debug_assert!(end > copy.end, "every chunk extends the copy");
+            assert!(end > copy.end, "every chunk extends the copy");
             let size = bytes.len() as u64;
             store.create(&format!("{folder}/{}", copy.next), vec![bytes]).await?;
             (copy.end, copy.unconfirmed) = (end, None);

@@ -118,7 +118,7 @@ impl<M: Machine> ShardTable<M> {
         for (partition, (replica, epoch)) in led {
             let shard = Shard::new(replica, epoch, Arc::clone(&self.services));
             let replaced = shards.led.insert(partition, shard);
-            debug_assert!(replaced.is_none(), "a shard is unloaded before its successor loads");
+            assert!(replaced.is_none(), "a shard is unloaded before its successor loads");
         }
     }
 

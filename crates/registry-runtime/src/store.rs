@@ -176,7 +176,12 @@ impl Store {
                 position.last_epoch = batch.header.partition_leader_epoch.0;
                 decode(&batch, position.offset, &mut records, &mut skipped);
             }
-            debug_assert!(read.next_offset >= position.offset, "no record is applied twice");
+            if read.next_offset < position.offset {
+                return Err(format!(
+                    "a read from offset {} ended at offset {}",
+                    position.offset, read.next_offset
+                ));
+            }
             position.offset = read.next_offset;
             skipped.extend(position.registry.replay(records, position.offset));
             Ok((position, skipped))

@@ -154,7 +154,7 @@ impl LocalSharePartition {
         self.after_change(state);
         Ok(write?.map(|id| {
             let (sender, receiver) = oneshot::channel();
-            debug_assert!(!self.is_closed(), "only an open share partition completes acknowledgements");
+            assert!(!self.is_closed(), "only an open share partition completes acknowledgements");
             state.pending_acknowledgements.push((id, sender));
             receiver
         }))
@@ -201,7 +201,7 @@ impl LocalSharePartition {
             return Err(*reason);
         }
         let view = self.replica.view(LeaderEpoch::NONE).and_then(|view| {
-            debug_assert!(view.leader_epoch >= state.leader_epoch, "leader epochs never decrease");
+            assert!(view.leader_epoch >= state.leader_epoch, "leader epochs never decrease");
             let is_same_leader = view.leader_epoch.0 - state.leader_epoch.0 <= 1;
             is_same_leader.then_some(view).ok_or(ErrorCode::NotLeaderOrFollower)
         });

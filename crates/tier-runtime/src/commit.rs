@@ -67,11 +67,11 @@ impl TieredStorage {
 
     /// Returns when this node has applied the pointer, with the objects that it no longer names.
     pub(crate) async fn commit(&self, partition: PartitionId, epoch: LeaderEpoch, change: Change) -> Result<Vec<ObjectId>, Uncommitted> {
-        debug_assert!(
+        assert!(
             change.puts.iter().all(|put| !change.obsolete.contains(&put.id)),
             "a change keeps the objects that it writes"
         );
-        debug_assert!(
+        assert!(
             change.chain.pointer().head.is_none_or(|head| !change.obsolete.contains(&head.id)),
             "a change keeps its head"
         );

@@ -56,7 +56,7 @@ impl TieredStorage {
                     && chain.may_sweep(id, spared_below, is_tiered)
                     && self.is_garbage(partition, &mut chain, id, epoch).await?
                 {
-                    debug_assert!(pointer.head.is_none_or(|head| head.id != id), "the committed head is never garbage");
+                    assert!(pointer.head.is_none_or(|head| head.id != id), "the committed head is never garbage");
                     garbage.push(object.name);
                 }
             }

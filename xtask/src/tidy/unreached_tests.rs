@@ -1,9 +1,40 @@
-//! No test is left out of the build: where a crate's integration tests are one program, cargo finds no file by itself.
+//! No test is left out of the build.
 
 use super::Source;
 use std::path::Path;
 
+/// The crates that may set `test = false`, as long as they have no unit tests. One has no code, and `rustc-wrapper.sh` lints the other by name.
+const WITHOUT_UNIT_TESTS: &[&str] = &["crates/test-features", "crates/fuzz-replay"];
+
 pub(super) fn check(sources: &[Source]) -> Vec<String> {
+    [disabled_tests(sources), unlisted_modules(sources)].concat()
+}
+
+/// `test = false` also keeps clippy from a crate, since that runs on the test programs.
+fn disabled_tests(sources: &[Source]) -> Vec<String> {
+    let is_exempt = |manifest: &Source| {
+        let code = manifest.path.with_file_name("src");
+        let has_tests = |source: &Source| source.path.starts_with(&code) && source.text.contains("test]");
+        manifest.is_under("fuzz") || WITHOUT_UNIT_TESTS.iter().any(|folder| manifest.is_under(folder)) && !sources.iter().any(has_tests)
+    };
+    let disables = |manifest: &Source| {
+        let text = manifest.text.replace(' ', "");
+        text.split(['\n', '{', ',']).any(|setting| setting.starts_with("test=false"))
+    };
+    sources
+        .iter()
+        .filter(|source| source.path.ends_with("Cargo.toml") && disables(source) && !is_exempt(source))
+        .map(|manifest| {
+            format!(
+                "{}: remove `test = false`, which skips unit tests and clippy",
+                manifest.path.display()
+            )
+        })
+        .collect()
+}
+
+/// Where a crate's integration tests are one program, cargo finds no file by itself.
+fn unlisted_modules(sources: &[Source]) -> Vec<String> {
     let text = |path: &Path| sources.iter().find(|source| source.path == path).map(|source| source.text.as_str());
     let mut found = Vec::new();
     for source in sources.iter().filter(|source| source.is_rust() && source.is_under("crates")) {
@@ -28,6 +59,24 @@ pub(super) fn check(sources: &[Source]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_crate_that_disables_its_tests_is_found() {
+        let files = [
+            ("a/Cargo.toml", "[lib]\ntest = false"),
+            ("b/Cargo.toml", "[lib]\ndoctest = false"),
+            ("c/Cargo.toml", "bin = [{ name = \"c\", test = false }]"),
+            ("test-features/Cargo.toml", "[lib]\ntest = false"),
+            ("fuzz-replay/Cargo.toml", "[[bin]]\ntest = false"),
+            ("fuzz-replay/src/main.rs", "#[test]"),
+        ];
+        let found = check(&files.map(|(path, text)| Source {
+            path: Path::new("crates").join(path),
+            text: text.to_owned(),
+        }));
+        let crates = Vec::from_iter(found.iter().map(|line| line.split('/').nth(1).unwrap()));
+        assert_eq!(crates, ["a", "c", "fuzz-replay"]);
+    }
 
     #[test]
     fn a_test_file_that_nothing_compiles_is_found() {

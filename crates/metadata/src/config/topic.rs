@@ -216,7 +216,7 @@ impl TopicKey {
             return ConfigKind::IntOrNone { max: i32::MAX };
         }
         // A positive minimum in milliseconds is a minimum of one in a coarser unit.
-        debug_assert!(min <= 1 && factor > 1);
+        assert!(min <= 1 && factor > 1);
         ConfigKind::int_from(min as i32)
     }
 }
