@@ -5,7 +5,7 @@
 
 // Without the crate around them, which takes minutes to build.
 #[path = "../../crates/agent/src/event.rs"]
-mod event;
+pub(crate) mod event;
 #[path = "../../crates/agent/src/interceptors/json_path.rs"]
 mod json_path;
 #[path = "../../crates/agent/src/dead_letters/line.rs"]

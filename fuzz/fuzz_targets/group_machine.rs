@@ -2,6 +2,7 @@
 
 #![cfg_attr(fuzzing, no_main)]
 
+#[path = "input/mod.rs"]
 mod input;
 
 use std::collections::BTreeSet;

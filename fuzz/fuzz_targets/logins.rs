@@ -9,7 +9,7 @@ mod jaas;
 #[path = "../../crates/keeper-server/src/config/java_options.rs"]
 mod java_options;
 #[path = "../../crates/auth/src/limits.rs"]
-mod limits;
+pub(crate) mod limits;
 #[path = "../../crates/auth/src/scram/messages.rs"]
 mod messages;
 

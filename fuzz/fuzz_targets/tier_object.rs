@@ -4,18 +4,18 @@
 #![allow(dead_code, reason = "the included files have more than is fuzzed")]
 
 #[path = "../../crates/backup/src/cut.rs"]
-mod cut;
+pub(crate) mod cut;
 #[path = "../../crates/backup/src/format.rs"]
-mod format;
+pub(crate) mod format;
 #[path = "../../crates/backup/src/fuzzing.rs"]
 mod fuzzing;
 #[path = "../../crates/backup/src/names.rs"]
-mod names;
+pub(crate) mod names;
 #[path = "../../crates/backup/src/state_log.rs"]
-mod state_log;
+pub(crate) mod state_log;
 
 /// Lower than the crate's, to stay within the fuzzer's memory.
-mod limits {
+pub(crate) mod limits {
     pub(crate) const BATCH_BYTES_DECOMPRESSED_MAX: usize = 1 << 20;
     pub(crate) const CLOCK_SKEW_MS_MAX: i64 = 2000;
     pub(crate) const RESTORED_BATCH_BYTES: usize = 100;

@@ -13,6 +13,7 @@ pub(crate) fn run() -> Result<()> {
         "--allow-staged",
     ]))?;
     run_command(cargo(&["fmt", "--all"]))?;
+    run_command(crate::fuzz::rustfmt(&[])?)?;
     run_command(crate::fuzz::update_lock_file())?;
     crate::tidy::drawing::write()?;
     let mut docs = cargo(&["test", "--workspace", "--", "docs_are_fresh"]);

@@ -20,6 +20,13 @@ pub(crate) fn update_lock_file() -> Command {
     cargo(&["update", "--quiet", "--workspace", "--manifest-path", "fuzz/Cargo.toml"])
 }
 
+/// `cargo fmt --all` does not reach the targets: a macro declares them as modules.
+pub(crate) fn rustfmt(options: &[&str]) -> Result<Command> {
+    let mut rustfmt = command("rustfmt", &[&["--edition=2024"], options].concat());
+    rustfmt.args(targets()?.iter().map(|target| format!("fuzz/fuzz_targets/{target}.rs")));
+    Ok(rustfmt)
+}
+
 pub(crate) fn build() -> Result<()> {
     let mut build = cargo_in_fuzz(&["build", "--release", "--locked"]);
     build.env("RUSTFLAGS", COVERAGE_FLAGS);

@@ -1,7 +1,6 @@
 //! Stands in for `libfuzzer-sys`, so that the targets of `fuzz/` build with the workspace and run in its tests.
 //!
-//! Each target becomes a program `replay_NAME CORPUS [MUTATIONS [SEED]]`. It runs every file of the folder `CORPUS`, and then random
-//! mutations of them. There is no coverage guidance: `cargo xtask fuzz` has that.
+//! There is no coverage guidance: `cargo xtask fuzz` has that.
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -13,22 +12,19 @@ const SPAN_BYTES_MAX: usize = 32;
 /// The limits of signed and unsigned numbers.
 const BOUNDARY_BYTES: [u8; 5] = [0, 1, 0x7f, 0x80, 0xff];
 
-/// Defines `main`.
+pub type Target = fn(&[u8]);
+
+/// Defines the constant `TARGET`.
 #[macro_export]
 macro_rules! fuzz_target {
     ($target:expr) => {
-        fn main() -> ::std::result::Result<(), Box<dyn ::std::error::Error>> {
-            $crate::replay($target)
-        }
+        pub(crate) const TARGET: $crate::Target = $target;
     };
 }
 
-/// Stops at the first input on which `target` panics, and saves it.
-pub fn replay(target: fn(&[u8])) -> Result<(), Box<dyn Error>> {
-    let folder = env::args().nth(1).ok_or("expected the arguments CORPUS [MUTATIONS [SEED]]")?;
-    let number = |position| env::args().nth(position).map_or(Ok(0), |text| text.parse::<u64>());
-    let (mutations, seed) = (number(2)?, number(3)?);
-    let corpus = read_corpus(&folder).map_err(|error| format!("{folder}: {error}"))?;
+/// Runs every file of `folder`, and then random mutations of them. Stops at the first input on which `target` panics, and saves it.
+pub fn replay(target: Target, folder: &str, mutations: u64, seed: u64) -> Result<(), Box<dyn Error>> {
+    let corpus = read_corpus(folder).map_err(|error| format!("{folder}: {error}"))?;
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let mutated = (0..mutations).map(|_| mutate(&corpus, &mut random));
     for input in corpus.iter().cloned().chain(mutated) {

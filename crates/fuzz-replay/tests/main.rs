@@ -13,7 +13,7 @@ macro_rules! targets {
         $(
             #[test]
             fn $name() {
-                replay(env!(concat!("CARGO_BIN_EXE_replay_", stringify!($name))), stringify!($name), $mutations);
+                replay(stringify!($name), $mutations);
             }
         )*
     };
@@ -50,9 +50,10 @@ targets! {
     zookeeper_files: 7_000,
 }
 
-fn replay(program: &str, target: &str, mutations: u32) {
+fn replay(target: &str, mutations: u32) {
     let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".into());
-    let mut command = Command::new(program);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_fuzz-replay"));
+    command.arg(target);
     command.args([format!("{FUZZ}/corpus/{target}"), mutations.to_string(), seed]);
     let output = command.output().unwrap();
     assert!(
