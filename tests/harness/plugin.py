@@ -1,4 +1,5 @@
-"""How pytest runs these tests: failures are printed when they happen, CI allows no skip, and each process mounts for itself."""
+"""How pytest runs these tests: failures are printed when they happen, CI allows no skip, CPU time is recorded, and
+each process mounts for itself."""
 
 import ctypes
 import os
@@ -46,6 +47,17 @@ class _FailurePrinter:
             terminal.write_line(f"\nFAILED {report.nodeid} ({report.when})", red=True)
             terminal.write_line(report.longreprtext)
             terminal.flush()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """A child's CPU time counts once it has been waited for, so a server that a file's tests share counts for the last of them."""
+    before = sum(os.times()[:4])
+    result = yield
+    if path := os.environ.get("DOHLE_CPU_LOG"):
+        with open(path, "a") as log:
+            log.write(f"{sum(os.times()[:4]) - before:.2f} {item.nodeid.partition('::')[0]}\n")
+    return result
 
 
 @pytest.hookimpl(wrapper=True)
