@@ -1,5 +1,6 @@
 //! `cargo xtask long`: what takes too long for `cargo xtask test`. [`steps`] lists it, and [`progress`] lets a run resume.
 
+mod inputs;
 mod progress;
 pub(crate) mod steps;
 
@@ -7,6 +8,7 @@ use crate::process::root;
 use crate::schedule::{Ended, Job, Outcome, Scheduler, minutes};
 use crate::setup;
 use anyhow::{Context, Result, bail, ensure};
+use inputs::WorkTree;
 use progress::Progress;
 use steps::{Kind, Step};
 
@@ -14,7 +16,9 @@ const FOLDER: &str = "target/long";
 
 /// `arguments` are those after `long`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    let (steps, mut progress) = (steps::all()?, Progress::of_work_tree()?);
+    let steps = steps::all()?;
+    let tree = WorkTree::read()?;
+    let mut progress = Progress::open(&root().join(FOLDER), &tree)?;
     let mut selected = Vec::from_iter(steps.iter().filter(|step| step.kind != Kind::Build));
     if arguments == ["--list"] {
         for step in selected {
@@ -104,37 +108,32 @@ mod tests {
     #[test]
     fn a_run_has_the_named_steps_that_have_not_passed_on_their_sources_and_their_builds() {
         let folder = std::env::temp_dir().join(format!("dohle-long-{}", std::process::id()));
-        let with_changed = |paths: &[&str]| {
-            let sources = paths.iter().map(|path| ((*path).to_owned(), 1));
-            Progress::open(&folder, sources.collect()).unwrap()
-        };
+        let mut tree = WorkTree::read().unwrap();
         let selection = "faults/groups,oracles,marked/agent";
+        let to_run = |tree: &WorkTree| names(selection, &Progress::open(&folder, tree).unwrap()).unwrap();
         let whole = "build/tests build/release oracles/recordings oracles/zookeeper faults/groups marked/agent";
-        assert_eq!(names(selection, &with_changed(&[])).unwrap(), whole);
+        assert_eq!(to_run(&tree), whole);
         for step in steps::all().unwrap().iter().filter(|step| step.name != "oracles/zookeeper") {
-            with_changed(&[]).add(step).unwrap();
+            Progress::open(&folder, &tree).unwrap().add(step).unwrap();
         }
         let rest = "build/tests oracles/zookeeper";
         for (path, expected) in [
             ("README.md", rest),
             ("docs/reference/benchmarks.md", rest),
-            ("tests/faults/test_journal.py", rest),
             (
                 "tests/faults/test_groups.py",
                 "build/tests build/release oracles/zookeeper faults/groups",
             ),
-            (
-                "docs/getting-started/tutorial.md",
-                "build/tests build/release oracles/zookeeper marked/agent",
-            ),
-            ("tests/harness/cluster.py", whole),
             ("crates/broker/src/lib.rs", whole),
         ] {
-            assert_eq!(names(selection, &with_changed(&[path])).unwrap(), expected, "{path}");
+            let original = tree.hashes.insert(path.to_owned(), 0).unwrap();
+            assert_eq!(to_run(&tree), expected, "{path}");
+            tree.hashes.insert(path.to_owned(), original);
         }
-        with_changed(&[]).clear().unwrap();
-        assert_eq!(names(selection, &with_changed(&[])).unwrap(), whole);
-        assert!(names("oracle", &with_changed(&[])).is_err());
+        let mut progress = Progress::open(&folder, &tree).unwrap();
+        progress.clear().unwrap();
+        assert_eq!(to_run(&tree), whole);
+        assert!(names("oracle", &progress).is_err());
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -4,6 +4,7 @@
 
 mod bench;
 mod build;
+mod check;
 mod cross_check;
 mod fix;
 mod fuzz;
@@ -22,6 +23,7 @@ mod subjects;
 mod test;
 mod tidy;
 mod verify;
+mod workspace;
 
 use anyhow::Result;
 use std::process::ExitCode;
@@ -34,10 +36,12 @@ usage: cargo xtask NAME
   verify            tidy, rustfmt --check, commit subjects, clippy; writes nothing
   fix               rustfmt and clippy --fix, and rewrite the generated pages under docs/ and the OpenAPI document
   setup             install what the tests need (Debian, PyPI, npm, Maven Central, conda-forge); `test` does it by itself
+  check [CRATE...] [-- FILTER...]
+                    clippy and the own tests of these crates, or of those with uncommitted changes
   test [--only NAMES | --changed [REVISION] | --failed]
                     everything CI runs; or some of its parts and suites, what a diff can affect, or what failed last
   long [--only NAMES | --list | --restart]
-                    everything that takes too long for `test`, for hours; skips the steps that have passed on this commit
+                    everything that takes too long for `test`, for hours; skips the steps that have passed on the same inputs
   record [WORD...]  record the responses of Kafka and ZooKeeper for the differential tests, or for those with WORD in their names
   package [--profile NAME | --binary FILE] [--out DIR]
                     a static binary, a Debian package, an archive and a container file, in target/packages
@@ -45,8 +49,11 @@ usage: cargo xtask NAME
                     cargo check for macOS and Linux on aarch64; installs the targets with rustup
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
   bench             measure speed and memory for 75 minutes, and rewrite docs/reference/benchmarks.md and the README's figures
+  bench --section NAME
+                    measure one section of that page, and replace it
   bench [--all | --only NAME] [--quick]
                     every measurement or some, or one round with smaller counts; writes to target/bench
+  bench --restart   with any of these: measure everything again; otherwise a run of the same binary adds only what is missing
   bench --from FILE rewrite the page from the benchmarks.json of a finished run
   bench [--dohle HOST:PORT [--dohle-metrics URL]] [--kafka HOST:PORT [--kafka-metrics URL]] [--quick]
                     measure brokers that run already; writes to target/bench/remote
@@ -84,6 +91,7 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "verify" => verify::run()?,
         "fix" => fix::run()?,
         "setup" => setup::run()?,
+        "check" => check::run(rest)?,
         "test" => test::run(rest)?,
         "test-part" => test::run_part(rest)?,
         "long" => long::run(rest)?,

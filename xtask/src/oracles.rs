@@ -30,7 +30,7 @@ pub(crate) fn more_zookeeper_seeds() -> Result<()> {
 fn differential_tests(oracle: &str) -> Result<Command> {
     let filter = "--filterset=package(=dohle) & test(/^differential::/)";
     // Each test starts a JVM.
-    let mut tests = build::nextest(&["--profile=long", "--test-threads=2", "--no-tests=fail", filter])?;
+    let mut tests = build::nextest(&["--profile=long", "--test-threads=2", "--no-tests=fail", filter], &["dohle"])?;
     tests.env("DOHLE_ORACLE", oracle);
     Ok(tests)
 }

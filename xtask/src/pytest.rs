@@ -17,7 +17,9 @@ impl Pytest {
     /// Against `binary`. After `time_max` it is killed, with all that it has started.
     pub(crate) fn new(binary: &Path, time_max: Duration) -> Pytest {
         let arguments = ["-m", "pytest", "-q", "-rfEs", "-p", "no:cacheprovider"];
-        let command = command(&setup::python().to_string_lossy(), &arguments);
+        let mut command = command(&setup::python().to_string_lossy(), &arguments);
+        // Every worker and client process would compile the harness again.
+        command.env_remove("PYTHONDONTWRITEBYTECODE");
         Pytest { command, time_max }.env("DOHLE_BINARY", binary).nodes(1)
     }
 

@@ -28,6 +28,10 @@ pub(crate) const ALL: &[Release] = &[
         version: "0.3.0",
         commit: "1ab823b",
     },
+    Release {
+        version: "0.4.0",
+        commit: "58bdb79",
+    },
 ];
 
 pub(crate) const LATEST: &Release = &ALL[ALL.len() - 1];
@@ -57,9 +61,12 @@ pub(crate) fn build(release: &Release) -> Result<()> {
         "--no-default-features",
         "--target-dir=target",
     ]);
-    for setting in ["debug=false", "incremental=false", "package.zstd-sys.opt-level=0"] {
+    for setting in ["debug=false", "incremental=false", "debug-assertions=false"] {
         build.arg(format!("--config=profile.dev.{setting}"));
     }
+    // The upgrade tests compress little. lz4-sys asks for -O3 whatever the profile says.
+    build.args(["zstd-sys", "zlib-rs", "flate2", "snap"].map(|codec| format!("--config=profile.dev.package.{codec}.opt-level=0")));
+    build.env("CFLAGS", "-O0");
     build.current_dir(&folder).env("DOHLE_COMMIT", commit);
     run(build)?;
     // Another checkout may be doing the same.

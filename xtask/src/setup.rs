@@ -33,7 +33,21 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("systemd-nspawn", "systemd-container"),
 ];
 
-const NEXTEST_VERSION: &str = "0.9.132";
+/// A subcommand of cargo, installed in the [`cache`].
+pub(crate) struct CargoTool {
+    name: &'static str,
+    version: &'static str,
+}
+
+pub(crate) const NEXTEST: CargoTool = CargoTool {
+    name: "cargo-nextest",
+    version: "0.9.132",
+};
+
+pub(crate) const DENY: CargoTool = CargoTool {
+    name: "cargo-deny",
+    version: "0.19.0",
+};
 
 pub(crate) fn run() -> Result<()> {
     debian_packages()?;
@@ -44,7 +58,8 @@ pub(crate) fn run() -> Result<()> {
 pub(crate) fn tools() -> Result<()> {
     python_packages()?;
     node_packages()?;
-    install_nextest()?;
+    NEXTEST.install()?;
+    DENY.install()?;
     run_command(command(&python().to_string_lossy(), &["tests/prepare.py"]))
 }
 
@@ -58,32 +73,41 @@ pub(crate) fn cache() -> Result<PathBuf> {
     Ok(folder)
 }
 
-pub(crate) fn nextest() -> Result<PathBuf> {
-    Ok(nextest_prefix()?.join("bin/cargo-nextest"))
-}
-
-fn nextest_prefix() -> Result<PathBuf> {
-    Ok(cache()?.join(format!("cargo-nextest-{NEXTEST_VERSION}")))
-}
-
-/// conda-forge's build if micromamba is there to fetch it; compiling it takes minutes.
-fn install_nextest() -> Result<()> {
-    if nextest()?.exists() {
-        return Ok(());
+impl CargoTool {
+    pub(crate) fn path(&self) -> Result<PathBuf> {
+        Ok(self.prefix()?.join("bin").join(self.name))
     }
-    let prefix = nextest_prefix()?.display().to_string();
-    if on_path("micromamba") {
-        let package = format!("cargo-nextest={NEXTEST_VERSION}");
-        match run_command(command(
-            "micromamba",
-            &["create", "-y", "-q", "-p", &prefix, "-c", "conda-forge", &package],
-        )) {
-            Ok(()) => return Ok(()),
-            Err(error) => eprintln!("{error:#}; compiling cargo-nextest instead"),
+
+    fn prefix(&self) -> Result<PathBuf> {
+        Ok(cache()?.join(format!("{}-{}", self.name, self.version)))
+    }
+
+    /// conda-forge's build if micromamba is there to fetch it; compiling it takes minutes.
+    pub(crate) fn install(&self) -> Result<()> {
+        if self.path()?.exists() {
+            return Ok(());
         }
+        let CargoTool { name, version } = self;
+        let prefix = self.prefix()?.display().to_string();
+        if on_path("micromamba") {
+            let create = [
+                "create",
+                "-y",
+                "-q",
+                "-p",
+                &prefix,
+                "-c",
+                "conda-forge",
+                &format!("{name}={version}"),
+            ];
+            match run_command(command("micromamba", &create)) {
+                Ok(()) => return Ok(()),
+                Err(error) => eprintln!("{error:#}; compiling {name} instead"),
+            }
+        }
+        let package = format!("{name}@{version}");
+        run_command(cargo(&["install", "--quiet", "--locked", "--debug", "--root", &prefix, &package]))
     }
-    let package = format!("cargo-nextest@{NEXTEST_VERSION}");
-    run_command(cargo(&["install", "--quiet", "--locked", "--debug", "--root", &prefix, &package]))
 }
 
 /// The interpreter in which the Python clients are installed.

@@ -3,12 +3,14 @@
 //! [`parts`] lists what a run consists of, [`Scheduler`] runs the parts side by side, and [`report`] sums them up.
 
 mod changed;
+mod cpu;
 mod parts;
 mod report;
 mod selection;
 
 use crate::schedule::Scheduler;
 use anyhow::{Context, Result, bail};
+pub(crate) use parts::rust_tests;
 use selection::Selection;
 
 /// `arguments` are those after `test`.
@@ -33,6 +35,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     for job in &jobs {
         // Of an earlier run.
         let _ = std::fs::remove_file(report::junit_file(&job.name));
+        let _ = std::fs::remove_file(cpu::log_file(&job.name));
     }
     report::finish(&scheduler.run(jobs, |_| Ok(()))?)
 }

@@ -2,6 +2,7 @@
 
 mod arrows;
 pub(crate) mod drawing;
+mod features;
 mod length;
 mod links;
 mod module_arrows;
@@ -44,6 +45,7 @@ pub(crate) fn run() -> Result<()> {
     }
     let mut found = arrows::check()?;
     found.extend(drawing::check()?);
+    found.extend(features::check()?);
     found.extend(module_arrows::check(&sources));
     found.extend(length::check(&sources)?);
     found.extend(links::check(&sources, |path| root().join(path).exists()));

@@ -1,8 +1,8 @@
 //! `cargo xtask verify`: the checks that need only Rust and git. Writes nothing.
 
 use crate::build::ci_cargo;
-use crate::process::{cargo, output, run as run_command};
-use crate::{subjects, tidy};
+use crate::process::{cargo, command, output, run as run_command};
+use crate::{setup, subjects, tidy};
 use anyhow::{Result, ensure};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -15,7 +15,6 @@ pub(crate) fn run() -> Result<()> {
         "clippy",
         "--workspace",
         "--all-targets",
-        "--features=dohle/librdkafka-tests",
         "--locked",
         "--",
         "-D",
@@ -26,12 +25,23 @@ pub(crate) fn run() -> Result<()> {
 /// What takes seconds.
 pub(crate) fn style() -> Result<()> {
     run_command(cargo(&["fmt", "--all", "--check"]))?;
+    run_command(crate::fuzz::rustfmt(&["--check"])?)?;
     tidy::run()
 }
 
+/// Checks the licences, bans and sources of `deny.toml`. Advisories change without a commit, so a workflow of their own checks them.
+pub(crate) fn dependencies() -> Result<()> {
+    let mut deny = command(
+        &setup::DENY.path()?.to_string_lossy(),
+        &["--workspace", "--locked", "--log-level=error"],
+    );
+    deny.args(["check", "licenses", "bans", "sources"]);
+    run_command(deny)
+}
+
 /// Fails if rustc or clippy has warned while the tests were built. Cargo repeats the warnings of a crate that is up to date.
-pub(crate) fn lints() -> Result<()> {
-    let warnings = warnings(&output(ci_cargo(&["test", "--no-run", "--message-format=json"]))?)?;
+pub(crate) fn lints(packages: &[&str]) -> Result<()> {
+    let warnings = warnings(&output(ci_cargo(&["test", "--no-run", "--message-format=json"], packages))?)?;
     for warning in &warnings {
         eprintln!("{warning}");
     }
@@ -55,7 +65,7 @@ fn warnings(messages: &str) -> Result<BTreeSet<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::process::{command, root};
+    use crate::process::root;
 
     #[test]
     fn a_warning_of_a_library_and_of_its_tests_counts_once() {

@@ -1,5 +1,6 @@
 //! What `cargo xtask long` consists of. `faults` and `applications` run a part each. docs/internals/faults.md lists the faults.
 
+use super::inputs::Input;
 use crate::build::{self, ci_binary, release_binary};
 use crate::process::{self, cargo, command, output};
 use crate::pytest::Pytest;
@@ -58,15 +59,46 @@ pub(super) struct Step {
     pub(super) kind: Kind,
     /// Names of builds.
     pub(super) needs: Vec<String>,
-    /// The Python tests, scripts and pages that it uses, as prefixes of paths.
-    pub(super) reads: Vec<String>,
+    /// A step that has passed runs again when one of these changes.
+    pub(super) inputs: Vec<Input>,
     pub(super) run: Box<dyn Fn() -> Result<()>>,
 }
 
 impl Step {
-    fn reads(self, prefixes: &[&str]) -> Step {
-        let reads = Vec::from_iter(prefixes.iter().map(|prefix| (*prefix).to_owned()));
-        Step { reads, ..self }
+    fn uses(mut self, inputs: impl IntoIterator<Item = Input>) -> Step {
+        self.inputs.extend(inputs);
+        self
+    }
+
+    fn program(self, package: &'static str) -> Step {
+        self.uses([Input::Program(package)])
+    }
+
+    fn files(self, prefixes: &[&str]) -> Step {
+        self.uses(prefixes.iter().map(|prefix| Input::Files((*prefix).to_owned())))
+    }
+
+    fn rust_tests(self, package: &str) -> Step {
+        self.uses([Input::RustTests(package.to_owned())])
+    }
+
+    fn python_tests(self, prefixes: &[&str]) -> Step {
+        self.program("dohle")
+            .uses(prefixes.iter().map(|prefix| Input::PythonTests((*prefix).to_owned())))
+    }
+
+    fn of_simulator(self) -> Step {
+        self.program("dohle-sim-nodes").files(&["xtask/src/simulate.rs"])
+    }
+
+    fn with_oracles(self) -> Step {
+        let files = [
+            "crates/dohle/tests/differential/",
+            "crates/dohle/tests/harness/",
+            "tests/servers/",
+            "xtask/src/oracles.rs",
+        ];
+        self.program("dohle").files(&files)
     }
 
     pub(super) fn job(&self, all: &[Step]) -> Job {
@@ -93,7 +125,7 @@ fn step(kind: Kind, name: impl Into<String>, needs: &[&str], run: impl Fn() -> R
         name: name.into(),
         kind,
         needs: Vec::from_iter(needs.iter().map(|name| (*name).to_owned())),
-        reads: Vec::new(),
+        inputs: Vec::new(),
         run: Box::new(run),
     }
 }
@@ -101,13 +133,13 @@ fn step(kind: Kind, name: impl Into<String>, needs: &[&str], run: impl Fn() -> R
 /// Those of one kind start in this order.
 pub(super) fn all() -> Result<Vec<Step>> {
     Ok(Vec::from_iter(
-        [builds(), computations(), with_servers()?, searches()?].into_iter().flatten(),
+        [builds(), computations()?, with_servers()?, searches()?].into_iter().flatten(),
     ))
 }
 
 fn builds() -> Vec<Step> {
     let mut steps = vec![
-        step(Kind::Build, TESTS, &[], build::tests),
+        step(Kind::Build, TESTS, &[], || build::tests(&[])),
         step(Kind::Build, RELEASE, &[], || {
             build::release()?;
             process::run(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))
@@ -132,28 +164,37 @@ fn build_of(release: &released::Release) -> String {
     format!("build/{}", release.version)
 }
 
-fn computations() -> Vec<Step> {
+fn computations() -> Result<Vec<Step>> {
     let kind = Kind::Computation;
-    vec![
-        step(kind, "properties", &[TESTS], try_other_seeds).reads(&["docs/"]),
-        step(kind, "instructions", &[INSTRUCTIONS], instructions::run),
-        step(kind, "simulation/hours", &[SIMULATOR], || simulate::run(ONE_LONG_SEED)),
-        step(kind, "simulation/machines", &[TESTS], simulate_machines),
-    ]
+    let property_tests = crates_with_property_tests()?.into_iter().map(Input::RustTests);
+    Ok(vec![
+        step(kind, "properties", &[TESTS], try_other_seeds).uses(property_tests),
+        step(kind, "instructions", &[INSTRUCTIONS], instructions::run)
+            .program("dohle-instructions")
+            .files(&["xtask/src/instructions.rs"]),
+        step(kind, "load-lints", &[], lint_load_generator).rust_tests("dohle-load"),
+        step(kind, "simulation/hours", &[SIMULATOR], || simulate::run(ONE_LONG_SEED)).of_simulator(),
+        step(kind, "simulation/machines", &[TESTS], simulate_machines).rust_tests("dohle-sim"),
+    ])
 }
 
 fn searches() -> Result<Vec<Step>> {
     let kind = Kind::Search;
     let mut steps = vec![
-        step(kind, "simulation/nodes", &[SIMULATOR], || simulate::run(&["--minutes", "10"])),
+        step(kind, "simulation/nodes", &[SIMULATOR], || simulate::run(&["--minutes", "10"])).of_simulator(),
         step(kind, "simulation/mirrors", &[SIMULATOR], || {
             simulate::run(&["--mirror", "--minutes", "5"])
-        }),
+        })
+        .of_simulator(),
     ];
     for target in fuzz::targets()? {
-        steps.push(step(kind, format!("fuzz/{target}"), &[FUZZERS], move || {
+        let own = [format!("fuzz/fuzz_targets/{target}.rs"), format!("fuzz/corpus/{target}/")];
+        let shared = ["fuzz/Cargo.", "fuzz/fuzz_targets/input/", "xtask/src/fuzz.rs"];
+        let search = step(kind, format!("fuzz/{target}"), &[FUZZERS], move || {
             fuzz::run_target(&target, FUZZ_SECONDS)
-        }));
+        });
+        // The replay has the same dependencies.
+        steps.push(search.program("dohle-fuzz-replay").uses(own.map(Input::Files)).files(&shared));
     }
     Ok(steps)
 }
@@ -161,19 +202,22 @@ fn searches() -> Result<Vec<Step>> {
 fn with_servers() -> Result<Vec<Step>> {
     let kind = Kind::Servers;
     let mut steps = vec![
-        step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings),
-        step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds),
-        step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()).reads(&MANY_KILLS[..1]),
-        step(kind, "cargo-test", &[PLAIN_TESTS], plain_cargo_test).reads(&["docs/"]),
+        step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings).with_oracles(),
+        step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds).with_oracles(),
+        step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()).python_tests(&MANY_KILLS[..1]),
+        step(kind, "cargo-test", &[PLAIN_TESTS], plain_cargo_test)
+            .rust_tests("dohle")
+            .files(&["bin/", "config/", "dashboards/"]),
     ];
-    for file in output(command("git", &["ls-files", "tests/faults/test_*.py"]))?.lines() {
+    for file in output(command("git", &["ls-files", "--cached", "--others", "tests/faults/test_*.py"]))?.lines() {
         let name = file.trim_end_matches(".py").replace("tests/faults/test_", "faults/");
         let path = file.to_owned();
         let run = move || on_release(&[&path, "-s", "-v"]).arguments(MANY_FAULTS).run();
-        steps.push(step(kind, name, &[RELEASE], run).reads(&[file]));
+        steps.push(step(kind, name, &[RELEASE], run).python_tests(&[file]));
     }
     let search = [
         "grep",
+        "--untracked",
         "-lF",
         "mark.long",
         "--",
@@ -183,17 +227,26 @@ fn with_servers() -> Result<Vec<Step>> {
     ];
     let marked = output(command("git", &search))?;
     for suite in BTreeSet::from_iter(marked.lines().filter_map(|path| path.split('/').nth(1))) {
-        let needs: &[&str] = if suite == "packages" { &[RELEASE, PACKAGES] } else { &[RELEASE] };
         let folder = format!("tests/{suite}/");
-        let path = folder.clone();
-        let run = move || on_release(&[&path, "-m", "long", "-v"]).run();
-        steps.push(step(kind, format!("marked/{suite}"), needs, run).reads(&[&folder, "docs/", "benches/"]));
+        let files = Vec::from_iter(marked.lines().filter(|path| path.starts_with(&folder)));
+        let name = format!("marked/{suite}");
+        let run = move || on_release(&[&folder, "-m", "long", "-v"]).run();
+        let of_suite = match suite {
+            "packages" => step(kind, name, &[RELEASE, PACKAGES], run).files(&["xtask/src/package"]),
+            "cluster" => step(kind, name, &[RELEASE], run).program("dohle-load"),
+            _ => step(kind, name, &[RELEASE], run),
+        };
+        steps.push(of_suite.python_tests(&files));
     }
     let run = || on_release(CLIENTS_ON_THREE_NODES).nodes(3).run();
-    steps.push(step(kind, "three-nodes", &[RELEASE], run).reads(CLIENTS_ON_THREE_NODES));
+    steps.push(step(kind, "three-nodes", &[RELEASE], run).python_tests(CLIENTS_ON_THREE_NODES));
     for old in released::ALL {
         let name = format!("upgrade/{}", old.version);
-        steps.push(step(kind, name, &[RELEASE, &build_of(old)], || upgrade(old)).reads(&["tests/upgrade/"]));
+        steps.push(
+            step(kind, name, &[RELEASE, &build_of(old)], || upgrade(old))
+                .python_tests(&["tests/upgrade/"])
+                .files(&["xtask/src/released.rs"]),
+        );
     }
     Ok(steps)
 }
@@ -219,11 +272,7 @@ pub(crate) fn applications(options: &[String]) -> Result<()> {
 }
 
 fn upgrade(old: &released::Release) -> Result<()> {
-    let mut tests = on_release(&["tests/upgrade"]);
-    // It has no keeper, and with `CI` set a skipped test fails.
-    if old.version == "0.1.0" {
-        tests = tests.arguments(&["--ignore=tests/upgrade/test_keeper_upgrade.py"]);
-    }
+    let tests = on_release(&["tests/upgrade"]);
     tests.env(released::VARIABLE, released::binary(old)?).run()
 }
 
@@ -232,9 +281,14 @@ fn plain_cargo_test() -> Result<()> {
     process::run_within(TIME_MAX, cargo(&["test", "--locked", "--quiet"]))
 }
 
+/// `cargo xtask test` leaves out its modules that need librdkafka.
+fn lint_load_generator() -> Result<()> {
+    process::run(cargo(&["clippy", "--locked", "--package=dohle-load", "--", "-D", "warnings"]))
+}
+
 /// In the profile of the tests, which keeps the assertions of the code.
 fn simulate_machines() -> Result<()> {
-    let mut tests = build::nextest(&["--profile=long", "--filterset=package(=dohle-sim)"])?;
+    let mut tests = build::nextest(&["--profile=long"], &["dohle-sim"])?;
     tests.env("DOHLE_SIM_SEEDS", SEEDS).env("DOHLE_QUORUM_SEEDS", QUORUM_SEEDS);
     process::run_within(TIME_MAX, tests)
 }
@@ -242,21 +296,21 @@ fn simulate_machines() -> Result<()> {
 /// `PROPTEST_RNG_SEED=N cargo xtask test --only rust` repeats a seed that this prints.
 fn try_other_seeds() -> Result<()> {
     let first = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let filter = format!("--filterset={}", crates_with_property_tests()?.join(" | "));
+    let packages = crates_with_property_tests()?;
     for seed in first..first + PROPERTY_SEEDS {
         eprintln!("xtask long: {}={seed}", build::PROPTEST_SEED);
-        let mut tests = build::nextest(&["--profile=long", &filter])?;
+        let mut tests = build::nextest(&["--profile=long"], &Vec::from_iter(packages.iter().map(String::as_str)))?;
         tests.env(build::PROPTEST_SEED, seed.to_string());
         process::run_within(TIME_MAX, tests)?;
     }
     Ok(())
 }
 
-/// As nextest's filters. `fuzz-replay` takes its seed from the same variable.
+/// `fuzz-replay` takes its seed from the same variable.
 fn crates_with_property_tests() -> Result<Vec<String>> {
     let manifests = output(command("git", &["grep", "-l", "^proptest", "--", "crates/*/Cargo.toml"]))?;
     let folders = manifests.lines().filter_map(|path| path.split('/').nth(1)).chain(["fuzz-replay"]);
-    Ok(Vec::from_iter(folders.map(|folder| format!("package(=dohle-{folder})"))))
+    Ok(Vec::from_iter(folders.map(|folder| format!("dohle-{folder}"))))
 }
 
 fn on_release(arguments: &[&str]) -> Pytest {

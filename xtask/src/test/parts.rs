@@ -1,17 +1,19 @@
 //! What `cargo xtask test` consists of.
 //!
-//! The run is bound by processor time. The Rust tests are built and run first, so that their failures show early. Tests with real servers
-//! spend much of their time waiting, so each of the two large parts has a small one beside it, and the last release is built at a lower
-//! priority, on the time that they leave.
+//! The run is bound by CPU time, so the aim is to keep every core busy. Tests with real servers spend much of their time waiting. The Python
+//! tests therefore start as soon as the binary exists, and the Rust test programs and the last release are built beside them at a lower priority.
 
-use super::report;
+use super::{cpu, report};
 use crate::build::{self, ci_binary, ci_cargo};
-use crate::process::{root, run, run_within};
+use crate::process::{command, output, root, run, run_within};
 use crate::pytest::Pytest;
 use crate::schedule::workers;
+use crate::workspace::Workspace;
 use crate::{fuzz, package, released, scripts, setup, verify};
 use anyhow::Result;
+use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 /// Much longer than any part takes, and short enough that CI still shows what hangs.
@@ -68,16 +70,19 @@ pub(super) const PARTS: &[Part] = &[
     part("style", &[], |_| verify::style().and(fuzz::check_lock_file())),
     part("setup", &["system"], |_| setup::tools()),
     part("scripts", &["setup"], |_| scripts::check()),
+    part("deny", &["setup"], |_| verify::dependencies()),
     part("binary", &["system"], |_| build::binary()),
-    part("package", &["binary"], |_| make_packages()),
     // Cargo runs one command at a time in a profile's folder, hence the order of `package`, `build`, `doctests` and `lints`.
-    part("build", &["binary"], |_| build::tests()).after(&["package"]),
-    part("rust", &["setup", "build"], rust),
-    part("three-nodes", &["setup", "binary"], three_nodes).after(&["build"]),
-    part("doctests", &["build"], |_| run(ci_cargo(&["test", "--doc", "--quiet"]))),
-    part("lints", &["build"], |_| verify::lints()).after(&["doctests"]),
+    part("package", &["binary"], |_| make_packages()),
+    part("build", &["system"], |filters| build::tests(&packages(filters)))
+        .after(&["binary", "package"])
+        .nice(10),
+    part("doctests", &["system"], |_| doctests()).after(&["build"]),
+    part("lints", &["build"], |filters| verify::lints(&packages(filters))).after(&["doctests"]),
+    part("python", &["setup", "binary", "package"], python),
     // Either of `python` and `rust` runs as many tests at once as the processors can bear.
-    part("python", &["setup", "package"], python).after(&["rust"]),
+    part("rust", &["setup", "build"], rust).after(&["python"]),
+    part("three-nodes", &["setup", "binary"], three_nodes).after(&["python", "build"]),
     part("release", &["system"], |_| released::build(released::LATEST)).nice(10),
     part("upgrade", &["setup", "binary", "release"], upgrade).after(&["three-nodes"]),
 ];
@@ -110,14 +115,42 @@ pub(super) fn find(name: &str) -> Option<&'static Part> {
 fn rust(filters: &[&str]) -> Result<()> {
     let written = root().join("target/nextest/default/junit.xml");
     let _ = fs::remove_file(&written);
-    let mut nextest = build::nextest(&["--run-ignored=all", "--no-tests=fail", &format!("--test-threads={}", workers())])?;
+    let mut nextest = rust_tests(&packages(filters))?;
+    // A crate may have no tests, but one that is selected by name has to exist.
+    let names_tests = filters.iter().any(|filter| filter.contains("test("));
+    nextest.arg(if names_tests { "--no-tests=fail" } else { "--no-tests=warn" });
     nextest.args(filters.iter().map(|filter| format!("--filterset={filter}")));
-    nextest.env("DOHLE_SIM_SEEDS", SIMULATED_SEEDS);
+    nextest.arg(cpu::runner_option()).env(cpu::LOG_VARIABLE, cpu::log_file("rust"));
     let outcome = run_within(TIME_MAX, nextest);
     if written.exists() {
         fs::rename(written, report::junit_file("rust"))?;
     }
     outcome
+}
+
+/// Runs the tests of `packages`, or of all if there are none.
+pub(crate) fn rust_tests(packages: &[&str]) -> Result<Command> {
+    let mut nextest = build::nextest(&["--run-ignored=all", &format!("--test-threads={}", workers())], packages)?;
+    nextest.env("DOHLE_SIM_SEEDS", SIMULATED_SEEDS);
+    Ok(nextest)
+}
+
+/// The packages in filters that begin with `package(=NAME)` or `binary_id(=NAME::PROGRAM)`.
+fn packages<'a>(filters: &[&'a str]) -> Vec<&'a str> {
+    let names = filters.iter().filter_map(|filter| filter.split(['=', ':', ')']).nth(1));
+    Vec::from_iter(BTreeSet::from_iter(names))
+}
+
+/// Only for the crates that have a code block in a doc comment: rustdoc takes seconds to find none.
+fn doctests() -> Result<()> {
+    let workspace = Workspace::read()?;
+    let files = output(command(
+        "git",
+        &["grep", "--untracked", "-lE", "^ *//[/!] ```", "--", "crates/*/src/*.rs"],
+    ))?;
+    let owners = files.lines().filter_map(|path| workspace.owner(path));
+    let packages = BTreeSet::from_iter(owners.map(|owner| owner.name.as_str()));
+    run(ci_cargo(&["test", "--doc", "--quiet"], &Vec::from_iter(packages)))
 }
 
 /// The binary under real clients, beside real servers and through faults.
@@ -140,6 +173,7 @@ fn upgrade(tests: &[&str]) -> Result<()> {
 
 fn pytest(part: &str, selected: &[&str], all: &[&str]) -> Pytest {
     Pytest::new(&ci_binary(), TIME_MAX)
+        .env(cpu::LOG_VARIABLE, cpu::log_file(part))
         .arguments(if selected.is_empty() { all } else { selected })
         .arguments(&["-m", "not long", &format!("--junitxml={}", report::junit_file(part).display())])
 }
@@ -163,6 +197,16 @@ mod tests {
                 assert!(PARTS[..index].iter().any(|above| above.name == *name), "{}: {name}", part.name);
             }
         }
+    }
+
+    #[test]
+    fn only_the_packages_of_the_selected_tests_are_built() {
+        let filters = [
+            "binary_id(=dohle::integration) & test(=a::b)",
+            "package(=dohle-tier)",
+            "package(=dohle)",
+        ];
+        assert_eq!(packages(&filters), ["dohle", "dohle-tier"]);
     }
 
     #[test]

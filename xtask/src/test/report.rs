@@ -1,7 +1,7 @@
 //! What a run leaves in `target/test`, and its last lines: the time of each part, and the tests that were skipped or failed.
 
-use super::parts;
 use super::selection::Selection;
+use super::{cpu, parts};
 use crate::process::root;
 use crate::schedule::{Ended, Outcome, minutes};
 use anyhow::{Context, Result, bail};
@@ -27,6 +27,7 @@ pub(super) fn junit_file(part: &str) -> PathBuf {
 pub(super) fn finish(ended: &[Ended]) -> Result<()> {
     let mut failures = read_failures()?.unwrap_or_default();
     let (mut skipped, mut failed) = (Vec::new(), Vec::new());
+    cpu::report(ended)?;
     println!("\npart          result   tests   start    time     CPU");
     for part in parts::PARTS
         .iter()

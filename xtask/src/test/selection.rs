@@ -33,19 +33,19 @@ impl Selection {
     /// With all its tests.
     pub(super) fn add(&mut self, part: &'static str) {
         self.0.insert(part, BTreeSet::new());
-        self.add_needs(part);
+        needs(part).iter().for_each(|needed| self.add(needed));
     }
 
     pub(super) fn add_test(&mut self, part: &'static str, test: &str) {
         if !self.0.get(part).is_some_and(BTreeSet::is_empty) {
             self.0.entry(part).or_default().insert(test.to_owned());
         }
-        self.add_needs(part);
-    }
-
-    fn add_needs(&mut self, part: &str) {
-        for needed in parts::find(part).expect("callers name parts that exist").needs {
-            self.add(needed);
+        for needed in needs(part) {
+            match *needed {
+                "build" => self.add_test(needed, test),
+                "package" if !test.starts_with("tests/packages") => {}
+                _ => self.add(needed),
+            }
         }
     }
 
@@ -73,6 +73,10 @@ impl Selection {
     }
 }
 
+fn needs(part: &str) -> &'static [&'static str] {
+    parts::find(part).expect("callers name parts that exist").needs
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,11 +84,9 @@ mod tests {
     #[test]
     fn a_suite_brings_what_it_needs_and_nothing_else() {
         let selection = Selection::named("keeper,agent").unwrap();
-        assert_eq!(
-            Vec::from_iter(selection.0.keys().copied()),
-            ["binary", "package", "python", "setup", "system"]
-        );
+        assert_eq!(Vec::from_iter(selection.0.keys().copied()), ["binary", "python", "setup", "system"]);
         assert_eq!(Vec::from_iter(selection.tests("python").unwrap()), ["tests/agent", "tests/keeper"]);
+        assert!(Selection::named("packages").unwrap().tests("package").is_some());
     }
 
     #[test]

@@ -1,0 +1,22 @@
+name: Advisories
+
+on:
+  schedule:
+    - cron: "17 5 * * *"
+  pull_request:
+    paths: [Cargo.lock, deny.toml]
+
+permissions:
+  contents: read
+
+jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: cargo install --locked cargo-deny
+      - run: cargo deny --workspace --locked check advisories
