@@ -4,6 +4,7 @@
 
 mod balancer;
 mod clients;
+mod durability;
 mod mirror;
 mod recovery;
 mod replication;
