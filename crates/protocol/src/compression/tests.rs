@@ -125,7 +125,8 @@ fn w14_a_snappy_block_that_declares_2_gib_is_refused() {
 #[test]
 fn w13_zstd_frames_that_ask_for_more_memory_than_consumers_give_are_refused() {
     const WINDOW_AT: usize = 5;
-    let good = zstd::stream::encode_all(&b"record"[..], 3).unwrap();
+    // The magic number, no flags, a window of 2 MiB, and one raw block. An encoder may omit the window of so small a frame.
+    let good = b"\x28\xb5\x2f\xfd\x00\x58\x31\x00\x00record".to_vec();
     let read = |window_log: u8, eighths: u8, before: &[u8]| {
         let mut frame = good.clone();
         frame[WINDOW_AT] = (window_log - 10) << 3 | eighths;
