@@ -50,7 +50,7 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
                 let term = u64::try_from(batch.header.partition_leader_epoch.0).unwrap_or(0);
                 // The checksum does not cover the term. Terms never decrease, so this one or the one before is damaged.
                 if term < std::mem::replace(&mut found.last_term, term) {
-                    found.beyond_damage = Some(base);
+                    found.beyond_damage = Some(after);
                     return Ok(found);
                 }
                 found.end = after;
