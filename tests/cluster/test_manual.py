@@ -238,7 +238,7 @@ def upgrade(page: Page, site: Site) -> None:
     site["one"].start(page["server-stop"]).wait_for()
     site["one"].run(page["--under-replicated-partitions"], expect=r"\A\Z")
     site["one"].run(page["leader-election"])
-    site["one"].run(page["dohle features"], expect=r"dohle\.metadata.*FinalizedVersionLevel: 4")
+    site["one"].run(page["dohle features"], expect=r"dohle\.metadata.*FinalizedVersionLevel: 5")
     assert consume(site, 1) == ["first"]
 
 

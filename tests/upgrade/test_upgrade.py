@@ -54,10 +54,10 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster) ->
     stand.judge()
 
 
-@pytest.mark.before("0.4.0")
+@pytest.mark.before("0.5.0")
 def test_the_newest_metadata_level_waits_for_the_last_node(cluster: DohleCluster, released: str) -> None:
     cluster.create("t", 1)
-    upgrade = ("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=4")
+    upgrade = ("features", "upgrade", "--bootstrap-server", cluster.bootstrap, "--feature", "dohle.metadata=5")
     for number in UPGRADE_ORDER:
         for binary in binaries(cluster):
             make_active(cluster, binary)

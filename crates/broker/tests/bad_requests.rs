@@ -171,7 +171,7 @@ async fn trap_5_what_api_versions_says() {
     assert_eq!(
         features,
         [
-            ("dohle.metadata", 4),
+            ("dohle.metadata", 5),
             ("eligible.leader.replicas.version", 1),
             ("group.version", 1),
             ("kraft.version", 1),

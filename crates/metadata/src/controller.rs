@@ -76,7 +76,7 @@ pub use soft::Soft;
 /// The feature whose level says which metadata records the cluster may hold.
 pub const METADATA_FEATURE: &str = "dohle.metadata";
 /// The highest level that this release supports. New clusters start at it.
-pub const METADATA_LEVEL: i16 = 4;
+pub const METADATA_LEVEL: i16 = 5;
 
 /// The first level with records of users and what they may do, which nodes of 0.1.0 do not know.
 pub const SECURITY_LEVEL: i16 = 2;
