@@ -1,5 +1,10 @@
 //! A file system in memory that can lose what was not synced, run full, and fail on demand.
 
+mod content;
+mod names;
+mod power_cut;
+mod volumes;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,10 +13,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use self::content::{Content, Edit};
+use self::names::{Names, Node};
 use super::{DirEntry, Disk, DiskFile, EntryKind, Scheduler, WriteThroughFile};
 use crate::blocks::BLOCK_BYTES;
 
 const SECTOR_BYTES: usize = 512;
+
+/// Identifies an unsynced operation. Later ones have higher numbers.
+type OperationId = u64;
 
 /// What a fault can be injected into, and what is counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,39 +53,16 @@ pub struct FaultyDisk {
 
 #[derive(Debug, Default)]
 struct World {
-    names: BTreeMap<PathBuf, Node>,
-    durable_names: BTreeMap<PathBuf, Node>,
+    names: Names,
+    volumes: Vec<volumes::Volume>,
     faults: Vec<Fault>,
     counts: BTreeMap<Operation, u64>,
     free_bytes: Option<u64>,
     reserved: BTreeMap<PathBuf, u64>,
     interruption: Option<Interruption>,
+    was_interrupted: bool,
     locked: Vec<PathBuf>,
-    /// Directories that were renamed, or removed (`None`), and whose durable entries still have the old path.
-    moved_dirs: Vec<(PathBuf, Option<PathBuf>)>,
     scheduler: Option<Arc<dyn Scheduler>>,
-}
-
-#[derive(Debug, Clone)]
-enum Node {
-    Directory,
-    File(Arc<Mutex<Content>>),
-}
-
-impl Node {
-    fn is_same(&self, other: &Node) -> bool {
-        match (self, other) {
-            (Node::Directory, Node::Directory) => true,
-            (Node::File(one), Node::File(other)) => Arc::ptr_eq(one, other),
-            _ => false,
-        }
-    }
-}
-
-#[derive(Debug, Default, Clone)]
-struct Content {
-    seen: Vec<u8>,
-    durable: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -148,7 +135,9 @@ impl FaultyDisk {
     /// Lets `after` operations that change something pass; the next `failures` fail without effect. With `u64::MAX` failures, that is how a
     /// process looks from the disk that is killed at this point.
     pub fn interrupt(&self, after: u64, failures: u64) {
-        self.world.lock().interruption = Some(Interruption { after, failures });
+        let mut world = self.world.lock();
+        world.interruption = Some(Interruption { after, failures });
+        world.was_interrupted = false;
     }
 
     /// Writes that extend files beyond this many bytes fail with "no space"; `None` = unlimited.
@@ -166,83 +155,22 @@ impl FaultyDisk {
         let content = self.world.lock().content(path).expect("the file to tamper with exists");
         let mut content = content.lock();
         change(&mut content.seen);
-        content.durable = content.seen.clone();
+        *content = Content::synced(std::mem::take(&mut content.seen));
     }
 
-    /// The disk after a power cut: synced bytes and names are there; of the others, an arbitrary part that `seed` chooses, which may
-    /// include a tail of zeros. The disk itself stays as it was.
-    pub fn crash(&self, seed: u64) -> FaultyDisk {
-        self.crash_with(seed, after_power_cut)
-    }
-
-    /// The same on a disk that writes sectors in any order: an arbitrary range of the unsynced ones reads as zeros.
-    pub fn crash_with_torn_sectors(&self, seed: u64) -> FaultyDisk {
-        self.crash_with(seed, with_torn_sectors)
-    }
-
-    fn crash_with(&self, seed: u64, what_is_left: fn(&Content, &mut Random) -> Content) -> FaultyDisk {
+    /// All files at or below `root`, as a program sees them. No fault applies, and nothing is counted.
+    pub fn files(&self, root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         let world = self.world.lock();
-        let mut random = Random(seed);
-        let mut names = BTreeMap::new();
-        let unsynced_names = world.names.iter().filter(|(path, _)| !world.durable_names.contains_key(*path));
-        let surviving: Vec<_> = unsynced_names.filter(|_| random.below(2) == 1).collect();
-        for (path, durable) in world.durable_names.iter().chain(surviving) {
-            let parent_survives = path
-                .parent()
-                .is_none_or(|parent| parent.as_os_str().is_empty() || names.contains_key(parent));
-            if !parent_survives && path.parent().is_some_and(|parent| world.names.contains_key(parent)) {
-                continue;
-            }
-            // A name that was given to another file, and not synced, may lead to either.
-            let node = match world.names.get(path) {
-                Some(now) if !now.is_same(durable) && random.below(2) == 1 => now,
-                _ => durable,
-            };
-            let node = match node {
-                Node::Directory => Node::Directory,
-                Node::File(content) => Node::File(Arc::new(Mutex::new(what_is_left(&content.lock(), &mut random)))),
-            };
-            names.insert(path.clone(), node);
-        }
-        FaultyDisk {
-            world: Arc::new(Mutex::new(World {
-                durable_names: names.clone(),
-                names,
-                ..World::default()
-            })),
-        }
+        world
+            .names
+            .files(root)
+            .map(|(path, content)| (path.clone(), content.lock().seen.clone()))
+            .collect()
     }
-}
 
-/// What a power cut leaves of a file: the synced bytes, and of unsynced growth a prefix, sometimes followed by zeros.
-fn after_power_cut(content: &Content, random: &mut Random) -> Content {
-    let mut left = content.durable.clone();
-    if content.seen.len() > left.len() {
-        let growth = &content.seen[left.len()..];
-        let kept = random.below(growth.len() as u64 + 1) as usize;
-        left.extend_from_slice(&growth[..kept]);
-        if random.below(4) == 0 {
-            left.resize(content.seen.len(), 0);
-        }
-    }
-    Content {
-        seen: left.clone(),
-        durable: left,
-    }
-}
-
-/// The synced bytes and all unsynced growth, but for its first sectors or some later ones.
-fn with_torn_sectors(content: &Content, random: &mut Random) -> Content {
-    let mut left = content.durable.clone();
-    let synced = left.len();
-    left.extend_from_slice(content.seen.get(synced..).unwrap_or_default());
-    let (first, last) = (synced / SECTOR_BYTES, left.len() / SECTOR_BYTES);
-    let lost = first + (random.below(2) * random.below((last - first + 1) as u64)) as usize;
-    let end = ((lost + 1 + random.below(16) as usize) * SECTOR_BYTES).min(left.len());
-    left[(lost * SECTOR_BYTES).max(synced)..end].fill(0);
-    Content {
-        seen: left.clone(),
-        durable: left,
+    /// Whether the latest [`FaultyDisk::interrupt`] has made an operation fail.
+    pub fn was_interrupted(&self) -> bool {
+        self.world.lock().was_interrupted
     }
 }
 
@@ -250,12 +178,12 @@ fn with_torn_sectors(content: &Content, random: &mut Random) -> Content {
 struct Random(u64);
 
 impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
+    fn below(&mut self, bound: usize) -> usize {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
+        (self.0 >> 33) as usize % bound
     }
 }
 
@@ -273,6 +201,7 @@ impl World {
             interruption.after -= 1;
         } else if interruption.failures > 0 {
             interruption.failures -= 1;
+            self.was_interrupted = true;
             return Err(io::Error::other("interrupted"));
         }
         Ok(())
@@ -297,47 +226,39 @@ impl World {
     fn content(&self, path: &Path) -> io::Result<Arc<Mutex<Content>>> {
         match self.names.get(path) {
             Some(Node::File(content)) => Ok(Arc::clone(content)),
-            Some(Node::Directory) => Err(io::ErrorKind::IsADirectory.into()),
+            Some(Node::Directory(_)) => Err(io::ErrorKind::IsADirectory.into()),
             None => Err(io::ErrorKind::NotFound.into()),
         }
     }
 
     fn content_or_create(&mut self, path: &Path) -> io::Result<Arc<Mutex<Content>>> {
-        if !self.names.contains_key(path) {
-            self.names.insert(path.to_owned(), Node::File(Arc::default()));
+        if self.names.get(path).is_none() {
+            self.names.create_file(path, Arc::default())?;
         }
         self.content(path)
     }
 
-    fn take_space(&mut self, wanted: u64) -> u64 {
-        let granted = self.free_bytes.map_or(wanted, |free| free.min(wanted));
-        self.free_bytes = self.free_bytes.map(|free| free - granted);
-        granted
-    }
-
+    /// The caller has passed the interruption.
     fn write(&mut self, path: &Path, content: &Mutex<Content>, position: u64, data: &[u8]) -> io::Result<()> {
-        self.pass_interruption(Operation::Write)?;
         let fault = self.pass_faults(Operation::Write, path);
         if let Err(refused) = &fault
             && refused.raw_os_error().is_some()
         {
             return fault;
         }
-        let mut content = content.lock();
         let position = position as usize;
-        let grows_by = (position + data.len()).saturating_sub(content.seen.len()) as u64;
-        let granted = self.take_space(grows_by);
+        let grows_by = (position + data.len()).saturating_sub(content.lock().seen.len()) as u64;
+        let granted = self.take_space(path, grows_by);
         let missing = (grows_by - granted) as usize;
         let written = if fault.is_err() {
             data.len() / 2
         } else {
             data.len().saturating_sub(missing)
         };
-        let end = position + written;
-        if content.seen.len() < end {
-            content.seen.resize(end, 0);
+        if written > 0 {
+            let data = data[..written].to_vec();
+            content.lock().edit(self.names.next_id(), Edit::Write { position, data });
         }
-        content.seen[position..end].copy_from_slice(&data[..written]);
         fault?;
         if missing > 0 {
             Err(io::ErrorKind::StorageFull.into())
@@ -348,51 +269,10 @@ impl World {
 
     fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         self.begin(Operation::Rename, from)?;
-        let moved: Vec<PathBuf> = self.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
-        if moved.is_empty() {
-            return Err(io::ErrorKind::NotFound.into());
+        if !self.is_same_volume(from, to) {
+            return Err(io::ErrorKind::CrossesDevices.into());
         }
-        if matches!(self.names.get(from), Some(Node::Directory)) {
-            self.moved_dirs.push((from.to_owned(), Some(to.to_owned())));
-        }
-        for path in moved {
-            let node = self.names.remove(&path).expect("the name was listed above");
-            let rest = path.strip_prefix(from).expect("the path starts with the prefix it was chosen by");
-            let target = if rest.as_os_str().is_empty() {
-                to.to_owned()
-            } else {
-                to.join(rest)
-            };
-            self.names.insert(target, node);
-        }
-        Ok(())
-    }
-
-    /// A directory takes its durable entries along. As in a journal, a sync that depends on one move makes all of them durable.
-    fn sync_moved_dirs(&mut self, dir: &Path) {
-        let is_affected = |path: &PathBuf| path.parent() == Some(dir) || dir.starts_with(path);
-        if !self
-            .moved_dirs
-            .iter()
-            .any(|(from, to)| is_affected(from) || to.iter().any(is_affected))
-        {
-            return;
-        }
-        for (from, to) in std::mem::take(&mut self.moved_dirs) {
-            let moved: Vec<_> = self.durable_names.extract_if(.., |path, _| path.starts_with(&from)).collect();
-            let Some(to) = to else { continue };
-            for (path, node) in moved {
-                let path = to.iter().chain(path.iter().skip(from.iter().count())).collect();
-                self.durable_names.insert(path, node);
-            }
-        }
-    }
-
-    fn sync_names(&mut self, dir: &Path) {
-        self.sync_moved_dirs(dir);
-        self.durable_names.retain(|path, _| path.parent() != Some(dir));
-        let now = self.names.iter().filter(|(path, _)| path.parent() == Some(dir));
-        self.durable_names.extend(now.map(|(path, node)| (path.clone(), node.clone())));
+        self.names.rename(from, to)
     }
 }
 
@@ -423,6 +303,7 @@ impl Disk for FaultyDisk {
 
     fn replace(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let mut world = self.world.lock();
+        world.pass_interruption(Operation::Write)?;
         let new = Arc::new(Mutex::new(Content::default()));
         if let Err(error) = world.write(path, &new, 0, content) {
             // The next try begins with an empty file.
@@ -431,17 +312,17 @@ impl Disk for FaultyDisk {
             return Err(error);
         }
         world.begin(Operation::Sync, path)?;
-        new.lock().durable = content.to_vec();
-        world.names.insert(path.to_owned(), Node::File(new));
+        new.lock().sync();
+        world.names.create_file(path, new)?;
         world.begin(Operation::SyncDir, path)?;
-        world.sync_names(path.parent().unwrap_or(Path::new("")));
-        Ok(())
+        world.names.sync_dir(path.parent().unwrap_or(Path::new("")))
     }
 
     fn write(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let mut world = self.world.lock();
+        world.pass_interruption(Operation::Write)?;
         let file = world.content_or_create(path)?;
-        file.lock().seen.clear();
+        file.lock().edit(world.names.next_id(), Edit::SetLen(0));
         world.write(path, &file, 0, content)
     }
 
@@ -463,14 +344,14 @@ impl Disk for FaultyDisk {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
         let world = self.world.lock();
-        if !matches!(world.names.get(dir), Some(Node::Directory)) {
+        if !matches!(world.names.get(dir), Some(Node::Directory(_))) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let children = world.names.iter().filter(|(path, _)| path.parent() == Some(dir));
+        let children = world.names.tree(dir).filter(|(path, _)| path.parent() == Some(dir));
         Ok(children
             .map(|(path, node)| DirEntry {
                 name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-                kind: if matches!(node, Node::Directory) {
+                kind: if matches!(node, Node::Directory(_)) {
                     EntryKind::Directory
                 } else {
                     EntryKind::File
@@ -482,12 +363,7 @@ impl Disk for FaultyDisk {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
         let mut world = self.world.lock();
         world.begin(Operation::Open, dir)?;
-        for dir in dir.ancestors().filter(|dir| !dir.as_os_str().is_empty()) {
-            world.names.entry(dir.to_owned()).or_insert(Node::Directory);
-        }
-        // The root has no name that could be lost.
-        world.durable_names.entry(PathBuf::from("/")).or_insert(Node::Directory);
-        Ok(())
+        world.names.create_dir(dir)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -499,35 +375,26 @@ impl Disk for FaultyDisk {
         world.begin(Operation::Remove, path)?;
         let reserved = world.reserved.remove(path).unwrap_or(0);
         world.free_bytes = world.free_bytes.map(|free| free + reserved);
-        world.names.remove(path).map(drop).ok_or_else(|| io::ErrorKind::NotFound.into())
+        world.content(path)?;
+        world.names.remove(path)
     }
 
     fn remove_dir(&self, dir: &Path) -> io::Result<()> {
         let mut world = self.world.lock();
         world.begin(Operation::Remove, dir)?;
-        world.names.retain(|path, _| !path.starts_with(dir));
-        world.moved_dirs.push((dir.to_owned(), None));
-        Ok(())
+        world.names.remove(dir)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut world = self.world.lock();
         world.begin(Operation::SyncDir, dir)?;
-        world.sync_names(dir);
-        Ok(())
+        world.names.sync_dir(dir)
     }
 
     fn sync_file_system(&self, dir: &Path) -> io::Result<()> {
         let mut world = self.world.lock();
         world.begin(Operation::SyncFileSystem, dir)?;
-        for node in world.names.values() {
-            if let Node::File(content) = node {
-                let mut content = content.lock();
-                content.durable = content.seen.clone();
-            }
-        }
-        world.durable_names = world.names.clone();
-        world.moved_dirs.clear();
+        world.sync_volume(dir);
         Ok(())
     }
 
@@ -535,17 +402,18 @@ impl Disk for FaultyDisk {
         let mut world = self.world.lock();
         world.begin(Operation::Open, path)?;
         let held = world.reserved.get(path).copied().unwrap_or(0);
-        let free = world.free_bytes.map_or(u64::MAX, |free| free + held);
+        let free = world.free_at(path).saturating_add(held);
         if free < bytes {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        world.free_bytes = world.free_bytes.map(|_| free - bytes);
+        world.free_bytes = world.free_bytes.map(|free| free.saturating_add(held) - bytes);
+        world.take_from_volume(path, bytes.saturating_sub(held));
         world.reserved.insert(path.to_owned(), bytes);
         world.content_or_create(path).map(drop)
     }
 
-    fn free_bytes(&self, _dir: &Path) -> io::Result<u64> {
-        Ok(self.world.lock().free_bytes.unwrap_or(u64::MAX))
+    fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
+        Ok(self.world.lock().free_at(dir))
     }
 
     fn create_write_through(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn WriteThroughFile>> {
@@ -589,7 +457,12 @@ impl WriteThroughFile for FaultyWriteThroughFile {
         assert!(is_aligned, "a direct write is not aligned");
         let mut world = self.disk.world.lock();
         let result = world.begin(Operation::Sync, &self.path);
-        let Content { seen, durable } = &mut *self.content.lock();
+        // The space was allocated with the file, so the write does not fail for lack of it.
+        let grows_by = (position + data.len()).saturating_sub(self.content.lock().seen.len());
+        world.take_from_volume(&self.path, grows_by as u64);
+        let mut content = self.content.lock();
+        content.sync();
+        let Content { seen, durable, .. } = &mut *content;
         for stored in [seen, durable] {
             let mut random = Random(world.counts.values().sum());
             stored.extend_from_slice(&vec![0; (position + data.len()).saturating_sub(stored.len())]);
@@ -650,6 +523,7 @@ impl DiskFile for FaultyFile {
     }
 
     fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()> {
+        self.disk.world.lock().pass_interruption(Operation::Write)?;
         let path = self.state.lock().0.clone();
         let content = match self.state.lock().1.clone() {
             Some(content) => content,
@@ -670,8 +544,9 @@ impl DiskFile for FaultyFile {
     /// Fails if there is no room, but does not hold it.
     fn allocate(&self, _position: u64, length: u64) -> io::Result<()> {
         self.begin(Operation::Allocate)?;
-        match self.disk.world.lock().free_bytes {
-            Some(free) if free < length => Err(io::ErrorKind::StorageFull.into()),
+        let path = self.path();
+        match self.disk.world.lock().free_at(&path) {
+            free if free < length => Err(io::ErrorKind::StorageFull.into()),
             _ => Ok(()),
         }
     }
@@ -685,15 +560,13 @@ impl DiskFile for FaultyFile {
         let mut world = self.disk.world.lock();
         let mut content = content.lock();
         let freed = (content.seen.len() as u64).saturating_sub(length);
-        content.seen.resize(length as usize, 0);
+        content.edit(world.names.next_id(), Edit::SetLen(length as usize));
         world.free_bytes = world.free_bytes.map(|free| free + freed);
         Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let content = self.begin(Operation::Sync)?;
-        let mut content = content.lock();
-        content.durable = content.seen.clone();
+        self.begin(Operation::Sync)?.lock().sync();
         Ok(())
     }
 
