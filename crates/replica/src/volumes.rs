@@ -52,6 +52,14 @@ impl Volume {
 
     /// Blocks as long as the disk does. `None` if it is not known.
     pub(super) fn of(path: &Path) -> Option<Volume> {
+        if let Some(simulator) = system::installed() {
+            return simulator.volume(path).map(|volume| Volume {
+                total_bytes: volume.total_bytes,
+                usable_bytes: volume.free_bytes,
+                used_bytes: volume.total_bytes - volume.free_bytes,
+                device: None,
+            });
+        }
         let volume = rustix::fs::statvfs(path).ok()?;
         Some(Volume {
             total_bytes: volume.f_blocks.saturating_mul(volume.f_frsize),
@@ -80,6 +88,9 @@ impl FullnessProbe {
     }
 
     fn ask(&self, wait: Duration, read: impl FnOnce() -> Fullness + Send + 'static) -> Fullness {
+        if system::is_simulated() {
+            return read();
+        }
         let _turn = self.turn.lock();
         if self.is_pending.swap(true, Ordering::AcqRel) {
             return Fullness::Full;

@@ -19,7 +19,7 @@ use tokio::task::{JoinHandle, JoinSet};
 pub use port::{BoundPort, ListeningPort};
 #[cfg(feature = "simulation")]
 pub use simulator::install;
-pub use simulator::{Pending, SimulatedListener, SimulatedStream, Simulator, installed};
+pub use simulator::{Pending, SimulatedListener, SimulatedStream, SimulatedVolume, Simulator, installed};
 pub use socket::Socket;
 
 /// Whether this process is a simulation, in which no thread may be started.

@@ -2,6 +2,7 @@
 
 mod builder;
 mod clients;
+mod disks;
 
 use std::cell::{RefCell, RefMut};
 use std::ops::RangeInclusive;

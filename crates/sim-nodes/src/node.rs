@@ -12,11 +12,11 @@ use dohle_node::config::{NodeConfig, Overrides};
 use dohle_storage::FaultyDisk;
 use tokio_util::sync::CancellationToken;
 
-use crate::os::{self, DiskSteps, MachineId, Pid, Slowdown, now};
+use crate::os::{self, DiskSteps, MachineId, Mounts, Pid, Slowdown, Volume, now};
 use crate::plan::NodeFault;
 use crate::trace;
 
-/// Each node's `log.dirs`, on its simulated disk. It must not exist on the real one, where a node looks for its free space.
+/// The first of each node's `log.dirs`, on its simulated disk.
 pub const DATA_DIR: &str = "/dohle-simulated-disk";
 pub(crate) const RESTART_DELAY: Duration = Duration::from_secs(1);
 
@@ -45,6 +45,7 @@ pub(crate) struct Node {
     pub(crate) id: MachineId,
     pub(crate) settings: Settings,
     pub(crate) disk: FaultyDisk,
+    pub(crate) volumes: Vec<Volume>,
     pub(crate) pid: Pid,
     /// Since when the supervisor has seen no process.
     pub(crate) down_since: Option<Duration>,
@@ -56,10 +57,11 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(id: MachineId, settings: Settings) -> Node {
+    pub(crate) fn new(id: MachineId, settings: Settings, volumes: Vec<Volume>) -> Node {
         Node {
             id,
             settings,
+            volumes,
             ..Node::default()
         }
     }
@@ -74,6 +76,12 @@ impl Node {
 
     pub(crate) fn process_name(&self) -> String {
         format!("node {}", self.id)
+    }
+
+    /// Applies a change of the disk or of its volumes.
+    pub(crate) fn mount(&self) {
+        let mounts = Mounts::new(&self.disk, &self.volumes);
+        os::with(|os| os.machines[self.id].mounts = mounts);
     }
 
     /// Ends an outage now.
@@ -102,6 +110,7 @@ impl Node {
         }
         self.down_since = None;
         self.has_started.set(false);
+        self.mount();
         self.disk.clear_faults();
         self.disk.attach(Arc::new(DiskSteps::default()));
         (self.stop, self.down_until) = (CancellationToken::new(), now() + RESTART_DELAY);

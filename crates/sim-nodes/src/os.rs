@@ -7,6 +7,7 @@ mod network;
 mod process;
 mod scheduler;
 mod sockets;
+mod volumes;
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -18,6 +19,7 @@ pub(crate) use disk_steps::DiskSteps;
 pub use machines::{CLIENTS, MachineId, STORE};
 pub(crate) use machines::{LAST, NEVER, Slowdown, host_name};
 pub(crate) use scheduler::{Pid, become_script, destroy_killed, run_in_script};
+pub(crate) use volumes::{Mounts, Volume};
 
 /// Everything outside the processes.
 pub(crate) struct Os {

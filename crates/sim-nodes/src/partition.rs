@@ -15,7 +15,7 @@ use dohle_protocol::id::uuid_to_base64;
 use dohle_storage::Disk;
 
 use crate::time::{block_on, retry, wait_for};
-use crate::{Cluster, DATA_DIR, MachineId, audit, operator, store, trace};
+use crate::{Cluster, MachineId, audit, operator, store, trace};
 
 /// A handle to a partition. Each call uses a new client, and queries are retried for two virtual minutes.
 #[derive(Clone)]
@@ -212,14 +212,17 @@ impl Partition {
     /// The paths of a replica's files that end in `suffix`, in order. They are on [`Cluster::disk`].
     #[track_caller]
     pub fn files(&self, id: MachineId, suffix: &str) -> Vec<PathBuf> {
-        let dir = Path::new(DATA_DIR).join(self.to_string());
-        let entries = self.cluster.disk(id).list(&dir).unwrap_or_default();
-        let mut paths = Vec::from_iter(
-            entries
-                .iter()
-                .filter(|entry| entry.name.ends_with(suffix))
-                .map(|entry| dir.join(&entry.name)),
-        );
+        let mut paths = Vec::new();
+        for log_dir in self.cluster.log_dirs(id) {
+            let dir = Path::new(&log_dir).join(self.to_string());
+            let entries = self.cluster.disk(id).list(&dir).unwrap_or_default();
+            paths.extend(
+                entries
+                    .iter()
+                    .filter(|entry| entry.name.ends_with(suffix))
+                    .map(|entry| dir.join(&entry.name)),
+            );
+        }
         paths.sort();
         paths
     }

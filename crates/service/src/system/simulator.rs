@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::OnceLock;
 use std::task::{Context, Poll};
@@ -24,6 +25,9 @@ pub trait Simulator: Sync {
 
     /// The time that passes before a blocking job takes effect, and again before its result is seen.
     fn blocking_delay(&self) -> Pending<()>;
+
+    /// The file system that holds `path` on this machine, if it reports a size.
+    fn volume(&self, path: &Path) -> Option<SimulatedVolume>;
 
     /// Runs `main` as a new process, and the other processes beside it, until it has finished.
     fn run_process(&self, main: Pin<&mut dyn Future<Output = ()>>);
@@ -72,4 +76,11 @@ pub(super) async fn delayed<T>(simulator: &'static dyn Simulator, work: Box<dyn 
     let result = work();
     simulator.blocking_delay().await;
     result
+}
+
+/// The size of a simulated file system.
+#[derive(Debug, Clone, Copy)]
+pub struct SimulatedVolume {
+    pub total_bytes: u64,
+    pub free_bytes: u64,
 }

@@ -5,14 +5,13 @@ use std::rc::Rc;
 
 use super::{CLIENT_PORT, Cluster};
 use crate::node::{DATA_DIR, Node, Settings};
-use crate::os::{LAST, MachineId, STORE, host_name};
+use crate::os::{LAST, MachineId, STORE, Volume, host_name};
 use crate::store;
 use crate::time::{retry, spawn_supervisor};
 
 const CONTROLLER_PORT: u16 = 9093;
 
 const SETTINGS: &[(&str, &str)] = &[
-    ("log.dirs", DATA_DIR),
     ("controller.listener.names", "CONTROLLER"),
     ("auto.create.topics.enable", "false"),
     ("offsets.topic.num.partitions", "2"),
@@ -54,6 +53,9 @@ pub struct ClusterBuilder {
     nodes: usize,
     controllers: usize,
     brokers: usize,
+    log_dirs: usize,
+    disk_bytes: Option<u64>,
+    racks: Vec<String>,
     is_tiered: bool,
     has_short_intervals: bool,
     /// Each is for one node, or for all.
@@ -66,6 +68,9 @@ impl ClusterBuilder {
             nodes,
             controllers: nodes,
             brokers: nodes,
+            log_dirs: 1,
+            disk_bytes: None,
+            racks: Vec::new(),
             is_tiered: false,
             has_short_intervals: false,
             settings: Vec::new(),
@@ -81,6 +86,24 @@ impl ClusterBuilder {
     /// Makes only the last `count` nodes brokers.
     pub fn brokers(mut self, count: usize) -> ClusterBuilder {
         self.brokers = count;
+        self
+    }
+
+    /// Gives each broker this many log directories, each on a file system of its own.
+    pub fn log_dirs(mut self, count: usize) -> ClusterBuilder {
+        self.log_dirs = count;
+        self
+    }
+
+    /// Gives each file system a size, which it reports and which its files fill. A node needs 8 MiB of it to accept records.
+    pub fn disk_bytes(mut self, bytes: u64) -> ClusterBuilder {
+        self.disk_bytes = Some(bytes);
+        self
+    }
+
+    /// Puts the brokers into these racks, in turn.
+    pub fn racks(mut self, racks: &[&str]) -> ClusterBuilder {
+        self.racks = racks.iter().map(|rack| (*rack).to_owned()).collect();
         self
     }
 
@@ -139,8 +162,11 @@ impl ClusterBuilder {
             }),
         };
         cluster.nodes = (first..end)
-            .map(|id| RefCell::new(Node::new(id, self.defaults(&cluster, id))))
+            .map(|id| RefCell::new(Node::new(id, self.defaults(&cluster, id), self.volumes(&cluster, id))))
             .collect();
+        for (id, rack) in cluster.brokers().zip(self.racks.iter().cycle()) {
+            cluster.configure(id, "broker.rack", rack);
+        }
         for (only, key, value) in &self.settings {
             for id in only.map_or(cluster.nodes(), |id| id..=id) {
                 cluster.configure(id, key, value);
@@ -152,6 +178,19 @@ impl ClusterBuilder {
         let admin = cluster.admin();
         retry("the cluster to form", async || cluster.ensure_brokers_are_up(&admin).await);
         cluster
+    }
+
+    fn volumes(&self, cluster: &Cluster, id: MachineId) -> Vec<Volume> {
+        let count = if cluster.brokers.contains(&id) { self.log_dirs } else { 1 };
+        // No path contains another, because faults match parts of paths.
+        let roots = std::iter::once(DATA_DIR.to_owned()).chain((1..count).map(|dir| format!("/dohle-simulated-{dir}-disk")));
+        roots
+            .map(|root| Volume {
+                root,
+                total_bytes: self.disk_bytes,
+                occupied_bytes: 0,
+            })
+            .collect()
     }
 
     fn defaults(&self, cluster: &Cluster, id: MachineId) -> Settings {
@@ -168,11 +207,13 @@ impl ClusterBuilder {
             .map(|(role, name, port)| (role, format!("{name}://{}:{port}", host_name(id))));
         let (roles, listeners): (Vec<_>, Vec<_>) = roles.unzip();
         let voters = Vec::from_iter(cluster.controllers().map(|id| format!("{id}@{}:{CONTROLLER_PORT}", host_name(id))));
+        let log_dirs = Vec::from_iter(self.volumes(cluster, id).into_iter().map(|volume| volume.root));
         let mut settings = Settings::new();
         let mut add = |more: &[(&str, &str)]| settings.extend(more.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
         add(SETTINGS);
         add(&[
             ("node.id", &id.to_string()),
+            ("log.dirs", &log_dirs.join(",")),
             ("process.roles", &roles.join(",")),
             ("listeners", &listeners.join(",")),
             ("controller.quorum.voters", &voters.join(",")),

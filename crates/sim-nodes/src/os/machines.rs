@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dohle_sim_core::random::Random;
 
-use super::{Os, now, up_to};
+use super::{Mounts, Os, now, up_to};
 
 /// Identifies a machine. A node's machine has its `node.id`: 1 to 5 in the first cluster, and 7 to 9 in later ones.
 pub type MachineId = usize;
@@ -54,6 +54,7 @@ pub(crate) struct Machine {
     pub(crate) cut_until: [Duration; COUNT],
     pub(crate) slow_network: Slowdown,
     pub(crate) slow_disk: Slowdown,
+    pub(crate) mounts: Mounts,
 }
 
 pub(crate) struct Machines {
@@ -74,6 +75,7 @@ impl Machines {
                 cut_until: [Duration::ZERO; COUNT],
                 slow_network: Slowdown::default(),
                 slow_disk: Slowdown::default(),
+                mounts: Mounts::default(),
             }
         });
         Machines { all, latency }

@@ -3,10 +3,11 @@
 use std::collections::btree_map::Entry;
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use dohle_service::system::{Pending, SimulatedListener, SimulatedStream, Simulator};
+use dohle_service::system::{Pending, SimulatedListener, SimulatedStream, SimulatedVolume, Simulator};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::sleep;
 
@@ -57,6 +58,10 @@ impl Simulator for Seam {
 
     fn blocking_delay(&self) -> Pending<()> {
         Box::pin(sleep(with(Os::disk_delay)))
+    }
+
+    fn volume(&self, path: &Path) -> Option<SimulatedVolume> {
+        with(|os| os.machines[os.scheduler.machine].mounts.size_at(path))
     }
 
     fn run_process(&self, main: Pin<&mut dyn Future<Output = ()>>) {

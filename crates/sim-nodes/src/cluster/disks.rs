@@ -1,0 +1,56 @@
+//! The log directories of a cluster's nodes. `dir` is an index into [`Cluster::log_dirs`].
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use dohle_storage::Disk;
+use dohle_storage::disk::Operation::{Allocate, Open, Read, Remove, Rename, Sync, SyncDir, SyncFileSystem, Write};
+
+use super::Cluster;
+use crate::{MachineId, trace};
+
+impl Cluster {
+    /// The paths of a node's log directories. The first is [`DATA_DIR`](crate::DATA_DIR), which also holds the metadata log.
+    #[track_caller]
+    pub fn log_dirs(&self, id: MachineId) -> Vec<String> {
+        self.node(id).volumes.iter().map(|volume| volume.root.clone()).collect()
+    }
+
+    /// Sets the size of a log directory's file system.
+    #[track_caller]
+    pub fn resize_disk(&self, id: MachineId, dir: usize, bytes: u64) {
+        trace::line(format_args!("resizes disk {dir} of node {id} to {bytes} bytes"));
+        let mut node = self.node(id);
+        node.volumes[dir].total_bytes = Some(bytes);
+        node.mount();
+    }
+
+    /// Sets how much other programs hold of a log directory's file system.
+    #[track_caller]
+    pub fn occupy_disk(&self, id: MachineId, dir: usize, bytes: u64) {
+        trace::line(format_args!("occupies {bytes} bytes on disk {dir} of node {id}"));
+        let mut node = self.node(id);
+        assert!(
+            node.volumes[dir].total_bytes.is_some(),
+            "the disk has no size: use ClusterBuilder::disk_bytes"
+        );
+        node.volumes[dir].occupied_bytes = bytes;
+        node.mount();
+    }
+
+    /// The free space on a log directory's file system.
+    #[track_caller]
+    pub fn free_bytes(&self, id: MachineId, dir: usize) -> u64 {
+        let free = self.disk(id).free_bytes(Path::new(&self.log_dirs(id)[dir]));
+        free.expect("a simulated disk knows its free space")
+    }
+
+    /// Fails all reads and writes in a log directory, until the node's next start.
+    #[track_caller]
+    pub fn fail_log_dir(&self, id: MachineId, dir: usize) {
+        trace::line(format_args!("fails disk {dir} of node {id}"));
+        for operation in [Allocate, Open, Read, Remove, Rename, Sync, SyncDir, SyncFileSystem, Write] {
+            self.disk(id).fail(operation, &self.log_dirs(id)[dir], ErrorKind::Other, u64::MAX);
+        }
+    }
+}
