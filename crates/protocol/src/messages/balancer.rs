@@ -18,6 +18,12 @@ pub mod operation {
     pub const CANCEL_DRAIN: i8 = 7;
     pub const ENABLE_MAINTENANCE: i8 = 8;
     pub const DISABLE_MAINTENANCE: i8 = 9;
+    /// Returns the moves that [`DRAIN_DIRECTORY`] would make. The operations on directories need `dohle.metadata=5`.
+    pub const PLAN_DRAIN_DIRECTORY: i8 = 10;
+    pub const DRAIN_DIRECTORY: i8 = 11;
+    pub const CANCEL_DRAIN_DIRECTORY: i8 = 12;
+    /// Returns the changes of leaders that [`ENABLE_MAINTENANCE`] would make, and as a problem the partitions that keep theirs.
+    pub const PLAN_MAINTENANCE: i8 = 13;
 }
 
 #[derive(Debug, Clone, PartialEq, Message)]
@@ -30,6 +36,12 @@ pub struct BalancerRequest {
     /// Overrides the configured number of concurrent moves likewise.
     pub moves_max: i32,
     pub timeout_ms: i32,
+    /// The absolute path of a log directory, for the operations on one.
+    #[field(tag = 0)]
+    pub directory: String,
+    /// The topics that a rebalance leaves in place.
+    #[field(tag = 1)]
+    pub excluded_topics: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -44,6 +56,7 @@ impl BalancerRequest {
 
     pub fn is_read_only(&self) -> bool {
         (operation::DESCRIBE..=operation::CAN_STOP).contains(&self.operation)
+            || matches!(self.operation, operation::PLAN_DRAIN_DIRECTORY | operation::PLAN_MAINTENANCE)
     }
 }
 
@@ -73,6 +86,71 @@ pub struct BalancerResponse {
     pub waiting: Vec<String>,
     /// What it cannot mend.
     pub problems: Vec<ProblemDescription>,
+    #[field(tag = 0)]
+    pub impaired_brokers: Vec<ImpairedBroker>,
+    #[field(tag = 1)]
+    pub healed_brokers: Vec<HealedBroker>,
+    #[field(tag = 2)]
+    pub draining_directories: Vec<DrainingDirectory>,
+    /// The latest events, the oldest first. Empty below `dohle.metadata=5`.
+    #[field(tag = 3)]
+    pub history: Vec<BalancerEvent>,
+    /// The replicas that have to move and cannot, for a reason that waiting does not remove.
+    #[field(tag = 4)]
+    pub stuck_replicas: i32,
+    /// The size of the stuck replicas for which no disk has room.
+    #[field(tag = 5)]
+    pub unplaced_bytes: i64,
+    /// The moves and leaderships that this controller has taken back since it became active.
+    #[field(tag = 6)]
+    pub taken_back: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A broker that sends heartbeats, but gets no work from the balancer.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ImpairedBroker {
+    pub id: i32,
+    /// `unreachable`, `cannot-fetch` or `stalled`.
+    pub kind: String,
+    /// A sentence for the operator, which is also among the problems.
+    pub message: String,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A broker whose replicas were replaced because it was down. It is listed until it is unregistered, or serves replicas again.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct HealedBroker {
+    pub id: i32,
+    /// The replicas that are still assigned to it.
+    pub replicas: i32,
+    /// It is in service again.
+    pub is_back: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A log directory that the balancer empties.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct DrainingDirectory {
+    pub broker_id: i32,
+    pub path: String,
+    /// The replicas that are left; -1 if the broker has not reported them.
+    pub replicas: i32,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// An entry of the balancer's history.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct BalancerEvent {
+    /// Milliseconds since the Unix epoch.
+    pub time_ms: i64,
+    /// `moves`, `take-back`, `lost`, `impaired`, `recovered`, `drain`, `maintenance` or `rebalance`.
+    pub kind: String,
+    pub message: String,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -92,7 +170,7 @@ pub struct MarkedBroker {
 pub struct MoveDescription {
     pub topic: String,
     pub partition: i32,
-    /// `lost`, `drain`, `rack`, `disk`, `replicas` or `leader`.
+    /// `lost`, `drain`, `rack`, `disk`, `leader-rack`, `traffic`, `bytes`, `replicas` or `leader`.
     pub reason: String,
     pub from: i32,
     /// Equal to `from` for a move between log directories.
@@ -110,6 +188,9 @@ pub struct MoveDescription {
     pub remaining_ms: i64,
     /// Why the move makes no progress.
     pub blocked_by: Option<String>,
+    /// For how long the copy has not grown, beyond the pauses that its throttle explains.
+    #[field(tag = 0)]
+    pub stalled_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

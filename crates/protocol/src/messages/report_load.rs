@@ -20,6 +20,26 @@ pub struct ReportLoadRequest {
     pub directories: Vec<DirectoryLoad>,
     /// Replicas in a failed directory, or whose logs cannot be opened.
     pub offline: Vec<ReplicaLoad>,
+    /// Whether the broker probes others. Those of 0.4.0 do not.
+    #[field(tag = 0)]
+    pub is_probing: bool,
+    #[field(tag = 1)]
+    pub probes: Vec<Probe>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The outcome of the latest attempt to reach another broker.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct Probe {
+    pub broker_id: i32,
+    pub broker_epoch: i64,
+    /// Why a request to its inter-broker listener has failed.
+    pub error: Option<String>,
+    /// The names of its other listeners whose advertised addresses have accepted a connection.
+    pub open_listeners: Vec<String>,
+    /// The names of the listeners whose addresses have not.
+    pub closed_listeners: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -34,6 +54,15 @@ pub struct DirectoryLoad {
     pub deleting_bytes: i64,
     pub is_cordoned: bool,
     pub replicas: Vec<ReplicaLoad>,
+    /// The disk rejects writes for lack of space.
+    #[field(tag = 0)]
+    pub is_full: bool,
+    /// A draining directory is reported on its own, even if it shares a volume.
+    #[field(tag = 1)]
+    pub is_draining: bool,
+    /// In a draining directory: the logs that are still needed, including those whose copies are not durable yet.
+    #[field(tag = 2)]
+    pub needed_logs: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -48,6 +77,9 @@ pub struct ReplicaLoad {
     pub traffic_bytes: i64,
     /// The log is being copied here from another directory.
     pub is_future: bool,
+    /// The replica is offline because its directory has failed, so the broker can rebuild it in another.
+    #[field(tag = 0)]
+    pub can_rebuild: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -63,6 +95,9 @@ pub struct ReportLoadResponse {
     pub round: Uuid,
     /// The broker starts these before its next report.
     pub directory_moves: Vec<DirectoryMove>,
+    /// For a dry run: the next report shows this directory as draining.
+    #[field(tag = 0)]
+    pub previewed_directory: Option<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
