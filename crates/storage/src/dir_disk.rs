@@ -19,6 +19,7 @@ use crate::disk::{DirEntry, Disk, DiskFile, WriteThroughFile};
 use crate::io_budget::IoBudget;
 use crate::limits;
 use crate::trouble::Trouble;
+use crate::watchdog::{Responsiveness, WatchConfig, Watchdog, WatchedDisk};
 
 /// Name of the reserve in a log directory.
 pub const RESERVE: &str = ".reserve";
@@ -30,6 +31,7 @@ const OFFLINE: u8 = 2;
 /// See the module. What goes through it is tried once more with the help of the reserve; what is written by a [`DiskFile`] is not.
 pub struct DirDisk {
     disk: Arc<dyn Disk>,
+    watchdog: Arc<Watchdog>,
     dir: PathBuf,
     /// Read with each append.
     state: AtomicU8,
@@ -60,8 +62,10 @@ impl fmt::Debug for DirDisk {
 impl DirDisk {
     /// For a directory that exists. Without room for the reserve it refuses records from the start, and all room that there is serves the start.
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path) -> Arc<DirDisk> {
+        let watchdog = Watchdog::new(disk, dir.to_owned());
         let this = DirDisk {
-            disk,
+            disk: Arc::new(WatchedDisk(Arc::clone(&watchdog))),
+            watchdog,
             dir: dir.to_owned(),
             state: AtomicU8::new(WORKS),
             io_budget: Arc::default(),
@@ -84,13 +88,41 @@ impl DirDisk {
         assert!(self.on_change.set(Box::new(changed)).is_ok(), "only one is told");
     }
 
+    /// Starts the watchdog. `on_change` gets the old and the new state, and must not use the disk.
+    pub fn watch(
+        self: &Arc<Self>,
+        config: WatchConfig,
+        on_change: impl Fn(Responsiveness, Responsiveness) + Send + 'static,
+    ) -> io::Result<()> {
+        let this = Arc::downgrade(self);
+        self.watchdog.start(config, move |before, now| {
+            let Some(this) = this.upgrade() else { return };
+            let (dir, ms) = (this.dir.display(), config.timeout.as_millis());
+            let reason = format!("its disk has not responded for {ms} ms (log.dir.io.timeout.ms)");
+            match (before, now) {
+                (_, Responsiveness::Hung) if config.may_abandon => this.fail(&io::Error::other(reason)),
+                (_, Responsiveness::Hung) => tracing::error!(%dir, "log directory is offline until it responds again: {reason}"),
+                (Responsiveness::Hung, _) => {
+                    tracing::info!(%dir, "the log directory responds again");
+                    this.tell();
+                }
+                _ => {}
+            }
+            on_change(before, now);
+        })
+    }
+
+    pub fn watchdog(&self) -> &Watchdog {
+        &self.watchdog
+    }
+
     pub fn io_budget(&self) -> &Arc<IoBudget> {
         &self.io_budget
     }
 
     /// Nothing is written to this directory any more. What can be read, is.
     pub fn is_offline(&self) -> bool {
-        self.state.load(Ordering::Acquire) == OFFLINE
+        self.state.load(Ordering::Acquire) == OFFLINE || self.watchdog.is_abandoned()
     }
 
     /// Records cannot be written at present, but will be.

@@ -19,7 +19,9 @@ use crate::trouble::Trouble;
 
 pub use fault::{FaultyDisk, Operation};
 pub use real::RealDisk;
-pub use system_calls::thread_read_bytes;
+pub(crate) use system_calls::own_read_bytes;
+
+pub use crate::watchdog::thread_read_bytes;
 
 /// A file system as the logs use it. Paths are absolute or relative to the process, as in `std::fs`.
 pub trait Disk: Send + Sync + fmt::Debug {

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_protocol::id::Offset;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::dir_disk::DirDisk;
 use crate::disk::{Disk, DiskFile};
@@ -205,7 +205,7 @@ impl Journal {
 
     /// Syncs the file system, and removes the journal and its fence.
     pub fn close(&self) -> io::Result<()> {
-        let mut ring = self.ring.lock();
+        let mut ring = self.lock_ring()?;
         self.state.lock().phase = Phase::Off;
         self.sync_file_system()?;
         // Closed first, so that removing the file frees its space.
@@ -218,7 +218,7 @@ impl Journal {
     }
 
     fn write_frame(self: &Arc<Self>, revocation: Option<Entry<'_>>) -> io::Result<()> {
-        let mut ring = self.ring.lock();
+        let mut ring = self.lock_ring()?;
         // Another thread may have taken the caller's entries, and failed to write them.
         self.check_online()?;
         // Closing has synced the segments.
@@ -277,6 +277,16 @@ impl Journal {
         // Only the text is kept, so that no caller takes the error for a transient one.
         let result = action().map_err(|error| io::Error::other(format!("{what} failed: {error}")));
         result.inspect_err(|error| self.disk.fail(error))
+    }
+
+    /// The holder of the lock may never return from a write.
+    fn lock_ring(&self) -> io::Result<MutexGuard<'_, Option<Ring>>> {
+        loop {
+            self.disk.watchdog().check_not_abandoned()?;
+            if let Some(ring) = self.ring.try_lock_for(limits::WATCHDOG_TICK) {
+                return Ok(ring);
+            }
+        }
     }
 
     fn check_online(&self) -> io::Result<()> {

@@ -57,6 +57,7 @@ mod time_search;
 mod trouble;
 mod txn_file;
 pub mod txn_index;
+mod watchdog;
 mod write_buffers;
 
 pub use batch_validator::NewBatch;
@@ -80,4 +81,5 @@ pub use stored_batches::{StoredBatches, StoredBatchesError};
 pub use sync_target::{SyncError, SyncTarget};
 pub use time_search::TimestampOffset;
 pub use trouble::Trouble;
+pub use watchdog::{Responsiveness, WatchConfig, Watchdog, with_inline_writes};
 pub use write_buffers::WriteBuffers;

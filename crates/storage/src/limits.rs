@@ -27,6 +27,18 @@ pub const ROOM_BYTES_MIN: u64 = 4 << 20;
 /// While a directory takes no records, it is looked this often whether the trouble is over.
 pub const TROUBLE_LOOK_PAUSE: Duration = Duration::from_secs(1);
 
+/// How often the calls to a disk are checked while there are any. A stall is noticed within three ticks.
+pub const WATCHDOG_TICK: Duration = Duration::from_millis(500);
+
+/// A call that has not returned after so many timeouts counts as a hang, even if the disk responds to others.
+pub(crate) const DISK_CALL_TIMEOUTS_MAX: u64 = 30;
+
+/// How long a worker of the async runtime waits for a disk, or for a lock that is held during I/O, before it hands its other tasks over.
+pub const DISK_CALL_WAIT_STEP: Duration = Duration::from_millis(10);
+
+/// An I/O thread exits after this time without work.
+pub(crate) const IO_THREAD_IDLE_MAX: Duration = Duration::from_secs(10);
+
 /// How long, and how often, the cleaner tries to sync a directory between two steps of a swap while no file can be opened.
 pub const SWAP_SYNC_PATIENCE: Duration = Duration::from_secs(5);
 pub const SWAP_SYNC_PAUSE: Duration = Duration::from_millis(20);

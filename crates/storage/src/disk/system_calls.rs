@@ -77,7 +77,7 @@ mod system {
 /// Bytes that the calling thread has made storage devices read so far, including read-ahead.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "rustix has no getrusage")]
-pub fn thread_read_bytes() -> u64 {
+pub(crate) fn own_read_bytes() -> u64 {
     const BLOCK_BYTES: u64 = 512;
     let mut usage = std::mem::MaybeUninit::<libc::rusage>::zeroed();
     // SAFETY: the kernel writes at most one `rusage`. That consists of integers, so the zeros are valid if the call fails.
@@ -90,6 +90,6 @@ pub fn thread_read_bytes() -> u64 {
 
 /// macOS does not count reads per thread.
 #[cfg(target_os = "macos")]
-pub fn thread_read_bytes() -> u64 {
+pub(crate) fn own_read_bytes() -> u64 {
     0
 }

@@ -73,7 +73,9 @@ impl Journal {
         if self.state.lock().logs.keys().filter(is_of_topic).count() < limits::SYNCFS_FROM_LOGS {
             return;
         }
-        let checkpoint = self.ring.lock().as_ref().map(|ring| self.state.lock().checkpoint_at_end(ring));
+        let Ok(ring) = self.lock_ring() else { return };
+        let checkpoint = ring.as_ref().map(|ring| self.state.lock().checkpoint_at_end(ring));
+        drop(ring);
         if let Some(checkpoint) = checkpoint {
             // A failure has taken the directory offline.
             let _ = self.sync_file_system().and_then(|()| self.complete(checkpoint));
@@ -149,7 +151,7 @@ impl Journal {
     }
 
     fn complete(&self, checkpoint: Checkpoint) -> io::Result<()> {
-        if let Some(ring) = self.ring.lock().as_mut() {
+        if let Some(ring) = self.lock_ring()?.as_mut() {
             self.or_offline("writing the journal", || ring.free_before(checkpoint.lsn))?;
             self.state.lock().logs.retain(|_, log| log.last_frame >= checkpoint.next_frame);
         }
