@@ -119,6 +119,7 @@ class Cluster:
     """What tests ask of a cluster, whoever made it. `members` are the brokers, by id; `controllers` those that are nothing else."""
 
     def __init__(self):
+        self.more_log_dirs = {}
         self.members, self.controllers = {}, {}
         self._admins = {}
         self.socket_timeout_ms = 5000
@@ -285,7 +286,8 @@ class Cluster:
         found = {}
         for number, member in self.members.items():
             digest = hashlib.sha256()
-            for segment in sorted((member.data / f"{topic}-{partition}").glob("*.log")):
+            folders = (member.data, *self.more_log_dirs.get(number, ()))
+            for segment in sorted(log for folder in folders for log in (folder / f"{topic}-{partition}").glob("*.log")):
                 digest.update(segment.read_bytes())
             found[number] = digest.hexdigest()
         return found

@@ -20,6 +20,7 @@ mod metadata_applier;
 mod metrics;
 mod metrics_exporter;
 mod offsets_compaction;
+mod spare_workers;
 mod start;
 mod state;
 mod zookeeper;

@@ -5,13 +5,18 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use dohle_node::config::NodeConfig;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::MetadataVersion;
+use dohle_replica::ReplicaNode;
+use dohle_service::{bulk, system};
 use dohle_storage::meta_properties::MetaPropertiesError;
-use dohle_storage::{Disk, LOCK, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR, RESERVE};
+use dohle_storage::{Disk, LOCK, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR, RESERVE, Responsiveness, WatchConfig};
 use tokio::sync::watch;
+
+use crate::spare_workers;
 
 /// Locked against other processes, before the cluster id is known.
 #[derive(Debug)]
@@ -86,6 +91,33 @@ pub(crate) fn activate<'a>(config: &NodeConfig, dirs: impl Iterator<Item = &'a L
         }
     }
     Ok(())
+}
+
+/// Starts the watchdog of each directory. The node cannot go on without the first, so it waits for that one.
+pub(crate) fn watch_disks(node: &ReplicaNode) {
+    let timeout = Duration::from_millis(node.config.values.number("log.dir.io.timeout.ms") as u64);
+    if system::is_simulated() {
+        return;
+    }
+    for (at, directory) in node.replicas.directories().iter().enumerate() {
+        let config = WatchConfig {
+            timeout,
+            may_abandon: at > 0,
+            run_blocking: |wait| bulk::run(bulk::ITEMS_MIN, wait),
+        };
+        let disk_abandoned = node.services.disk_abandoned.clone();
+        let started = directory.disk().watch(config, move |before, now| {
+            if [before, now].contains(&Responsiveness::Responsive) {
+                spare_workers::on_disk_change(before == Responsiveness::Responsive);
+            }
+            if now == Responsiveness::Hung && config.may_abandon {
+                disk_abandoned.send_replace(());
+            }
+        });
+        if let Err(error) = started {
+            tracing::error!(dir = %directory.path().display(), %error, "cannot start the thread that detects a hanging disk");
+        }
+    }
 }
 
 impl LockedDirectories {

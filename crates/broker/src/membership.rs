@@ -473,7 +473,7 @@ impl Task {
 fn log_self_fencing(aside: Option<Aside>) {
     match aside {
         Some(why) => tracing::error!("this broker asks to be fenced, so that others lead its partitions: {why}"),
-        None => tracing::info!("this broker asks to be unfenced: there may be disk space again, or there is no other broker"),
+        None => tracing::info!("this broker asks to be unfenced: its disk may accept writes again, or there is no other broker"),
     }
 }
 

@@ -22,6 +22,7 @@ use dohle_storage::{LogDirError, RealDisk};
 use thiserror::Error;
 
 use crate::logging;
+use crate::spare_workers::{self, NodeRuntime};
 use crate::{Broker, StartError};
 
 mod container;
@@ -174,11 +175,7 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
     check_cluster_id(&config)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
     process::raise_open_files_limit();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("dohle")
-        .build()
-        .map_err(MainError::Runtime)?;
+    let runtime = NodeRuntime::start(config.log_dirs.len()).map_err(MainError::Runtime)?;
     let mut extras = Extras::default();
     if setup.is_some() && secured.is_none() && config.is_zookeeper_mode() {
         if !runtime.block_on(container::discover(&config, &mut arguments))? {
@@ -215,7 +212,7 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
         }
         serve(config, companion, stop, began, secured, extras).await
     });
-    if outcome.is_err() {
+    if outcome.is_err() || spare_workers::is_any_disk_stalled() {
         // Do not wait for a disk that may hang.
         runtime.shutdown_background();
     }

@@ -14,9 +14,10 @@ use dohle_coordinator::{Caller, Decision, Effect, Machine, MetadataChange, Origi
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replica::{AckTicket, LocalReplica, MarkerError, ProduceContext, ProduceError, TransactionEnd, TransactionalCommitter};
-use dohle_service::clock;
+use dohle_service::{bulk, clock};
+use dohle_storage::limits::DISK_CALL_WAIT_STEP;
 use dohle_storage::{AppendError, AppendInfo};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 use uuid::Uuid;
 
@@ -125,6 +126,12 @@ impl<M: Machine> Active<M> {
 }
 
 impl<M: Machine> Shard<M> {
+    /// The holder may be waiting for a stalled disk, which must not block one worker after the other.
+    fn lock(&self) -> MutexGuard<'_, State<M>> {
+        let locked = self.state.try_lock_for(DISK_CALL_WAIT_STEP);
+        locked.unwrap_or_else(|| bulk::run(bulk::ITEMS_MIN, || self.state.lock()))
+    }
+
     pub(super) fn new(replica: Arc<LocalReplica>, leader_epoch: LeaderEpoch, services: Arc<ShardServices<M>>) -> Arc<Shard<M>> {
         let shard = Shard {
             replica,
@@ -191,7 +198,7 @@ impl<M: Machine> Shard<M> {
 
     /// Drops the pending reply. The state machine is not affected.
     pub(super) fn cancel(&self, token: ReplyToken) {
-        if let State::Active(active) = &mut *self.state.lock() {
+        if let State::Active(active) = &mut *self.lock() {
             active.waiting.remove(&token);
         }
     }
@@ -199,7 +206,7 @@ impl<M: Machine> Shard<M> {
     /// Appends a transaction marker, unless it has been written already.
     pub(super) fn end_transaction(self: &Arc<Shard<M>>, end: &TransactionEnd) -> Result<Committed, MarkerError> {
         let _guard = PanicGuard(self);
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let active = state.active()?;
         match parked_marker::write(&self.replica, self.leader_epoch, end) {
             Ok((written, when_committed)) => {
@@ -228,7 +235,7 @@ impl<M: Machine> Shard<M> {
 
     /// Passes a metadata change to the state machine.
     pub(super) fn on_metadata(self: &Arc<Shard<M>>, change: &MetadataChange) {
-        if let State::Loading { change: earlier } = &mut *self.state.lock() {
+        if let State::Loading { change: earlier } = &mut *self.lock() {
             return earlier.absorb(change.clone());
         }
         // If this shard is unloaded, the next load sees the change.
@@ -238,12 +245,12 @@ impl<M: Machine> Shard<M> {
     /// Unloads the shard. Waiting clients are told to find the coordinator again; requests whose records were appended still get their
     /// responses.
     pub(super) fn end(&self) {
-        self.unload(&mut self.state.lock());
+        self.unload(&mut self.lock());
     }
 
     /// Calls `read` with the state machine; `None` if the shard is not loaded.
     pub(super) fn inspect<T>(&self, read: impl FnOnce(&M) -> T) -> Option<T> {
-        match &*self.state.lock() {
+        match &*self.lock() {
             State::Active(active) => Some(read(&active.machine)),
             State::Loading { .. } | State::Ended => None,
         }
@@ -251,7 +258,7 @@ impl<M: Machine> Shard<M> {
 
     /// Adds the counts since the last call to the metrics.
     pub(super) fn publish_counters(&self) {
-        if let State::Active(active) = &mut *self.state.lock() {
+        if let State::Active(active) = &mut *self.lock() {
             self.services.environment.count(&mut active.machine);
         }
     }
@@ -259,7 +266,7 @@ impl<M: Machine> Shard<M> {
     /// Runs the due timers, if `load` is still the current load.
     pub(super) fn fire(self: &Arc<Shard<M>>, load: u64) -> TimerPlan {
         let _guard = PanicGuard(self);
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let now_ms = clock::steady_ms();
         match &mut *state {
             State::Active(active) if active.load == load => {
@@ -297,7 +304,7 @@ impl<M: Machine> Shard<M> {
     /// Runs one step of the state machine under the lock, and applies its decision.
     fn run_step(self: &Arc<Shard<M>>, step: impl FnOnce(&mut Active<M>, i64) -> Result<Decision<M>, ErrorCode>) -> Result<(), ErrorCode> {
         let _guard = PanicGuard(self);
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let now_ms = clock::steady_ms();
         let decision = step(state.active()?, now_ms)?;
         self.settle(&mut state, decision, now_ms);

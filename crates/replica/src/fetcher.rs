@@ -36,6 +36,7 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     let mut fetchers = JoinSet::new();
     let mut ids = HashMap::new();
     let throttle = Arc::new(Throttle::default());
+    let mut disk_abandoned = broker.services.disk_abandoned.subscribe();
     loop {
         for (id, queue) in broker.services.followed.take_new() {
             let fetcher = Fetcher::new(&broker, id, queue, &throttle);
@@ -46,6 +47,11 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => break,
             () = broker.services.followed.leader_added() => {}
+            _ = disk_abandoned.changed() => {
+                // A fetcher that is stuck in a write also has partitions on other disks.
+                fetchers = JoinSet::new();
+                ids.drain().for_each(|(_, id)| follow_again(&broker, id));
+            }
             Some(Err(error)) = fetchers.join_next() => {
                 tracing::error!(%error, "replica fetcher failed; restarting it");
                 tokio::time::sleep(limits::REPLICA_FAILURE_BACKOFF).await;
@@ -58,7 +64,7 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     while fetchers.join_next().await.is_some() {}
 }
 
-/// Requeues all partitions of a leader whose fetcher has panicked and lost its state.
+/// Requeues all partitions of a leader whose fetcher has panicked or is stuck.
 fn follow_again(broker: &ReplicaNode, (leader, kind): FetcherId) {
     broker.services.followed.forget((leader, kind));
     for topic in broker.replicas.topics() {

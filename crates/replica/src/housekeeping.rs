@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dohle_service::clock;
 use dohle_service::system;
 use dohle_storage::Disk;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +18,19 @@ use crate::schedule::Task;
 pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     plan_retention(&broker);
     plan_producer_expiration(&broker);
+    let mut disk_abandoned = broker.services.disk_abandoned.subscribe();
+    loop {
+        // Appends wake this task. It then waits for the appending worker, which a disk that hangs may trap.
+        let mut running = JoinSet::new();
+        running.spawn(run_due_tasks(Arc::clone(&broker), stop.clone()));
+        tokio::select! {
+            _ = running.join_next() => return,
+            _ = disk_abandoned.changed() => {}
+        }
+    }
+}
+
+async fn run_due_tasks(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     while let Some(task) = stop.run_until_cancelled(broker.services.schedule.next()).await {
         match task {
             Task::Flush(replica) => {

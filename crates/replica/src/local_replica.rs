@@ -9,6 +9,7 @@ mod copying;
 mod damage;
 mod following;
 mod leading;
+mod locking;
 mod mirroring;
 mod reading;
 mod repair;
@@ -20,7 +21,7 @@ mod transactions;
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -75,6 +76,8 @@ pub struct LocalReplica {
     location: CurrentLocation,
     cleaning: CleaningNotes,
     state: Mutex<State>,
+    /// Replaces `state` if a disk that hangs keeps that locked.
+    placeholder: OnceLock<Arc<LocalReplica>>,
 }
 
 #[derive(Debug)]
@@ -210,6 +213,7 @@ impl LocalReplica {
                 traffic: Traffic::new(),
                 location: CurrentLocation::new(location),
                 state: Mutex::new(state),
+                placeholder: OnceLock::new(),
                 services,
                 cleaning: CleaningNotes::default(),
             }
@@ -235,6 +239,9 @@ impl LocalReplica {
         let held;
         let (assigned, assignment) = {
             let mut guard = self.lock();
+            if self.is_abandoned() {
+                return true;
+            }
             let state = &mut *guard;
             let assignment = match (assignment, &state.restart) {
                 (Some(assignment), _) => assignment,
@@ -323,7 +330,7 @@ impl LocalReplica {
         ticket: impl FnOnce() -> AckTicket,
     ) -> Result<(AppendInfo, bool), ProduceError> {
         let mut effects = Vec::new();
-        let appended = self.append_locked(&mut self.lock(), batch.into(), &context, ticket, &mut effects);
+        let appended = self.append_locked(&mut *self.lock_for_request()?, batch.into(), &context, ticket, &mut effects);
         self.carry_out(effects);
         appended
     }
@@ -588,10 +595,6 @@ impl LocalReplica {
                 effect => complete(effect),
             }
         }
-    }
-
-    fn lock(&self) -> Locked<'_> {
-        Locked(self.state.lock())
     }
 }
 

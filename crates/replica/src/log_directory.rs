@@ -100,11 +100,16 @@ impl LogDirectory {
         self.disk().is_offline()
     }
 
+    /// Offline for good, or for as long as its disk hangs.
+    pub fn is_unavailable(&self) -> bool {
+        self.is_offline() || self.disk().watchdog().is_hung()
+    }
+
     /// Whether records can be written. While they cannot, calls periodically probe whether the disk has recovered.
     pub fn takes_records(&self) -> bool {
         let disk = self.disk();
         if !disk.refuses_records() {
-            return !disk.is_offline();
+            return !self.is_unavailable();
         }
         // Records that a stale checkpoint covers must not be overwritten before it is corrected.
         !self.checkpoint_wrong.load(Ordering::Acquire) && disk.look_again()
@@ -159,7 +164,7 @@ impl LogDirectory {
 
     /// Asks the file system: a directory refuses records only after a write has failed there. Blocks.
     pub(crate) fn fullness(&self) -> Fullness {
-        if self.disk().refuses_records() {
+        if self.disk().refuses_records() || self.disk().watchdog().is_stalled() {
             return Fullness::Full;
         }
         self.fullness_probe

@@ -131,7 +131,7 @@ impl ReplicaReports {
             let partition = image.topic_by_id(topic).and_then(|topic| topic.partitions.get(&index));
             partition.is_some_and(|partition| partition.isr == [me] && partition.original_replicas().len() > 1)
         };
-        replicas.directories().first().is_some_and(|first| first.is_offline()) || !in_failed_directories(replicas, is_last).is_empty()
+        replicas.directories().first().is_some_and(|first| first.is_unavailable()) || !in_failed_directories(replicas, is_last).is_empty()
     }
 
     /// The reports to send, given the latest metadata.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use dohle_node::ConnectionNumbers;
 use dohle_protocol::id::BrokerId;
 use dohle_storage::WriteBuffers;
+use tokio::sync::watch;
 
 use crate::copy_queue::CopyQueue;
 use crate::fetcher_queues::FetcherQueues;
@@ -22,6 +23,8 @@ use crate::tail_cache::TailBudget;
 pub struct ReplicaServices {
     pub me: BrokerId,
     pub connections: Arc<ConnectionNumbers>,
+    /// Changes when a disk that hangs is abandoned. The tasks that it may have trapped are then replaced.
+    pub disk_abandoned: watch::Sender<()>,
     pub(crate) schedule: Schedule,
     /// Compacted logs that have rolled a segment or were reconfigured.
     pub(crate) cleaner: ReplicaQueue,
@@ -48,6 +51,7 @@ impl ReplicaServices {
         ReplicaServices {
             me,
             connections: Arc::default(),
+            disk_abandoned: watch::Sender::new(()),
             schedule: Schedule::default(),
             cleaner: ReplicaQueue::default(),
             long_transactions: ReplicaQueue::default(),

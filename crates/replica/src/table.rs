@@ -76,6 +76,11 @@ impl TopicReplicas {
         }
     }
 
+    /// The replicas that a report can inspect without waiting for a stalled disk.
+    pub fn responsive_replicas(&self) -> impl Iterator<Item = &Arc<LocalReplica>> {
+        self.replicas().filter(|replica| !replica.is_stuck())
+    }
+
     pub fn replicas(&self) -> impl Iterator<Item = &Arc<LocalReplica>> {
         self.slots.iter().filter_map(|slot| match slot {
             Slot::Online(replica) => Some(replica),
@@ -203,7 +208,7 @@ impl ReplicaTable {
 
     /// How many log directories have failed, or could not be opened at startup.
     pub fn offline_directory_count(&self) -> usize {
-        let failed = self.directories().iter().filter(|directory| directory.is_offline());
+        let failed = self.directories().iter().filter(|directory| directory.is_unavailable());
         failed.count() + self.missing_directories().len()
     }
 

@@ -31,9 +31,10 @@ const SERVER: Layers = &[
 /// `state` is the whole node. Background tasks get only the parts that they need.
 const BROKER: Layers = &[
     ("logging", &[]),
-    ("log_directories", &[]),
+    ("spare_workers", &[]),
+    ("log_directories", &["spare_workers"]),
     ("endpoints", &[]),
-    ("metrics", &[]),
+    ("metrics", &["spare_workers"]),
     ("membership", &[]),
     ("load_reporter", &[]),
     ("offsets_compaction", &[]),
@@ -59,7 +60,7 @@ const BROKER: Layers = &[
             "http",
         ],
     ),
-    ("start", &["logging", "broker"]),
+    ("start", &["logging", "spare_workers", "broker"]),
 ];
 
 pub(super) fn check(sources: &[Source]) -> Vec<String> {

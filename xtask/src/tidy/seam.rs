@@ -43,6 +43,8 @@ const BYPASSES: &[&str] = &[
 const EXCEPTIONS: &[(&str, &str)] = &[
     // These start no thread in a simulation.
     ("storage/src/committer.rs", "thread::"),
+    ("storage/src/watchdog.rs", "thread::"),
+    ("storage/src/watchdog/io_threads.rs", "thread::"),
     ("storage/src/journal/background.rs", "thread::"),
     ("replica/src/table.rs", "thread::"),
     // These own the runtime of a process.

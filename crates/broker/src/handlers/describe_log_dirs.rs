@@ -37,7 +37,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
                 .is_none_or(|asked| asked.get(&*topic.name).is_some_and(|of_topic| of_topic.contains(&partition)))
         };
         for (directory, partition) in topic
-            .replicas()
+            .responsive_replicas()
             .filter(|cell| is_wanted(cell.partition.0))
             .flat_map(|cell| describe_replica(cell))
         {
@@ -95,7 +95,7 @@ fn add(topics: &mut Vec<DescribeLogDirsTopic>, name: &str, partition: DescribeLo
 }
 
 async fn describe(broker: &BrokerState, directory: &LogDirectory, topics: Vec<DescribeLogDirsTopic>) -> DescribeLogDirsResult {
-    if directory.is_offline() {
+    if directory.is_unavailable() {
         return offline(directory.path());
     }
     let (total_bytes, usable_bytes) = room(broker, directory.path()).await;

@@ -27,7 +27,7 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
         watch.tell(&mut report);
     }
     for topic in broker.replicas.topics() {
-        report.damaged_replicas += topic.replicas().filter(|cell| cell.has_damage()).count() as i32;
+        report.damaged_replicas += topic.responsive_replicas().filter(|cell| cell.has_damage()).count() as i32;
     }
     let tier = Arc::clone(&broker.tier);
     report.tiered_topics = system::spawn_blocking(move || tier.topics()).await.unwrap_or_default();
@@ -56,7 +56,7 @@ pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question:
     if question.with_use {
         let topics = broker.replicas.topics().into_iter().map(|topic| TopicUse {
             name: topic.name.to_string(),
-            replicas: topic.replicas().map(|cell| cell.usage()).collect(),
+            replicas: topic.responsive_replicas().map(|cell| cell.usage()).collect(),
             ..TopicUse::default()
         });
         report.topics = topics.collect();

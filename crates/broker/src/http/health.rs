@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use dohle_controller_client::{ControllerClient, majority, majority_timeout};
-use dohle_replica::ReplicaNode;
+use dohle_replica::{LogDirectory, ReplicaNode};
 use dohle_service::system;
-use dohle_storage::MetaProperties;
+use dohle_storage::{Disk, MetaProperties};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
@@ -53,6 +53,15 @@ impl Health {
     }
 
     pub(super) async fn check(&self) -> Outcome {
+        if self
+            .node
+            .replicas
+            .directories()
+            .first()
+            .is_some_and(|first| first.disk().watchdog().is_hung())
+        {
+            return Outcome::failed(DISK_TIMED_OUT);
+        }
         let limit = majority_timeout(self.node.config.quorum_request_timeout()) + HEALTH_DISK_TIMEOUT;
         let looked = timeout(limit, self.look()).await;
         looked.map_or_else(|_| Outcome::failed(DISK_TIMED_OUT), |(outcome, _)| outcome)
@@ -96,15 +105,14 @@ async fn examine(node: Arc<ReplicaNode>, controller: Arc<ControllerClient>) -> (
 
 /// Files that are open can still be written when their directory was removed, so no error would show that.
 fn problem_of_disks(node: &ReplicaNode) -> Option<&'static str> {
-    let is_there = |directory: &std::path::Path| directory.join(MetaProperties::FILE_NAME).exists();
-    if !is_there(&node.config.log_dirs[0]) {
+    if !node.config.log_dirs[0].join(MetaProperties::FILE_NAME).exists() {
         return Some("the data directory is gone");
     }
+    // Through the watchdog, so that this check ends when a disk that hangs is abandoned.
+    let is_gone =
+        |directory: &LogDirectory| !matches!(directory.disk().len(&directory.path().join(MetaProperties::FILE_NAME)), Ok(Some(_)));
     let directories = node.replicas.directories();
-    if directories
-        .iter()
-        .any(|directory| !directory.is_offline() && !is_there(directory.path()))
-    {
+    if directories.iter().any(|directory| !directory.is_offline() && is_gone(directory)) {
         return Some("a log directory is gone, and still in use");
     }
     (!directories.iter().any(|directory| directory.takes_records())).then_some("no log directory takes records")

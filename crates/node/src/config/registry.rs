@@ -323,6 +323,13 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "Directory for the logs if log.dirs is not set.",
     ),
     key(
+        "log.dir.io.timeout.ms",
+        ConfigKind::int_from(1000),
+        Some("20000"),
+        "How long a disk may fail to respond before its log directory goes offline. The first directory comes back when its disk does; \
+         any other needs a restart.",
+    ),
+    key(
         "log.direct.write.buffer.bytes",
         ConfigKind::long_from(0),
         Some("134217728"),

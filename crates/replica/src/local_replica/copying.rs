@@ -56,6 +56,13 @@ impl LocalReplica {
     /// From now on the log is not compacted: a copy with a part from before a round and another from after it could bring deleted keys back.
     pub(crate) fn begin_move(&self, future: Arc<FutureLog>) -> Result<(), LogError> {
         let mut state = self.lock();
+        if self.is_abandoned() {
+            return Err(LogError {
+                action: "moving",
+                path: state.storage.log.dir().to_owned(),
+                source: std::io::Error::other("the disk does not respond"),
+            });
+        }
         state.storage.log.stop_cleaning()?;
         state.storage.log.take_cut();
         state.future = Some(future);

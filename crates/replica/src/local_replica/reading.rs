@@ -66,7 +66,7 @@ impl LocalReplica {
         watcher: Option<Watcher<'_>>,
     ) -> Result<(PartitionView, ReadOutcome), ErrorCode> {
         let mut effects = Vec::new();
-        let looked = self.lock().look(read, watcher, &mut effects);
+        let looked = self.lock_for_request()?.look(read, watcher, &mut effects);
         self.after_follower_fetch(effects);
         looked
     }
@@ -121,7 +121,7 @@ impl LocalReplica {
 
     /// The offsets of the partition and a view of its log, for a client of the leader in `current_leader_epoch`.
     pub fn view(&self, current_leader_epoch: LeaderEpoch) -> Result<PartitionView, ErrorCode> {
-        let State { replica, storage, .. } = &mut *self.lock();
+        let State { replica, storage, .. } = &mut *self.lock_for_request()?;
         replica.view(storage, current_leader_epoch, true)
     }
 

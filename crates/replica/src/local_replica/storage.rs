@@ -6,7 +6,9 @@ use bytes::Bytes;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replication::{AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
 use dohle_service::{bulk, clock};
-use dohle_storage::{AppendContext, AppendError, AppendInfo, LogError, NewBatch, PartitionLog, ReadView, epoch_cache};
+use dohle_storage::{
+    AppendContext, AppendError, AppendInfo, AppendOrigin, LogError, NewBatch, PartitionLog, ReadView, epoch_cache, with_inline_writes,
+};
 use tokio::time::Instant;
 
 use super::ProduceContext;
@@ -313,7 +315,9 @@ impl ReplicaLog for ReplicaStorage {
             turned_away: context.turned_away,
             patience_ms: new.patience_ms,
         };
-        let info = match self.log.append_as_leader(new.batch, append) {
+        // A coordinator holds the lock of its shard, which must not get stuck.
+        let is_from_client = context.origin == AppendOrigin::Client;
+        let info = match with_inline_writes(is_from_client, || self.log.append_as_leader(new.batch, append)) {
             Ok(info) => info,
             Err(error) => return Err(self.on_leader_error(error, new.is_replicated)),
         };
@@ -332,7 +336,7 @@ impl ReplicaLog for ReplicaStorage {
 
     fn append_as_follower(&mut self, fetched: FetchedRecords, leader_epoch: LeaderEpoch) -> Result<bool, WriteError> {
         self.location.directory.disk().io_budget().record_append(fetched.records.len());
-        let appended = self.append_fetched(fetched.records, leader_epoch);
+        let appended = with_inline_writes(true, || self.append_fetched(fetched.records, leader_epoch));
         let info = appended.map_err(|error| self.on_follower_error(&error))?;
         self.has_logged_error = false;
         self.schedule_flush(fetched.now);

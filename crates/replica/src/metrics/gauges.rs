@@ -50,7 +50,7 @@ impl ReplicaNode {
         for topic in self.replicas.topics() {
             gauges.partitions += topic.replicas().count();
             let mut traffic = Amounts::default();
-            for replica in topic.replicas() {
+            for replica in topic.responsive_replicas() {
                 replica.traffic.add_delta_to(&mut traffic);
                 gauges.cleaner.dirty_ratio_max = gauges.cleaner.dirty_ratio_max.max(replica.dirty_ratio());
                 gauges.cleaner.uncleanable_partitions += usize::from(replica.is_uncleanable());
@@ -58,7 +58,10 @@ impl ReplicaNode {
                 add_oldest_transaction(&mut gauges.open_transactions, replica);
             }
             gauges.topics.push(TopicGauges {
-                log_bytes: topic.replicas().map(|replica| replica.inspect(PartitionLog::size_in_bytes)).sum(),
+                log_bytes: topic
+                    .responsive_replicas()
+                    .map(|replica| replica.inspect(PartitionLog::size_in_bytes))
+                    .sum(),
                 flush_policy: flush_policy(&topic.name).name(),
                 topic: topic.name.to_string(),
                 traffic,

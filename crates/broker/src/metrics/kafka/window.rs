@@ -24,7 +24,7 @@ impl Sample {
             .sum();
         Sample {
             at: Instant::now(),
-            busy: busy / metrics.num_workers() as u32,
+            busy: busy / crate::spare_workers::regular_workers(runtime) as u32,
             quorum,
         }
     }
