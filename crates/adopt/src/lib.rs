@@ -12,6 +12,7 @@ mod configuration;
 mod files;
 mod kafka_node;
 mod limits;
+mod log_starts;
 mod metadata_source;
 mod output;
 mod state;

@@ -14,7 +14,7 @@ use crate::output::{self, say};
 use crate::state::{self, State};
 use crate::undo_plan::{self, FIRST_ENTRY, UndoPlan};
 use crate::zookeeper::ZooKeeper;
-use crate::{checks, files};
+use crate::{checks, files, log_starts};
 
 pub(crate) async fn run(node: &mut KafkaNode, arguments: &Arguments) -> Result<()> {
     match State::of(node)? {
@@ -162,11 +162,14 @@ async fn find_plan(
 fn finish(node: &KafkaNode, arguments: &Arguments) -> Result<()> {
     if files::exists(&state::saved_meta_path(&node.metadata_dir))? {
         let plan = state::read_plan(&state::plan_path(node))?;
-        let (identity, _) = checks::survey(node, Depth::Quick)?;
+        let (identity, surveys) = checks::survey(node, Depth::Quick)?;
         let back = UndoPlan::read(&state::undo_plan_path(node), &plan)?;
         restore_metadata_log(node, &plan, &back)?;
         if !back.is_unchanged() {
             state::carry_clean_shutdown(node, &plan, identity.node_id)?;
+        }
+        for survey in &surveys {
+            log_starts::write_checkpoint(&*node.disk, survey, &back.image)?;
         }
         // Not by the cluster's `metadata.version`: the features of groups and transactions can be enabled without raising it.
         let support = RecordSupport::of_metadata_version(plan.release);

@@ -53,6 +53,8 @@ impl NewCluster {
                 | MetadataRecord::BalancerJob(_)
                 | MetadataRecord::TierPointer(_)
                 | MetadataRecord::TierOwner(_) => {}
+                // A tiered partition starts where its pointer says, and the others start empty.
+                MetadataRecord::LogStart(_) => {}
                 MetadataRecord::ProducerIds(ids) => next_producer_id = ids.next_producer_id,
                 MetadataRecord::Partition(partition) => {
                     records.push(self.partition(partition, turn).into());

@@ -21,7 +21,9 @@ use dohle_node::memory;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::{Quorum, QuorumConfig};
 use dohle_registry_runtime::SchemaRegistry;
-use dohle_replica::{LogDirectory, RejectedBatches, ReplicaNode, cleaner, fetcher, housekeeping, isr_sender, mover, repairer, scrubber};
+use dohle_replica::{
+    LogDirectory, RejectedBatches, ReplicaNode, cleaner, fetcher, housekeeping, isr_sender, log_starts, mover, repairer, scrubber,
+};
 use dohle_server::{Authorizer, BoundListener, ConnectionServices, ListenError, Quotas, ServerMetrics, acceptor};
 use dohle_service::system;
 use dohle_share_runtime::ShareManager;
@@ -279,6 +281,8 @@ impl Broker {
             let controller = Arc::clone(&controller);
             async move { controller.change(request, timeout).await }
         };
+        self.background
+            .spawn(|stop| log_starts::run(Arc::clone(&node), alter_partition.clone(), stop));
         self.background.spawn(|stop| isr_sender::run(node, alter_partition, stop));
         let markers = MarkerSender::new(
             Arc::clone(&state.replica_node),

@@ -16,7 +16,7 @@ use dohle_node::config::{Settings, altered, cordon};
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_quorum::{MetadataChange, MetadataVersion};
 use dohle_registry_runtime::SchemaRegistry;
-use dohle_replica::ReplicaNode;
+use dohle_replica::{LocalReplica, ReplicaNode};
 use dohle_server::{Authorizer, Quotas};
 use dohle_service::system;
 use tokio::sync::mpsc;
@@ -50,6 +50,7 @@ impl MetadataApplier {
         let topics = start.image.topics().iter().map(|topic| &topic.name);
         self.schema_registry.validators.update(&start.image, topics);
         self.node.services.tier.applied.store(Arc::new(start.image.tiers().clone()));
+        self.node.services.log_starts.update(&start.image);
         let version = start.clone();
         blocking(&self.node, move |node| {
             let assignments = Assignments::new(&version.image, &node.config);
@@ -94,7 +95,9 @@ impl MetadataApplier {
             let Some(change) = change else { return };
             let previous = std::mem::replace(&mut applied, Arc::clone(&change.version.image));
             let offset = change.version.offset;
-            if !change.delta.is_empty() {
+            if change.delta.has_only_log_starts() {
+                blocking(&self.node, move |node| apply_log_starts(node, &change)).await;
+            } else if !change.delta.is_empty() {
                 let (image, delta) = (Arc::clone(&change.version.image), Arc::clone(&change.delta));
                 self.authorizer.follow(&delta);
                 if delta.quotas_changed {
@@ -177,7 +180,8 @@ fn carry_out(node: &ReplicaNode, previous: &ClusterImage, change: &MetadataChang
     }
     let assignments = Assignments::new(image, &node.config);
     node.replicas.remove(delta.topics_deleted.iter().map(|topic| topic.id));
-    // Before leadership: a new leader has to know where the tiered records end.
+    // Before leadership: a new leader has to know where the log starts, and where the tiered records end.
+    apply_log_starts(node, change);
     apply_tier_pointers(node, image, &delta.tier_pointers);
     // Configuration before leadership: a new leader must not commit anything below the min.insync.replicas of the same metadata version.
     let configure = |topic: &TopicImage| node.replicas.configure(topic.id, &assignments.settings(&topic.name));
@@ -230,15 +234,18 @@ fn apply_tier_pointers(node: &ReplicaNode, image: &ClusterImage, changed: &[(Top
         return;
     }
     node.services.tier.applied.store(Arc::new(image.tiers().clone()));
-    for (id, partition) in changed {
-        if let Some(replica) = node
-            .replicas
-            .topic_by_id(*id)
-            .and_then(|topic| topic.replica(partition.0).ok().cloned())
-        {
-            replica.apply_tier_pointer();
-        }
-    }
+    local_replicas(node, changed).for_each(|replica| replica.apply_tier_pointer());
+}
+
+fn apply_log_starts(node: &ReplicaNode, change: &MetadataChange) {
+    node.services.log_starts.update(&change.version.image);
+    local_replicas(node, &change.delta.log_starts).for_each(|replica| replica.apply_log_start());
+}
+
+fn local_replicas(node: &ReplicaNode, partitions: &[(TopicId, PartitionIndex)]) -> impl Iterator<Item = Arc<LocalReplica>> {
+    partitions
+        .iter()
+        .filter_map(|(id, index)| node.replicas.topic_by_id(*id)?.replica(index.0).ok().cloned())
 }
 
 fn warn_about_possible_loss(topic: &str, index: PartitionIndex) {

@@ -17,6 +17,7 @@ mod elections;
 mod features;
 pub mod internal_topics;
 mod leadership;
+pub mod log_starts;
 mod mirrors;
 mod partition_change;
 mod partitions;

@@ -36,6 +36,8 @@ pub struct Delta {
     pub features_changed: bool,
     /// Partitions whose pointer into tiered storage is new, has changed, or is gone.
     pub tier_pointers: Vec<(TopicId, PartitionIndex)>,
+    /// Partitions whose committed log start offset has risen, or is gone with their topic.
+    pub log_starts: Vec<(TopicId, PartitionIndex)>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -69,6 +71,7 @@ impl Delta {
             group_configs: changed_keys(before.configs().groups(), now.configs().groups()),
             client_metrics_changed: !changed_keys(before.configs().client_metrics(), now.configs().client_metrics()).is_empty(),
             brokers: changed_keys(before.brokers().by_id(), now.brokers().by_id()),
+            log_starts: changed_keys(&before.log_starts().offsets, &now.log_starts().offsets),
             tier_pointers: changed_keys(&before.tiers().pointers, &now.tiers().pointers),
             ..Delta::default()
         };
@@ -104,6 +107,15 @@ impl Delta {
 
     pub fn is_empty(&self) -> bool {
         *self == Delta::default()
+    }
+
+    /// Whether log start offsets have changed, and nothing else. Such deltas are frequent, and concern only their own replicas.
+    pub fn has_only_log_starts(&self) -> bool {
+        let only_log_starts = Delta {
+            log_starts: self.log_starts.clone(),
+            ..Delta::default()
+        };
+        !self.log_starts.is_empty() && *self == only_log_starts
     }
 
     fn created(&mut self, topic: &Arc<TopicImage>) {

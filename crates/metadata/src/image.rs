@@ -8,6 +8,7 @@ pub mod brokers;
 pub mod configs;
 pub mod delegation_tokens;
 pub mod features;
+pub mod log_starts;
 pub mod mirrors;
 pub mod producer_ids;
 pub mod quotas;
@@ -30,6 +31,7 @@ use brokers::{BrokerImage, BrokersImage};
 use configs::ConfigsImage;
 use delegation_tokens::DelegationTokensImage;
 use features::FeaturesImage;
+use log_starts::LogStartsImage;
 use mirrors::MirrorsImage;
 use producer_ids::ProducerIdsImage;
 use quotas::QuotasImage;
@@ -53,6 +55,7 @@ pub struct ClusterImage {
     mirrors: MirrorsImage,
     delegation_tokens: DelegationTokensImage,
     tiers: TiersImage,
+    log_starts: LogStartsImage,
 }
 
 impl ClusterImage {
@@ -85,6 +88,7 @@ impl ClusterImage {
                 let topic = self.topics.remove(record);
                 self.balancer.remove_topic(topic.id);
                 self.tiers.remove_topic(&topic, is_tiered(self.configs.topic(&topic.name)));
+                self.log_starts.remove_topic(&topic);
                 self.configs.remove_topic(&topic.name);
                 self.mirrors.remove_topic(&topic);
             }
@@ -110,6 +114,7 @@ impl ClusterImage {
             MetadataRecord::TierPointer(record) => self.tiers.set_pointer(record),
             MetadataRecord::TierRemoval(record) => self.tiers.set_removal(record),
             MetadataRecord::TierOwner(record) => self.tiers.set_owner(record),
+            MetadataRecord::LogStart(record) => self.log_starts.set(record),
             MetadataRecord::NoOp(_) => {}
         }
     }
@@ -138,6 +143,7 @@ impl ClusterImage {
         self.mirrors.write(&mut records);
         self.delegation_tokens.write(&mut records);
         self.tiers.write(&mut records);
+        self.log_starts.write(&mut records);
         records
     }
 
@@ -183,6 +189,10 @@ impl ClusterImage {
 
     pub fn tiers(&self) -> &TiersImage {
         &self.tiers
+    }
+
+    pub fn log_starts(&self) -> &LogStartsImage {
+        &self.log_starts
     }
 
     pub fn scram(&self) -> &ScramImage {

@@ -9,6 +9,7 @@ mod broker;
 mod cluster;
 mod config;
 mod delegation_token;
+mod log_start;
 mod mirror;
 mod quota;
 mod scram;
@@ -25,6 +26,7 @@ pub use broker::{BrokerChangeRecord, BrokerEndpoint, RegisterBrokerRecord, Unreg
 pub use cluster::{ClusterRecord, FeatureLevelRecord, NoOpRecord, ProducerIdsRecord};
 pub use config::ConfigRecord;
 pub use delegation_token::{DelegationTokenRecord, RemoveDelegationTokenRecord};
+pub use log_start::LogStartRecord;
 pub use mirror::{LeaderEpochRecord, MirrorPartitionRecord, MirrorRecord, MirrorTopicRecord, RemoveMirrorRecord};
 pub use quota::{ClientQuotaRecord, QuotaEntityPart};
 pub use scram::{RemoveScramCredentialRecord, ScramCredentialRecord};
@@ -119,6 +121,8 @@ metadata_records! {
     MirrorTopic(MirrorTopicRecord) = 29;
     MirrorPartition(MirrorPartitionRecord) = 30;
     LeaderEpoch(LeaderEpochRecord) = 31;
+    /// Since level 5 of the metadata, as all that follow.
+    LogStart(LogStartRecord) = 32;
 }
 
 fn encode_body<B: Message>(type_id: u32, body: &B) -> Result<Bytes, EncodeError> {

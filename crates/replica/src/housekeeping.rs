@@ -94,6 +94,11 @@ fn run_blocking(broker: &Arc<ReplicaNode>, task: Task) {
             broker.services.write_buffers.release_if_idle();
             plan_retention(broker);
         }
+        Task::RetentionOf(replica) => {
+            if let Some(replica) = replica.upgrade() {
+                replica.apply_retention(clock::now_ms());
+            }
+        }
         Task::ProducerExpiration => {
             let now_ms = clock::now_ms();
             for topic in broker.replicas.topics() {

@@ -8,8 +8,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dohle_metadata::controller::Refusal;
+use dohle_metadata::image::brokers::BrokersImage;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
+use dohle_protocol::id::{BrokerId, LeaderEpoch};
 use dohle_protocol::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState as ReplicaState, PartitionData, PartitionResult, TopicData,
 };
@@ -64,10 +65,11 @@ where
                 }
             }
             () = tokio::time::sleep_until(next_tick.unwrap_or_else(Instant::now)), if next_tick.is_some() => {
-                let (now_ms, metadata_offset) = (clock::steady_ms(), node.quorum.version().offset);
-                if last_scan.is_none_or(|scan| scan.is_outdated(now_ms, metadata_offset)) {
+                let now_ms = clock::steady_ms();
+                let brokers = node.quorum.image().brokers().clone();
+                if last_scan.as_ref().is_none_or(|scan| scan.is_outdated(now_ms, &brokers)) {
                     let interval_ms = recheck_interval_ms(tick(&node, now_ms), node.config.values.number("replica.lag.time.max.ms"));
-                    last_scan = Some(Scan { metadata_offset, next_ms: now_ms + interval_ms });
+                    last_scan = Some(Scan { brokers, next_ms: now_ms + interval_ms });
                 }
                 next_tick = None;
             }
@@ -76,16 +78,16 @@ where
 }
 
 /// The last check of all replicas.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Scan {
-    metadata_offset: Offset,
+    brokers: BrokersImage,
     next_ms: i64,
 }
 
 impl Scan {
     /// A metadata change may have fenced a follower that holds back a high watermark, which must not wait for the next regular scan.
-    fn is_outdated(self, now_ms: i64, metadata_offset: Offset) -> bool {
-        now_ms >= self.next_ms || metadata_offset != self.metadata_offset
+    fn is_outdated(&self, now_ms: i64, brokers: &BrokersImage) -> bool {
+        now_ms >= self.next_ms || *brokers != self.brokers
     }
 }
 
@@ -206,15 +208,20 @@ fn state(partition: PartitionResult) -> Result<IsrState, ErrorCode> {
 
 #[cfg(test)]
 mod tests {
+    use dohle_metadata::image::ClusterImage;
+    use dohle_metadata::record::RegisterBrokerRecord;
+
     use super::*;
 
     #[test]
-    fn a_scan_is_repeated_when_it_is_due_or_the_metadata_have_changed() {
+    fn a_scan_is_repeated_when_it_is_due_or_the_brokers_have_changed() {
         let scan = Scan {
-            metadata_offset: Offset(7),
+            brokers: BrokersImage::default(),
             next_ms: 5000,
         };
-        let outdated = [(4999, 7), (5000, 7), (500, 8)].map(|(now_ms, offset)| scan.is_outdated(now_ms, Offset(offset)));
+        let changed = ClusterImage::from_records(&[RegisterBrokerRecord::default().into()]);
+        let cases = [(4999, &scan.brokers), (5000, &scan.brokers), (500, changed.brokers())];
+        let outdated = cases.map(|(now_ms, brokers)| scan.is_outdated(now_ms, brokers));
         assert_eq!(outdated, [false, true, true]);
     }
 }

@@ -27,6 +27,7 @@ pub mod load_meter;
 mod local_replica;
 mod log_directory;
 mod log_location;
+pub mod log_starts;
 mod metrics;
 mod move_throttle;
 pub mod mover;

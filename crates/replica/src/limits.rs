@@ -174,3 +174,12 @@ pub(crate) const ISR_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a share fetch waits for a download from tiered storage before it serves its other partitions.
 pub(crate) const TIERED_READ_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// The pause between two batches of log start offsets, which bounds a broker's writes to the metadata log.
+pub(crate) const LOG_START_BATCH_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Log start offsets in one request to the controller, and so in one entry of the metadata log.
+pub(crate) const LOG_STARTS_PER_REQUEST_MAX: usize = 10_000;
+
+/// How long a broker waits for the commit of log start offsets. After that, retention no longer waits for the controller.
+pub(crate) const LOG_START_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(15);

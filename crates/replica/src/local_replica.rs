@@ -10,6 +10,7 @@ mod damage;
 mod following;
 mod leading;
 mod locking;
+mod log_start;
 mod mirroring;
 mod reading;
 mod repair;
@@ -32,7 +33,6 @@ use dohle_service::clock;
 use dohle_storage::{
     AppendError, AppendInfo, AppendOrigin, LogError, LogPositions, NewBatch, PartitionLog, SyncState, SyncTarget, Syncable,
 };
-use dohle_text::date_format::readable_ms;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
@@ -98,6 +98,8 @@ struct State {
     unlogged_loss: Option<String>,
     /// Set while the log has to be restarted behind the tiered records.
     restart: Option<Restart>,
+    /// Segments have expired, and are deleted as soon as the committed log start offset passes them.
+    has_expired_segments: bool,
     /// The only fetcher that may fetch for this follower.
     fetcher: FetcherKind,
     /// The one that takes over before the next fetch. Only a response changes it, so the two never fetch at once.
@@ -202,6 +204,7 @@ impl LocalReplica {
                 damage: None,
                 unlogged_loss: None,
                 restart: None,
+                has_expired_segments: false,
                 fetcher: FetcherKind::Tail,
                 next_fetcher: FetcherKind::Tail,
             };
@@ -266,6 +269,7 @@ impl LocalReplica {
                 return false;
             };
             assigned.effects.extend(failed);
+            assigned.effects.extend(self.apply_log_start_to(state));
             if assigned.has_fewer_replicas {
                 self.traffic.begin_anew(clock::steady_ms());
             }
@@ -317,6 +321,7 @@ impl LocalReplica {
         };
         self.carry_out(effects);
         self.apply_tier_pointer();
+        self.apply_log_start();
         if settings.log.compact {
             self.services.cleaner.add(Arc::downgrade(self));
         }
@@ -449,20 +454,6 @@ impl LocalReplica {
         Ok(state.role().leader_epoch())
     }
 
-    /// Raises the log start offset to `offset`, or to the high watermark if there is none. Returns the log start offset.
-    pub fn delete_records(&self, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
-        let state = &mut *self.lock();
-        state.role().leader(LeaderEpoch::NONE)?;
-        if state.is_offline() {
-            return Err(ErrorCode::KafkaStorageError);
-        }
-        let config = state.storage.log.config();
-        if config.mirrored || config.compact && !config.delete {
-            return Err(ErrorCode::PolicyViolation);
-        }
-        state.replica.delete_records(&mut state.storage, offset)
-    }
-
     /// Lets `read` use the log under the lock. Not for frequent requests.
     pub fn inspect<T>(&self, read: impl FnOnce(&PartitionLog) -> T) -> T {
         read(&self.lock().storage.log)
@@ -482,36 +473,6 @@ impl LocalReplica {
 
     pub(crate) fn expire_producers(&self, now_ms: i64) {
         self.lock().storage.log.expire_producers(now_ms);
-    }
-
-    /// Followers apply retention too: their records are as old as the leader's.
-    pub(crate) fn apply_retention(&self, now_ms: i64) {
-        let mut state = self.lock();
-        let high_watermark = state.role().high_watermark();
-        if state.is_offline() {
-            return;
-        }
-        match state.storage.log.apply_retention(now_ms, high_watermark) {
-            Ok(0) => match state.storage.log.kept_by_the_future(now_ms) {
-                Ok(None) => {}
-                Ok(Some(newest)) => tracing::warn!(
-                    topic = %self.topic,
-                    partition = self.partition.0,
-                    "retention cannot delete old records, because one of them has the future timestamp {}; DeleteRecords can delete them earlier",
-                    readable_ms(newest)
-                ),
-                Err(error) => tracing::warn!(topic = %self.topic, partition = self.partition.0, "retention failed: {error}"),
-            },
-            Ok(_) => self.plan_checkpoint(),
-            Err(error) => tracing::warn!(topic = %self.topic, partition = self.partition.0, "retention failed: {error}"),
-        }
-        if let Err(error) = state.storage.log.free_allocated_space() {
-            tracing::warn!(topic = %self.topic, partition = self.partition.0, "{error}");
-        }
-        let needs_space = state.storage.location.directory.disk().refuses_records();
-        let removable = state.storage.log.take_removable_files(if needs_space { i64::MAX } else { now_ms });
-        drop(state);
-        removable.remove();
     }
 
     /// The interval of the flush policy has passed.

@@ -30,6 +30,8 @@ pub(crate) enum Task {
     RemoveLeft(Box<LeftLog>),
     /// Delete the segments that are past their retention, in all logs.
     Retention,
+    /// Delete the expired segments of one log, whose committed start has risen.
+    RetentionOf(Weak<LocalReplica>),
     /// Forget idle producers, in all logs.
     ProducerExpiration,
 }

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use crate::copy_queue::CopyQueue;
 use crate::fetcher_queues::FetcherQueues;
 use crate::isr_proposals::IsrProposals;
+use crate::log_starts::LogStarts;
 use crate::metrics::ReplicaMetrics;
 use crate::remote_log::TierServices;
 use crate::replica_queue::ReplicaQueue;
@@ -37,6 +38,7 @@ pub struct ReplicaServices {
     pub(crate) isr_proposals: IsrProposals,
     pub replica_reports: ReplicaReports,
     pub metrics: ReplicaMetrics,
+    pub log_starts: LogStarts,
     pub tier: TierServices,
     pub(crate) tail_budget: Arc<TailBudget>,
     /// For the logs with `flush.policy=commit`.
@@ -61,6 +63,7 @@ impl ReplicaServices {
             isr_proposals: IsrProposals::default(),
             replica_reports: ReplicaReports::default(),
             metrics: ReplicaMetrics::default(),
+            log_starts: LogStarts::default(),
             tier: TierServices::default(),
             tail_budget: Arc::default(),
             write_buffers: Arc::new(WriteBuffers::new(0)),

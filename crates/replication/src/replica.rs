@@ -8,12 +8,13 @@
 //! - The high watermark never moves back, except to the end of a truncated log.
 //! - `last stable offset <= high watermark <= log end offset`. On a follower the right half holds whenever it has finished applying a fetch
 //!   response: in between, a truncation may have moved the log end offset below the high watermark.
-//! - Only a leader appends for producers, and a leader never truncates.
+//! - Only a leader appends for producers, and a leader removes no record at or above the committed log start offset.
 //!
 //! A truncation below the high watermark is logged, not asserted: a follower cannot tell whether the election was unclean.
 
 mod following;
 mod leading;
+mod log_start;
 mod reading;
 
 use dohle_protocol::ErrorCode;
@@ -43,6 +44,8 @@ pub struct Replica<P, F> {
     awaited_sync: Option<(i32, Offset)>,
     /// Records below this offset do not come back after a crash.
     checkpointed_log_start: Offset,
+    /// The log start offset in the metadata, or 0.
+    committed_log_start: Offset,
     /// The log was truncated, and the checkpoints may still describe what was removed.
     has_stale_checkpoints: bool,
     /// [`Replica::is_log_ahead_of_epoch`] as of the last assignment.
@@ -85,6 +88,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
             may_be_left_alone: false,
             awaited_sync: None,
             checkpointed_log_start: log.log_start(),
+            committed_log_start: Offset::ZERO,
             has_stale_checkpoints: false,
             was_log_ahead_of_epoch: false,
             write_error: None,

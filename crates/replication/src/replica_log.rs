@@ -41,6 +41,11 @@ pub trait ReplicaLog {
         false
     }
 
+    /// Whether deletions are committed in the metadata, so that none waits for a checkpoint.
+    fn is_start_in_metadata(&self) -> bool {
+        false
+    }
+
     /// Whether a truncation or restart of the log is not durable yet, which [`LogEnd::synced`] does not show.
     fn has_unsynced_truncation(&self) -> bool {
         false
@@ -103,7 +108,7 @@ pub enum WriteError {
 pub enum Truncation {
     /// Everything from `offset` on, which the leader does not have. That is below `high_watermark` only after an unclean election or lost disks.
     Diverged { offset: Offset, high_watermark: Offset },
-    /// Everything, because the leader's log starts beyond the end of this one. The log restarts at this offset.
+    /// Everything, because the partition starts beyond the end of this log. The log restarts at this offset.
     BehindLogStart(Offset),
     /// Everything, because the log is corrupt. It restarts at offset 0.
     Corrupt,

@@ -5,6 +5,7 @@
 mod balancer;
 mod clients;
 mod durability;
+mod log_start;
 mod mirror;
 mod recovery;
 mod replication;

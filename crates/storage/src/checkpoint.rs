@@ -15,7 +15,7 @@ use crate::disk::Disk;
 pub type OffsetCheckpoint = BTreeMap<(String, PartitionIndex), Offset>;
 
 /// Text of a checkpoint of offsets.
-pub(crate) fn encode_offsets<'a>(entries: impl ExactSizeIterator<Item = (&'a str, PartitionIndex, Offset)>) -> Vec<u8> {
+pub fn encode_offsets<'a>(entries: impl ExactSizeIterator<Item = (&'a str, PartitionIndex, Offset)>) -> Vec<u8> {
     let mut text = format!("0\n{}\n", entries.len());
     for (topic, partition, offset) in entries {
         writeln!(text, "{topic} {partition} {offset}").expect("a string takes any text");

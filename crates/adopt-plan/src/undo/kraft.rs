@@ -134,6 +134,8 @@ impl Values {
             | MetadataRecord::Config(_) => {}
             // A cluster with tiered records is refused.
             MetadataRecord::TierPointer(_) | MetadataRecord::TierRemoval(_) | MetadataRecord::TierOwner(_) => {}
+            // Kafka has them in the checkpoints of the log directories.
+            MetadataRecord::LogStart(_) => {}
             // An image has no changes.
             MetadataRecord::PartitionChange(_)
             | MetadataRecord::RemoveTopic(_)

@@ -1,4 +1,4 @@
-//! DeleteRecords: advances the log start offset. Responds when the new offset is checkpointed and the live followers have reached it.
+//! DeleteRecords: advances the log start offset. Responds when the new offset is durable and the live followers have reached it.
 
 use std::sync::Arc;
 
@@ -7,13 +7,13 @@ use dohle_metadata::topic_name;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_protocol::messages::delete_records::{
-    DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
+    DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 use dohle_replica::{LocalReplica, LogDirectory, not_leader};
 use dohle_server::RequestContext;
 use dohle_service::system;
 use futures_util::future::join_all;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::handlers::audit;
 use crate::limits;
@@ -22,159 +22,137 @@ use crate::state::BrokerState;
 /// In a request: up to the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
+/// How far the deletion in one partition has come.
+enum Deletion {
+    /// Below `dohle.metadata=5`: the leader has this log start offset only in memory.
+    AwaitsCheckpoint(Arc<LocalReplica>, Offset),
+    AwaitsFollowers(Arc<LocalReplica>, Offset),
+    Done {
+        low_watermark: Offset,
+    },
+    Failed(ErrorCode),
+}
+
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + request_timeout(request.timeout_ms);
-    let deleting = Arc::clone(broker);
-    match system::spawn_blocking(move || delete_all(&deleting, request)).await {
-        Ok((mut topics, changed, tiered)) => {
-            delete_tiered(broker, tiered, &mut topics, deadline).await;
-            wait_for_followers(broker, changed, &mut topics, deadline).await;
-            for topic in &topics {
-                let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
-                audit::done_in(ctx, "records deleted", &topic.name, outcomes);
-            }
-            DeleteRecordsResponse {
-                topics,
-                ..DeleteRecordsResponse::default()
-            }
-        }
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
+    let mut deletions = delete_all(broker, &request, deadline).await;
+    if deletions.iter().any(|deletion| matches!(deletion, Deletion::AwaitsCheckpoint(..))) {
+        let broker = Arc::clone(broker);
+        let written = system::spawn_blocking(move || write_checkpoints(&broker, deletions)).await;
+        deletions = written.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     }
-}
-
-/// A log whose start offset has advanced.
-struct Changed {
-    /// The indexes of its topic and partition in the response.
-    place: (usize, usize),
-    cell: Arc<LocalReplica>,
-    log_start: Offset,
-}
-
-/// A partition with tiered storage, whose start offset is in the metadata.
-struct Tiered {
-    place: (usize, usize),
-    replica: Arc<LocalReplica>,
-    offset: Option<Offset>,
-}
-
-async fn delete_tiered(broker: &BrokerState, tiered: Vec<Tiered>, topics: &mut [DeleteRecordsTopicResult], deadline: Instant) {
-    let deletions = (tiered.iter()).map(|it| tokio::time::timeout_at(deadline, broker.tier.delete_records(&it.replica, it.offset)));
-    for (Tiered { place, .. }, outcome) in tiered.iter().zip(join_all(deletions).await) {
-        let result = &mut topics[place.0].partitions[place.1];
-        (result.low_watermark, result.error_code) = match outcome.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
-            Ok(log_start) => (log_start.0, 0),
-            Err(error) => (-1, error.code()),
-        };
+    while awaits_followers(broker, &mut deletions) && Instant::now() < deadline {
+        tokio::time::sleep(limits::LOW_WATERMARK_POLL).await;
     }
-}
-
-fn delete_all(broker: &Arc<BrokerState>, request: DeleteRecordsRequest) -> (Vec<DeleteRecordsTopicResult>, Vec<Changed>, Vec<Tiered>) {
-    let mut tiered = Vec::new();
-    let mut changed: Vec<Changed> = Vec::new();
-    let mut topics = Vec::new();
-    for (topic_place, topic) in request.topics.into_iter().enumerate() {
-        let partitions = topic.partitions.iter().enumerate().map(|(place, asked)| {
-            let offset = (asked.offset != HIGH_WATERMARK).then_some(Offset(asked.offset));
-            let result = DeleteRecordsPartitionResult {
-                partition_index: asked.partition_index,
-                ..DeleteRecordsPartitionResult::default()
-            };
-            if let Ok(replica) = broker.replicas.replica(&topic.name, asked.partition_index)
-                && replica.is_tiered()
-                && !replica.is_mirrored()
-            {
-                let place = (topic_place, place);
-                tiered.push(Tiered { place, replica, offset });
-                return result;
-            }
-            match delete(broker, &topic.name, asked.partition_index, offset) {
-                Ok((cell, log_start)) => {
-                    let place = (topic_place, place);
-                    changed.push(Changed { place, cell, log_start });
-                    DeleteRecordsPartitionResult {
-                        low_watermark: log_start.0,
-                        ..result
-                    }
-                }
-                Err(error) => DeleteRecordsPartitionResult {
-                    low_watermark: -1,
-                    error_code: error.code(),
-                    ..result
-                },
-            }
-        });
-        let partitions = partitions.collect();
-        topics.push(DeleteRecordsTopicResult {
+    let mut deletions = deletions.iter();
+    let mut response = DeleteRecordsResponse::default();
+    for topic in request.topics {
+        let partitions = Vec::from_iter(topic.partitions.iter().zip(&mut deletions).map(to_result));
+        let outcomes = partitions.iter().map(|it| (it.partition_index, it.error_code));
+        audit::done_in(ctx, "records deleted", &topic.name, outcomes);
+        response.topics.push(DeleteRecordsTopicResult {
             partitions,
             name: topic.name,
             ..DeleteRecordsTopicResult::default()
         });
     }
-    if !make_durable(broker, &changed, &mut topics) {
-        changed.clear();
-    }
-    (topics, changed, tiered)
+    response
 }
 
-async fn wait_for_followers(broker: &BrokerState, mut changed: Vec<Changed>, topics: &mut [DeleteRecordsTopicResult], deadline: Instant) {
-    loop {
-        let image = broker.quorum.image();
-        let is_there = |id| image.broker(id).is_some_and(|broker| !broker.fenced);
-        changed.retain(|Changed { place, cell, log_start }| {
-            let result = &mut topics[place.0].partitions[place.1];
-            match cell.low_watermark(is_there) {
-                Ok(low) if low < *log_start => return true,
-                Ok(low) => result.low_watermark = low.0,
-                Err(error) => (result.low_watermark, result.error_code) = (-1, error.code()),
+/// All partitions wait for the controller together. The result is in the order of the request.
+async fn delete_all(broker: &BrokerState, request: &DeleteRecordsRequest, deadline: Instant) -> Vec<Deletion> {
+    let mut deletions = Vec::new();
+    let mut started = Vec::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            let offset = (partition.offset != HIGH_WATERMARK).then_some(Offset(partition.offset));
+            let index = deletions.len();
+            match find_replica(broker, &topic.name, partition.partition_index) {
+                Ok(replica) => {
+                    started.push(async move { (index, timeout_at(deadline, delete(broker, replica, offset)).await) });
+                    deletions.push(Deletion::Failed(ErrorCode::RequestTimedOut));
+                }
+                Err(error) => deletions.push(Deletion::Failed(error)),
             }
-            false
-        });
-        if changed.is_empty() {
-            return;
         }
-        if Instant::now() >= deadline {
-            for Changed { place, .. } in changed {
-                let result = &mut topics[place.0].partitions[place.1];
-                (result.low_watermark, result.error_code) = (-1, ErrorCode::RequestTimedOut.code());
-            }
-            return;
-        }
-        tokio::time::sleep(limits::LOW_WATERMARK_POLL).await;
     }
+    for (index, in_time) in join_all(started).await {
+        if let Ok(outcome) = in_time {
+            deletions[index] = outcome.unwrap_or_else(Deletion::Failed);
+        }
+    }
+    deletions
 }
 
-fn delete(broker: &BrokerState, topic: &str, partition: i32, offset: Option<Offset>) -> Result<(Arc<LocalReplica>, Offset), ErrorCode> {
+fn find_replica(broker: &BrokerState, topic: &str, partition: i32) -> Result<Arc<LocalReplica>, ErrorCode> {
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
     let found = broker.replicas.replica(topic, partition);
-    let cell = found.map_err(|error| not_leader::correct_error_by_name(&broker.quorum, topic, partition, error))?;
-    let log_start = cell.delete_records(offset)?;
-    Ok((cell, log_start))
+    found.map_err(|error| not_leader::correct_error_by_name(&broker.quorum, topic, partition, error))
 }
 
-/// Checkpoints the log start offsets; false if that fails. The next retention check deletes the segments below them.
-fn make_durable(broker: &Arc<BrokerState>, changed: &[Changed], topics: &mut [DeleteRecordsTopicResult]) -> bool {
-    let mut directories: Vec<Arc<LogDirectory>> = Vec::new();
-    let is_written = loop {
-        // A log may have moved to another directory meanwhile.
-        let elsewhere = changed
-            .iter()
-            .find(|Changed { cell, .. }| !directories.iter().any(|directory| cell.is_in(directory)));
-        let Some(Changed { cell, .. }) = elsewhere else { break true };
-        let directory = cell.directory();
-        if broker.replicas.write_checkpoints(&directory).is_err() {
-            break false;
-        }
-        directories.push(directory);
-    };
-    if is_written {
-        return true;
+async fn delete(broker: &BrokerState, replica: Arc<LocalReplica>, offset: Option<Offset>) -> Result<Deletion, ErrorCode> {
+    if replica.is_start_in_metadata() {
+        let log_start = replica.commit_deletion(offset).await?;
+        Ok(Deletion::AwaitsFollowers(replica, log_start))
+    } else if replica.is_tiered() && !replica.is_mirrored() {
+        let low_watermark = Box::pin(broker.tier.delete_records(&replica, offset)).await?;
+        Ok(Deletion::Done { low_watermark })
+    } else {
+        let log_start = replica.delete_records(offset)?;
+        Ok(Deletion::AwaitsCheckpoint(replica, log_start))
     }
-    let succeeded = topics
-        .iter_mut()
-        .flat_map(|topic| &mut topic.partitions)
-        .filter(|partition| partition.error_code == 0);
-    succeeded.for_each(|partition| partition.error_code = ErrorCode::KafkaStorageError.code());
-    false
+}
+
+/// Writes the checkpoints of each directory once. Blocks.
+fn write_checkpoints(broker: &BrokerState, deletions: Vec<Deletion>) -> Vec<Deletion> {
+    let mut written: Vec<Arc<LogDirectory>> = Vec::new();
+    let advance = |deletion| {
+        let Deletion::AwaitsCheckpoint(replica, log_start) = deletion else {
+            return deletion;
+        };
+        // The log may move to another directory meanwhile.
+        while !written.iter().any(|directory| replica.is_in(directory)) {
+            let directory = replica.directory();
+            if broker.replicas.write_checkpoints(&directory).is_err() {
+                return Deletion::Failed(ErrorCode::KafkaStorageError);
+            }
+            written.push(directory);
+        }
+        Deletion::AwaitsFollowers(replica, log_start)
+    };
+    deletions.into_iter().map(advance).collect()
+}
+
+/// Completes the deletions that all live followers have applied, since consumers may read there. Returns whether any is left.
+fn awaits_followers(broker: &BrokerState, deletions: &mut [Deletion]) -> bool {
+    let image = broker.quorum.image();
+    let is_alive = |id| image.broker(id).is_some_and(|broker| !broker.fenced);
+    let mut is_waiting = false;
+    for deletion in deletions {
+        let Deletion::AwaitsFollowers(replica, log_start) = deletion else {
+            continue;
+        };
+        match replica.low_watermark(is_alive) {
+            Ok(low_watermark) if low_watermark < *log_start => is_waiting = true,
+            Ok(low_watermark) => *deletion = Deletion::Done { low_watermark },
+            Err(error) => *deletion = Deletion::Failed(error),
+        }
+    }
+    is_waiting
+}
+
+fn to_result((partition, deletion): (&DeleteRecordsPartition, &Deletion)) -> DeleteRecordsPartitionResult {
+    let (low_watermark, error) = match deletion {
+        Deletion::Done { low_watermark } => (*low_watermark, ErrorCode::None),
+        Deletion::Failed(error) => (Offset::NONE, *error),
+        Deletion::AwaitsCheckpoint(..) | Deletion::AwaitsFollowers(..) => (Offset::NONE, ErrorCode::RequestTimedOut),
+    };
+    DeleteRecordsPartitionResult {
+        partition_index: partition.partition_index,
+        low_watermark: low_watermark.0,
+        error_code: error.code(),
+        ..DeleteRecordsPartitionResult::default()
+    }
 }

@@ -12,7 +12,7 @@ use super::Controller;
 use super::brokers::registered;
 use super::draft::Draft;
 use super::partition_change::PartitionChange;
-use super::tiers;
+use super::{log_starts, tiers};
 use crate::image::brokers::BrokersImage;
 use crate::image::topics::{PartitionImage, raw_ids};
 
@@ -29,6 +29,7 @@ impl Controller {
         if let Err(code) = registration
             .map_err(|refusal| refusal.code)
             .and_then(|()| tiers::decide(draft, request))
+            .and_then(|()| log_starts::decide(draft, request))
         {
             return AlterPartitionResponse {
                 error_code: code.code(),

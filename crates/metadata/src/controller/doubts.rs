@@ -125,7 +125,9 @@ impl Doubt {
             return brokers.is_active(last).then_some(last);
         }
         // The others are unfinished copies. An election would complete the move, and delete a log whose disk may only be unmounted.
-        if partition.original_replicas() == [last] && reported(last).is_some_and(|log| log.condition == CUT_SHORT && log.end <= 0) {
+        // A log that was restarted at the committed log start offset has no epoch.
+        let is_missing = |log: Log| log.condition == CUT_SHORT && (log.end <= 0 || log.last_epoch < 0);
+        if partition.original_replicas() == [last] && reported(last).is_some_and(is_missing) {
             return None;
         }
         if replicas.clone().any(|id| reported(id).is_none_or(|log| log.end == NOT_OPEN_YET)) {

@@ -13,6 +13,7 @@ mod eligible;
 mod features;
 mod group_configs;
 mod internal_topics;
+mod log_starts;
 mod mirrors;
 mod partitions;
 mod placement;

@@ -140,6 +140,7 @@ pub(super) fn clear_pointers(draft: &mut Draft, topics: &[(&str, LogStarts)]) {
                 sequence: old.sequence + 1,
                 start_offset: start,
                 end_offset: start,
+                former_end: old.end_offset.max(old.former_end),
                 ..Default::default()
             });
         }

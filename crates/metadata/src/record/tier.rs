@@ -32,6 +32,9 @@ pub struct TierPointerRecord {
     /// A restore has left out the objects below this offset without a decision to delete them, so sweeps spare them.
     #[field(tag = 0)]
     pub spared_below: i64,
+    /// Where the tiered records ended when tiering was disabled. A replica may have given up its own records up to there.
+    #[field(tag = 1)]
+    pub former_end: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -109,6 +109,7 @@ impl LocalReplica {
         state.check_mirror_leader(leader_epoch)?;
         state.replica.trim(&mut state.storage, Some(start))?;
         state.storage.schedule_checkpoint(CheckpointReason::Deletion);
+        self.publish_log_start(state, start);
         Ok(())
     }
 

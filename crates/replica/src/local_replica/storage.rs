@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dohle_metadata::topic_name;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replication::{AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
 use dohle_service::{bulk, clock};
@@ -232,7 +233,7 @@ impl ReplicaStorage {
                 tracing::info!("{topic}-{partition}: restarting the log at offset {offset}, behind the tiered records; it ended at {end}");
             }
             Truncation::BehindLogStart(offset) => tracing::warn!(
-                "{topic}-{partition}: the leader's log start offset {offset} is beyond this log's end offset {end}: \
+                "{topic}-{partition}: the partition's log start offset {offset} is beyond this log's end offset {end}: \
                  truncating the whole log, and restarting it there"
             ),
             Truncation::Corrupt => {
@@ -287,6 +288,11 @@ impl ReplicaLog for ReplicaStorage {
 
     fn is_mirrored(&self) -> bool {
         self.log.config().mirrored
+    }
+
+    /// A tiered partition has its start in its pointer. A coordinator prunes its log in favour of records that a crash may take back.
+    fn is_start_in_metadata(&self) -> bool {
+        self.services.log_starts.is_enabled() && !self.log.config().tiered && !topic_name::is_internal(&self.log.identity().topic)
     }
 
     fn has_unsynced_truncation(&self) -> bool {

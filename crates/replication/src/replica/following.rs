@@ -36,7 +36,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
     pub fn next_fetch(&mut self, log: &impl ReplicaLog) -> Option<(FetchPosition, Offset)> {
         let last_epoch = log.last_record_epoch();
         // The leader may tell a client that the records below are deleted for good.
-        let log_start = log.log_start().min(self.checkpointed_log_start);
+        let log_start = self.durable_log_start(log);
         self.role.next_fetch(last_epoch).map(|position| (position, log_start))
     }
 
@@ -113,7 +113,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
             log.delete_records_before(log_start);
         }
         // Also if this replica's own retention came first: the leader waits to be told.
-        if log_start > self.checkpointed_log_start {
+        if log_start > self.durable_log_start(log) {
             log.schedule_checkpoint(CheckpointReason::Deletion);
         }
         Ok(())
@@ -139,7 +139,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         }
     }
 
-    fn on_write_error(&mut self, error: WriteError) {
+    pub(super) fn on_write_error(&mut self, error: WriteError) {
         if error == WriteError::DiskFailure {
             self.write_error = Some(ErrorCode::KafkaStorageError);
         }

@@ -1,4 +1,4 @@
-//! A replica as leader: appends for producers, waits for acknowledgements, maintains the ISR and deletes records.
+//! A replica as leader: appends for producers, waits for acknowledgements, and maintains the ISR.
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
@@ -18,6 +18,10 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         let leader = self.role.leader(leader_epoch)?;
         leader.check_acks(acks)?;
         self.check_writable(log)?;
+        if leader.high_watermark() < self.committed_log_start {
+            // The log could not be restarted, and would assign deleted offsets again.
+            return Err(ErrorCode::KafkaStorageError);
+        }
         Ok(leader)
     }
 
@@ -122,29 +126,5 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         response: Result<IsrState, ErrorCode>,
     ) -> Vec<Effect<P, F>> {
         self.transition(log, |role| role.on_isr_response(sent, response))
-    }
-
-    /// Like [`Replica::trim`], for a client. A follower has to delete these records before it joins the ISR.
-    pub fn delete_records(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
-        let log_start = self.trim(log, offset)?;
-        self.role.on_deletion(log_start);
-        // In an empty log the epoch would replace that of the last record, and the next leader would have it truncated.
-        if self.replica_count > 1 && !log.is_mirrored() && log_start < log.log_end().written {
-            // If all replicas crash before the next append, this log has to rank above those that have missed the deletion.
-            log.begin_epoch(self.role.leader_epoch());
-        }
-        Ok(log_start)
-    }
-
-    /// Raises the log start offset to `offset`, or to the high watermark if there is none. Returns the log start offset.
-    pub fn trim(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
-        let high_watermark = self.role.leader(LeaderEpoch::NONE)?.high_watermark();
-        let offset = offset.unwrap_or(high_watermark);
-        if offset < Offset::ZERO || offset > high_watermark {
-            return Err(ErrorCode::OffsetOutOfRange);
-        }
-        let log_start = log.delete_records_before(offset);
-        self.role.on_log_start();
-        Ok(log_start)
     }
 }

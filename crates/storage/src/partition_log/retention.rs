@@ -43,6 +43,20 @@ impl PartitionLog {
         self.delete_oldest(expired, now_ms)
     }
 
+    /// The log start offset that [`PartitionLog::apply_retention`] would leave.
+    pub fn retention_start(&self, now_ms: i64, high_watermark: Offset) -> Result<Offset, LogError> {
+        let expired = self
+            .count_expired(now_ms, high_watermark)
+            .map_err(|source| self.error("checking the age of", source))?;
+        let first_kept = self.segments.get(expired).map_or(self.log_end, |segment| segment.base_offset());
+        // A missing first segment is damage, and moves no start.
+        Ok(if expired == 0 {
+            self.log_start
+        } else {
+            first_kept.max(self.log_start)
+        })
+    }
+
     pub(super) fn delete_oldest(&mut self, expired: usize, now_ms: i64) -> Result<usize, LogError> {
         // A torn log cannot roll, but may need the space of its closed segments.
         let expired = expired.min(self.segments.len() - usize::from(self.torn));

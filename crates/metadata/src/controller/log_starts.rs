@@ -1,0 +1,104 @@
+//! Commits the log start offsets that brokers propose, for DeleteRecords and for retention.
+//!
+//! Proposals travel as a tagged field of an AlterPartition request without partitions. The response has no result for each of them:
+//! the broker finds the accepted ones in the metadata.
+
+use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
+use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
+use dohle_protocol::wire::{Decoder, EncodeError, Encoder, TaggedFields};
+use dohle_protocol::{ErrorCode, Message};
+use uuid::Uuid;
+
+use super::METADATA_FEATURE;
+use super::draft::Draft;
+use crate::config::tiering::is_tiered;
+use crate::image::ClusterImage;
+use crate::record::LogStartRecord;
+
+/// The first level of [`METADATA_FEATURE`] with log start offsets in the metadata.
+const LOG_START_LEVEL: i16 = 5;
+
+/// The tag of [`Proposals`] in the request.
+const TAG: u32 = 20_032;
+
+/// A new log start offset for one partition.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct LogStartProposal {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    /// The leader epoch in which the broker has decided on the offset.
+    pub leader_epoch: i32,
+    pub offset: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+struct Proposals {
+    starts: Vec<LogStartProposal>,
+    unknown_tagged_fields: TaggedFields,
+}
+
+/// Whether the cluster's feature level allows log start offsets in the metadata.
+pub fn is_enabled(image: &ClusterImage) -> bool {
+    image.features().level(METADATA_FEATURE) >= LOG_START_LEVEL
+}
+
+/// The request by which a broker proposes log start offsets.
+pub fn request(broker: BrokerId, broker_epoch: i64, starts: Vec<LogStartProposal>) -> Result<AlterPartitionRequest, EncodeError> {
+    let proposals = Proposals {
+        starts,
+        ..Default::default()
+    };
+    let mut encoder = Encoder::new();
+    proposals.encode(&mut encoder, 0)?;
+    let mut request = AlterPartitionRequest {
+        broker_id: broker.0,
+        broker_epoch,
+        ..Default::default()
+    };
+    request.unknown_tagged_fields.push(TAG, encoder.finish().to_bytes());
+    Ok(request)
+}
+
+/// Decides the proposals in a registered broker's request, if it has any.
+pub(super) fn decide(draft: &mut Draft, request: &AlterPartitionRequest) -> Result<(), ErrorCode> {
+    let Some((_, bytes)) = request.unknown_tagged_fields.iter().find(|(tag, _)| *tag == TAG) else {
+        return Ok(());
+    };
+    if !is_enabled(draft.image()) {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    let proposals = Proposals::decode(&mut Decoder::new(bytes.clone()), 0).map_err(|_| ErrorCode::InvalidRequest)?;
+    for proposal in proposals.starts {
+        if is_accepted(draft.image(), BrokerId(request.broker_id), &proposal) {
+            draft.push(LogStartRecord {
+                topic_id: proposal.topic_id,
+                partition_index: proposal.partition_index,
+                offset: proposal.offset,
+                ..Default::default()
+            });
+        }
+    }
+    Ok(())
+}
+
+fn is_accepted(image: &ClusterImage, broker: BrokerId, proposal: &LogStartProposal) -> bool {
+    let index = PartitionIndex(proposal.partition_index);
+    let Some(topic) = image.topic_by_id(TopicId(proposal.topic_id)) else {
+        return false;
+    };
+    let Some(partition) = topic.partitions.get(&index) else {
+        return false;
+    };
+    // The start of a tiered partition moves with its pointer.
+    if proposal.offset <= image.log_starts().get(topic.id, index).0 || is_tiered(image.topic_config(&topic.name)) {
+        return false;
+    }
+    // After an unclean election, the offsets of a deposed leader may belong to other records.
+    let is_leader = partition.leader == broker && partition.leader_epoch.0 == proposal.leader_epoch;
+    // A follower can give up only records whose deletion was requested with the end of tiering.
+    let former_tiered_end = image.tiers().pointer(topic.id, index).map_or(0, |pointer| pointer.former_end);
+    is_leader || partition.replicas.contains(&broker) && proposal.offset <= former_tiered_end
+}

@@ -1,0 +1,15 @@
+//! The record of a partition's log start offset.
+
+use dohle_protocol::Message;
+use dohle_protocol::wire::TaggedFields;
+use uuid::Uuid;
+
+/// The records of a partition below `offset` are deleted. No replica serves them, and no leader assigns their offsets again.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct LogStartRecord {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    pub offset: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}

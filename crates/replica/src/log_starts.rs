@@ -1,0 +1,100 @@
+//! Connects a broker's replicas with the log start offsets in the metadata, and sends their proposals to the controller in batches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use dohle_metadata::controller::Refusal;
+use dohle_metadata::controller::log_starts::{self, LogStartProposal};
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::image::log_starts::LogStartsImage;
+use dohle_protocol::ErrorCode;
+use dohle_protocol::id::{LeaderEpoch, Offset};
+use dohle_protocol::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
+use dohle_replication::PartitionId;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::limits;
+use crate::replica_node::ReplicaNode;
+
+/// The committed log start offsets that this broker has applied, and the proposals that it has yet to send.
+#[derive(Debug, Default)]
+pub struct LogStarts {
+    applied: ArcSwap<LogStartsImage>,
+    is_enabled: AtomicBool,
+    is_failing: AtomicBool,
+    next_batch: Mutex<Batch>,
+    proposed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Batch {
+    starts: BTreeMap<PartitionId, (LeaderEpoch, Offset)>,
+    done: CancellationToken,
+}
+
+impl LogStarts {
+    /// Takes over a version of the metadata. Call it before the assignments of that version.
+    pub fn update(&self, image: &ClusterImage) {
+        self.applied.store(Arc::new(image.log_starts().clone()));
+        self.is_enabled.store(log_starts::is_enabled(image), Ordering::Release);
+    }
+
+    pub(crate) fn committed(&self, (topic, partition): PartitionId) -> Offset {
+        self.applied.load().get(topic, partition)
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.is_enabled.load(Ordering::Acquire)
+    }
+
+    /// Whether the last request to the controller has failed.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.is_failing.load(Ordering::Relaxed)
+    }
+
+    /// Adds a proposal to the next batch. The token is cancelled once that batch is applied here, or has failed.
+    pub(crate) fn propose(&self, partition: PartitionId, leader_epoch: LeaderEpoch, offset: Offset) -> CancellationToken {
+        let mut batch = self.next_batch.lock();
+        let start = batch.starts.entry(partition).or_insert((leader_epoch, offset));
+        *start = (leader_epoch, offset).max(*start);
+        self.proposed.notify_one();
+        batch.done.clone()
+    }
+}
+
+/// Sends the proposals until `stop`. `alter_partition` sends one request, and returns once this broker has applied its result.
+pub async fn run<F>(node: Arc<ReplicaNode>, alter_partition: impl Fn(AlterPartitionRequest, Duration) -> F, stop: CancellationToken)
+where
+    F: Future<Output = Result<AlterPartitionResponse, Refusal>>,
+{
+    let shared = &node.services.log_starts;
+    while stop.run_until_cancelled(shared.proposed.notified()).await.is_some() {
+        let batch = std::mem::take(&mut *shared.next_batch.lock());
+        let starts = Vec::from_iter(batch.starts.into_iter().map(|((topic, index), (epoch, offset))| LogStartProposal {
+            topic_id: topic.0,
+            partition_index: index.0,
+            leader_epoch: epoch.0,
+            offset: offset.0,
+            ..Default::default()
+        }));
+        for chunk in starts.chunks(limits::LOG_STARTS_PER_REQUEST_MAX) {
+            let request = log_starts::request(node.services.me, node.epoch.get(), chunk.to_vec()).expect("the request has a bounded size");
+            let response = alter_partition(request, limits::LOG_START_PROPOSAL_TIMEOUT);
+            let Some(response) = stop.run_until_cancelled(response).await else {
+                return;
+            };
+            let error = response.map_or_else(|refusal| refusal.code, |response| ErrorCode::from_code(response.error_code));
+            let was_failing = shared.is_failing.swap(error != ErrorCode::None, Ordering::Relaxed);
+            if shared.is_failing() && !was_failing {
+                tracing::warn!("cannot commit log start offsets: {error}. DeleteRecords waits for the controller; retention continues");
+            }
+        }
+        batch.done.cancel();
+        tokio::time::sleep(limits::LOG_START_BATCH_INTERVAL).await;
+    }
+}

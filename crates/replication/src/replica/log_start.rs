@@ -1,0 +1,88 @@
+//! A replica's log start offset. A leader decides on a deletion, the metadata commit it, and every replica applies it from there.
+//!
+//! Where the metadata do not hold the offset, the leader raises its own, and followers take it from their fetch responses.
+
+use dohle_protocol::ErrorCode;
+use dohle_protocol::id::{LeaderEpoch, Offset};
+
+use super::Replica;
+use crate::effect::Effect;
+use crate::replica_log::{CheckpointReason, ReplicaLog, Truncation};
+use crate::waiters::ParkedFetch;
+
+impl<P, F: ParkedFetch> Replica<P, F> {
+    /// The last offset given to [`Replica::apply_log_start`].
+    pub fn committed_log_start(&self) -> Offset {
+        self.committed_log_start
+    }
+
+    /// Applies the log start offset in the metadata. Call it when that has risen, and after every assignment under the same lock.
+    ///
+    /// A leader whose log ends below the offset restarts it there; if that fails, it appends nothing until a later call succeeds. A
+    /// follower only hides its records, and restarts its log when the leader tells it to.
+    pub fn apply_log_start(&mut self, log: &mut impl ReplicaLog, start: Offset) -> Vec<Effect<P, F>> {
+        self.committed_log_start = start;
+        let reachable = start.min(log.log_end().written);
+        if reachable > log.log_start() {
+            log.delete_records_before(reachable);
+            log.schedule_checkpoint(CheckpointReason::Progress);
+            self.role.on_log_start();
+        }
+        if !self.is_leader() || self.role.high_watermark() >= start {
+            return Vec::new();
+        }
+        // Another leader has committed these offsets, perhaps with other records. Passing them must acknowledge nothing.
+        let mut effects = self.role.dismiss_produces(ErrorCode::NotLeaderOrFollower);
+        if reachable < start {
+            if self.has_stopped_writes() {
+                return effects;
+            }
+            if let Err(error) = log.truncate(Truncation::BehindLogStart(start)) {
+                self.on_write_error(error);
+                return effects;
+            }
+            effects.extend(self.transition(log, |role| role.on_append(start, 0)));
+            effects.push(Effect::Sync);
+        }
+        effects.extend(self.transition(log, |role| role.skip_to(start)));
+        effects
+    }
+
+    /// The offset below which a leader may delete for a request: `offset`, or the high watermark if there is none.
+    pub fn check_deletion(&self, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
+        let high_watermark = self.role.leader(LeaderEpoch::NONE)?.high_watermark();
+        let offset = offset.unwrap_or(high_watermark);
+        if offset < Offset::ZERO || offset > high_watermark {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        Ok(offset)
+    }
+
+    /// Like [`Replica::trim`], for a client. A follower has to delete these records before it joins the ISR.
+    pub fn delete_records(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
+        let log_start = self.trim(log, offset)?;
+        self.role.on_deletion(log_start);
+        // In an empty log the epoch would replace that of the last record, and the next leader would have it truncated.
+        if self.replica_count > 1 && !log.is_mirrored() && log_start < log.log_end().written {
+            // If all replicas crash before the next append, this log has to rank above those that have missed the deletion.
+            log.begin_epoch(self.role.leader_epoch());
+        }
+        Ok(log_start)
+    }
+
+    /// Raises the leader's own log start offset to `offset`, or to the high watermark if there is none. Returns the log start offset.
+    pub fn trim(&mut self, log: &mut impl ReplicaLog, offset: Option<Offset>) -> Result<Offset, ErrorCode> {
+        let log_start = log.delete_records_before(self.check_deletion(offset)?);
+        self.role.on_log_start();
+        Ok(log_start)
+    }
+
+    /// The offset below which no deletion needs anything more from this replica to survive a crash.
+    pub(super) fn durable_log_start(&self, log: &impl ReplicaLog) -> Offset {
+        if log.is_start_in_metadata() {
+            log.log_start()
+        } else {
+            log.log_start().min(self.checkpointed_log_start)
+        }
+    }
+}
