@@ -64,6 +64,7 @@ use crate::config::key::ConfigKey;
 use crate::image::ClusterImage;
 use crate::limits::BROKER_SESSION_TIMEOUT_MS;
 use crate::record::{ClusterRecord, DelegationTokenRecord, FeatureLevelRecord, MetadataRecord, ScramCredentialRecord};
+pub use acls::check_acl;
 use brokers::BrokerState;
 use delegation_tokens::TokenRequest;
 use draft::Draft;

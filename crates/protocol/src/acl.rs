@@ -1,6 +1,10 @@
 //! ACL types: resources, operations and permissions, with the names and codes of Kafka's protocol.
 
+mod host_pattern;
+
 use std::fmt;
+
+pub use host_pattern::HostPattern;
 
 /// The name of the only resource of type [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
@@ -147,10 +151,35 @@ pub struct Acl {
     pub pattern_type: PatternType,
     /// `User:name`; `User:*` stands for everybody.
     pub principal: String,
-    /// An address, or `*`.
+    /// The text of a [`HostPattern`].
     pub host: String,
     pub operation: Operation,
     pub permission: Permission,
+}
+
+impl Acl {
+    /// Fails if the rule can match no client, so that a Deny would deny nothing. The error is a message for the user.
+    pub fn check_enforceable(&self) -> Result<(), String> {
+        self.host.parse::<HostPattern>()?;
+        if !self.principal.starts_with("User:") {
+            return Err(format!(
+                "the principal {:?} matches no client: it must be User:NAME or User:*",
+                self.principal
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Acl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} {} for {:?} from {:?}",
+            self.permission, self.operation, self.principal, self.host
+        )?;
+        write!(f, " on {} {} {:?}", self.pattern_type, self.resource_type, self.resource_name)
+    }
 }
 
 /// Which rules are meant. `None` and `Any` leave the field open.

@@ -1,9 +1,8 @@
 //! The ACLs of one resource pattern, indexed by principal.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 
-use dohle_protocol::acl::{Acl, Operation, Permission, WILDCARD};
+use dohle_protocol::acl::{Acl, HostPattern, Operation, Permission};
 
 use super::{Asker, Operations};
 
@@ -17,17 +16,10 @@ pub(super) struct ResourceRules {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Rule {
-    host: Host,
+    /// `None` matches no client. Kafka and earlier releases store such hosts.
+    host: Option<HostPattern>,
     operation: Operation,
     permission: Permission,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Host {
-    Any,
-    One(IpAddr),
-    /// Not an address: nobody comes from there.
-    Unknown,
 }
 
 /// What the rules found so far say.
@@ -76,7 +68,10 @@ impl ResourceRules {
         let rules = [asker.principal, EVERYBODY]
             .into_iter()
             .filter_map(|principal| self.by_principal.get(principal));
-        for rule in rules.flatten().filter(|rule| rule.host.is(asker.address)) {
+        for rule in rules
+            .flatten()
+            .filter(|rule| rule.host.is_some_and(|host| host.matches(asker.address)))
+        {
             match rule.permission {
                 Permission::Allow => found.allowed = found.allowed.with(Operations::allowed_by(rule.operation)),
                 Permission::Deny | Permission::Any => found.denied = found.denied.with(Operations::denied_by(rule.operation)),
@@ -88,23 +83,9 @@ impl ResourceRules {
 impl Rule {
     fn of(acl: &Acl) -> Rule {
         Rule {
-            host: match acl.host.parse::<IpAddr>() {
-                _ if acl.host == WILDCARD => Host::Any,
-                Ok(address) => Host::One(address.to_canonical()),
-                Err(_) => Host::Unknown,
-            },
+            host: acl.host.parse().ok(),
             operation: acl.operation,
             permission: acl.permission,
-        }
-    }
-}
-
-impl Host {
-    fn is(self, address: IpAddr) -> bool {
-        match self {
-            Host::Any => true,
-            Host::One(one) => one == address.to_canonical(),
-            Host::Unknown => false,
         }
     }
 }

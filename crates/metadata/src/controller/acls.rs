@@ -3,17 +3,35 @@
 use std::collections::BTreeSet;
 
 use dohle_protocol::ErrorCode;
-use dohle_protocol::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
+use dohle_protocol::acl::{Acl, AclFilter, CLUSTER_NAME, HostPattern, Operation, PatternType, Permission, ResourceType};
 use dohle_protocol::messages::create_acls::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse};
 use dohle_protocol::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest, DeleteAclsResponse,
 };
 
 use super::draft::Draft;
-use super::features::require_security;
+use super::features::{require_level, require_security};
 use super::refusal::{Refusal, wire_error};
+use crate::image::ClusterImage;
 use crate::limits::{ACL_CHANGES_PER_REQUEST_MAX, USER_NAME_BYTES_MAX};
 use crate::record::AclRecord;
+
+/// From this level of `dohle.metadata` on, every node matches networks. Nodes of 0.4.0 ignore such rules.
+const NETWORK_ACL_LEVEL: i16 = 5;
+
+/// Refuses an ACL that some node of the cluster would not enforce.
+pub fn check_acl(image: &ClusterImage, acl: &Acl) -> Result<(), Refusal> {
+    acl.check_enforceable().map_err(|reason| {
+        Refusal::new(
+            ErrorCode::InvalidRequest,
+            format!("The ACL would not be enforced, because {reason}."),
+        )
+    })?;
+    match acl.host.parse::<HostPattern>() {
+        Ok(HostPattern::Network { .. }) => require_level(image, NETWORK_ACL_LEVEL, "ACLs for networks"),
+        _ => Ok(()),
+    }
+}
 
 /// A rule that is there already is as good as a new one.
 pub(super) fn create(draft: &mut Draft, request: CreateAclsRequest) -> CreateAclsResponse {
@@ -22,6 +40,7 @@ pub(super) fn create(draft: &mut Draft, request: CreateAclsRequest) -> CreateAcl
         require_security(draft.image(), "access control lists")?;
         too_many.clone().map_or(Ok(()), Err)?;
         let acl = new_acl(creation)?;
+        check_acl(draft.image(), &acl)?;
         if !draft.image().acls().contains(&acl) {
             draft.push(AclRecord::new(acl, true));
         }
@@ -154,4 +173,39 @@ fn deleted(acl: Acl) -> DeleteAclsMatchingAcl {
 fn too_many() -> Refusal {
     let message = format!("Cannot change more than {ACL_CHANGES_PER_REQUEST_MAX} acls in a single operation.");
     Refusal::new(ErrorCode::InvalidRequest, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::METADATA_FEATURE;
+    use crate::record::FeatureLevelRecord;
+
+    fn check(level: i16, principal: &str, host: &str) -> Result<(), ErrorCode> {
+        let feature = FeatureLevelRecord {
+            name: METADATA_FEATURE.to_owned(),
+            level,
+            ..Default::default()
+        };
+        let acl = Acl {
+            resource_type: ResourceType::Topic,
+            resource_name: "salaries".to_owned(),
+            pattern_type: PatternType::Literal,
+            principal: principal.to_owned(),
+            host: host.to_owned(),
+            operation: Operation::Read,
+            permission: Permission::Deny,
+        };
+        check_acl(&ClusterImage::from_records(&[feature.into()]), &acl).map_err(|refusal| refusal.code)
+    }
+
+    #[test]
+    fn an_acl_is_refused_unless_every_node_enforces_it() {
+        assert_eq!(check(5, "User:*", "10.0.0.0/8"), Ok(()));
+        assert_eq!(check(4, "User:*", "10.0.0.0/8"), Err(ErrorCode::UnsupportedVersion));
+        assert_eq!(check(4, "User:*", "10.0.0.1"), Ok(()));
+        for (principal, host) in [("User:*", "localhost"), ("Group:interns", "*"), ("user:eve", "*")] {
+            assert_eq!(check(5, principal, host), Err(ErrorCode::InvalidRequest), "{principal} {host}");
+        }
+    }
 }

@@ -9,7 +9,7 @@ use dohle_metadata::delta::Delta;
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::NodeConfig;
 use dohle_protocol::ApiKey;
-use dohle_protocol::acl::{Operation, ResourceType};
+use dohle_protocol::acl::{Acl, Operation, ResourceType};
 use dohle_quorum::Quorum;
 use dohle_replication::TopicRef;
 use parking_lot::RwLock;
@@ -90,6 +90,7 @@ impl Authorizer {
         else {
             return;
         };
+        warn_of_unenforced(delta.acls_created.iter());
         let mut rules = acls.rules.write();
         delta.acls_deleted.iter().for_each(|acl| rules.remove(acl));
         delta.acls_created.iter().for_each(|acl| rules.add(acl));
@@ -156,8 +157,18 @@ impl Authorizer {
     }
 }
 
+/// Kafka and earlier releases have accepted ACLs that match no client.
+fn warn_of_unenforced<'a>(acls: impl Iterator<Item = &'a Acl>) {
+    let mut unenforced = acls.filter_map(|acl| Some((acl, acl.check_enforceable().err()?)));
+    if let Some((acl, reason)) = unenforced.next() {
+        let count = 1 + unenforced.count();
+        tracing::warn!("{count} stored ACL(s) are not enforced; replace them with dohle acls. The first is {acl}, where {reason}");
+    }
+}
+
 impl AclAuthorizer {
     fn load(&self, image: &ClusterImage) {
+        warn_of_unenforced(image.acls().iter());
         let mut loaded = Rules::default();
         image.acls().iter().for_each(|acl| loaded.add(acl));
         *self.rules.write() = loaded;
