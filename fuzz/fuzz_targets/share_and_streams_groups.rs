@@ -106,7 +106,13 @@ impl World {
                 self.send(None, GroupRequest::ConnectionClosed(closed));
             }
             6 => self.send(Some(member), GroupRequest::DeleteGroup(group_id)),
-            7 => self.send(Some(member), GroupRequest::DescribeStreamsGroup(group_id)),
+            7 => self.send(
+                Some(member),
+                GroupRequest::DescribeStreamsGroup {
+                    group_id,
+                    with_description: true,
+                },
+            ),
             8..=11 if !self.work.is_empty() => {
                 let work = self.work.remove(0);
                 let outcomes = [
@@ -208,6 +214,7 @@ fn cluster(version: i64, shape: u8) -> Cluster {
             size_max: 3,
             num_standby_replicas: i32::from(shape % 3),
             initial_rebalance_delay_ms: i32::from(shape & 16),
+            ..EffectiveGroupSettings::default()
         }),
         ..FixedCluster::with_topics(&topics.map(|(name, id, partitions)| (name, Uuid::from_u128(id), partitions)))
     })

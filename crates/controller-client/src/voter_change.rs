@@ -1,4 +1,4 @@
-//! AddRaftVoter and RemoveRaftVoter on the leader of the metadata quorum.
+//! AddRaftVoter, RemoveRaftVoter and UnregisterController on the leader of the metadata quorum.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use dohle_node::config::Endpoint;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use dohle_protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use dohle_protocol::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use dohle_quorum::{NodeId, Quorum, SubmitError, VoterChangeError};
 use dohle_server::ClientIdentity;
 
@@ -68,6 +69,32 @@ async fn remove(quorum: &Arc<Quorum>, request: RemoveRaftVoterRequest) -> Result
     let removing = Arc::clone(quorum);
     let change = async move { removing.remove_voter(voter).await };
     apply_change(change, CONTROLLER_TIMEOUT_DEFAULT).await
+}
+
+impl ControllerApi for UnregisterControllerRequest {
+    const IS_IDEMPOTENT: bool = true;
+
+    async fn decide(
+        self,
+        controller: &ControllerClient,
+        _client: Option<&ClientIdentity>,
+    ) -> Result<UnregisterControllerResponse, ControllerError> {
+        let id = check(&controller.quorum, None, self.controller_id).map_err(not_submitted)?;
+        let status = controller.quorum.status();
+        if status.leader.is_none() || controller.other_leader().is_some() {
+            return Err(not_submitted(ErrorCode::NotController.into()));
+        }
+        if status.voters.iter().any(|voter| voter.node_id == id) {
+            let message =
+                format!("Controller {id} is a voter. Remove it first: dohle metadata-quorum remove-controller --controller-id {id}");
+            return Err(ControllerError::Refused(Refusal::new(ErrorCode::InvalidRequest, message)));
+        }
+        Ok(UnregisterControllerResponse::default())
+    }
+
+    fn refusal(response: &UnregisterControllerResponse) -> (i16, Option<&str>) {
+        (response.error_code, response.error_message.as_deref())
+    }
 }
 
 /// The voter's id, if the request is for this cluster.

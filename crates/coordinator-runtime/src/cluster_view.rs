@@ -97,7 +97,14 @@ impl ClusterView for ImageView {
             },
             num_standby_replicas: config.streams_standby_replicas,
             initial_rebalance_delay_ms: config.streams_initial_rebalance_delay_ms,
+            acceptable_recovery_lag: config.streams_acceptable_recovery_lag,
+            task_offset_interval_ms: config.streams_task_offset_interval_ms,
+            keeps_topology_description: settings.keeps_topology_descriptions,
         }
+    }
+
+    fn required_client_tags(&self, group_id: &str) -> Vec<String> {
+        self.settings.group_protocols.config_of(&self.image, group_id).streams_client_tags
     }
 }
 

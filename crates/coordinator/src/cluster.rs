@@ -28,6 +28,11 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
 
     /// The group's own settings where it has them, otherwise the node's defaults. Never called for classic groups.
     fn group_settings(&self, group_id: &str, group_type: GroupType) -> EffectiveGroupSettings;
+
+    /// The `streams.rack.aware.assignment.tags` of a Streams group.
+    fn required_client_tags(&self, _group_id: &str) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +55,12 @@ pub struct EffectiveGroupSettings {
     pub num_standby_replicas: i32,
     /// Streams groups only.
     pub initial_rebalance_delay_ms: i32,
+    /// Streams groups only.
+    pub acceptable_recovery_lag: i64,
+    /// Streams groups only.
+    pub task_offset_interval_ms: i32,
+    /// Streams groups only.
+    pub keeps_topology_description: bool,
 }
 
 impl Default for EffectiveGroupSettings {
@@ -61,6 +72,9 @@ impl Default for EffectiveGroupSettings {
             size_max: i32::MAX as usize,
             num_standby_replicas: 0,
             initial_rebalance_delay_ms: 3_000,
+            acceptable_recovery_lag: 10_000,
+            task_offset_interval_ms: 60_000,
+            keeps_topology_description: false,
         }
     }
 }

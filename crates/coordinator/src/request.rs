@@ -12,6 +12,9 @@ use dohle_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitR
 use dohle_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
 use dohle_protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchResponseGroup};
 use dohle_protocol::messages::streams_group_describe;
+use dohle_protocol::messages::streams_group_topology_description_update::{
+    StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
+};
 use dohle_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::cluster::DescribableTopics;
@@ -52,7 +55,12 @@ pub enum GroupRequest {
     DescribeConsumerGroup(String),
     Share(ShareRequest),
     StreamsHeartbeat(Box<StreamsHeartbeat>),
-    DescribeStreamsGroup(String),
+    DescribeStreamsGroup {
+        group_id: String,
+        /// Whether to include the topology description.
+        with_description: bool,
+    },
+    UpdateTopologyDescription(Box<StreamsGroupTopologyDescriptionUpdateRequest>),
     /// From the runtime. It gets no response.
     ConnectionClosed(ClosedConnection),
     /// The same for a connection whose latest heartbeat was a join. It counts only if that join was parked: a client that is closed meanwhile
@@ -113,4 +121,5 @@ pub enum GroupResponse {
     Share(ShareResponse),
     StreamsHeartbeat(Box<StreamsHeartbeatResult>),
     DescribeStreamsGroup(Box<streams_group_describe::DescribedGroup>),
+    UpdateTopologyDescription(StreamsGroupTopologyDescriptionUpdateResponse),
 }

@@ -105,7 +105,11 @@ impl Machine for GroupShard {
             GroupRequest::ConsumerHeartbeat(heartbeat) => turn.consumer_heartbeat(caller, token, fresh_id, heartbeat),
             GroupRequest::DescribeConsumerGroup(id) => turn.describe_consumer_group(token, id),
             GroupRequest::StreamsHeartbeat(heartbeat) => turn.streams_heartbeat(caller, token, &heartbeat),
-            GroupRequest::DescribeStreamsGroup(id) => turn.describe_streams_group(token, id),
+            GroupRequest::DescribeStreamsGroup {
+                group_id,
+                with_description,
+            } => turn.describe_streams_group(token, group_id, with_description),
+            GroupRequest::UpdateTopologyDescription(request) => turn.update_topology_description(token, &request),
             GroupRequest::Share(request) => turn.share_request(caller, token, request),
             GroupRequest::ConnectionClosed(closed) => {
                 if let Some(group) = turn.modern(&closed.group_id) {

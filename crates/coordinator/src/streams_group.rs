@@ -11,11 +11,14 @@ mod layout;
 mod live;
 mod partition_counts;
 mod request;
+mod static_members;
 mod status;
 mod stored;
 mod target;
 mod task;
+mod task_offsets;
 mod topology;
+mod topology_description;
 
 pub(crate) use live::LiveStreamsGroup;
 pub use request::{StreamsHeartbeat, StreamsHeartbeatResult};

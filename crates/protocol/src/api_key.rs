@@ -133,8 +133,8 @@ api_keys! {
     WriteShareGroupState = 85, 0..=1, flexible from 0;
     DeleteShareGroupState = 86, 0..=0, flexible from 0;
     ReadShareGroupStateSummary = 87, 0..=1, flexible from 0;
-    StreamsGroupHeartbeat = 88, 0..=0, flexible from 0;
-    StreamsGroupDescribe = 89, 0..=0, flexible from 0;
+    StreamsGroupHeartbeat = 88, 0..=1, flexible from 0;
+    StreamsGroupDescribe = 89, 0..=1, flexible from 0;
     DescribeShareGroupOffsets = 90, 0..=1, flexible from 0;
     AlterShareGroupOffsets = 91, 0..=0, flexible from 0;
     DeleteShareGroupOffsets = 92, 0..=0, flexible from 0;

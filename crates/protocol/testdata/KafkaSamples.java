@@ -9,7 +9,7 @@ import org.apache.kafka.common.record.internal.MemoryRecords;
 
 /**
  * Prints kafka_samples.txt: messages and coordinator records as Kafka's own classes write them, once with a value of its own in every
- * field and once with defaults. With the jars of Kafka 4.3.1 in libs: {@code java -cp 'libs/*' KafkaSamples.java > kafka_samples.txt}
+ * field and once with defaults. With the jars of Kafka 4.4.0 in libs: {@code java -cp 'libs/*' KafkaSamples.java > kafka_samples.txt}
  *
  * <p>A line is {@code message NAME VERSION HEX}, or {@code group|share KEY_HEX VALUE_HEX KEY_JSON VALUE_JSON}.
  */
@@ -18,7 +18,7 @@ public class KafkaSamples {
 
     public static void main(String[] arguments) throws Exception {
         for (ApiKeys api : ApiKeys.values()) {
-            if (!api.name.matches(".*(Share|Streams|ConsumerGroup|Telemetry).*")) continue;
+            if (!api.name.matches(".*(Share|Streams|ConsumerGroup|Telemetry|UnregisterController).*")) continue;
             for (short version : api.allVersions()) {
                 for (boolean filled : List.of(true, false)) {
                     for (ApiMessage message : List.of(api.messageType.newRequest(), api.messageType.newResponse())) {

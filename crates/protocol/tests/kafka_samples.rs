@@ -1,4 +1,4 @@
-//! Bytes that the classes of Kafka 4.3.1 wrote, for the messages and records that the `kafka-protocol` crate does not have in every version.
+//! Bytes that the classes of Kafka 4.4.0 wrote, for the messages and records that the `kafka-protocol` crate does not have in every version.
 
 use bytes::Bytes;
 use dohle_protocol::Message;

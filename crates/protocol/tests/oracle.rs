@@ -50,12 +50,18 @@ fn through_oracle<O: Decodable + Encodable>(mut input: Bytes, version: i16) -> B
 }
 
 macro_rules! check_api {
-    // The oracle has no Streams groups: `kafka_samples.rs` compares those with Kafka itself.
+    // The oracle has neither Streams groups nor UnregisterController: `kafka_samples.rs` compares those with Kafka itself.
     ($module:ident, StreamsGroupDescribeRequest, $response:ident) => {
         check_own::<dohle_protocol::messages::$module::StreamsGroupDescribeRequest>();
     };
     ($module:ident, StreamsGroupHeartbeatRequest, $response:ident) => {
         check_own::<dohle_protocol::messages::$module::StreamsGroupHeartbeatRequest>();
+    };
+    ($module:ident, StreamsGroupTopologyDescriptionUpdateRequest, $response:ident) => {
+        check_own::<dohle_protocol::messages::$module::StreamsGroupTopologyDescriptionUpdateRequest>();
+    };
+    ($module:ident, UnregisterControllerRequest, $response:ident) => {
+        check_own::<dohle_protocol::messages::$module::UnregisterControllerRequest>();
     };
     ($module:ident, $request:ident, $response:ident) => {
         check::<dohle_protocol::messages::$module::$request, oracle::$request>();

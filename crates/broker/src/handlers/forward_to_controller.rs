@@ -17,6 +17,7 @@ use dohle_protocol::messages::expire_delegation_token::ExpireDelegationTokenRequ
 use dohle_protocol::messages::forward_to_controller::{ForwardToControllerRequest, ForwardToControllerResponse};
 use dohle_protocol::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use dohle_protocol::messages::renew_delegation_token::RenewDelegationTokenRequest;
+use dohle_protocol::messages::unregister_controller::UnregisterControllerRequest;
 use dohle_protocol::messages::update_features::UpdateFeaturesRequest;
 use dohle_protocol::{ApiKey, ErrorCode};
 use dohle_server::{ClientIdentity, RequestContext};
@@ -65,6 +66,7 @@ async fn decide(controller: &ControllerClient, request: ForwardToControllerReque
         // Requests that are decided outside `dohle_metadata`, or need preparation for it.
         ApiKey::AddRaftVoter => handle_forwarded_as::<AddRaftVoterRequest>(controller, forwarded).await,
         ApiKey::RemoveRaftVoter => handle_forwarded_as::<RemoveRaftVoterRequest>(controller, forwarded).await,
+        ApiKey::UnregisterController => handle_forwarded_as::<UnregisterControllerRequest>(controller, forwarded).await,
         ApiKey::Balancer => handle_forwarded_as::<BalancerRequest>(controller, forwarded).await,
         ApiKey::DescribeQuorum => handle_forwarded_as::<DescribeQuorumRequest>(controller, forwarded).await,
         ApiKey::AlterUserScramCredentials => handle_forwarded_as::<AlterUserScramCredentialsRequest>(controller, forwarded).await,

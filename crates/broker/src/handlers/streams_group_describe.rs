@@ -29,7 +29,7 @@ pub(crate) async fn handle(
         } else if bytes >= limits::GROUP_RESPONSE_BYTES_MAX {
             failed(id, ErrorCode::CoordinatorNotAvailable)
         } else {
-            describe(broker, ctx, id).await
+            describe(broker, ctx, id, request.include_topology_description).await
         };
         if request.include_authorized_operations && group.error_code == ErrorCode::None.code() {
             group.authorized_operations = authorized_operations::of(ResourceType::Group);
@@ -45,8 +45,11 @@ pub(crate) async fn handle(
     }
 }
 
-async fn describe(broker: &BrokerState, ctx: &RequestContext, id: String) -> DescribedGroup {
-    let request = GroupRequest::DescribeStreamsGroup(id.clone());
+async fn describe(broker: &BrokerState, ctx: &RequestContext, id: String, with_description: bool) -> DescribedGroup {
+    let request = GroupRequest::DescribeStreamsGroup {
+        group_id: id.clone(),
+        with_description,
+    };
     match broker.groups.ask_named(&caller::anonymous(ctx), &id, request).await {
         Ok(GroupResponse::DescribeStreamsGroup(group)) => *group,
         Ok(other) => unreachable!("the response to DescribeStreamsGroup is not {other:?}"),

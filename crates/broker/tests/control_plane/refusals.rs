@@ -69,9 +69,11 @@ use dohle_protocol::messages::report_load::ReportLoadRequest;
 use dohle_protocol::messages::schema_log::SchemaLogRequest;
 use dohle_protocol::messages::streams_group_describe::StreamsGroupDescribeRequest;
 use dohle_protocol::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, Subtopology, Topology};
+use dohle_protocol::messages::streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest;
 use dohle_protocol::messages::sync_group::SyncGroupRequest;
 use dohle_protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use dohle_protocol::messages::unregister_broker::UnregisterBrokerRequest;
+use dohle_protocol::messages::unregister_controller::UnregisterControllerRequest;
 use dohle_protocol::messages::update_features::UpdateFeaturesRequest;
 use dohle_protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 use dohle_protocol::messages::{
@@ -349,6 +351,7 @@ fn about_groups() -> Vec<Row> {
         StreamsGroupHeartbeatRequest { group_id: "g".into(), topology: Some(topology_of_t()) } in ..
             => |it| it.error_code, [g(Read), t(Describe)];
         StreamsGroupDescribeRequest { group_ids: vec!["g".into()] } in .. => |it| it.groups[0].error_code, [g(Describe)];
+        StreamsGroupTopologyDescriptionUpdateRequest { group_id: "g".into() } in .. => |it| it.error_code, [g(Read)];
         DeleteGroupsRequest { groups_names: vec!["g".into()] } in .. => |it| it.results[0].error_code, [g(Delete)];
     }
 }
@@ -533,6 +536,7 @@ fn about_the_cluster() -> Vec<Row> {
             => |it| or_part(it.error_code, || it.replica_election_results[0].partition_result[0].error_code), [cluster(Alter)];
         ListConfigResourcesRequest {} in .. => |it| it.error_code, [cluster(DescribeConfigs)];
         UnregisterBrokerRequest { broker_id: 9 } in .. => |it| it.error_code, [cluster(Alter)];
+        UnregisterControllerRequest { controller_id: 9 } in .. => |it| it.error_code, [cluster(Alter)];
         UpdateFeaturesRequest {} in .. => |it| it.error_code, [cluster(Alter)];
         DescribeClientQuotasRequest {} in .. => |it| it.error_code, [cluster(DescribeConfigs)];
         AlterClientQuotasRequest { entries: vec![QuotaAlteration::default()] } in ..

@@ -2,8 +2,11 @@
 
 use dohle_protocol::messages::streams_group_describe::{self as wire, Assignment, DescribedGroup, TopicInfo};
 
+use super::live::LiveStreamsGroup;
 use super::stored::{Member, StreamsGroup};
+use super::target::ASSIGNOR_NAME;
 use super::task::{self, Task};
+use super::task_offsets::TaskOffsets;
 use super::topology::Topology;
 use crate::cluster::ClusterView;
 use crate::decision::ReplyToken;
@@ -11,9 +14,19 @@ use crate::request::GroupResponse;
 use crate::turn::Turn;
 
 impl Turn<'_> {
-    pub(crate) fn describe_streams_group(&mut self, token: ReplyToken, id: String) {
+    pub(crate) fn describe_streams_group(&mut self, token: ReplyToken, id: String, with_description: bool) {
+        let unloaded = LiveStreamsGroup::default();
+        let live = self.soft.streams_groups.get(&id).unwrap_or(&unloaded);
         let described = match self.streams_group(&id, "Group") {
-            Ok(group) => describe(id, group, self.cluster()),
+            Ok(group) if with_description => DescribedGroup {
+                topology_description: live.description_cache.description.clone(),
+                topology_description_status: match live.description_cache.description {
+                    Some(_) => wire::DESCRIPTION_AVAILABLE,
+                    None => wire::DESCRIPTION_NOT_STORED,
+                },
+                ..describe(id, group, live, self.cluster())
+            },
+            Ok(group) => describe(id, group, live, self.cluster()),
             Err(error) => DescribedGroup {
                 error_code: error.code.code(),
                 error_message: Some(error.message),
@@ -25,7 +38,7 @@ impl Turn<'_> {
     }
 }
 
-fn describe(group_id: String, group: &StreamsGroup, cluster: &dyn ClusterView) -> DescribedGroup {
+fn describe(group_id: String, group: &StreamsGroup, live: &LiveStreamsGroup, cluster: &dyn ClusterView) -> DescribedGroup {
     // Until the topology is ready, internal topics are shown as the members declared them.
     let partitions = |topic: &TopicInfo| match cluster.topic(&topic.name) {
         Some(existing) if group.is_ready() => existing.partitions,
@@ -40,8 +53,9 @@ fn describe(group_id: String, group: &StreamsGroup, cluster: &dyn ClusterView) -
         members: group
             .members
             .iter()
-            .map(|(id, member)| describe_member(id, member, group))
+            .map(|(id, member)| describe_member(id, member, group, &live.offsets_of(id)))
             .collect(),
+        assignor_name: Some(ASSIGNOR_NAME.to_owned()),
         ..Default::default()
     }
 }
@@ -75,7 +89,7 @@ fn describe_topology(topology: &Topology, partitions: &dyn Fn(&TopicInfo) -> i32
     }
 }
 
-fn describe_member(id: &str, member: &Member, group: &StreamsGroup) -> wire::Member {
+fn describe_member(id: &str, member: &Member, group: &StreamsGroup, offsets: &TaskOffsets) -> wire::Member {
     wire::Member {
         member_id: id.to_owned(),
         member_epoch: group.member_epoch(id).unwrap_or_default(),
@@ -87,6 +101,8 @@ fn describe_member(id: &str, member: &Member, group: &StreamsGroup) -> wire::Mem
         process_id: member.process_id.clone(),
         user_endpoint: member.user_endpoint.clone(),
         client_tags: member.client_tags.clone(),
+        task_offsets: offsets.restored.to_vec(),
+        task_end_offsets: offsets.ends.to_vec(),
         assignment: assignment(group.assignments.get(id).into_iter().flat_map(|current| current.assigned.keys())),
         target_assignment: assignment(group.targets.get(id).into_iter().flatten()),
         ..Default::default()

@@ -11,7 +11,7 @@ use dohle_protocol::messages::streams_group_heartbeat::{StreamsGroupHeartbeatReq
 
 use super::layout::Layout;
 use super::live::{self, LiveStreamsGroup, Session};
-use super::request::{self, JOIN_EPOCH, LEAVE_EPOCH, StreamsHeartbeat, StreamsHeartbeatResult};
+use super::request::{self, JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH, StreamsHeartbeat, StreamsHeartbeatResult};
 use super::status::StreamsStatus;
 use super::stored::StreamsGroup;
 use super::{endpoints, task};
@@ -29,10 +29,13 @@ use plan::Plan;
 /// Kafka's default heartbeat interval. Streams waits for missing source topics for two intervals, and then stops.
 const MISSING_SOURCES_INTERVAL_MS: i32 = 5_000;
 
+/// The first version whose clients know the status MISSING_CLIENT_TAGS, and can send a topology description.
+const TAGS_AND_DESCRIPTIONS_SINCE: i16 = 1;
+
 impl<'a> Turn<'a> {
     pub(crate) fn streams_heartbeat(&mut self, caller: &Caller, token: ReplyToken, heartbeat: &StreamsHeartbeat) {
         let result = request::validate(&heartbeat.request).and_then(|()| match heartbeat.request.member_epoch {
-            LEAVE_EPOCH => self.leave_streams_group(&heartbeat.request),
+            LEAVE_EPOCH | STATIC_LEAVE_EPOCH => self.leave_streams_group(&heartbeat.request),
             _ => self.stay_in_streams_group(caller, heartbeat),
         });
         let result = result.unwrap_or_else(|error| StreamsHeartbeatResult {
@@ -58,8 +61,11 @@ impl<'a> Turn<'a> {
         if let Some(live) = self.soft.streams_groups.get_mut(&request.group_id) {
             note_shutdown(live, request);
         }
-        if !group.remove_member(&request.group_id, self, &request.member_id) {
-            return Err(plan::unknown_member(request));
+        group.check_instance(request)?;
+        if request.member_epoch == STATIC_LEAVE_EPOCH {
+            group.release_instance(&request.group_id, self, &request.member_id);
+        } else if !group.remove_member(&request.group_id, self, &request.member_id) {
+            return Err(request::unknown_member(&request.group_id, &request.member_id));
         }
         Ok(StreamsHeartbeatResult {
             response: StreamsGroupHeartbeatResponse {
@@ -86,26 +92,42 @@ impl<'a> Turn<'a> {
         } else {
             self.streams_group(id, "Streams group")?
         };
+        let replaced_id = group.check_instance(request)?;
+        let takeover = replaced_id.map(|old_id| group.take_over(id, old_id, &request.member_id));
+        let group = takeover.as_ref().map_or(group, |takeover| &takeover.group);
         let live = self.soft.streams_groups.get(id).unwrap_or(&new_live);
         let mut plan = Plan::new(self, (group, live), caller, request)?;
 
-        let session = Session {
+        let mut session = Session {
             connection: Some(heartbeat.connection),
             bytes: live::member_bytes(id, &request.member_id, &plan.member),
+            ..Session::default()
         };
-        let bytes = live.member_bytes_with(&request.member_id, session.bytes) + plan.group_bytes();
+        let mut bytes = live.member_bytes_with(replaced_id.unwrap_or(&request.member_id), session.bytes) + plan.group_bytes();
         // Loading does not count tasks, and no member is turned away for what its group has had all along.
         let is_recount = live.layout.is_none() && plan.records.is_empty();
         if !is_recount && !self.has_room_to_grow(live.counted_bytes, bytes) {
             let message = "The coordinator has no memory left for this streams group.";
             return Err(GroupError::new(ErrorCode::GroupMaxSizeReached, message));
         }
+        // Offsets only improve an assignment, so a member is not refused for their sake.
+        if self.has_room_to_grow(live.counted_bytes, bytes + plan.offsets.bytes()) {
+            bytes += plan.offsets.bytes();
+            session.bytes += plan.offsets.bytes();
+            session.offsets = plan.offsets.clone();
+        }
 
         self.delete_empty_classic(id);
+        if let Some(takeover) = &takeover {
+            self.decision.records.extend_from_slice(&takeover.records);
+        }
         self.decision.records.append(&mut plan.records);
         self.soft.counters.rebalances += u64::from(plan.has_new_target);
-        self.arm_streams_timers(request, &plan);
         let (key, mut live) = self.soft.streams_groups.remove_entry(id).unwrap_or_else(|| (id.clone(), new_live));
+        if let Some(old_id) = replaced_id {
+            live.end_session(id, self, old_id);
+        }
+        self.arm_streams_timers(request, &plan);
         self.recount(&mut live.counted_bytes, bytes);
         live.put_session(&request.member_id, session);
         live.layout = Some(plan.layout.clone());
@@ -113,6 +135,11 @@ impl<'a> Turn<'a> {
         note_shutdown(&mut live, request);
         let mut result = self.streams_result(&live, request, &plan);
         self.add_endpoints(&mut result.response, (group, &mut live), request, &plan);
+        if caller.api_version >= TAGS_AND_DESCRIPTIONS_SINCE {
+            result.response.status.get_or_insert_default().extend(plan.missing_tags());
+            let can_describe = plan.settings.keeps_topology_description && plan.member.topology_epoch == plan.topology.epoch;
+            result.response.topology_description_required = can_describe && live.description_cache.request_if_due(self.now_ms);
+        }
         self.soft.streams_groups.insert(key, live);
         Ok(result)
     }
@@ -148,6 +175,8 @@ impl<'a> Turn<'a> {
             member_id: request.member_id.clone(),
             member_epoch: assignment.epoch,
             heartbeat_interval_ms,
+            task_offset_interval_ms: plan.settings.task_offset_interval_ms,
+            acceptable_recovery_lag: plan.settings.acceptable_recovery_lag,
             status: Some(statuses),
             ..Default::default()
         };
@@ -171,7 +200,11 @@ impl<'a> Turn<'a> {
         request: &StreamsGroupHeartbeatRequest,
         plan: &Plan<'_>,
     ) {
-        let has_changed = plan.member.user_endpoint.is_some() && (request.member_epoch == JOIN_EPOCH || plan.changes_tasks());
+        let known = group
+            .members
+            .get(&request.member_id)
+            .and_then(|member| member.user_endpoint.as_ref());
+        let has_changed = known != plan.member.user_endpoint.as_ref() || (known.is_some() && plan.changes_tasks());
         let epoch = live.endpoints_epoch.wrapping_add(i32::from(has_changed));
         // As in Kafka, the heartbeat that creates a group leaves the epoch at 0.
         if group.metadata.is_some() {

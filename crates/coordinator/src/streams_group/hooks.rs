@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::coordinator_records::GroupRecord;
-use dohle_protocol::coordinator_records::streams::{StreamsGroupMetadataValue, StreamsGroupRecord};
+use dohle_protocol::coordinator_records::streams::{
+    StreamsGroupMetadataValue, StreamsGroupRecord, StreamsGroupTargetAssignmentMetadataValue,
+};
 use dohle_protocol::messages::offset_commit::OffsetCommitRequest;
 use dohle_protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 
@@ -28,9 +30,8 @@ impl StreamsGroup {
         let Some(mut live) = turn.soft.streams_groups.remove(id) else {
             return false;
         };
-        let session = live.sessions.remove(member_id);
+        let session = live.end_session(id, turn, member_id);
         if let Some(session) = &session {
-            live.member_bytes -= session.bytes;
             let mut bytes = live.counted_bytes - session.bytes;
             if live.sessions.is_empty() {
                 (live.shutdown_requester, live.layout, bytes) = (None, None, self.topology_bytes());
@@ -40,9 +41,6 @@ impl StreamsGroup {
             if has_endpoint && turn.config.differences.has(Difference::StreamsEndpoints) {
                 live.endpoints_epoch = live.endpoints_epoch.wrapping_add(1);
             }
-            for timeout in [Timeout::Session, Timeout::Rebalance, Timeout::Reconnect] {
-                turn.cancel_member(id, member_id, timeout);
-            }
             let raised = StreamsGroupRecord::Metadata {
                 group: id.to_owned(),
                 value: Some(StreamsGroupMetadataValue {
@@ -50,8 +48,16 @@ impl StreamsGroup {
                     ..self.metadata.clone().unwrap_or_default()
                 }),
             };
+            // An empty group has nothing left to assign.
+            let emptied = live.sessions.is_empty().then(|| StreamsGroupRecord::TargetAssignmentMetadata {
+                group: id.to_owned(),
+                value: Some(StreamsGroupTargetAssignmentMetadataValue {
+                    assignment_epoch: self.epoch().saturating_add(1),
+                    ..Default::default()
+                }),
+            });
             // The epoch first: if only a part is written, no task is left without an owner.
-            let records = [raised].into_iter().chain(member_tombstones(id, member_id));
+            let records = [raised].into_iter().chain(member_tombstones(id, member_id)).chain(emptied);
             turn.decision.records.extend(records.map(GroupRecord::Streams));
         }
         turn.soft.streams_groups.insert(id.to_owned(), live);
@@ -121,7 +127,13 @@ impl ModernGroup for StreamsGroup {
         let mut live = LiveStreamsGroup::default();
         for (member_id, member) in &self.members {
             let bytes = live::member_bytes(id, member_id, member);
-            live.put_session(member_id, Session { connection: None, bytes });
+            live.put_session(
+                member_id,
+                Session {
+                    bytes,
+                    ..Session::default()
+                },
+            );
             turn.arm_member(id, member_id, Timeout::Session, settings.session_timeout_ms.into());
             if self
                 .assignments
@@ -137,7 +149,15 @@ impl ModernGroup for StreamsGroup {
     }
 
     fn on_timeout(&self, id: &str, turn: &mut Turn<'_>, member_id: &str, timeout: Timeout) {
-        if self.remove_member(id, turn, member_id) && timeout == Timeout::Session {
+        let is_static = self.members.get(member_id).is_some_and(|member| member.instance_id.is_some());
+        let has_session = turn
+            .soft
+            .streams_groups
+            .get(id)
+            .is_some_and(|live| live.sessions.contains_key(member_id));
+        if timeout == Timeout::Reconnect && is_static && has_session {
+            self.release_instance(id, turn, member_id);
+        } else if self.remove_member(id, turn, member_id) && timeout == Timeout::Session {
             turn.soft.counters.sessions_expired += 1;
         }
     }
@@ -198,6 +218,7 @@ impl ModernGroup for StreamsGroup {
     fn on_deleted(&self, id: &str, turn: &mut Turn<'_>) {
         if let Some(mut live) = turn.soft.streams_groups.remove(id) {
             turn.recount(&mut live.counted_bytes, 0);
+            turn.recount(&mut live.description_cache.counted_bytes, 0);
         }
     }
 }

@@ -5,9 +5,13 @@ use std::sync::Arc;
 
 use super::layout::Layout;
 use super::stored::Member;
+use super::task_offsets::TaskOffsets;
 use super::topology::Topology;
+use super::topology_description::DescriptionCache;
 use crate::cluster::{ClusterView, metadata_hash};
 use crate::limits;
+use crate::timers::Timeout;
+use crate::turn::Turn;
 
 /// Exists as long as the group does: an empty group's topology still counts against the shard's memory.
 #[derive(Debug, Default)]
@@ -24,13 +28,15 @@ pub(crate) struct LiveStreamsGroup {
     pub(super) shutdown_requester: Option<String>,
     /// Rises when the partitions behind an endpoint change. A member with another value gets all endpoints.
     pub(super) endpoints_epoch: i32,
+    pub(super) description_cache: DescriptionCache,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Session {
     /// Of the latest heartbeat; `None` until the first one after loading.
     pub(super) connection: Option<u64>,
     pub(super) bytes: usize,
+    pub(super) offsets: TaskOffsets,
 }
 
 #[derive(Debug, Clone)]
@@ -44,6 +50,23 @@ impl LiveStreamsGroup {
     pub(super) fn put_session(&mut self, member_id: &str, session: Session) {
         self.member_bytes = self.member_bytes_with(member_id, session.bytes);
         self.sessions.insert(member_id.to_owned(), session);
+    }
+
+    /// Ends the member's session, with its timers. The caller recounts the group.
+    pub(super) fn end_session(&mut self, id: &str, turn: &mut Turn<'_>, member_id: &str) -> Option<Session> {
+        let session = self.sessions.remove(member_id)?;
+        self.member_bytes -= session.bytes;
+        for timeout in [Timeout::Session, Timeout::Rebalance, Timeout::Reconnect] {
+            turn.cancel_member(id, member_id, timeout);
+        }
+        Some(session)
+    }
+
+    pub(super) fn offsets_of(&self, member_id: &str) -> TaskOffsets {
+        self.sessions
+            .get(member_id)
+            .map(|session| session.offsets.clone())
+            .unwrap_or_default()
     }
 
     /// `member_bytes`, if this member took `bytes`.
@@ -83,7 +106,7 @@ pub(super) fn member_bytes(group_id: &str, member_id: &str, member: &Member) -> 
     let host = member.user_endpoint.as_ref().map(|endpoint| &endpoint.host);
     let texts = [&member.client_id, &member.client_host, &member.process_id].into_iter();
     let tags = member.client_tags.iter().flat_map(|tag| [&tag.key, &tag.value]);
-    let texts = texts.chain(&member.rack_id).chain(host).chain(tags);
+    let texts = texts.chain(&member.instance_id).chain(&member.rack_id).chain(host).chain(tags);
     let text_bytes: usize = texts.map(|text| text.len() + size_of::<String>()).sum();
     limits::MEMBER_OVERHEAD_BYTES + ID_COPIES * (group_id.len() + member_id.len()) + text_bytes
 }

@@ -12,7 +12,7 @@ use crate::modern::GroupError;
 
 pub(super) const JOIN_EPOCH: i32 = 0;
 pub(super) const LEAVE_EPOCH: i32 = -1;
-const STATIC_LEAVE_EPOCH: i32 = -2;
+pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// The caller has checked the names of the topology's topics.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,10 +40,11 @@ pub(super) fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Gro
     let is_blank = |text: &str| text.chars().all(|character| character <= ' ');
     refuse_if(is_blank(&request.member_id), "MemberId can't be empty.")?;
     refuse_if(is_blank(&request.group_id), "GroupId can't be empty.")?;
+    refuse_if(request.instance_id.as_deref().is_some_and(is_blank), "InstanceId can't be empty.")?;
     refuse_if(request.rack_id.as_deref().is_some_and(is_blank), "RackId can't be empty.")?;
     match request.member_epoch {
         JOIN_EPOCH => validate_join(request)?,
-        STATIC_LEAVE_EPOCH => return Err(invalid("InstanceId can't be null.")),
+        STATIC_LEAVE_EPOCH => refuse_if(request.instance_id.is_none(), "InstanceId can't be null.")?,
         epoch @ ..STATIC_LEAVE_EPOCH => return Err(invalid(format!("MemberEpoch is {epoch}, but must be greater than or equal to -2."))),
         _ => {}
     }
@@ -70,13 +71,8 @@ pub(super) fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Gro
     }
 }
 
-/// The parts of KIP-1071 that Kafka 4.3 does not have either.
+/// The part of KIP-1071 that Kafka 4.4 does not have either.
 fn reject_unsupported(request: &StreamsGroupHeartbeatRequest) -> Result<(), GroupError> {
-    refuse_if(request.instance_id.is_some(), "Static membership is not yet supported.")?;
-    refuse_if(request.task_offsets.is_some(), "TaskOffsets are not supported yet.")?;
-    refuse_if(request.task_end_offsets.is_some(), "TaskEndOffsets are not supported yet.")?;
-    let has_warmups = request.warmup_tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
-    refuse_if(has_warmups, "WarmupTasks are not supported yet.")?;
     let mut subtopologies = request.topology.iter().flat_map(|topology| &topology.subtopologies);
     let has_regex = subtopologies.any(|subtopology| !subtopology.source_topic_regex.is_empty());
     refuse_if(has_regex, "Regular expressions for source topics are not supported yet.")
@@ -112,4 +108,11 @@ pub(super) fn invalid(message: impl Into<String>) -> GroupError {
 
 pub(super) fn invalid_topology(message: String) -> GroupError {
     GroupError::new(ErrorCode::StreamsInvalidTopology, message)
+}
+
+pub(super) fn unknown_member(group_id: &str, member_id: &str) -> GroupError {
+    GroupError::new(
+        ErrorCode::UnknownMemberId,
+        format!("Member {member_id} is not a member of group {group_id}."),
+    )
 }

@@ -13,6 +13,7 @@ pub enum StreamsStatus {
     MissingInternalTopics = 3,
     ShutdownApplication = 4,
     AssignmentDelayed = 5,
+    MissingClientTags = 6,
 }
 
 impl StreamsStatus {

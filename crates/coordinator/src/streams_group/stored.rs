@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use dohle_protocol::coordinator_records::streams::{
     AssignedTaskIds, StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue, StreamsGroupMetadataValue,
-    StreamsGroupRecord, StreamsGroupTargetAssignmentMetadataValue,
+    StreamsGroupRecord, StreamsGroupTargetAssignmentMemberValue, StreamsGroupTargetAssignmentMetadataValue,
 };
 
 use super::task::{self, Role, Task};
@@ -21,7 +21,7 @@ const INITIAL_EPOCH: i32 = 1;
 /// What a member has said about itself.
 pub(super) type Member = StreamsGroupMemberMetadataValue;
 
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct StreamsGroup {
     pub(super) metadata: Option<StreamsGroupMetadataValue>,
     pub(super) topology: Option<Arc<Topology>>,
@@ -144,6 +144,16 @@ pub(super) fn member_tombstones(group: &str, member_id: &str) -> [StreamsGroupRe
             value: None,
         },
     ]
+}
+
+pub(super) fn target_value(target: &BTreeSet<Task>) -> StreamsGroupTargetAssignmentMemberValue {
+    let [active_tasks, standby_tasks, warmup_tasks] = task::to_lists(target);
+    StreamsGroupTargetAssignmentMemberValue {
+        active_tasks,
+        standby_tasks,
+        warmup_tasks,
+        ..Default::default()
+    }
 }
 
 fn assignment_from(value: &StreamsGroupCurrentMemberAssignmentValue) -> CurrentAssignment<Task> {

@@ -8,7 +8,11 @@ use dohle_assignor::tasks::{self, MemberTasks, TaskGroup, TaskMember};
 use super::layout::Layout;
 use super::stored::StreamsGroup;
 use super::task::{Role, Task};
+use super::task_offsets::TaskOffsets;
 use super::topology::Topology;
+
+/// The only value of `streams.assignor.name`.
+pub(super) const ASSIGNOR_NAME: &str = "sticky";
 
 /// The new target of each of `processes`, which maps member ids to process ids. All are empty unless the layout is ready.
 pub(super) fn compute<'a>(
@@ -16,6 +20,7 @@ pub(super) fn compute<'a>(
     processes: &BTreeMap<&'a str, &str>,
     (topology, layout): (&Topology, &Layout),
     standby_replicas: i32,
+    offsets_of: impl Fn(&str) -> TaskOffsets,
 ) -> BTreeMap<&'a str, BTreeSet<Task>> {
     let (mut ids, mut groups) = (Vec::new(), Vec::new());
     for (id, count) in layout.tasks().into_iter().flatten() {
@@ -33,22 +38,40 @@ pub(super) fn compute<'a>(
             .map(|target| by_index(target, &ids))
             .unwrap_or_default(),
     });
+    let mut members: Vec<TaskMember<'_>> = members.collect();
+    // For a task without a standby, the state that a member still has on its disk is the next best thing.
+    let with_standby: BTreeSet<tasks::Task> = members.iter().flat_map(|member| &member.previous.standby).copied().collect();
+    for (member, member_id) in members.iter_mut().zip(processes.keys()) {
+        let offsets = offsets_of(member_id);
+        let on_disk = offsets
+            .restored
+            .iter()
+            .filter_map(|each| index_of(&each.subtopology_id, each.partition, &ids));
+        member.previous.standby.extend(on_disk.filter(|task| !with_standby.contains(task)));
+    }
     let replicas = usize::try_from(standby_replicas).unwrap_or_default();
-    let assigned = tasks::assign_tasks(&groups, &members.collect::<Vec<_>>(), replicas);
+    let assigned = tasks::assign_tasks(&groups, &members, replicas);
     let targets = assigned.iter().map(|tasks| by_name(tasks, &ids));
     processes.keys().copied().zip(targets).collect()
 }
 
 /// `ids` are the subtopologies, sorted.
+fn index_of(subtopology: &str, partition: i32, ids: &[&Arc<str>]) -> Option<tasks::Task> {
+    Some(tasks::Task {
+        subtopology: ids.binary_search_by(|id| str::cmp(id, subtopology)).ok()?,
+        partition: usize::try_from(partition).ok()?,
+    })
+}
+
 fn by_index(target: &BTreeSet<Task>, ids: &[&Arc<str>]) -> MemberTasks {
     let mut indexed = MemberTasks::default();
     for task in target {
-        if let (Ok(subtopology), Ok(partition)) = (ids.binary_search(&&task.subtopology), usize::try_from(task.partition)) {
+        if let Some(index) = index_of(&task.subtopology, task.partition, ids) {
             let list = match task.role {
                 Role::Active => &mut indexed.active,
                 Role::Standby | Role::Warmup => &mut indexed.standby,
             };
-            list.push(tasks::Task { subtopology, partition });
+            list.push(index);
         }
     }
     indexed

@@ -176,6 +176,19 @@ const SHARE_KEYS: &[GroupKey] = &[
 
 const STREAMS_KEYS: &[GroupKey] = &[
     GroupKey::new(
+        "streams.acceptable.recovery.lag",
+        ConfigKind::long_from(0),
+        "10000",
+        "The lag up to which members regard a warm-up task as caught up.",
+    )
+    .default_from("group.streams.acceptable.recovery.lag", Dynamic::ReadOnly),
+    GroupKey::new(
+        "streams.assignor.name",
+        ConfigKind::Enum(&["sticky"]),
+        "sticky",
+        "The task assignor of a Streams group.",
+    ),
+    GroupKey::new(
         "streams.initial.rebalance.delay.ms",
         NOT_NEGATIVE,
         "3000",
@@ -190,6 +203,29 @@ const STREAMS_KEYS: &[GroupKey] = &[
     )
     .default_from("group.streams.num.standby.replicas", Dynamic::ReadOnly)
     .at_most("group.streams.max.standby.replicas", "2"),
+    GroupKey::new(
+        "streams.num.warmup.replicas",
+        NOT_NEGATIVE,
+        "2",
+        "Maximum number of warm-up tasks. As in Kafka 4.4, the assignor creates none.",
+    )
+    .default_from("group.streams.num.warmup.replicas", Dynamic::ReadOnly)
+    .at_most("group.streams.max.warmup.replicas", "20"),
+    GroupKey::new(
+        "streams.rack.aware.assignment.tags",
+        ConfigKind::List,
+        "",
+        "Client tags that every member should have; one that lacks any is told so. As in Kafka 4.4, the assignor does not use them.",
+    )
+    .default_from("group.streams.rack.aware.assignment.tags", Dynamic::ReadOnly),
+    GroupKey::new(
+        "streams.task.offset.interval.ms",
+        POSITIVE,
+        "60000",
+        "How often members report the offsets of their local state.",
+    )
+    .default_from("group.streams.task.offset.interval.ms", Dynamic::ReadOnly)
+    .at_least("group.streams.min.task.offset.interval.ms", "15000"),
 ];
 
 static GROUP_KEYS: [&[GroupKey]; 5] = [

@@ -1,6 +1,6 @@
 //! The effective configuration of one group: its overrides on top of the broker's defaults, within the broker's bounds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::broker::BrokerView;
@@ -10,6 +10,7 @@ use crate::limits::CONFIG_VALUE_BYTES_MAX;
 use crate::topic_name;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
+const CLIENT_TAGS: &str = "streams.rack.aware.assignment.tags";
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 /// What applies to a group id, whichever kind of group has it.
@@ -21,6 +22,9 @@ pub struct ResolvedGroupConfig {
     pub delivery: DeliveryConfig,
     pub streams_standby_replicas: i32,
     pub streams_initial_rebalance_delay_ms: i32,
+    pub streams_acceptable_recovery_lag: i64,
+    pub streams_task_offset_interval_ms: i32,
+    pub streams_client_tags: Vec<String>,
 }
 
 /// The timing of one kind of group.
@@ -210,6 +214,11 @@ impl ResolvedGroupConfig {
             DEAD_LETTER_TOPIC => delivery.dead_letter_topic = (!text.is_empty()).then(|| text.into()),
             "streams.initial.rebalance.delay.ms" => self.streams_initial_rebalance_delay_ms = number,
             "streams.num.standby.replicas" => self.streams_standby_replicas = number,
+            "streams.acceptable.recovery.lag" => self.streams_acceptable_recovery_lag = value.as_long().unwrap_or_default(),
+            "streams.task.offset.interval.ms" => self.streams_task_offset_interval_ms = number,
+            CLIENT_TAGS => self.streams_client_tags = value.as_list().unwrap_or_default().to_vec(),
+            // There is one assignor, and it creates no warm-up tasks.
+            "streams.assignor.name" | "streams.num.warmup.replicas" => {}
             _ => match name.split_once('.') {
                 Some(("consumer", name)) => self.consumer.set(name, number),
                 Some(("share", name)) => self.share.set(name, number),
@@ -246,6 +255,7 @@ fn check_text(name: &str, text: &str) -> Result<(), String> {
         OFFSET_RESET if OffsetReset::parse(text).is_none() => {
             "it must be earliest, latest, or by_duration:PnDTnHnMn.nS with a duration that is not negative".to_owned()
         }
+        CLIENT_TAGS if !text.is_empty() && !has_distinct_items(text) => "its tags must not be empty or repeated".to_owned(),
         DEAD_LETTER_TOPIC if text.starts_with("__") => "it must not begin with __, as internal topics do".to_owned(),
         DEAD_LETTER_TOPIC if !text.is_empty() => match topic_name::validate(text) {
             Ok(()) => return Ok(()),
@@ -254,4 +264,9 @@ fn check_text(name: &str, text: &str) -> Result<(), String> {
         _ => return Ok(()),
     };
     Err(format!("Invalid value for configuration {name}: {reason}."))
+}
+
+fn has_distinct_items(list: &str) -> bool {
+    let mut seen = BTreeSet::new();
+    list.split(',').map(str::trim).all(|item| !item.is_empty() && seen.insert(item))
 }

@@ -70,6 +70,13 @@ pub(super) const GROUP_KEYS: &[ConfigKey] = &[
         "Maximum number of members in one Streams group.",
     ),
     key(
+        "group.streams.topology.description.plugin.class",
+        Text,
+        "",
+        "If set, coordinators keep the processor graphs of Streams groups in memory, for `dohle streams-groups --describe --topology`. \
+         Any class acts as Kafka's `org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin`.",
+    ),
+    key(
         "share.coordinator.load.buffer.size",
         POSITIVE,
         "5242880",

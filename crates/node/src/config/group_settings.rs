@@ -25,6 +25,7 @@ pub struct GroupProtocolSettings {
     /// Whether a consumer group with only classic members may become a classic group.
     pub allows_downgrade: bool,
     pub streams_size_max: usize,
+    pub keeps_topology_descriptions: bool,
     pub share: ShareSettings,
 }
 
@@ -70,6 +71,7 @@ impl GroupProtocolSettings {
             allows_upgrade: matches!(&*policy, "bidirectional" | "upgrade"),
             allows_downgrade: matches!(&*policy, "bidirectional" | "downgrade"),
             streams_size_max: number("group.streams.max.size") as usize,
+            keeps_topology_descriptions: !text("group.streams.topology.description.plugin.class").is_empty(),
             share: ShareSettings {
                 size_max: number("group.share.max.size") as usize,
                 sessions_max: number("group.share.max.share.sessions") as usize,

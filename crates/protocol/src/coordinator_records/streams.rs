@@ -33,6 +33,12 @@ pub struct StreamsGroupMetadataValue {
     pub validated_topology_epoch: i32,
     #[field(tag = 1, default = Some(Vec::new()))]
     pub last_assignment_configs: Option<Vec<KeyValue>>,
+    /// The topology epoch whose description Kafka's plug-in has stored. Dohle only preserves it.
+    #[field(tag = 2, default = -1)]
+    pub stored_description_topology_epoch: i32,
+    /// The topology epoch whose description Kafka's plug-in has rejected. Dohle only preserves it.
+    #[field(tag = 3, default = -1)]
+    pub failed_description_topology_epoch: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 

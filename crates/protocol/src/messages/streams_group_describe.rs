@@ -1,15 +1,23 @@
 //! StreamsGroupDescribe (key 89): topology, members and tasks of Streams groups (KIP-1071).
 
 pub use super::streams_group_heartbeat::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
+use super::streams_group_topology_description_update::TopologyDescription;
 use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
+/// The values of [`DescribedGroup::topology_description_status`], which is 0 unless the request asks for the description.
+pub const DESCRIPTION_NOT_STORED: i8 = 1;
+pub const DESCRIPTION_ERROR: i8 = 2;
+pub const DESCRIPTION_AVAILABLE: i8 = 3;
+
 /// Groups to describe.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "0", flexible = "0+")]
+#[message(versions = "0-1", flexible = "0+")]
 pub struct StreamsGroupDescribeRequest {
     pub group_ids: Vec<String>,
     pub include_authorized_operations: bool,
+    #[field(versions = "1+")]
+    pub include_topology_description: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -20,7 +28,7 @@ impl Request for StreamsGroupDescribeRequest {
 
 /// One entry per group, each with its own error.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "0", flexible = "0+")]
+#[message(versions = "0-1", flexible = "0+")]
 pub struct StreamsGroupDescribeResponse {
     pub throttle_time_ms: i32,
     pub groups: Vec<DescribedGroup>,
@@ -40,6 +48,12 @@ pub struct DescribedGroup {
     pub members: Vec<Member>,
     #[field(default = i32::MIN)]
     pub authorized_operations: i32,
+    #[field(versions = "1+")]
+    pub topology_description: Option<TopologyDescription>,
+    #[field(versions = "1+")]
+    pub topology_description_status: i8,
+    #[field(versions = "1+", ignorable)]
+    pub assignor_name: Option<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

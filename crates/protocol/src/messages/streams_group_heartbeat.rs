@@ -5,7 +5,7 @@ use crate::{ApiKey, ErrorCode, Message, Request};
 
 /// Epoch 0 joins and carries the topology, -1 leaves. A null field, or a timeout of -1, is unchanged.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "0", flexible = "0+")]
+#[message(versions = "0-1", flexible = "0+")]
 pub struct StreamsGroupHeartbeatRequest {
     pub group_id: String,
     pub member_id: String,
@@ -120,7 +120,7 @@ pub struct TaskOffset {
 
 /// The tasks are null if they have not changed.
 #[derive(Debug, Clone, PartialEq, Message)]
-#[message(versions = "0", flexible = "0+")]
+#[message(versions = "0-1", flexible = "0+")]
 pub struct StreamsGroupHeartbeatResponse {
     pub throttle_time_ms: i32,
     pub error_code: i16,
@@ -128,12 +128,17 @@ pub struct StreamsGroupHeartbeatResponse {
     pub member_id: String,
     pub member_epoch: i32,
     pub heartbeat_interval_ms: i32,
-    pub acceptable_recovery_lag: i32,
+    #[field(versions = "0")]
+    pub acceptable_recovery_lag_legacy: i32,
     pub task_offset_interval_ms: i32,
+    #[field(versions = "1+", default = -1, ignorable)]
+    pub acceptable_recovery_lag: i64,
     pub status: Option<Vec<Status>>,
     pub active_tasks: Option<Vec<TaskIds>>,
     pub standby_tasks: Option<Vec<TaskIds>>,
     pub warmup_tasks: Option<Vec<TaskIds>>,
+    #[field(versions = "1+")]
+    pub topology_description_required: bool,
     pub endpoint_information_epoch: i32,
     pub partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>>,
     pub unknown_tagged_fields: TaggedFields,

@@ -80,10 +80,12 @@ macro_rules! for_each_api {
             share_group_describe::ShareGroupDescribeRequest, ShareGroupDescribeResponse;
             share_group_heartbeat::ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse;
             streams_group_describe::StreamsGroupDescribeRequest, StreamsGroupDescribeResponse;
+            streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse;
             streams_group_heartbeat::StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse;
             sync_group::SyncGroupRequest, SyncGroupResponse;
             txn_offset_commit::TxnOffsetCommitRequest, TxnOffsetCommitResponse;
             unregister_broker::UnregisterBrokerRequest, UnregisterBrokerResponse;
+            unregister_controller::UnregisterControllerRequest, UnregisterControllerResponse;
             update_features::UpdateFeaturesRequest, UpdateFeaturesResponse;
             write_share_group_state::WriteShareGroupStateRequest, WriteShareGroupStateResponse;
             write_txn_markers::WriteTxnMarkersRequest, WriteTxnMarkersResponse;

@@ -35,6 +35,7 @@ use dohle_protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, Remove
 use dohle_protocol::messages::report_load::{ReportLoadRequest, ReportLoadResponse};
 use dohle_protocol::messages::schema_log::{SchemaLogRequest, SchemaLogResponse};
 use dohle_protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use dohle_protocol::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 use dohle_protocol::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use dohle_protocol::node_report::{NodeQuestion, attached};
 
@@ -114,6 +115,7 @@ whole! {
     Alter: AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse { error_message };
     Alter: RemoveRaftVoterRequest => RemoveRaftVoterResponse { error_message };
     Alter: UnregisterBrokerRequest => UnregisterBrokerResponse { error_message };
+    Alter: UnregisterControllerRequest => UnregisterControllerResponse { error_message };
     Alter: UpdateFeaturesRequest => UpdateFeaturesResponse { error_message };
     // What nodes say to each other.
     ClusterAction: AllocateProducerIdsRequest => AllocateProducerIdsResponse {};

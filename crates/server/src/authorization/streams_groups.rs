@@ -5,6 +5,9 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::{Operation, ResourceType};
 use dohle_protocol::messages::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use dohle_protocol::messages::streams_group_heartbeat::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
+use dohle_protocol::messages::streams_group_topology_description_update::{
+    StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
+};
 
 use super::{AuthorizationOutcome, Authorize, ClientAuthorizer};
 
@@ -22,6 +25,18 @@ impl Authorize for StreamsGroupHeartbeatRequest {
             return AuthorizationOutcome::Allowed;
         };
         AuthorizationOutcome::Refused(StreamsGroupHeartbeatResponse::refused(error, None))
+    }
+}
+
+impl Authorize for StreamsGroupTopologyDescriptionUpdateRequest {
+    fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<StreamsGroupTopologyDescriptionUpdateResponse> {
+        if authorizer.may(Operation::Read, ResourceType::Group, &self.group_id) {
+            return AuthorizationOutcome::Allowed;
+        }
+        AuthorizationOutcome::Refused(StreamsGroupTopologyDescriptionUpdateResponse {
+            error_code: ErrorCode::GroupAuthorizationFailed.code(),
+            ..Default::default()
+        })
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::coordinator_records::GroupRecord;
 use dohle_protocol::coordinator_records::streams::{
-    StreamsGroupMetadataValue, StreamsGroupRecord, StreamsGroupTargetAssignmentMemberValue, StreamsGroupTargetAssignmentMetadataValue,
+    StreamsGroupMetadataValue, StreamsGroupRecord, StreamsGroupTargetAssignmentMetadataValue,
 };
 use dohle_protocol::messages::streams_group_heartbeat::{Endpoint, KeyValue, Status, StreamsGroupHeartbeatRequest};
 use dohle_protocol::wire::TaggedFields;
@@ -23,21 +23,25 @@ use crate::streams_group::status::StreamsStatus;
 use crate::streams_group::stored::{self, Member, StreamsGroup};
 use crate::streams_group::target;
 use crate::streams_group::task::{self, Task};
+use crate::streams_group::task_offsets::TaskOffsets;
 use crate::streams_group::topology::Topology;
 use crate::turn::Turn;
 
-/// The one setting that the target assignment depends on, as the group's record names it.
+/// The settings whose change raises the group epoch, as the group's record names them.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
+const CLIENT_TAGS: &str = "rack.aware.assignment.tags";
 
 pub(super) struct Plan<'a> {
     group: &'a StreamsGroup,
     request: &'a StreamsGroupHeartbeatRequest,
     pub(super) settings: EffectiveGroupSettings,
+    required_tags: Vec<String>,
     pub(super) topology: Arc<Topology>,
     pub(super) layout: CachedLayout,
     pub(super) delayed_until_ms: i64,
     /// With the changes of this heartbeat.
     pub(super) member: Member,
+    pub(super) offsets: TaskOffsets,
     pub(super) owned: Option<BTreeSet<Task>>,
     current: Cow<'a, CurrentAssignment<Task>>,
     /// `None` if the member stays where it is.
@@ -65,10 +69,12 @@ impl<'a> Plan<'a> {
             group,
             request,
             settings,
+            required_tags: turn.cluster().required_client_tags(&request.group_id),
             topology,
             layout,
             delayed_until_ms: if is_delay_due { delay_end_ms } else { live.delayed_until_ms },
             member: updated_member(group.members.get(&request.member_id), caller, request),
+            offsets: live.offsets_of(&request.member_id).updated(request)?,
             owned,
             current,
             next: None,
@@ -78,7 +84,7 @@ impl<'a> Plan<'a> {
         };
         plan.check_owned_tasks()?;
         let group_epoch = plan.update_group();
-        let (target_epoch, target) = plan.update_target(group_epoch, turn.now_ms);
+        let (target_epoch, target) = plan.update_target(live, group_epoch, turn.now_ms);
         plan.reconcile(target_epoch, &target);
         if !plan.records.iter().all(|record| turn.fits(record)) {
             let max = turn.config.record_bytes_max;
@@ -98,6 +104,18 @@ impl<'a> Plan<'a> {
         self.next
             .as_ref()
             .is_some_and(|next| !next.assigned.keys().eq(self.current.assigned.keys()))
+    }
+
+    /// The status for a member that lacks some of the group's `streams.rack.aware.assignment.tags`.
+    pub(super) fn missing_tags(&self) -> Option<Status> {
+        let is_missing = |name: &&str| !self.member.client_tags.iter().any(|tag| tag.key == *name);
+        let missing: Vec<&str> = self.required_tags.iter().map(String::as_str).filter(is_missing).collect();
+        (!missing.is_empty()).then(|| {
+            StreamsStatus::MissingClientTags.with_detail(format!(
+                "The group expects the client tags [{}]. Set client.tag.NAME for each in the application.",
+                missing.join(", ")
+            ))
+        })
     }
 
     /// What the group costs in memory besides its members.
@@ -137,22 +155,29 @@ impl<'a> Plan<'a> {
                 self.member.topology_epoch, self.topology.epoch
             )));
         }
+        let mut configs = vec![key_value(STANDBY_REPLICAS, &self.settings.num_standby_replicas.to_string())];
+        if !self.required_tags.is_empty() {
+            configs.push(key_value(CLIENT_TAGS, &self.required_tags.join(",")));
+        }
         let mut metadata = StreamsGroupMetadataValue {
             epoch: group.epoch(),
             metadata_hash: self.layout.metadata_hash,
             validated_topology_epoch: self.layout.layout.tasks().map_or(-1, |_| self.topology.epoch),
-            last_assignment_configs: Some(vec![key_value(STANDBY_REPLICAS, &self.settings.num_standby_replicas.to_string())]),
-            ..Default::default()
+            last_assignment_configs: Some(configs),
+            ..group.metadata.clone().unwrap_or_default()
         };
-        let has_member_changed = group.members.get(member_id) != Some(&self.member);
-        if !has_member_changed && group.topology.is_some() && group.metadata.as_ref() == Some(&metadata) {
-            return group.epoch();
+        let known = group.members.get(member_id);
+        let has_member_changed = known != Some(&self.member);
+        // A static member may return from another address without a rebalance.
+        let keeps_place = self.request.instance_id.is_some() && known.is_some_and(|known| is_assigned_alike(known, &self.member));
+        let mut epoch = group.epoch();
+        if (has_member_changed && !keeps_place) || group.topology.is_none() || group.metadata.as_ref() != Some(&metadata) {
+            // The epoch first: a large decision is written in several batches, and a crash between them must not hide a change.
+            epoch = epoch.saturating_add(1);
+            metadata.epoch = epoch;
+            let value = Some(metadata);
+            self.record(|group| StreamsGroupRecord::Metadata { group, value });
         }
-        // The epoch first: a large decision is written in several batches, and a crash between them must not hide a change.
-        let epoch = group.epoch().saturating_add(1);
-        metadata.epoch = epoch;
-        let value = Some(metadata);
-        self.record(|group| StreamsGroupRecord::Metadata { group, value });
         if group.topology.is_none() {
             let value = Some(self.topology.to_value());
             self.record(|group| StreamsGroupRecord::Topology { group, value });
@@ -165,7 +190,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns the target's epoch, and this member's part of it.
-    fn update_target(&mut self, group_epoch: i32, now_ms: i64) -> (i32, Cow<'a, BTreeSet<Task>>) {
+    fn update_target(&mut self, live: &LiveStreamsGroup, group_epoch: i32, now_ms: i64) -> (i32, Cow<'a, BTreeSet<Task>>) {
         let (group, member_id) = (self.group, self.request.member_id.as_str());
         let last = (
             group.target_epoch(),
@@ -196,15 +221,16 @@ impl<'a> Plan<'a> {
             .collect();
         processes.insert(member_id, &self.member.process_id);
         let standbys = self.settings.num_standby_replicas;
-        let mut targets = target::compute(group, &processes, (&self.topology, &self.layout.layout), standbys);
+        let offsets_of = |id: &str| {
+            if id == member_id {
+                self.offsets.clone()
+            } else {
+                live.offsets_of(id)
+            }
+        };
+        let mut targets = target::compute(group, &processes, (&self.topology, &self.layout.layout), standbys, offsets_of);
         for (id, target) in targets.iter().filter(|(id, target)| group.targets.get(**id) != Some(target)) {
-            let [active_tasks, standby_tasks, warmup_tasks] = task::to_lists(target);
-            let value = Some(StreamsGroupTargetAssignmentMemberValue {
-                active_tasks,
-                standby_tasks,
-                warmup_tasks,
-                ..Default::default()
-            });
+            let value = Some(stored::target_value(target));
             let member_id = (*id).to_owned();
             self.record(|group| StreamsGroupRecord::TargetAssignmentMember { group, member_id, value });
         }
@@ -233,11 +259,6 @@ impl<'a> Plan<'a> {
     }
 }
 
-pub(super) fn unknown_member(request: &StreamsGroupHeartbeatRequest) -> GroupError {
-    let message = format!("Member {} is not a member of group {}.", request.member_id, request.group_id);
-    GroupError::new(ErrorCode::UnknownMemberId, message)
-}
-
 /// Checks the member's id and epoch, and returns its assignment.
 fn admit<'a>(
     group: &'a StreamsGroup,
@@ -248,7 +269,7 @@ fn admit<'a>(
     let (given, size_max) = (request.member_epoch, size_max.min(limits::MEMBERS_MAX));
     if !group.members.contains_key(&request.member_id) {
         if given != JOIN_EPOCH {
-            return Err(unknown_member(request));
+            return Err(request::unknown_member(&request.group_id, &request.member_id));
         }
         if group.members.len() >= size_max {
             let message = format!("The streams group has reached its maximum capacity of {size_max} members.");
@@ -287,12 +308,24 @@ fn agree_on_topology(group: &StreamsGroup, request: &StreamsGroupHeartbeatReques
     }
 }
 
+/// Whether two versions of a member agree in all that an assignment may depend on.
+fn is_assigned_alike(old: &Member, new: &Member) -> bool {
+    old.topology_epoch == new.topology_epoch
+        && old.rack_id == new.rack_id
+        && old.client_tags == new.client_tags
+        && old.process_id == new.process_id
+}
+
 /// What the request leaves out is unchanged.
 fn updated_member(known: Option<&Member>, caller: &Caller, request: &StreamsGroupHeartbeatRequest) -> Member {
     let mut member = known.cloned().unwrap_or_default();
     member.client_id.clone_from(&caller.client_id);
     member.client_host.clone_from(&caller.client_host);
     member.rack_id = request.rack_id.clone().or(member.rack_id);
+    member.instance_id = request.instance_id.clone().or(member.instance_id);
+    if request.member_epoch == JOIN_EPOCH {
+        member.user_endpoint = None;
+    }
     if let Some(endpoint) = &request.user_endpoint {
         member.user_endpoint = Some(Endpoint {
             unknown_tagged_fields: TaggedFields::default(),

@@ -96,7 +96,7 @@ fn invalid_heartbeats_change_nothing() {
         &|it| it.active_tasks.as_mut().unwrap()[0].partitions = vec![0; 50_001],
         &|it| it.standby_tasks = None,
         &|it| it.topology.clone_from(&a.join.topology),
-        &|it| it.instance_id = Some("static".to_owned()),
+        &|it| it.instance_id = Some(" ".to_owned()),
         &|it| it.client_tags = Some(vec![KeyValue::default(); 2]),
         &|it| it.client_tags = Some((0..40).map(huge).collect()),
     ];

@@ -113,7 +113,13 @@ pub(super) fn error(world: &mut World, request: StreamsGroupHeartbeatRequest) ->
 }
 
 pub(super) fn describe(world: &mut World) -> DescribedGroup {
-    let token = world.ask(0, GroupRequest::DescribeStreamsGroup(GROUP.to_owned()));
+    let token = world.ask(
+        0,
+        GroupRequest::DescribeStreamsGroup {
+            group_id: GROUP.to_owned(),
+            with_description: true,
+        },
+    );
     match world.answer(token) {
         Some(GroupResponse::DescribeStreamsGroup(group)) => *group,
         other => panic!("{other:?}"),
