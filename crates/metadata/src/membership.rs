@@ -17,7 +17,7 @@ use crate::image::ClusterImage;
 #[derive(Debug, Clone, Copy)]
 pub struct Patience {
     pub heartbeat_interval_ms: i64,
-    /// Between two heartbeats of a broker that waits until it may lead, or stop.
+    /// Between two heartbeats of a broker that waits until it may lead or stop, or that has more to report.
     pub poll_ms: i64,
     /// A process of the same id that has just ended is known to be gone after this time.
     pub id_taken_ms: i64,
@@ -139,6 +139,8 @@ pub struct Membership {
     id_taken_since_ms: Option<i64>,
     /// Nothing is sent before.
     next_ms: i64,
+    /// The earliest time of a hurried heartbeat.
+    hurried_ms_min: i64,
 }
 
 impl Membership {
@@ -160,6 +162,7 @@ impl Membership {
             leaving: None,
             id_taken_since_ms: None,
             next_ms: now_ms,
+            hurried_ms_min: now_ms,
         }
     }
 
@@ -171,7 +174,7 @@ impl Membership {
     pub fn on_ready(&mut self, now_ms: i64) {
         if !self.is_ready {
             self.is_ready = true;
-            self.hurry(now_ms);
+            self.next_ms = now_ms;
         }
     }
 
@@ -183,13 +186,13 @@ impl Membership {
                 heard_ms: now_ms,
                 parting: None,
             });
-            self.hurry(now_ms);
+            self.next_ms = now_ms;
         }
     }
 
-    /// There is a new controller, or something to tell it that cannot wait.
+    /// There is a new controller, or something to tell it soon. Each heartbeat carries all reports, so a burst of them shares one.
     pub fn hurry(&mut self, now_ms: i64) {
-        self.next_ms = now_ms;
+        self.next_ms = self.next_ms.min(now_ms.max(self.hurried_ms_min));
     }
 
     /// Why others should lead, as the last tick found it.
@@ -257,7 +260,7 @@ impl Membership {
             Ok(()) => {
                 self.registration = Registration::Valid { is_reachable };
                 self.is_unfenced = false;
-                self.hurry(now_ms);
+                self.next_ms = now_ms;
                 return Registered::Done;
             }
             Err(refusal) => refusal,
@@ -290,6 +293,7 @@ impl Membership {
             }
             return None;
         }
+        self.hurried_ms_min = now_ms + self.patience.poll_ms;
         let mut failure = None;
         match answer {
             Ok((code, response)) => {
@@ -301,7 +305,7 @@ impl Membership {
                         is_reachable: true,
                         is_first: false,
                     };
-                    self.hurry(now_ms);
+                    self.next_ms = now_ms;
                     return None;
                 }
             }

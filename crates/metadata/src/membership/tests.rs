@@ -83,7 +83,10 @@ fn a_broker_is_fenced_until_its_logs_are_open_and_asks_often_until_it_leads() {
     assert_eq!(member.on_heartbeat(250, Ok(&answer(ErrorCode::None, false))), None);
     assert!(member.is_unfenced());
     assert_eq!(member.on_tick(250, &image, false), Effect::Wait { ms: 2_000 });
-    member.hurry(300);
+    for now_ms in [251, 290] {
+        member.hurry(now_ms);
+        assert_eq!(member.on_tick(now_ms, &image, false), Effect::Wait { ms: 300 - now_ms });
+    }
     assert_eq!(member.on_tick(300, &image, false), heartbeat(false));
 }
 
