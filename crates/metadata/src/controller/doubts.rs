@@ -83,6 +83,16 @@ impl Doubts {
         }
     }
 
+    /// An active replica of a partition in doubt whose log this controller does not know yet. Its next heartbeat reports it.
+    pub(super) fn unreported(&self, image: &ClusterImage, key: Key, partition: &PartitionImage) -> Option<BrokerId> {
+        let doubt = self.partitions.as_ref().and_then(|partitions| partitions.get(&key));
+        let has_reported = |id| doubt.is_some_and(|doubt| doubt.reported(image, partition, id).is_some());
+        let mut active = partition.replicas.iter().copied().filter(|id| image.brokers().is_active(*id));
+        // A single candidate needs no comparison.
+        let has_choice = partition.is_in_doubt() && active.clone().count() > 1;
+        active.find(|id| has_choice && !has_reported(*id))
+    }
+
     /// The winner of an unclean election: the longest log that an active broker has reported.
     pub(super) fn longest_available(&self, image: &ClusterImage, key: Key, partition: &PartitionImage) -> Option<BrokerId> {
         let doubt = self.partitions.as_ref()?.get(&key).filter(|_| partition.is_in_doubt())?;

@@ -77,6 +77,12 @@ impl Controller {
         if is_led && (election == Election::Unclean || has_preferred_leader(partition)) {
             return Err(ErrorCode::ElectionNotNeeded.into());
         }
+        if election == Election::Unclean
+            && let Some(id) = doubts.unreported(image, (topic.id, index), partition)
+        {
+            let message = format!("Broker {id} has not reported its log of {name}-{index} yet, which may be the longest. Try again.");
+            return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
+        }
         let mut change = PartitionChange::new(partition, self.rules(image, name));
         change.election = election;
         change.is_asked_for = true;

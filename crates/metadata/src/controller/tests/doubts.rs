@@ -95,6 +95,20 @@ fn an_unclean_election_takes_the_longest_log_that_is_available() {
 }
 
 #[test]
+fn a_new_controller_elects_uncleanly_only_after_all_live_replicas_have_reported() {
+    let mut cluster = all_crashed();
+    show(&mut cluster, 3, INTACT, (4, 11));
+    show(&mut cluster, 1, INTACT, (4, 12));
+    cluster.soft = Soft::default();
+    for (id, end) in [(3, 11), (1, 12)] {
+        assert_eq!(elect_one(&mut cluster, 1), ErrorCode::EligibleLeadersNotAvailable);
+        show(&mut cluster, id, INTACT, (4, end));
+    }
+    assert_eq!(elect_one(&mut cluster, 1), ErrorCode::None);
+    assert_eq!(cluster.led("t").0, 1);
+}
+
+#[test]
 fn a_fenced_replica_that_has_reported_is_waited_for_only_if_it_has_more() {
     for (end, leader) in [(11, 1), (12, -1)] {
         let mut cluster = all_crashed();
