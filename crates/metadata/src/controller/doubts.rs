@@ -6,6 +6,7 @@
 //! all the same, as a leader of Raft begins with an entry of its own.
 //!
 //! Any replica that has not reported may be that one, so the partition waits for all of them. Only an operator gives one up.
+//! The exception is the offline target of a move that has never been in sync, because no acknowledgement has relied on it.
 
 use std::collections::BTreeMap;
 
@@ -140,10 +141,13 @@ impl Doubt {
         if partition.original_replicas() == [last] && reported(last).is_some_and(is_missing) {
             return None;
         }
-        if replicas.clone().any(|id| reported(id).is_none_or(|log| log.end == NOT_OPEN_YET)) {
-            return None;
-        }
-        self.longest(image, partition, replicas).filter(|id| brokers.is_active(*id))
+        let longest = self.longest(image, partition, replicas.clone())?;
+        // An unfinished copy is still better than a log that is damaged, or empty on a new disk.
+        let is_sound = reported(longest).is_some_and(|log| log.condition == INTACT && log.end > 0);
+        let is_dispensable = |id| is_sound && !brokers.is_active(id) && partition.is_unfinished_copy(id);
+        let mut awaited = replicas.filter(|id| !is_dispensable(*id));
+        let have_all_reported = awaited.all(|id| reported(id).is_some_and(|log| log.end != NOT_OPEN_YET));
+        (have_all_reported && brokers.is_active(longest)).then_some(longest)
     }
 
     fn longest(&self, image: &ClusterImage, partition: &PartitionImage, among: impl Iterator<Item = BrokerId>) -> Option<BrokerId> {

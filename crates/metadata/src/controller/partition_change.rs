@@ -201,27 +201,23 @@ impl PartitionChange<'_> {
     fn update_eligible(&mut self, unclean: bool) {
         if self.in_doubt && !unclean {
             let isr = self.after.isr.clone();
-            let known = self.after.last_known_elr.iter().copied().filter(|id| !isr.contains(id));
+            let known = self.after.last_known_elr.iter().copied();
+            let known = known.filter(|id| !isr.contains(id) && self.after.replicas.contains(id));
             self.after.last_known_elr = isr.iter().copied().chain(known).collect();
             return;
         }
         let commits = self.after.isr.len() >= self.min_insync_replicas;
         if unclean || commits {
             self.after.elr.clear();
-            self.after.last_known_elr.clear();
+            let has_left_isr = |id: &BrokerId| self.before.was_in_sync(*id) && !self.after.isr.contains(id);
+            self.after.last_known_elr = self.after.adding_replicas.iter().copied().filter(has_left_isr).collect();
             return;
         }
         let held_all: Vec<BrokerId> = self.held_all().collect();
         let others = self.after.replicas.iter().copied().filter(|id| !self.after.isr.contains(id));
         let (elr, rest): (Vec<_>, Vec<_>) = others.partition(|id| held_all.contains(id));
-        let before = self.before;
-        let held_all_once = |id: &BrokerId| {
-            [&before.isr, &before.elr, &before.last_known_elr]
-                .iter()
-                .any(|ids| ids.contains(id))
-        };
         self.after.elr = elr;
-        self.after.last_known_elr = rest.into_iter().filter(held_all_once).collect();
+        self.after.last_known_elr = rest.into_iter().filter(|id| self.before.was_in_sync(*id)).collect();
     }
 }
 

@@ -45,6 +45,7 @@ pub struct PartitionImage {
     /// Fewer replicas than `min.insync.replicas` are in sync, so nothing is committed any more, and these, too, hold all that was.
     pub elr: Vec<BrokerId>,
     /// These did when nothing was committed any more, but were restarted after a crash since.
+    /// Also the adding replicas that have left the ISR, until their reassignment ends.
     pub last_known_elr: Vec<BrokerId>,
     /// Committed records may be missing, see [`PartitionChangeRecord::leader_recovery_state`].
     pub recovering: bool,
@@ -224,6 +225,17 @@ impl PartitionImage {
     pub fn original_replicas(&self) -> Vec<BrokerId> {
         let added = |id: &BrokerId| self.adding_replicas.contains(id);
         self.replicas.iter().copied().filter(|id| !added(id)).collect()
+    }
+
+    /// Whether a reassignment has added this replica, and it has never been in sync.
+    pub fn is_unfinished_copy(&self, replica: BrokerId) -> bool {
+        self.adding_replicas.contains(&replica) && !self.was_in_sync(replica)
+    }
+
+    pub(crate) fn was_in_sync(&self, replica: BrokerId) -> bool {
+        [&self.isr, &self.elr, &self.last_known_elr]
+            .iter()
+            .any(|ids| ids.contains(&replica))
     }
 
     /// The replicas that remain when the reassignment completes.

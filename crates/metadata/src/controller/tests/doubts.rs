@@ -2,6 +2,7 @@
 
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 
+use super::alter_partition::propose;
 use super::damage::{beat_with_report, stop};
 use super::elections::elect_one;
 use super::reassignments::reassign;
@@ -184,6 +185,8 @@ fn an_operator_who_does_not_wait_gets_a_log_that_has_lost_nothing() {
     show(&mut cluster, 1, CUT_SHORT, (-1, 0));
     cluster.register_again(2, 902, epochs[1]).unwrap();
     show(&mut cluster, 2, INTACT, (4, 12));
+    // Its first report has ended the leader epoch, so the broker reports again.
+    show(&mut cluster, 1, CUT_SHORT, (-1, 0));
     assert_eq!(cluster.led("t").0, -1);
     assert_eq!(elect_one(&mut cluster, 1), ErrorCode::None);
     assert_eq!(cluster.led("t"), (2, vec![2]));
@@ -211,9 +214,28 @@ fn cancelling_a_move_ends_the_wait_for_its_dead_target() {
     kill(&mut cluster, 2);
     kill(&mut cluster, 1);
     cluster.register(1, 901).unwrap();
-    show(&mut cluster, 1, INTACT, (0, 10));
+    show(&mut cluster, 1, CUT_SHORT, (0, 10));
     assert_eq!(cluster.led("t").0, -1);
     reassign(&mut cluster, None);
     cluster.alive(1);
     assert_eq!(cluster.led("t").0, 1);
+}
+
+#[test]
+fn the_dead_target_of_a_move_is_waited_for_only_if_it_has_been_in_sync() {
+    for (has_joined, leader) in [(false, 1), (true, -1)] {
+        let mut cluster = Cluster::of(3);
+        cluster.on_replicas(&[1]);
+        reassign(&mut cluster, Some(&[2, 3]));
+        if has_joined {
+            propose(&mut cluster, &[1, 2]).unwrap();
+        }
+        for id in [2, 3, 1] {
+            kill(&mut cluster, id);
+        }
+        cluster.soft = Soft::default();
+        cluster.register(1, 901).unwrap();
+        show(&mut cluster, 1, INTACT, (0, 10));
+        assert_eq!(cluster.led("t").0, leader);
+    }
 }

@@ -360,7 +360,9 @@ fn check_shape(image: &ClusterImage, partition: &PartitionImage, min_insync_repl
         "{partition:?}"
     );
     assert!(
-        in_doubt || elr.is_empty() && last_known_elr.is_empty() || !commits(partition, min_insync_replicas),
+        in_doubt
+            || elr.is_empty() && last_known_elr.iter().all(|id| adding_replicas.contains(id))
+            || !commits(partition, min_insync_replicas),
         "{partition:?}"
     );
     if !partition.leader.is_none() {
