@@ -144,7 +144,7 @@ impl PartitionChange<'_> {
         let stays = |id: &BrokerId| !self.after.removing_replicas.contains(id);
         let replicas: Vec<BrokerId> = self.after.replicas.iter().copied().filter(stays).collect();
         let isr: Vec<BrokerId> = self.after.isr.iter().copied().filter(stays).collect();
-        if self.after.is_reassigning() && !replicas.is_empty() && replicas.iter().all(|id| isr.contains(id)) {
+        if self.after.is_reassigning() && self.after.are_targets_in_sync() {
             self.after.replicas = replicas;
             self.after.isr = isr;
             self.after.adding_replicas.clear();

@@ -75,7 +75,7 @@ impl Controller {
             let has_synced = |id| confirmed.get(&id) == Some(&partition.partition_epoch) || pending.legacy_brokers.contains(&id);
             // Unregistered brokers are given up already, and the last broker of a cluster may send no heartbeats.
             let removes_copy = partition.removing_replicas.iter().any(|id| image.broker(*id).is_some());
-            if removes_copy && !partition.target_replicas().all(has_synced) {
+            if removes_copy && !partition.target_replicas().filter(|id| partition.isr.contains(id)).all(has_synced) {
                 return true;
             }
             let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));

@@ -77,6 +77,11 @@ impl Controller {
                     );
                     return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
                 }
+                // Acknowledgements have relied on a new replica, so it goes as an old one would: after the others have synced.
+                if loses_nothing && partition.adding_replicas.iter().any(|id| partition.was_in_sync(*id)) {
+                    change.after = partition.clone();
+                    head_for(&mut change.after, partition.original_replicas());
+                }
             }
             Some(target) => {
                 let target = check_replicas(image.brokers(), target, None)?;

@@ -243,9 +243,16 @@ impl PartitionImage {
         self.replicas.iter().copied().filter(|id| !self.removing_replicas.contains(id))
     }
 
-    /// Whether the target replicas are all in sync, and only have to sync their logs before the others are removed.
+    /// Whether all target replicas are in sync. One is enough for a cancelled reassignment, which removes just what it has added.
+    pub(crate) fn are_targets_in_sync(&self) -> bool {
+        let is_cancelled = self.adding_replicas == self.removing_replicas;
+        let in_sync = self.target_replicas().filter(|id| self.isr.contains(id)).count();
+        in_sync > 0 && (is_cancelled || in_sync == self.target_replicas().count())
+    }
+
+    /// Whether the target replicas in the ISR only have to sync their logs before the others are removed.
     pub fn awaits_syncs(&self) -> bool {
-        !self.removing_replicas.is_empty() && !self.leader.is_none() && self.target_replicas().all(|id| self.isr.contains(&id))
+        !self.removing_replicas.is_empty() && !self.leader.is_none() && self.are_targets_in_sync()
     }
 
     pub fn awaits_sync_of(&self, replica: BrokerId) -> bool {

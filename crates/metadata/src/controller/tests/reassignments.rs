@@ -104,6 +104,24 @@ fn a_new_controller_waits_for_the_confirmation_even_if_the_old_replica_is_down()
 }
 
 #[test]
+fn a_cancellation_keeps_a_target_in_the_isr_until_the_live_sources_have_synced() {
+    let mut cluster = confirming(&[1, 2, 3]);
+    reassign(&mut cluster, Some(&[4, 5]));
+    propose(&mut cluster, &[1, 2, 3, 4]).unwrap();
+    cluster.fence(3);
+    for id in [4, 1, 2] {
+        assert_eq!(reassign(&mut cluster, None), done());
+        assert_eq!(moving(&cluster), [vec![1, 2, 3, 4, 5], vec![4, 5], vec![4, 5]]);
+        confirm(&mut cluster, id);
+    }
+    assert_eq!(moving(&cluster), [vec![1, 2, 3], vec![], vec![]]);
+
+    reassign(&mut cluster, Some(&[4, 5]));
+    reassign(&mut cluster, None);
+    assert_eq!(moving(&cluster)[0], [1, 2, 3], "unfinished copies go at once");
+}
+
+#[test]
 fn an_unregistered_replica_is_removed_without_a_heartbeat() {
     let mut cluster = confirming(&[1, 2]);
     cluster.ask(ControllerRequest::UnregisterBroker(UnregisterBrokerRequest {
