@@ -3,12 +3,13 @@
 //! If a power failure keeps a transaction's output and loses its offsets, the application writes that output twice. Any group or
 //! transaction may use any topic, so a coordinator's topic has the policy `commit` while another topic is synced sooner than it would be.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::broker::BrokerView;
 use super::topic_config::{FlushPolicy, TopicConfig};
 use crate::image::ClusterImage;
-use crate::image::topics::{PartitionImage, TopicImage};
+use crate::image::topics::TopicImage;
 use crate::topic_name::{SCHEMAS, is_internal};
 
 /// How much of what is acknowledged may be unsynced.
@@ -25,19 +26,23 @@ impl SyncLag {
         records: i64::MAX,
     };
 
-    /// The least among the topics of applications. May visit every partition.
+    /// The least among the topics of applications. Visits no partition, and hardly any topic without flush settings of its own.
     pub fn of_served_topics(image: &ClusterImage, broker: BrokerView<'_>) -> SyncLag {
-        let defaults = TopicConfig::resolve(&BTreeMap::new(), broker);
+        let topics = image.topics();
+        let overrides = image.configs().flush_overrides();
+        let is_served = |topic: &&Arc<TopicImage>| !is_internal(&topic.name) && &*topic.name != SCHEMAS;
+        let has_defaults = |topic: &&Arc<TopicImage>| is_served(topic) && !overrides.contains_key(&*topic.name);
+        // One topic stands for all that have the defaults. A single replica is never synced later than several.
+        let sole = topics.with_sole_replicas().keys().filter_map(|id| topics.get_by_id(*id));
+        let with_defaults = sole.chain(topics.iter()).find(has_defaults);
+        let with_overrides = overrides.keys().filter_map(|name| topics.get(name)).filter(is_served);
         let mut least = SyncLag::UNLIMITED;
-        for topic in image
-            .topics()
-            .iter()
-            .filter(|topic| !is_internal(&topic.name) && &*topic.name != SCHEMAS)
-        {
-            let overrides = image.topic_config(&topic.name);
-            let has_own_policy = overrides.keys().any(|key| key.starts_with("flush."));
-            let own = has_own_policy.then(|| TopicConfig::resolve(overrides, broker));
-            least = least.min(SyncLag::of(own.as_ref().unwrap_or(&defaults), has_sole_replica(topic)));
+        let mut resolved = BTreeSet::new();
+        for topic in with_defaults.into_iter().chain(with_overrides) {
+            let is_sole = topics.with_sole_replicas().contains_key(&topic.id);
+            if resolved.insert((overrides.get(&*topic.name), is_sole)) {
+                least = least.min(SyncLag::of(&TopicConfig::resolve(image.topic_config(&topic.name), broker), is_sole));
+            }
             if least == SyncLag::NONE {
                 break;
             }
@@ -73,10 +78,4 @@ impl SyncLag {
             records: self.records.min(other.records),
         }
     }
-}
-
-/// Whether a partition has one replica, before or after its reassignment.
-fn has_sole_replica(topic: &TopicImage) -> bool {
-    let is_sole = |it: &PartitionImage| it.replicas.len() == it.adding_replicas.len().max(it.removing_replicas.len()) + 1;
-    topic.partitions.values().any(is_sole)
 }

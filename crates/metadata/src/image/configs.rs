@@ -15,6 +15,8 @@ pub type ConfigMap = Arc<BTreeMap<String, String>>;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ConfigsImage {
     topics: SharedMap<Arc<str>, ConfigMap>,
+    /// Only the `flush.*` keys of `topics`.
+    flush_overrides: SharedMap<Arc<str>, ConfigMap>,
     /// `None`: all brokers.
     brokers: SharedMap<Option<BrokerId>, ConfigMap>,
     groups: SharedMap<Arc<str>, ConfigMap>,
@@ -62,13 +64,23 @@ impl ConfigsImage {
         &self.topics
     }
 
+    pub(crate) fn flush_overrides(&self) -> &SharedMap<Arc<str>, ConfigMap> {
+        &self.flush_overrides
+    }
+
     pub(crate) fn brokers(&self) -> &SharedMap<Option<BrokerId>, ConfigMap> {
         &self.brokers
     }
 
     pub(super) fn set(&mut self, record: &ConfigRecord) {
         match ConfigResource::of_record(record).expect("the controller writes only known resource types") {
-            ConfigResource::Topic(name) => set_in(&mut self.topics, &name.into(), record),
+            ConfigResource::Topic(name) => {
+                let name: Arc<str> = name.into();
+                set_in(&mut self.topics, &name, record);
+                if record.name.starts_with("flush.") {
+                    set_in(&mut self.flush_overrides, &name, record);
+                }
+            }
             ConfigResource::Broker(id) => set_in(&mut self.brokers, &id, record),
             ConfigResource::ClientMetrics(name) => set_in(&mut self.client_metrics, &name.into(), record),
             ConfigResource::Group(id) => set_in(&mut self.groups, &id.into(), record),
@@ -77,6 +89,7 @@ impl ConfigsImage {
 
     pub(super) fn remove_topic(&mut self, name: &str) {
         self.topics.remove(name);
+        self.flush_overrides.remove(name);
     }
 
     pub(super) fn write(&self, records: &mut Vec<MetadataRecord>) {

@@ -17,6 +17,8 @@ pub struct TopicsImage {
     names: SharedMap<TopicId, Arc<str>>,
     /// Of the topics whose names a metric could confuse: the name as a metric would have it, and as it is.
     metric_names: SharedMap<String, Arc<str>>,
+    /// How many partitions of a topic have a single replica. Other topics have no entry.
+    sole_replicas: SharedMap<TopicId, usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,6 +98,20 @@ impl TopicsImage {
         self.metric_names.get(&topic_name::metric_name(name)?).map(|existing| &**existing)
     }
 
+    /// The topics in which a partition has one replica, before or after its reassignment.
+    pub(crate) fn with_sole_replicas(&self) -> &SharedMap<TopicId, usize> {
+        &self.sole_replicas
+    }
+
+    fn count_sole_replicas(&mut self, topic: TopicId, was_sole: bool, is_sole: bool) {
+        if was_sole != is_sole {
+            match self.sole_replicas.get(&topic).copied().unwrap_or(0) + usize::from(is_sole) - usize::from(was_sole) {
+                0 => self.sole_replicas.remove(&topic),
+                count => self.sole_replicas.insert(topic, count),
+            };
+        }
+    }
+
     pub(crate) fn by_name(&self) -> &SharedMap<Arc<str>, Arc<TopicImage>> {
         &self.by_name
     }
@@ -130,6 +146,7 @@ impl TopicsImage {
             last_known_elr: broker_ids(&record.last_known_elr),
             recovering: record.leader_recovery_state > 0,
         };
+        self.count_sole_replicas(TopicId(record.topic_id), false, partition.has_sole_replica());
         let topic = self.topic_mut(TopicId(record.topic_id));
         let same = topic.partitions.insert(PartitionIndex(record.partition_index), partition);
         assert!(
@@ -144,6 +161,7 @@ impl TopicsImage {
         let topic = self.topic_mut(TopicId(record.topic_id));
         let partition = topic.partitions.get_mut(&PartitionIndex(record.partition_index));
         let partition = partition.expect("only a partition that exists is changed");
+        let was_sole = partition.has_sole_replica();
         for (field, change) in [
             (&mut partition.replicas, &record.replicas),
             (&mut partition.isr, &record.isr),
@@ -164,6 +182,8 @@ impl TopicsImage {
             partition.leader_epoch.0 += 1;
         }
         partition.partition_epoch += 1;
+        let is_sole = partition.has_sole_replica();
+        self.count_sole_replicas(TopicId(record.topic_id), was_sole, is_sole);
     }
 
     pub(super) fn raise_leader_epoch(&mut self, record: &LeaderEpochRecord) {
@@ -182,6 +202,7 @@ impl TopicsImage {
         if let Some(metric_name) = topic_name::metric_name(&name) {
             self.metric_names.remove(&metric_name);
         }
+        self.sole_replicas.remove(&TopicId(record.topic_id));
         self.by_name.remove(&*name).expect("a topic with an id has a name")
     }
 
@@ -213,6 +234,10 @@ impl TopicsImage {
 impl PartitionImage {
     pub fn is_reassigning(&self) -> bool {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
+    }
+
+    fn has_sole_replica(&self) -> bool {
+        self.replicas.len() == self.adding_replicas.len().max(self.removing_replicas.len()) + 1
     }
 
     /// Whether nobody is left who holds all committed records for sure: the last replica in sync was restarted after a crash, or has lost some.
