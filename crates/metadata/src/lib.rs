@@ -13,5 +13,6 @@ pub mod dispensable;
 pub mod image;
 pub mod limits;
 pub mod membership;
+pub mod mutant;
 pub mod record;
 pub mod topic_name;

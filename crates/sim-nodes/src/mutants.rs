@@ -28,6 +28,11 @@ fn all() -> Vec<Mutant> {
         of("transaction coordinator", &txn::TxnMutant::ALL, txn::set_mutant),
         of("share coordinator", &share_state::ShareMutant::ALL, share_state::set_mutant),
         of("share partition", &share::Mutant::ALL, share::set_mutant),
+        of(
+            "controller",
+            &dohle_metadata::mutant::Mutant::ALL,
+            dohle_metadata::mutant::set_mutant,
+        ),
         of("tier", &tier::Mutant::ALL, tier::set_mutant),
     ];
     Vec::from_iter(machines.into_iter().flatten())

@@ -109,6 +109,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-client",
             "dohle-client-core",
             "dohle-coordinator",
+            "dohle-metadata",
             "dohle-node",
             "dohle-protocol",
             "dohle-replication",

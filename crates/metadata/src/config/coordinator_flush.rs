@@ -10,6 +10,7 @@ use super::broker::BrokerView;
 use super::topic_config::{FlushPolicy, TopicConfig};
 use crate::image::ClusterImage;
 use crate::image::topics::TopicImage;
+use crate::mutant::{Mutant, mutant_is};
 use crate::topic_name::{SCHEMAS, is_internal};
 
 /// How much of what is acknowledged may be unsynced.
@@ -53,7 +54,7 @@ impl SyncLag {
     /// Whether a coordinator's topic with these settings needs `commit` to stay within this lag. Its own `flush.policy` always applies.
     pub fn requires_commit(self, overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> bool {
         let own = SyncLag::of(&TopicConfig::resolve(overrides, broker), false);
-        !overrides.contains_key("flush.policy") && own.min(self) != own
+        !overrides.contains_key("flush.policy") && own.min(self) != own && !mutant_is(Mutant::UnsyncedCoordinators)
     }
 
     fn of(config: &TopicConfig, has_sole_replica: bool) -> SyncLag {

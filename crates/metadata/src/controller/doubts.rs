@@ -20,6 +20,7 @@ use super::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
 use super::soft::Soft;
 use crate::image::ClusterImage;
 use crate::image::topics::PartitionImage;
+use crate::mutant::{Mutant, mutant_is};
 use crate::record::MetadataRecord;
 
 type Key = (TopicId, PartitionIndex);
@@ -145,7 +146,7 @@ impl Doubt {
         // An unfinished copy is still better than a log that is damaged, or empty on a new disk.
         let is_sound = reported(longest).is_some_and(|log| log.condition == INTACT && log.end > 0);
         let is_dispensable = |id| is_sound && !brokers.is_active(id) && partition.is_unfinished_copy(id);
-        let mut awaited = replicas.filter(|id| !is_dispensable(*id));
+        let mut awaited = replicas.filter(|id| !is_dispensable(*id) && (brokers.is_active(*id) || !mutant_is(Mutant::ShortLogElected)));
         let have_all_reported = awaited.all(|id| reported(id).is_some_and(|log| log.end != NOT_OPEN_YET));
         (have_all_reported && brokers.is_active(longest)).then_some(longest)
     }

@@ -15,6 +15,7 @@ use super::partition_change::PartitionChange;
 use crate::image::ClusterImage;
 use crate::image::balancer::PartitionKey;
 use crate::image::topics::PartitionImage;
+use crate::mutant::{Mutant, mutant_is};
 use crate::record::MetadataRecord;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -75,7 +76,10 @@ impl Controller {
             let has_synced = |id| confirmed.get(&id) == Some(&partition.partition_epoch) || pending.legacy_brokers.contains(&id);
             // Unregistered brokers are given up already, and the last broker of a cluster may send no heartbeats.
             let removes_copy = partition.removing_replicas.iter().any(|id| image.broker(*id).is_some());
-            if removes_copy && !partition.target_replicas().filter(|id| partition.isr.contains(id)).all(has_synced) {
+            if removes_copy
+                && !mutant_is(Mutant::RemovedBeforeSync)
+                && !partition.target_replicas().filter(|id| partition.isr.contains(id)).all(has_synced)
+            {
                 return true;
             }
             let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 
 use super::shared_map::SharedMap;
+use crate::mutant::{Mutant, mutant_is};
 use crate::record::{
     LeaderEpochRecord, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
     TopicRecord,
@@ -287,7 +288,9 @@ impl PartitionImage {
     /// Whether completing or cancelling the reassignment would leave this replica as the only one in sync.
     pub fn may_leave_alone(&self, replica: BrokerId) -> bool {
         let is_only_original = |among: &[BrokerId]| among.iter().filter(|id| !self.adding_replicas.contains(id)).eq([&replica]);
-        self.is_reassigning() && (self.target_replicas().eq([replica]) || is_only_original(&self.replicas) || is_only_original(&self.isr))
+        self.is_reassigning()
+            && !mutant_is(Mutant::RemovedBeforeSync)
+            && (self.target_replicas().eq([replica]) || is_only_original(&self.replicas) || is_only_original(&self.isr))
     }
 
     /// The record that creates the partition in this state.

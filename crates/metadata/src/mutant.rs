@@ -1,0 +1,30 @@
+//! Seeded bugs that the simulator of whole nodes must detect. They exist only with the feature `mutants`.
+
+/// One bug each, named after what goes wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mutant {
+    /// A reassignment removes the old replicas as soon as the new ones are in the ISR, synced or not.
+    RemovedBeforeSync,
+    /// Unclean recovery does not wait for replicas that are offline.
+    ShortLogElected,
+    /// The coordinators' topics are not synced for the sake of other topics.
+    UnsyncedCoordinators,
+}
+
+impl Mutant {
+    pub const ALL: [Mutant; 3] = [Mutant::RemovedBeforeSync, Mutant::ShortLogElected, Mutant::UnsyncedCoordinators];
+}
+
+thread_local! {
+    static ENABLED: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+}
+
+/// From now on, nodes that run on this thread have this bug, or none.
+#[cfg(feature = "mutants")]
+pub fn set_mutant(mutant: Option<Mutant>) {
+    ENABLED.set(mutant);
+}
+
+pub(crate) fn mutant_is(mutant: Mutant) -> bool {
+    cfg!(feature = "mutants") && ENABLED.get() == Some(mutant)
+}
