@@ -21,9 +21,10 @@ use crate::topics::{self, EVENTS};
 const STALL_MAX: Duration = Duration::from_secs(20);
 
 /// All replicas are in sync, no node reports a problem, and `dohle status` agrees.
-pub(crate) async fn health(admin: &Admin, cluster: &Cluster) -> Result<()> {
+pub(crate) async fn health(admin: &Admin, shared: &Shared) -> Result<()> {
+    let cluster = &shared.cluster;
     for (name, partition) in partitions(admin).await? {
-        let is_complete = [&partition.replicas, &partition.in_sync].map(Vec::len) == [cluster.replication_factor(); 2];
+        let is_complete = [&partition.replicas, &partition.in_sync].map(Vec::len) == [topics::replication_factor(shared, &name.topic); 2];
         ensure!(is_complete && partition.leader >= 0, "{name} is {partition:?}");
     }
     let quorum = admin.describe_quorum().await?;

@@ -11,7 +11,7 @@ use crate::history::Logs;
 use crate::os::now;
 use crate::plan::Client;
 use crate::time::{TIMEOUT, retry, retry_within, sleep};
-use crate::topics::{ARCHIVE, EVENTS, JOBS};
+use crate::topics::{ARCHIVE, EVENTS, JOBS, METRICS};
 use crate::{audit, balancing, operator, trace};
 
 pub(crate) fn run(shared: &Shared) {
@@ -20,8 +20,6 @@ pub(crate) fn run(shared: &Shared) {
     let admin = cluster.admin();
     balancing::settle(&admin, cluster);
     wait_for_health(shared, &admin);
-    let next_id = shared.history.borrow().next_id();
-    shared.history.borrow_mut().scratch_kept_from = next_id;
     wait_for_progress(shared);
     shared.kill_clients(|client| {
         matches!(
@@ -36,14 +34,18 @@ pub(crate) fn run(shared: &Shared) {
     // Other replicas must have the same contents, and other coordinators must load the same state.
     if let Some((_, log)) = logs.iter().find(|(partition, _)| *partition.topic == *ARCHIVE) {
         let history = &mut *shared.history.borrow_mut();
-        // A deletion that failed may have reached only a follower.
-        history.archive_start_max = log.start.max(history.archive_deletion_max);
+        (history.archive_start_min, history.archive_start_max) = (log.start, log.start);
+        shared.deletions.borrow_mut().disabling_tiering = 0;
     }
-    retry("a reassignment", async || operator::prefer_followers(&admin).await);
-    retry("new leaders", async || operator::elect_preferred(&admin).await);
-    let logs = check_contents(shared, &admin);
-    if shared.clients.contains(&Client::Copier) {
-        shared.check(|history| history.check_copy(&logs));
+    check_search_by_time(shared);
+    for _ in 1..cluster.replication_factor().max(2) {
+        retry("a reassignment", async || operator::prefer_followers(&admin).await);
+        retry("new leaders", async || operator::elect_preferred(&admin).await);
+        let logs = check_contents(shared, &admin);
+        if shared.clients.contains(&Client::Copier) {
+            shared.check(|history| history.check_copy(&logs));
+        }
+        check_search_by_time(shared);
     }
     for step in [flush_step::UPLOAD, flush_step::BACK_UP]
         .into_iter()
@@ -53,6 +55,27 @@ pub(crate) fn run(shared: &Shared) {
         retry("a flush", async || audit::flush(&admin, cluster, flush_step::POLL).await);
     }
     wait_for_health(shared, &admin);
+}
+
+/// The leader's time indexes agree with its records.
+fn check_search_by_time(shared: &Shared) {
+    if !shared.drawn_topics.contains_key(METRICS) {
+        return;
+    }
+    let partition = shared.cluster.partition(METRICS, 0);
+    let records = partition.records();
+    for time in records.iter().step_by(records.len() / 6 + 1).map(|record| record.timestamp_ms) {
+        let expected = records
+            .iter()
+            .find(|record| record.timestamp_ms >= time)
+            .map(|record| record.offset);
+        let found = partition.offset(time);
+        if expected != Some(found) {
+            trace::fail(format!(
+                "wrong offset for a time: {found} of {partition} for {time}, not {expected:?}"
+            ));
+        }
+    }
 }
 
 pub(crate) fn wait_for_progress(shared: &Shared) {
@@ -66,7 +89,7 @@ pub(crate) fn wait_for_progress(shared: &Shared) {
 }
 
 fn wait_for_health(shared: &Shared, admin: &Admin) {
-    retry("a healthy status", async || audit::health(admin, &shared.cluster).await);
+    retry("a healthy status", async || audit::health(admin, shared).await);
 }
 
 pub(crate) fn check_contents(shared: &Shared, admin: &Admin) -> Logs {

@@ -6,7 +6,7 @@ mod streams;
 mod supervisor;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -14,7 +14,10 @@ use anyhow::Result;
 use bytes::Bytes;
 use dohle_client::{Admin, Consumer, ConsumerRecord, Properties};
 
+use crate::deletions::Deletions;
+use crate::durability::Durability;
 use crate::history::{Checked, History, RecordId};
+use crate::losses::Losses;
 use crate::os::{self, MachineId};
 use crate::plan::Client;
 use crate::{Cluster, WorkloadOptions, status, trace};
@@ -30,6 +33,10 @@ pub(crate) struct Shared {
     pub(crate) cluster: Cluster,
     pub(crate) clients: Vec<Client>,
     pub(crate) options: WorkloadOptions,
+    /// The topics that have settings of their own. Only these may lose records to faults.
+    pub(crate) drawn_topics: BTreeMap<String, Durability>,
+    losses: RefCell<Losses>,
+    pub(crate) deletions: RefCell<Deletions>,
     applications: RefCell<Vec<supervisor::Application>>,
     copiers_are_classic: bool,
     pub(crate) history: RefCell<History>,
@@ -42,11 +49,19 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(cluster: &Cluster, clients: &[Client], options: WorkloadOptions) -> Rc<Shared> {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        clients: &[Client],
+        options: WorkloadOptions,
+        drawn_topics: BTreeMap<String, Durability>,
+    ) -> Rc<Shared> {
         let shared = Rc::new(Shared {
             cluster: cluster.clone(),
             clients: clients.to_vec(),
             options,
+            drawn_topics,
+            losses: RefCell::default(),
+            deletions: RefCell::default(),
             applications: RefCell::default(),
             copiers_are_classic: os::below(2) == 0,
             leader: Cell::new(*cluster.brokers().end()),
@@ -56,6 +71,17 @@ impl Shared {
         });
         supervisor::start(Rc::clone(&shared));
         shared
+    }
+
+    /// Tells the checker what faults and operators have destroyed by now.
+    pub(crate) fn inspect_disks(&self) {
+        self.losses.borrow_mut().update(self);
+        self.deletions.borrow_mut().update(self);
+    }
+
+    /// Forgets the faults before a restore, which has its own rules.
+    pub(crate) fn forget_losses(&self) {
+        self.losses.take();
     }
 
     /// Fails the run at a violation.
@@ -116,12 +142,15 @@ fn value_of(id: RecordId) -> Bytes {
     id.to_be_bytes().repeat(if id.is_multiple_of(11) { 200 } else { 1 + id % 5 }).into()
 }
 
-/// Fails the run unless the value is intact.
-pub(crate) fn id_of(record: &ConsumerRecord) -> RecordId {
-    let value = record.value.as_deref().unwrap_or_default();
+/// `None` unless the value is intact.
+pub(crate) fn id_in(value: &[u8]) -> Option<RecordId> {
     let id = value.first_chunk().map(|bytes| RecordId::from_be_bytes(*bytes));
     id.filter(|id| value_of(*id) == value)
-        .unwrap_or_else(|| trace::fail(format!("corrupt record: {record:?}")))
+}
+
+/// Fails the run unless the value is intact.
+pub(crate) fn id_of(record: &ConsumerRecord) -> RecordId {
+    id_in(record.value.as_deref().unwrap_or_default()).unwrap_or_else(|| trace::fail(format!("corrupt record: {record:?}")))
 }
 
 async fn think(max_ms: usize) {

@@ -85,7 +85,10 @@ impl Cluster {
     #[track_caller]
     pub fn replace_disk(&self, id: MachineId, disk: FaultyDisk) {
         self.inject_open_ended(id, NodeFault::ReplaceDisk);
-        self.node(id).disk = disk;
+        let mut node = self.node(id);
+        node.disk = disk;
+        // The script knows what that loses, so the checker excuses nothing.
+        node.disk_changes.pop();
     }
 
     /// Freezes a node until [`Cluster::resume`], as SIGSTOP does.

@@ -1,17 +1,21 @@
-//! The checker. It knows only what clients have sent and were told, and compares that with what they read.
+//! The checker. It compares what clients have sent and were told with what they read.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use dohle_client::TopicPartition;
 use dohle_sim_core::violation::{Violation, demand};
 
-use crate::topics::{ARCHIVE, COPY, EVENTS, JOBS, SCRATCH, TABLE};
+use crate::os::now;
+use crate::topics::{ALL, ARCHIVE, COPY, EVENTS, SCRATCH, TABLE, TRACES, TRACES_RETENTION};
 
 /// Records are numbered in the order in which they were sent. The number determines the key and the value.
 pub(crate) type RecordId = usize;
+/// A record with its offset.
+pub(crate) type Placed = (i64, RecordId);
 pub(crate) type TransactionId = usize;
 pub(crate) type Checked = Result<(), Violation>;
 pub(crate) type Logs = BTreeMap<TopicPartition, Log>;
@@ -21,7 +25,7 @@ pub(crate) type Logs = BTreeMap<TopicPartition, Log>;
 pub(crate) struct Log {
     pub(crate) start: i64,
     pub(crate) end: i64,
-    pub(crate) records: Vec<(i64, RecordId)>,
+    pub(crate) records: Vec<Placed>,
 }
 
 pub(crate) fn key_of(id: RecordId) -> usize {
@@ -42,6 +46,9 @@ struct Record {
     partition: TopicPartition,
     producer: u64,
     transaction: Option<TransactionId>,
+    sent_at: Duration,
+    /// The offsets below this one had been deleted when it was sent.
+    offset_min: i64,
     /// Known once it was acknowledged or read.
     offset: Option<i64>,
     is_acknowledged: bool,
@@ -52,6 +59,10 @@ struct Record {
 #[derive(Debug, Default)]
 pub(crate) struct History {
     records: Vec<Record>,
+    /// Faults have destroyed these. A response that was in flight may still report or restore one.
+    written_off: BTreeSet<Placed>,
+    /// A record can seem this much older than it is.
+    pub(crate) clock_skew_max: Duration,
     pub(crate) transactions: Vec<Transaction>,
     /// What the members of the consumer group and the share group have received.
     pub(crate) consumed: BTreeSet<RecordId>,
@@ -65,9 +76,7 @@ pub(crate) struct History {
     /// The start of [`ARCHIVE`] is between what DeleteRecords has confirmed and what operators have allowed.
     pub(crate) archive_start_min: i64,
     pub(crate) archive_start_max: i64,
-    /// The highest offset in any DeleteRecords request.
-    pub(crate) archive_deletion_max: i64,
-    /// Earlier records of [`SCRATCH`] may have gone to a topic that was being deleted.
+    /// Earlier records of [`SCRATCH`] may have gone to an earlier topic of that name.
     pub(crate) scratch_kept_from: RecordId,
 }
 
@@ -83,6 +92,8 @@ impl History {
 
     pub(crate) fn send(&mut self, partition: TopicPartition, producer: u64, transaction: Option<TransactionId>) -> RecordId {
         self.records.push(Record {
+            sent_at: now(),
+            offset_min: if *partition.topic == *ARCHIVE { self.archive_start_min } else { 0 },
             partition,
             producer,
             transaction,
@@ -98,8 +109,42 @@ impl History {
         self.locate(id, offset)
     }
 
+    /// The record need not be at this offset any more. If its producer retries, it must be at the next one.
+    pub(crate) fn write_off(&mut self, (offset, id): Placed) {
+        self.written_off.insert((offset, id));
+        self.records[id].offset.take_if(|known| *known == offset);
+    }
+
+    /// The records of a partition that were acknowledged or read.
+    pub(crate) fn placed_in(&self, partition: &TopicPartition) -> impl Iterator<Item = Placed> {
+        let records = self
+            .records
+            .iter()
+            .enumerate()
+            .filter(move |(_, record)| record.partition == *partition);
+        records.filter_map(|(id, record)| Some((record.offset?, id)))
+    }
+
+    fn may_be_older_than(&self, record: &Record, age: Duration) -> bool {
+        record.sent_at + age <= now() + self.clock_skew_max
+    }
+
+    /// The offset up to which a retention time of `age` may delete a topic with one partition.
+    pub(crate) fn first_offset_younger_than(&self, topic: &str, age: Duration) -> i64 {
+        let records = self.records.iter().filter(|record| *record.partition.topic == *topic);
+        let young = records.clone().filter(|record| !self.may_be_older_than(record, age));
+        young.filter_map(|record| record.offset).min().unwrap_or(records.count() as i64)
+    }
+
     fn locate(&mut self, id: RecordId, offset: i64) -> Checked {
         let record = &mut self.records[id];
+        demand!(
+            offset >= record.offset_min,
+            "deleted offset is used again: {offset} for {id} {record:?}"
+        );
+        if self.written_off.contains(&(offset, id)) {
+            return Ok(());
+        }
         let known = *record.offset.get_or_insert(offset);
         demand!(
             known == offset,
@@ -155,6 +200,7 @@ impl History {
                     .rev()
                     .any(|(later, other)| *later > offset && key_of(*other) == key_of(id)),
                 ARCHIVE => offset < log.start,
+                TRACES => offset < log.start && self.may_be_older_than(record, TRACES_RETENTION),
                 SCRATCH => id < self.scratch_kept_from,
                 _ => false,
             };
@@ -181,6 +227,8 @@ impl History {
         demand!(log.records.is_sorted_by(|a, b| a.0 < b.0), "offsets out of order: {partition}");
         let mut latest = BTreeMap::new();
         for &(offset, id) in &log.records {
+            // It has survived, so it must stay.
+            self.written_off.remove(&(offset, id));
             self.read(partition, offset, id)?;
             if self.records[id].is_acknowledged {
                 let previous = latest.insert(self.records[id].producer, id);
@@ -238,11 +286,7 @@ impl History {
     /// Checks that a restore has lost only what docs/operating/restore.md allows, and writes that off. [`EVENTS`] may lose the ends of its
     /// partitions and whole transactions, but no record before `kept_before`.
     pub(crate) fn check_restored(&mut self, logs: &Logs, kept_before: RecordId) -> Checked {
-        let restored = BTreeSet::from_iter(
-            [EVENTS, TABLE, JOBS, ARCHIVE, SCRATCH]
-                .into_iter()
-                .flat_map(|topic| ids_in(logs, topic)),
-        );
+        let restored = BTreeSet::from_iter(ALL.into_iter().filter(|topic| *topic != COPY).flat_map(|topic| ids_in(logs, topic)));
         let transactions = BTreeSet::from_iter(restored.iter().filter_map(|id| self.records[*id].transaction));
         for (id, record) in self.records.iter().enumerate() {
             let Some(offset) = record

@@ -12,6 +12,8 @@ use dohle_node::config::{NodeConfig, Overrides};
 use dohle_storage::FaultyDisk;
 use tokio_util::sync::CancellationToken;
 
+use crate::damage::Damage;
+use crate::losses::DiskChange;
 use crate::os::{self, DiskSteps, MachineId, Mounts, Pid, Slowdown, Volume, now};
 use crate::plan::NodeFault;
 use crate::trace;
@@ -49,6 +51,12 @@ pub(crate) struct Node {
     pub(crate) pid: Pid,
     /// Since when the supervisor has seen no process.
     pub(crate) down_since: Option<Duration>,
+    /// The faults that the checker has not accounted for yet.
+    pub(crate) disk_changes: Vec<DiskChange>,
+    /// Applied just before the next start.
+    pub(crate) damage: Option<Damage>,
+    /// No start has completed since the last damage. More of it could destroy both files that have a log's topic id.
+    is_damaged: bool,
     has_started: Rc<Cell<bool>>,
     stop: CancellationToken,
     down_until: Duration,
@@ -76,6 +84,18 @@ impl Node {
 
     pub(crate) fn process_name(&self) -> String {
         format!("node {}", self.id)
+    }
+
+    pub(crate) fn log_dirs(&self) -> Vec<String> {
+        self.volumes.iter().map(|volume| volume.root.clone()).collect()
+    }
+
+    pub(crate) fn fail_log_dir(&self, dir: usize) {
+        use dohle_storage::disk::Operation::{Allocate, Open, Read, Remove, Rename, Sync, SyncDir, SyncFileSystem, Write};
+        for operation in [Allocate, Open, Read, Remove, Rename, Sync, SyncDir, SyncFileSystem, Write] {
+            self.disk
+                .fail(operation, &self.volumes[dir].root, std::io::ErrorKind::Other, u64::MAX);
+        }
     }
 
     /// Applies a change of the disk or of its volumes.
@@ -109,9 +129,13 @@ impl Node {
             return;
         }
         self.down_since = None;
-        self.has_started.set(false);
+        self.is_damaged &= !self.has_started.replace(false);
         self.mount();
         self.disk.clear_faults();
+        if let Some(damage) = self.damage.take_if(|_| !self.is_damaged) {
+            self.is_damaged = true;
+            damage.apply(&self.disk, &self.log_dirs());
+        }
         self.disk.attach(Arc::new(DiskSteps::default()));
         (self.stop, self.down_until) = (CancellationToken::new(), now() + RESTART_DELAY);
         let main = run(
@@ -139,11 +163,14 @@ impl Node {
             NodeFault::PowerCut | NodeFault::ReplaceDisk => {
                 os::with(|os| os.machines[self.id].off_until = self.down_until.max(until));
                 self.inject(NodeFault::Crash, until);
+                let before = self.disk.clone();
                 self.disk = match os::with(|os| os.random.draw()) {
                     _ if fault == NodeFault::ReplaceDisk => FaultyDisk::new(),
                     seed if seed.is_multiple_of(2) => self.disk.crash(seed),
                     seed => self.disk.crash_with_torn_sectors(seed),
                 };
+                let after = (fault == NodeFault::PowerCut).then(|| self.disk.clone());
+                self.disk_changes.push(DiskChange { before, after });
             }
             NodeFault::Pause => os::with(|os| os.pause(self.pid, until)),
             NodeFault::FullDisk => {
@@ -159,6 +186,10 @@ impl Node {
                 self.power_cycle_at = Some(until);
             }
             NodeFault::FailDisk(_) => {}
+            NodeFault::FailLogDir(dir) => {
+                self.fail_log_dir(dir % self.volumes.len());
+                self.power_cycle_at.get_or_insert(until);
+            }
         }
     }
 }

@@ -7,15 +7,14 @@ use anyhow::{Result, ensure};
 use dohle_client::admin::configs::{ConfigChange, Resource};
 use dohle_client::admin::elections::Election;
 use dohle_client::admin::entity_configs::EntityType;
-use dohle_client::cluster_metadata::{ClusterMetadata, Leader, Partition};
+use dohle_client::cluster_metadata::Partition;
 use dohle_client::{Admin, TopicPartition};
 use dohle_protocol::ErrorCode;
-use dohle_protocol::messages::metadata::MetadataRequest;
 
 use crate::clients::{SHARE_GROUP, Shared};
 use crate::plan::Operation;
 use crate::topics::{self, ARCHIVE, EVENTS, SCRATCH};
-use crate::{Cluster, balancing, os, trace};
+use crate::{Cluster, balancing, deletions, os, trace};
 
 const PARTITIONS_MAX: usize = 6;
 
@@ -59,7 +58,14 @@ pub(crate) fn set(key: &str, value: &str) -> [ConfigChange; 1] {
 pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> {
     let (admin, archive) = (shared.admin().await?, Resource::Topic(ARCHIVE.to_owned()));
     match operation {
-        Operation::Reassign => reassign(&admin, &shared.cluster).await?,
+        Operation::Reassign => reassign(&admin, &shared).await?,
+        Operation::CancelReassignments => {
+            let moving = admin.list_reassignments(None).await?.into_keys();
+            admin
+                .alter_reassignments(&moving.map(|partition| (partition, None)).collect())
+                .await?;
+        }
+        Operation::MoveBetweenLogDirs => move_between_log_dirs(&admin, &shared.cluster).await?,
         Operation::ElectLeaders => drop(admin.elect_leaders(Election::Preferred, None).await?),
         Operation::InstructBalancer => balancing::instruct(&admin, &shared.cluster).await?,
         Operation::AddPartition => {
@@ -77,23 +83,19 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
             }
             create(&admin, &shared, SCRATCH).await?;
         }
-        Operation::DeleteRecords => {
-            let before = os::below(shared.history.borrow().acknowledged_in(ARCHIVE).len() + 1) as i64;
-            raise(&mut shared.history.borrow_mut().archive_start_max, before);
-            raise(&mut shared.history.borrow_mut().archive_deletion_max, before);
-            let partition = TopicPartition::new(ARCHIVE, 0);
-            let leader = admin.cluster().leader(&partition).await?;
-            let results = admin.delete_records(&BTreeMap::from([(partition, before)])).await;
-            results.into_values().try_for_each(|result| result.map(drop))?;
-            // Otherwise a replica that has missed the deletion may be elected.
-            if is_at_min_isr(&admin, &shared.cluster, leader).await? {
-                raise(&mut shared.history.borrow_mut().archive_start_min, before);
-                trace::count("operator: deleted records for good");
-            }
-        }
+        Operation::DeleteRecords => delete_records(&admin, &shared).await?,
         Operation::DisableTiering => {
-            shared.history.borrow_mut().archive_start_max = i64::MAX;
-            admin.alter_configs(&archive, &set("remote.storage.enable", "false")).await?;
+            shared.deletions.borrow_mut().disabling_tiering += 1;
+            let result = admin.alter_configs(&archive, &set("remote.storage.enable", "false")).await;
+            deletions::allow_end_of_tiering(&shared);
+            if result
+                .as_ref()
+                .err()
+                .is_none_or(|error| error.code() == Some(ErrorCode::InvalidConfig))
+            {
+                shared.deletions.borrow_mut().disabling_tiering -= 1;
+            }
+            result?;
         }
         Operation::EnableTiering => admin.alter_configs(&archive, &set("remote.storage.enable", "true")).await?,
     }
@@ -102,16 +104,27 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
     Ok(())
 }
 
-/// Whether `leader` still leads the archive, with enough replicas in sync. The metadata of other brokers may be outdated.
-async fn is_at_min_isr(admin: &Admin, cluster: &Cluster, leader: Leader) -> Result<bool> {
-    let request = MetadataRequest {
-        topics: None,
-        ..MetadataRequest::default()
-    };
-    let metadata = ClusterMetadata::empty().updated(admin.cluster().call_node(leader.node, &request).await?);
-    let partition = metadata.topic(ARCHIVE).and_then(|topic| topic.partitions.first());
-    let min = cluster.setting("min.insync.replicas").unwrap_or_default().parse::<usize>()?;
-    Ok(partition.is_some_and(|partition| partition.leader_epoch == leader.epoch && partition.in_sync.len() >= min))
+/// Often deletes all records, which puts the start above what is synced.
+async fn delete_records(admin: &Admin, shared: &Shared) -> Result<()> {
+    let partition = TopicPartition::new(ARCHIVE, 0);
+    let end = shared.history.borrow().placed_in(&partition).max().map_or(0, |(last, _)| last + 1);
+    let before = end.min(os::below(2 * end as usize + 1) as i64);
+    raise(&mut shared.history.borrow_mut().archive_start_max, before);
+    let results = admin.delete_records(&BTreeMap::from([(partition, before)])).await;
+    results.into_values().try_for_each(|result| result.map(drop))?;
+    raise(&mut shared.history.borrow_mut().archive_start_min, before);
+    Ok(())
+}
+
+/// Moves the replicas of one broker to random log directories.
+async fn move_between_log_dirs(admin: &Admin, cluster: &Cluster) -> Result<()> {
+    let broker = cluster.brokers().start() + os::below(cluster.brokers().count());
+    let dirs = cluster.log_dirs(broker);
+    let mut replicas = partitions(admin).await?;
+    replicas.retain(|_, partition| partition.replicas.contains(&(broker as i32)));
+    let targets = replicas.into_keys().map(|name| (name, dirs[os::below(dirs.len())].clone()));
+    let results = admin.alter_replica_log_dirs(broker as i32, &targets.collect()).await?;
+    Ok(results.into_values().collect::<Result<(), _>>()?)
 }
 
 fn raise(bound: &mut i64, to: i64) {
@@ -119,11 +132,12 @@ fn raise(bound: &mut i64, to: i64) {
 }
 
 /// Moves about half of all partitions to random brokers.
-async fn reassign(admin: &Admin, cluster: &Cluster) -> Result<()> {
+async fn reassign(admin: &Admin, shared: &Shared) -> Result<()> {
     let mut targets = BTreeMap::new();
     for partition in partitions(admin).await?.into_keys().filter(|_| os::below(2) == 0) {
-        let mut brokers = Vec::from_iter(cluster.brokers());
-        let replicas = (0..cluster.replication_factor()).map(|_| brokers.swap_remove(os::below(brokers.len())) as i32);
+        let mut brokers = Vec::from_iter(shared.cluster.brokers());
+        let replicas =
+            (0..topics::replication_factor(shared, &partition.topic)).map(|_| brokers.swap_remove(os::below(brokers.len())) as i32);
         targets.insert(partition, Some(replicas.collect()));
     }
     Ok(admin
@@ -133,13 +147,13 @@ async fn reassign(admin: &Admin, cluster: &Cluster) -> Result<()> {
         .collect::<Result<(), _>>()?)
 }
 
-/// Makes a follower the preferred leader of each partition.
+/// Makes the replica with the next higher id the preferred leader of each partition, so that all lead in turn.
 pub(crate) async fn prefer_followers(admin: &Admin) -> Result<()> {
     let targets = partitions(admin)
         .await?
         .into_iter()
         .map(|(name, Partition { mut replicas, leader, .. })| {
-            replicas.sort_by_cached_key(|id| (*id == leader, os::below(100)));
+            replicas.sort_by_key(|id| (*id <= leader, *id));
             (name, Some(replicas))
         });
     Ok(admin

@@ -1,13 +1,17 @@
 //! What a run consists of: a cluster, its clients and a schedule of faults. A seed draws a plan, and a plan determines a run.
 
 mod draw;
+mod topics;
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use crate::balancing::Balancing;
+use crate::damage::{Files, Harm};
+use crate::durability::Durability;
 use crate::mirror::MirrorPlan;
 use crate::os::{LAST, MachineId, STORE};
 
@@ -23,6 +27,11 @@ pub(crate) struct Plan {
     pub(crate) brokers: usize,
     /// `log.flush.policy`.
     pub(crate) flush_policy: Option<String>,
+    /// A topic without an entry has up to three replicas, and must lose nothing.
+    #[serde(default)]
+    pub(crate) topics: BTreeMap<String, Durability>,
+    /// Of each broker; one by default.
+    pub(crate) log_dirs: Option<usize>,
     pub(crate) balancing: Option<Balancing>,
     pub(crate) latency_ms: u64,
     pub(crate) mirror: Option<MirrorPlan>,
@@ -74,6 +83,8 @@ pub enum Action {
     /// Strikes the broker that has acknowledged the latest record.
     Leader(NodeFault),
     AllNodes(NodeFault),
+    /// Stops a node, in order or not, and damages files before it starts again.
+    Damage(MachineId, Files, Harm),
     /// Cuts a link in one direction.
     Cut(MachineId, MachineId),
     Isolate(MachineId),
@@ -103,6 +114,8 @@ pub enum NodeFault {
     SlowDisk(u32),
     /// The disk fails after this many operations. At the end of the step the machine is power-cycled.
     FailDisk(u32),
+    /// One log directory fails, counted modulo their number. At the end of the step the machine is power-cycled.
+    FailLogDir(usize),
     ReplaceDisk,
 }
 
@@ -110,6 +123,8 @@ pub enum NodeFault {
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum Operation {
     Reassign,
+    CancelReassignments,
+    MoveBetweenLogDirs,
     ElectLeaders,
     /// Starts or ends a drain, a maintenance or a rebalance.
     InstructBalancer,
@@ -147,9 +162,15 @@ impl Plan {
         ensure!(self.clients.contains(&Client::Producer), "clients must include a Producer");
         ensure!(self.tiered || self.restore_after_ms.is_none(), "restore_after_ms needs tiered");
         ensure!(self.steps.is_sorted_by_key(|step| step.at_ms), "steps must be sorted by at_ms");
+        ensure!(
+            self.log_dirs.is_none_or(|count| (1..=9).contains(&count)),
+            "log_dirs must be 1 to 9"
+        );
+        self.validate_topics()?;
         for Step { action, .. } in &self.steps {
             let exists = match *action {
                 Action::Node(id, _) => nodes.contains(&id) || self.mirror_ids().contains(&id),
+                Action::Damage(id, ..) => nodes.contains(&id),
                 Action::SwapAddresses(one, other) => nodes.contains(&one) && nodes.contains(&other),
                 Action::Cut(from, to) => from.max(to) <= LAST,
                 Action::Isolate(id) | Action::SlowNetwork(id, _) | Action::ResetConnections(id) | Action::SkewClock(id, _) => id <= LAST,
@@ -166,7 +187,7 @@ impl Plan {
 
     /// JSON with one step per line.
     pub(crate) fn to_json(&self) -> String {
-        let json = serde_json::to_string(self).expect("a plan has no maps");
+        let json = serde_json::to_string(self).expect("its keys are strings");
         json.replace("{\"at_ms\"", "\n  {\"at_ms\"")
     }
 }

@@ -20,6 +20,7 @@ pub(crate) fn reduce(mut plan: Plan, mut runs_max: u32, mut fails: impl FnMut(&P
     // First what makes the other runs cheaper.
     attempt(&mut plan, &|plan| plan.restore_after_ms = None)?;
     attempt(&mut plan, &|plan| plan.tiered = false)?;
+    attempt(&mut plan, &|plan| plan.log_dirs = None)?;
     let mut clients = plan.clients.clone();
     clients.dedup();
     for client in clients {

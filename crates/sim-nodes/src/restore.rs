@@ -32,6 +32,7 @@ pub(crate) fn run(shared: &Shared, delay: Duration) -> bool {
     };
     sleep(delay);
     shared.kill_clients(|_| true);
+    shared.forget_losses();
     let cluster = &shared.cluster;
     cluster.nodes().for_each(|id| cluster.replace_disk(id, FaultyDisk::new()));
     sleep(DOWNTIME);

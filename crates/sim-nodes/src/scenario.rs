@@ -17,7 +17,8 @@ pub(crate) fn run(plan: &Plan) {
         is_restorable: plan.restore_after_ms.is_some(),
         mirror: plan.mirror.map(|mirror| builder(plan, mirror.nodes).start()),
     };
-    let mut load = Workload::start_with(&cluster, &plan.clients, options);
+    let mut load = Workload::start_on_topics(&cluster, &plan.clients, options, plan.topics.clone());
+    load.fragile_topics = plan.fragile_topics();
     load.play(&Vec::from_iter(
         plan.steps.iter().map(|step| (step.at_ms, step.for_ms, step.action)),
     ));
@@ -35,7 +36,11 @@ pub(crate) fn run(plan: &Plan) {
 }
 
 fn builder(plan: &Plan, nodes: usize) -> ClusterBuilder {
-    let mut builder = Cluster::builder(nodes).short_intervals();
+    let mut builder = Cluster::builder(nodes)
+        .short_intervals()
+        .log_dirs(plan.log_dirs.unwrap_or(1))
+        .disk_bytes(1 << 30)
+        .set("log.index.interval.bytes", "200");
     for (key, value) in plan.balancing.iter().flat_map(|balancing| balancing.settings()) {
         builder = builder.set(key, &value);
     }

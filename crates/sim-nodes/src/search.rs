@@ -71,7 +71,7 @@ fn search(arguments: &Arguments) -> Result<bool> {
     for seed in first_seed..=u64::MAX {
         let mut plan = match &arguments.plan {
             Some(path) => read_plan(path)?,
-            None if arguments.mirror => mirror::draw(seed, arguments.fault_seconds),
+            None if arguments.mirror => mirror::draw(seed, arguments.fault_seconds).with_drawn_topics(),
             None => Plan::draw(seed, arguments.fault_seconds),
         };
         plan.mutants.extend_from_slice(&arguments.mutants);

@@ -1,5 +1,7 @@
 //! The topics of a run. Each has its own rule for which records may disappear.
 
+use std::time::Duration;
+
 use dohle_client::admin::topics::NewTopic;
 
 use crate::clients::Shared;
@@ -17,6 +19,14 @@ pub(crate) const ARCHIVE: &str = "archive";
 pub(crate) const SCRATCH: &str = "scratch";
 /// The copiers' output: each record of [`EVENTS`] exactly once.
 pub(crate) const COPY: &str = "copy";
+/// Keeps everything, and is searched by time. No group or transaction uses it, so it can have any settings.
+pub(crate) const METRICS: &str = "metrics";
+/// Loses its oldest records to `retention.ms`.
+pub(crate) const TRACES: &str = "traces";
+pub(crate) const ALL: [&str; 8] = [EVENTS, TABLE, JOBS, ARCHIVE, SCRATCH, COPY, METRICS, TRACES];
+
+pub(crate) const ARCHIVE_LOCAL_RETENTION: Duration = Duration::from_secs(40);
+pub(crate) const TRACES_RETENTION: Duration = Duration::from_secs(40);
 
 /// The topics that a workload needs.
 pub(crate) fn of(shared: &Shared) -> Vec<&'static str> {
@@ -26,25 +36,45 @@ pub(crate) fn of(shared: &Shared) -> Vec<&'static str> {
     topics.extend((shared.cluster.is_tiered() || has(Operation::DeleteRecords)).then_some(ARCHIVE));
     topics.extend(has(Operation::RecreateTopic).then_some(SCRATCH));
     topics.extend(shared.clients.contains(&Client::Copier).then_some(COPY));
+    topics.extend([METRICS, TRACES].into_iter().filter(|name| shared.drawn_topics.contains_key(*name)));
     topics
 }
 
+pub(crate) fn replication_factor(shared: &Shared, name: &str) -> usize {
+    shared
+        .drawn_topics
+        .get(name)
+        .map_or(shared.cluster.replication_factor(), |topic| topic.replicas)
+}
+
 pub(crate) fn definition(shared: &Shared, name: &str) -> NewTopic {
-    let mut configs = Vec::from_iter((name == TABLE).then_some(("cleanup.policy", "compact")));
+    let mut configs = Vec::new();
+    let mut set = |key: &str, value: &dyn ToString| configs.push((key.to_owned(), value.to_string()));
+    match name {
+        TABLE => set("cleanup.policy", &"compact"),
+        TRACES => set("retention.ms", &TRACES_RETENTION.as_millis()),
+        _ => {}
+    }
+    if let Some(topic) = shared.drawn_topics.get(name) {
+        set("min.insync.replicas", &topic.min_isr);
+        topic.flush_policy.iter().for_each(|policy| set("flush.policy", policy));
+    }
     // A restore refuses to abort transactions that compaction has relied on.
     if shared.cluster.is_tiered() && name != JOBS && (name != TABLE || !shared.options.is_restorable) {
-        let local_ms = if name == ARCHIVE { "40000" } else { "5000" };
-        configs.extend([
-            ("remote.storage.enable", "true"),
-            ("local.retention.ms", local_ms),
-            ("remote.log.delete.on.disable", "true"),
-        ]);
+        let local_ms = if name == ARCHIVE {
+            ARCHIVE_LOCAL_RETENTION.as_millis()
+        } else {
+            5_000
+        };
+        set("remote.storage.enable", &true);
+        set("local.retention.ms", &local_ms);
+        set("remote.log.delete.on.disable", &true);
     }
     NewTopic {
         name: name.to_owned(),
         partitions: Some(if matches!(name, EVENTS | COPY) { 2 } else { 1 }),
-        replication_factor: Some(shared.cluster.replication_factor() as i16),
+        replication_factor: Some(replication_factor(shared, name) as i16),
         assignment: Vec::new(),
-        configs: configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        configs,
     }
 }

@@ -1,9 +1,12 @@
 //! Clients that work in the background of a script, and the check of their history.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::clients::Shared;
+use crate::damage::Damage;
+use crate::durability::Durability;
 use crate::os::{self, CLIENTS, MachineId, Pid, now};
 use crate::plan::{Action, Client, NodeFault, Operation};
 use crate::time::{millis, retry, secs, sleep};
@@ -31,6 +34,8 @@ pub struct Workload {
     shared: Rc<Shared>,
     operators: Vec<Pid>,
     is_restored: bool,
+    /// The topics whose segments are never damaged.
+    pub(crate) fragile_topics: Vec<String>,
 }
 
 impl Workload {
@@ -43,8 +48,18 @@ impl Workload {
     /// Like [`Workload::start`], with options.
     #[track_caller]
     pub fn start_with(cluster: &Cluster, clients: &[Client], options: WorkloadOptions) -> Workload {
+        Workload::start_on_topics(cluster, clients, options, BTreeMap::new())
+    }
+
+    #[track_caller]
+    pub(crate) fn start_on_topics(
+        cluster: &Cluster,
+        clients: &[Client],
+        options: WorkloadOptions,
+        topics: BTreeMap<String, Durability>,
+    ) -> Workload {
         assert!(clients.contains(&Client::Producer), "the clients must include a Producer");
-        let shared = Shared::new(cluster, clients, options);
+        let shared = Shared::new(cluster, clients, options, topics);
         retry("the topics", async || operator::set_up(&shared).await);
         if shared.options.mirror.is_some() {
             mirror::create(&shared);
@@ -55,6 +70,7 @@ impl Workload {
             shared,
             operators: Vec::new(),
             is_restored: false,
+            fragile_topics: Vec::new(),
         }
     }
 
@@ -89,9 +105,12 @@ impl Workload {
         let start = now();
         let mut end = start;
         for &(at_ms, for_ms, action) in steps {
-            sleep((start + millis(at_ms)).saturating_sub(now()));
+            if start + millis(at_ms) > now() {
+                sleep(start + millis(at_ms) - now());
+            }
             let duration = millis(for_ms.max(1));
             self.inject(action, duration);
+            self.shared.inspect_disks();
             end = end.max(now() + duration);
         }
         sleep(end.saturating_sub(now()));
@@ -104,6 +123,15 @@ impl Workload {
             Action::Node(id, fault) => self.shared.mirror().inject(id, fault, duration),
             Action::Leader(fault) => self.inject(Action::Node(self.leader(), fault), duration),
             Action::AllNodes(fault) => cluster.nodes().for_each(|id| cluster.inject(id, fault, duration)),
+            Action::Damage(id, files, harm) => {
+                let spared_topics = self.fragile_topics.clone();
+                cluster.node(id).damage = Some(Damage {
+                    files,
+                    harm,
+                    spared_topics,
+                });
+                cluster.inject(id, [NodeFault::Shutdown, NodeFault::Crash][os::below(2)], duration);
+            }
             Action::Cut(from, to) => network::cut_one_way_for(from, to, duration),
             Action::Isolate(id) => network::isolate_for(id, duration),
             Action::SlowNetwork(id, max_ms) => network::slow_down_for(id, millis(max_ms.into()), duration),
@@ -111,6 +139,8 @@ impl Workload {
             Action::SkewClock(id, ms) => {
                 trace::line(format_args!("sets the clock of {id} {ms} ms ahead"));
                 os::with(|os| os.machines[id].clock_skew = millis(ms.into()));
+                let history = &mut *self.shared.history.borrow_mut();
+                history.clock_skew_max = history.clock_skew_max.max(millis(ms.into()));
             }
             Action::SwapAddresses(one, other) => {
                 cluster.inject(one, NodeFault::Crash, duration / 4);
@@ -136,7 +166,7 @@ impl Workload {
         restore::run(&self.shared, delay)
     }
 
-    /// Waits until the cluster is healthy, stops the clients, and checks their history against the logs of two replicas in turn.
+    /// Waits until the cluster is healthy, stops the clients, and checks their history against the logs of all replicas in turn.
     pub fn check(mut self) {
         if !self.is_restored {
             self.end_faults();

@@ -20,6 +20,7 @@ pub(super) struct Application {
 
 pub(super) fn start(shared: Rc<Shared>) {
     spawn_supervisor(move || {
+        shared.inspect_disks();
         for application in shared.applications.borrow_mut().iter_mut() {
             if application.down_until <= now() && !os::with(|os| os.is_running(application.pid)) {
                 let Application { client, index, .. } = *application;

@@ -1,10 +1,8 @@
 //! The log directories of a cluster's nodes. `dir` is an index into [`Cluster::log_dirs`].
 
-use std::io::ErrorKind;
 use std::path::Path;
 
 use dohle_storage::Disk;
-use dohle_storage::disk::Operation::{Allocate, Open, Read, Remove, Rename, Sync, SyncDir, SyncFileSystem, Write};
 
 use super::Cluster;
 use crate::{MachineId, trace};
@@ -13,7 +11,7 @@ impl Cluster {
     /// The paths of a node's log directories. The first is [`DATA_DIR`](crate::DATA_DIR), which also holds the metadata log.
     #[track_caller]
     pub fn log_dirs(&self, id: MachineId) -> Vec<String> {
-        self.node(id).volumes.iter().map(|volume| volume.root.clone()).collect()
+        self.node(id).log_dirs()
     }
 
     /// Sets the size of a log directory's file system.
@@ -49,8 +47,6 @@ impl Cluster {
     #[track_caller]
     pub fn fail_log_dir(&self, id: MachineId, dir: usize) {
         trace::line(format_args!("fails disk {dir} of node {id}"));
-        for operation in [Allocate, Open, Read, Remove, Rename, Sync, SyncDir, SyncFileSystem, Write] {
-            self.disk(id).fail(operation, &self.log_dirs(id)[dir], ErrorKind::Other, u64::MAX);
-        }
+        self.node(id).fail_log_dir(dir);
     }
 }

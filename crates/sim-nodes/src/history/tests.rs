@@ -91,3 +91,33 @@ fn a_task_has_one_owner_per_epoch() {
     assert_eq!(history.task_owners[&0].0, "second");
     assert_eq!(kind(history.assign_task(0, "first", 3)), "task with two owners");
 }
+
+#[test]
+fn only_a_record_that_was_written_off_may_be_missing_and_only_until_it_is_found() {
+    let mut history = sent(EVENTS, &[0, 1], None);
+    history.write_off((1, 1));
+    history.acknowledge(1, 1).unwrap();
+    let mut check = |records| kind(history.check_logs(&logs(EVENTS, records)));
+    assert_eq!(check(&[]), "lost record");
+    assert_eq!(check(&[(0, 0)]), "ok");
+    assert_eq!(check(&[(0, 0), (1, 1)]), "ok");
+    assert_eq!(check(&[(0, 0)]), "lost record");
+}
+
+#[test]
+fn a_deleted_offset_is_not_used_again() {
+    let mut history = sent(ARCHIVE, &[0], None);
+    history.archive_start_min = 1;
+    let id = history.send(TopicPartition::new(ARCHIVE, 0), 0, None);
+    assert_eq!(kind(history.acknowledge(id, 0)), "deleted offset is used again");
+}
+
+#[test]
+fn retention_deletes_only_old_records() {
+    let mut history = sent(TRACES, &[0], None);
+    let mut logs = logs(TRACES, &[]);
+    logs.values_mut().for_each(|log| log.start = 1);
+    assert_eq!(kind(history.check_logs(&logs)), "lost record");
+    history.clock_skew_max = TRACES_RETENTION;
+    assert_eq!(kind(history.check_logs(&logs)), "ok");
+}

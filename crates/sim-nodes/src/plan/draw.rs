@@ -1,9 +1,12 @@
 //! Draws a plan. Each seed enables only some kinds of clients and faults, so that those meet often.
 
+use std::collections::BTreeMap;
+
 use dohle_sim_core::random::Random;
 
 use super::{Action, Client, NodeFault, Operation, Plan, Step};
 use crate::balancing::Balancing;
+use crate::damage::{Files, Harm};
 use crate::os::{CLIENTS, MachineId, STORE};
 use crate::restore::LOSS_WINDOW;
 
@@ -15,11 +18,20 @@ const LAYOUTS: &[(usize, usize, usize)] = &[
     (3, 3, 3),
     (3, 3, 3),
     (3, 3, 3),
+    (3, 1, 2),
     (4, 1, 3),
     (4, 3, 4),
     (5, 1, 4),
     (5, 3, 2),
     (5, 5, 5),
+];
+
+/// A tenth of the seeds repeats each of these, because what they can break needs a power cut in a narrow window.
+const FOCUS: &[Action] = &[
+    Action::Operate(Operation::Reassign),
+    Action::Operate(Operation::DeleteRecords),
+    Action::Leader(NodeFault::PowerCut),
+    Action::AllNodes(NodeFault::PowerCut),
 ];
 
 impl Plan {
@@ -34,8 +46,10 @@ impl Plan {
             brokers,
             balancing: Balancing::draw(seed),
             flush_policy: random
-                .pick(&[None, None, Some("commit"), Some("commit"), Some("interval"), Some("os")])
+                .pick(&[None, None, None, None, Some("commit"), Some("interval"), Some("os")])
                 .map(str::to_owned),
+            topics: BTreeMap::new(),
+            log_dirs: *random.pick(&[None, None, Some(2), Some(3)]),
             mirror: None,
             latency_ms: *random.pick(&[1, 1, 5, 40]),
             tiered,
@@ -45,27 +59,60 @@ impl Plan {
             clients: clients(random),
             steps: Vec::new(),
         };
-        let victim = 1 + random.below(nodes);
-        let kinds = Vec::from_iter((0..plan.candidates(random).len()).filter(|_| random.chance(400)));
-        let (gap_max_ms, mut at_ms) = (*random.pick(&[3_000, 6_000, 12_000]), 0);
-        while !kinds.is_empty() && at_ms < u64::from(fault_seconds) * 1000 {
-            let action = plan.candidates(random)[*random.pick(&kinds)];
-            let for_max_ms = *random.pick(&[300, 3_000, 3_000, 10_000, 25_000]);
-            let for_ms = 1 + random.below(for_max_ms) as u64;
-            plan.steps.push(Step {
-                at_ms,
-                for_ms,
-                action: plan.survivable(action, victim),
-            });
-            // Some faults strike while the previous one is being handled.
-            let gap_max_ms = if random.chance(300) { 100 } else { gap_max_ms };
-            at_ms += random.below(gap_max_ms) as u64;
-        }
+        plan.draw_steps(random, u64::from(fault_seconds) * 1000);
         while plan.restore_after_ms.is_some() && plan.restore_again_after_ms.len() < 2 && random.chance(500) {
             plan.restore_again_after_ms
                 .push(*random.pick(&[0, 7_000, 20_000, LOSS_WINDOW.as_millis() as u64]));
         }
-        plan
+        plan.with_drawn_topics()
+    }
+
+    fn draw_steps(&mut self, random: &mut Random, end_ms: u64) {
+        let victim = 1 + random.below(self.nodes);
+        let focus = FOCUS.get(Random::new(self.seed.rotate_left(16)).below(10));
+        // Then groups and transactions also run on topics that are not synced.
+        let spares_others = random.chance(350) && focus.is_none();
+        let follow_up_chance = if focus.is_some() { 900 } else { *random.pick(&[0, 500, 900]) };
+        let kinds = Vec::from_iter((0..self.candidates(random).len()).filter(|_| random.chance(400)));
+        let (gap_max_ms, mut at_ms) = (*random.pick(&[3_000, 6_000, 12_000]), 0);
+        while !kinds.is_empty() && at_ms < end_ms {
+            let action = match focus {
+                Some(focus) if random.chance(400) => *focus,
+                _ => self.candidates(random)[*random.pick(&kinds)],
+            };
+            let follow_ups = if random.chance(follow_up_chance) {
+                self.follow_ups(action, random)
+            } else {
+                Vec::new()
+            };
+            let delay_ms = random.below(30 + 15 * self.latency_ms as usize) as u64;
+            for (at_ms, action) in std::iter::once((at_ms, action)).chain(follow_ups.into_iter().map(|next| (at_ms + delay_ms, next))) {
+                let for_max_ms = *random.pick(&[300, 3_000, 3_000, 10_000, 25_000]);
+                let for_ms = 1 + random.below(for_max_ms) as u64;
+                let action = self.confined(action, victim, spares_others);
+                self.steps.push(Step { at_ms, for_ms, action });
+            }
+            // Some faults strike while the previous one is being handled.
+            let gap_max_ms = if random.chance(300) { 100 } else { gap_max_ms };
+            at_ms += random.below(gap_max_ms) as u64;
+        }
+        self.steps.sort_by_key(|step| step.at_ms);
+    }
+
+    /// Faults that strike any set of nodes at once, a few round trips after `action`: before it is durable, or has been noticed.
+    fn follow_ups(&self, action: Action, random: &mut Random) -> Vec<Action> {
+        let fault = match action {
+            Action::Operate(Operation::Reassign) if random.chance(200) => return vec![Action::Operate(Operation::CancelReassignments)],
+            Action::Operate(_) => NodeFault::PowerCut,
+            Action::Node(_, NodeFault::PowerCut) | Action::Leader(NodeFault::PowerCut) => {
+                *random.pick(&[NodeFault::PowerCut, NodeFault::Shutdown])
+            }
+            _ => return Vec::new(),
+        };
+        (1..=self.nodes)
+            .filter(|_| random.chance(450))
+            .map(|id| Action::Node(id, fault))
+            .collect()
     }
 
     /// One action of each kind.
@@ -98,10 +145,21 @@ impl Plan {
             FullDisk,
             SlowDisk(delay_ms),
             FailDisk(random.below(30) as u32),
+            NodeFault::FailLogDir(random.below(6)),
             ReplaceDisk,
         ];
         actions.extend(faults.map(|fault| Action::Node(node, fault)));
         actions.extend([Reassign, Reassign, ElectLeaders, AddPartition, RecreateTopic, DeleteRecords].map(Action::Operate));
+        actions.push(Action::Operate(Operation::CancelReassignments));
+        actions.extend(
+            self.log_dirs
+                .iter()
+                .flat_map(|_| [Action::Operate(Operation::MoveBetweenLogDirs); 2]),
+        );
+        let broker = self.nodes - random.below(self.brokers);
+        let harm = *random.pick(&[Harm::Delete, Harm::Delete, Harm::Shorten, Harm::FlipBit]);
+        let others = *random.pick(&[Files::Indexes, Files::Indexes, Files::Checkpoints]);
+        actions.extend([Files::Segments, Files::SideFiles, others].map(|files| Action::Damage(broker, files, harm)));
         if self.balancing.is_some() {
             actions.extend([Action::Operate(Operation::InstructBalancer); 2]);
         }
@@ -112,16 +170,21 @@ impl Plan {
         actions
     }
 
-    /// Weakens a fault to a crash if docs/concepts/durability.md allows it to lose records. Only `victim` may lose acknowledged data.
-    fn survivable(&self, action: Action, victim: MachineId) -> Action {
-        let is_synced = self.flush_policy.as_deref().map_or(self.brokers == 1, |policy| policy == "commit");
-        let is_expendable = |id| (id == victim && self.brokers > 1) || !self.broker_ids().contains(&id);
+    /// Only `victim` loses synced records, and no controller its disk, so that some settings survive the plan.
+    fn confined(&self, action: Action, victim: MachineId, spares_others: bool) -> Action {
+        use NodeFault::{Crash, FailDisk, FailLogDir, PowerCut, ReplaceDisk};
+        let has_copies = self.brokers > 1 && self.broker_ids().contains(&victim);
         match action {
-            Action::Node(id, NodeFault::ReplaceDisk) if id <= self.controllers || !is_expendable(id) => Action::Node(id, NodeFault::Crash),
-            _ if is_synced => action,
-            Action::Node(id, NodeFault::PowerCut | NodeFault::FailDisk(_)) if !is_expendable(id) => Action::Node(id, NodeFault::Crash),
-            Action::Leader(NodeFault::PowerCut) => Action::Leader(NodeFault::Crash),
-            Action::AllNodes(NodeFault::PowerCut) => Action::AllNodes(NodeFault::Crash),
+            Action::Node(_, ReplaceDisk) if has_copies && victim > self.controllers => Action::Node(victim, ReplaceDisk),
+            Action::Node(id, ReplaceDisk) => Action::Node(id, Crash),
+            Action::Damage(_, Files::Segments, harm) if has_copies => Action::Damage(victim, Files::Segments, harm),
+            Action::Damage(id, Files::Segments, harm) => Action::Damage(id, Files::SideFiles, harm),
+            _ if !spares_others => action,
+            Action::Node(id, PowerCut | FailDisk(_) | FailLogDir(_)) if id != victim && self.broker_ids().contains(&id) => {
+                Action::Node(id, Crash)
+            }
+            Action::Leader(PowerCut) => Action::Leader(Crash),
+            Action::AllNodes(PowerCut) => Action::AllNodes(Crash),
             _ => action,
         }
     }

@@ -1,0 +1,144 @@
+//! Computes which records a fault has destroyed, from the disks before and after it.
+//!
+//! A record is written off only if both of these hold. Any other loss fails the run.
+//!
+//! 1. Faults have destroyed as many of its copies as the topic's settings guarantee: see `Durability::may_lose`.
+//! 2. No replica has it any more, not even one that is down or out of sync.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use dohle_client::TopicPartition;
+use dohle_storage::{Disk, FaultyDisk};
+
+use crate::clients::Shared;
+use crate::durability::Struck;
+use crate::history::Placed;
+use crate::replica_files::{folders, local_start, records, topic_id_copies};
+use crate::topics::COPY;
+use crate::{MachineId, trace};
+
+/// What a fault has done to a node's disk.
+pub(crate) struct DiskChange {
+    pub(crate) before: FaultyDisk,
+    /// What a power cut has left. `None` if the disk was replaced.
+    pub(crate) after: Option<FaultyDisk>,
+}
+
+#[derive(Default)]
+pub(crate) struct Losses {
+    partitions: BTreeMap<TopicPartition, PartitionLosses>,
+}
+
+#[derive(Default)]
+struct PartitionLosses {
+    struck: BTreeMap<Placed, Struck>,
+    /// The first missing offset of each log that has not been recovered yet. What follows the hole is of no use.
+    torn_at: BTreeMap<MachineId, i64>,
+    /// Records that meet the first condition, with the brokers that still have them. A move that was already decided may remove those.
+    at_risk: BTreeMap<Placed, Vec<MachineId>>,
+}
+
+impl Losses {
+    /// Accounts for the faults since the last call.
+    pub(crate) fn update(&mut self, shared: &Shared) {
+        let cluster = &shared.cluster;
+        for id in cluster.nodes() {
+            let changes = std::mem::take(&mut cluster.node(id).disk_changes);
+            for change in changes {
+                for (partition, folder) in folders(&change.before, &cluster.log_dirs(id)) {
+                    if shared.drawn_topics.contains_key(&*partition.topic) && *partition.topic != *COPY {
+                        let losses = self.partitions.entry(partition.clone()).or_default();
+                        losses.strike(shared, &partition, id, &folder, &change);
+                    }
+                }
+            }
+        }
+        for (partition, losses) in &mut self.partitions {
+            losses.torn_at.retain(|id, _| !cluster.node(*id).is_ready());
+            if !losses.at_risk.is_empty() {
+                losses.write_off(shared, partition);
+            }
+        }
+    }
+}
+
+impl PartitionLosses {
+    fn strike(&mut self, shared: &Shared, partition: &TopicPartition, id: MachineId, folder: &Path, change: &DiskChange) {
+        let mut destroyed = records(&change.before, folder);
+        if let Some(after) = &change.after {
+            // Records without a topic id may be those of a deleted topic, so they cannot be served.
+            let left = if topic_id_copies(after, folder) > 0 {
+                records(after, folder)
+            } else {
+                BTreeSet::new()
+            };
+            let Some(first) = destroyed.difference(&left).next().copied() else {
+                return;
+            };
+            destroyed = destroyed.split_off(&first);
+            self.torn_at.entry(id).and_modify(|at| *at = first.0.min(*at)).or_insert(first.0);
+        } else {
+            // Some were only in the journal. Those below the first segment are in the store, or deleted.
+            let start = local_start(&change.before, folder).unwrap_or(0);
+            destroyed.extend(shared.history.borrow().placed_in(partition).filter(|(offset, _)| *offset >= start));
+        }
+        let broker_policy = shared.cluster.setting("log.flush.policy");
+        for record in destroyed {
+            let struck = self.struck.entry(record).or_default();
+            match change.after {
+                Some(_) => struck.by_power_cut.insert(id),
+                None => struck.by_disk_loss.insert(id),
+            };
+            if shared.drawn_topics[&*partition.topic].may_lose(broker_policy.as_deref(), struck) {
+                self.at_risk.insert(record, Vec::new());
+            }
+        }
+    }
+
+    /// Looks again for the records at risk that have no known holder, and writes off those that are nowhere.
+    fn write_off(&mut self, shared: &Shared, partition: &TopicPartition) {
+        let replicas = replicas_of(shared, partition);
+        let is_replica = |id: &MachineId| replicas.iter().any(|(replica, _)| replica == id);
+        let unheld = Vec::from_iter(self.at_risk.extract_if(.., |_, holders| !holders.iter().any(is_replica)));
+        if unheld.is_empty() {
+            return;
+        }
+        let logs = Vec::from_iter(replicas.iter().map(|(id, folder)| {
+            let mut log = records(&shared.cluster.disk(*id), folder);
+            log.retain(|(offset, _)| self.torn_at.get(id).is_none_or(|hole| offset < hole));
+            (*id, log)
+        }));
+        let mut lost_offsets = BTreeSet::new();
+        for (record, _) in unheld {
+            let holders = Vec::from_iter(logs.iter().filter(|(_, log)| log.contains(&record)).map(|(id, _)| *id));
+            if holders.is_empty() {
+                shared.history.borrow_mut().write_off(record);
+                lost_offsets.insert(record.0);
+                trace::count("checker: wrote off a record without a copy");
+            } else {
+                self.at_risk.insert(record, holders);
+            }
+        }
+        if !lost_offsets.is_empty() {
+            trace::line(format_args!("no copy is left of the offsets {lost_offsets:?} of {partition}"));
+        }
+    }
+}
+
+/// The brokers that have a folder of the partition.
+pub(crate) fn replicas_of(shared: &Shared, partition: &TopicPartition) -> Vec<(MachineId, PathBuf)> {
+    let cluster = &shared.cluster;
+    let name = partition.to_string();
+    let mut replicas = Vec::new();
+    for id in cluster.brokers() {
+        let folders = cluster.log_dirs(id).into_iter().map(|dir| Path::new(&dir).join(&name));
+        // A directory has no length.
+        replicas.extend(
+            folders
+                .filter(|folder| cluster.disk(id).len(folder).is_err())
+                .map(|folder| (id, folder)),
+        );
+    }
+    replicas
+}

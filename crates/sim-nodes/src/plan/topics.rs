@@ -1,0 +1,102 @@
+//! Draws the settings of each topic, once the faults are known.
+//!
+//! Groups and transactions promise nothing on a topic that loses records, so their topics get settings that survive the faults, as the
+//! manual advises. So does the source of a mirror. All other topics get any settings, and `losses` computes what they may lose.
+
+use anyhow::{Result, ensure};
+use dohle_sim_core::random::Random;
+
+use super::{Action, Client, NodeFault, Plan};
+use crate::damage::Files;
+use crate::durability::{Durability, Struck};
+use crate::topics::{ALL, COPY, EVENTS, JOBS, TABLE, TRACES};
+
+/// `min.insync.replicas` of the coordinators' topics. They follow the other topics only in their flush policy.
+const INTERNAL_MIN_ISR: usize = 2;
+
+impl Plan {
+    /// Replaces the settings of all topics.
+    pub(crate) fn with_drawn_topics(mut self) -> Plan {
+        let random = &mut Random::new(self.seed.rotate_left(32));
+        let struck = self.struck();
+        self.topics.clear();
+        // A mirror stops if retention overtakes it.
+        for name in ALL.into_iter().filter(|name| *name != TRACES || self.mirror.is_none()) {
+            let topic = loop {
+                let replicas = self.brokers.min(*random.pick(&[1, 2, 2, 3, 3]));
+                let topic = Durability {
+                    replicas,
+                    min_isr: replicas.min(*random.pick(&[1, 1, 1, 2, 2, 3])),
+                    flush_policy: random
+                        .pick(&[None, None, None, Some("commit"), Some("interval"), Some("os")])
+                        .map(str::to_owned),
+                };
+                let weakest = Durability {
+                    min_isr: topic.min_isr.min(INTERNAL_MIN_ISR),
+                    ..topic.clone()
+                };
+                if !self.must_keep(name) || !weakest.may_lose(self.flush_policy.as_deref(), &struck) {
+                    break topic;
+                }
+            };
+            self.topics.insert(name.to_owned(), topic);
+        }
+        self
+    }
+
+    fn must_keep(&self, topic: &str) -> bool {
+        let has_coordinator = |client: &Client| !matches!(client, Client::Producer | Client::Replayer | Client::Monitor);
+        self.mirror.is_some()
+            || match topic {
+                EVENTS => self.clients.iter().any(has_coordinator),
+                TABLE => self.clients.contains(&Client::Transactor),
+                JOBS | COPY => true,
+                _ => false,
+            }
+    }
+
+    /// The topics whose settings do not rule out a loss in this plan.
+    pub(crate) fn fragile_topics(&self) -> Vec<String> {
+        let struck = self.struck();
+        let fragile = self
+            .topics
+            .iter()
+            .filter(|(_, topic)| topic.may_lose(self.flush_policy.as_deref(), &struck));
+        fragile.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn struck(&self) -> Struck {
+        use NodeFault::{FailDisk, FailLogDir, PowerCut, ReplaceDisk};
+        let mut struck = Struck::default();
+        for step in &self.steps {
+            let (ids, fault) = match step.action {
+                Action::Node(id, fault) => (id..=id, fault),
+                Action::Leader(fault) | Action::AllNodes(fault) => (self.broker_ids(), fault),
+                Action::Damage(id, Files::Segments, _) => (id..=id, ReplaceDisk),
+                _ => continue,
+            };
+            let brokers = ids.filter(|id| self.broker_ids().contains(id));
+            match fault {
+                PowerCut | FailDisk(_) | FailLogDir(_) => struck.by_power_cut.extend(brokers),
+                ReplaceDisk => struck.by_disk_loss.extend(brokers),
+                _ => {}
+            }
+        }
+        struck
+    }
+
+    pub(super) fn validate_topics(&self) -> Result<()> {
+        for (name, topic) in &self.topics {
+            ensure!(ALL.contains(&name.as_str()), "there is no topic {name}, only {}", ALL.join(", "));
+            ensure!(
+                (1..=topic.replicas).contains(&topic.min_isr) && topic.replicas <= self.brokers,
+                "{name} needs 1 <= min_isr <= replicas <= brokers"
+            );
+            ensure!(
+                matches!(topic.flush_policy.as_deref(), None | Some("commit" | "interval" | "os")),
+                "the flush_policy of {name} must be commit, interval or os"
+            );
+        }
+        Ok(())
+    }
+}
