@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use der::asn1::{AnyRef, BitStringRef, GeneralizedTime};
 use der::{Decode, Encode, Tag, TagNumber, Tagged};
+use zeroize::Zeroizing;
 
 use crate::error::{KerberosError, Result, ensure};
 
@@ -117,18 +118,20 @@ pub(crate) fn element(tag: Tag, content: &[u8]) -> Vec<u8> {
     AnyRef::new(tag, content).and_then(|element| element.to_der()).expect(ENCODABLE)
 }
 
-/// Encodes numbered fields. One without bytes is an absent optional field.
+/// Encodes numbered fields. One without bytes is an absent optional field. A field may be a key, so intermediate copies are wiped.
 pub(crate) fn sequence(fields: &[(u32, Vec<u8>)]) -> Vec<u8> {
     let present = fields.iter().filter(|(_, value)| !value.is_empty());
-    sequence_of(&Vec::from_iter(present.map(|(number, value)| element(context(*number), value))))
+    sequence_of(&Zeroizing::new(Vec::from_iter(
+        present.map(|(number, value)| element(context(*number), value)),
+    )))
 }
 
 pub(crate) fn sequence_of(items: &[Vec<u8>]) -> Vec<u8> {
-    element(Tag::Sequence, &items.concat())
+    element(Tag::Sequence, &Zeroizing::new(items.concat()))
 }
 
 pub(crate) fn message(number: u32, fields: &[(u32, Vec<u8>)]) -> Vec<u8> {
-    element(application(number), &sequence(fields))
+    element(application(number), &Zeroizing::new(sequence(fields)))
 }
 
 pub(crate) fn integer(value: i64) -> Vec<u8> {

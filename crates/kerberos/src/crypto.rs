@@ -7,12 +7,19 @@ use aes::{Aes128, Aes256, Block};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;
 use cts::{CbcCs3, Decrypt, Encrypt};
+use zeroize::Zeroizing;
 
 use crate::error::{KerberosError, Result, ensure};
 
 pub(crate) const BLOCK_BYTES: usize = 16;
 const ZERO_IV: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 const KEY_LENGTH: &str = "the length of a key is checked when it is made";
+
+/// More than the ciphers use, also in an unoptimised build.
+const WIPED_STACK_BYTES: usize = 32 << 10;
+
+/// Bytes that may contain a key, and are wiped when dropped. They must not outgrow their capacity, which would leave a copy.
+pub(crate) type Secret = Zeroizing<Vec<u8>>;
 
 /// The discriminant is the number on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,7 +133,7 @@ impl fmt::Display for EncryptionType {
 #[derive(Clone)]
 pub(crate) struct Key {
     pub(crate) kind: EncryptionType,
-    bytes: Vec<u8>,
+    bytes: Secret,
 }
 
 /// Omits the key itself.
@@ -146,14 +153,14 @@ impl Key {
         );
         Ok(Key {
             kind,
-            bytes: bytes.to_vec(),
+            bytes: bytes.to_vec().into(),
         })
     }
 
     pub(crate) fn random(kind: EncryptionType) -> Key {
         Key {
             kind,
-            bytes: random::<32>()[..kind.key_bytes()].to_vec(),
+            bytes: wiping_stack(|| random::<32>()[..kind.key_bytes()].to_vec().into()),
         }
     }
 
@@ -162,7 +169,7 @@ impl Key {
     }
 
     pub(crate) fn checksum(&self, usage: Usage, parts: &[&[u8]]) -> Vec<u8> {
-        self.mac(usage, Purpose::Checksum, parts)
+        wiping_stack(|| self.mac(usage, Purpose::Checksum, parts))
     }
 
     pub(crate) fn verify(&self, usage: Usage, parts: &[&[u8]], checksum: &[u8]) -> Result<()> {
@@ -170,7 +177,7 @@ impl Key {
     }
 
     pub(crate) fn encrypt(&self, usage: Usage, plaintext: &[u8]) -> Vec<u8> {
-        self.encrypt_with(usage, &random::<BLOCK_BYTES>(), plaintext)
+        wiping_stack(|| self.encrypt_with(usage, &random::<BLOCK_BYTES>(), plaintext))
     }
 
     fn encrypt_with(&self, usage: Usage, confounder: &[u8], plaintext: &[u8]) -> Vec<u8> {
@@ -194,13 +201,17 @@ impl Key {
         data
     }
 
-    pub(crate) fn decrypt(&self, usage: Usage, ciphertext: &[u8]) -> Result<Vec<u8>> {
+    pub(crate) fn decrypt(&self, usage: Usage, ciphertext: &[u8]) -> Result<Secret> {
+        wiping_stack(|| self.verify_and_decrypt(usage, ciphertext))
+    }
+
+    fn verify_and_decrypt(&self, usage: Usage, ciphertext: &[u8]) -> Result<Secret> {
         let (ciphertext, mac) = ciphertext.split_at(ciphertext.len().saturating_sub(self.kind.checksum_bytes()));
         ensure!(ciphertext.len() > BLOCK_BYTES, "the ciphertext is truncated");
         if self.kind.is_sha2() {
             compare(&self.mac(usage, Purpose::Integrity, &[&ZERO_IV, ciphertext]), mac)?;
         }
-        let (key, mut data) = (self.derive(usage, Purpose::Encryption), ciphertext.to_vec());
+        let (key, mut data) = (self.derive(usage, Purpose::Encryption), Secret::new(ciphertext.to_vec()));
         let decrypted = match key.len() {
             16 => CbcCs3::<Aes128>::new_from_slices(&key, &ZERO_IV)
                 .expect(KEY_LENGTH)
@@ -221,10 +232,10 @@ impl Key {
         self.kind.hmac(&self.derive(usage, purpose), parts, self.kind.checksum_bytes())
     }
 
-    fn derive(&self, usage: Usage, purpose: Purpose) -> Vec<u8> {
+    fn derive(&self, usage: Usage, purpose: Purpose) -> Secret {
         let label = [0, 0, 0, usage as u8, purpose as u8];
         if !self.kind.is_sha2() {
-            return self.derive_with_aes(&label);
+            return self.derive_with_aes(&label).into();
         }
         // KDF-HMAC-SHA2 of RFC 8009, section 3.
         let length = if purpose == Purpose::Encryption {
@@ -233,12 +244,14 @@ impl Key {
             self.kind.checksum_bytes()
         };
         let bits = (length as u32 * 8).to_be_bytes();
-        self.kind.hmac(&self.bytes, &[&1u32.to_be_bytes(), &label, &[0], &bits], length)
+        self.kind
+            .hmac(&self.bytes, &[&1u32.to_be_bytes(), &label, &[0], &bits], length)
+            .into()
     }
 
     /// DK of RFC 3961, section 5.1.
     fn derive_with_aes(&self, label: &[u8]) -> Vec<u8> {
-        let (mut block, mut key) = (Block::from(n_fold(label)), Vec::new());
+        let (mut block, mut key) = (Block::from(n_fold(label)), Vec::with_capacity(self.bytes.len()));
         while key.len() < self.bytes.len() {
             match self.bytes.len() {
                 16 => Aes128::new_from_slice(&self.bytes).expect(KEY_LENGTH).encrypt_block(&mut block),
@@ -248,6 +261,17 @@ impl Key {
         }
         key
     }
+}
+
+/// Runs `work`, and wipes the stack that it has used. A cipher that is moved leaves a copy of its round keys there.
+fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
+    #[inline(never)]
+    fn in_own_frame<T>(work: impl FnOnce() -> T) -> T {
+        work()
+    }
+    let result = in_own_frame(work);
+    zeroize::zeroize_stack::<WIPED_STACK_BYTES>();
+    result
 }
 
 /// Stretches a public label of at most 8 bytes to a block: copies of it, each rotated by 13 more bits, are added in ones' complement.

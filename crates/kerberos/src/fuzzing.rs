@@ -60,7 +60,7 @@ pub fn messages(bytes: &[u8]) {
         service: service(),
         nonce: 1,
     };
-    let _ = request.read_reply(kdc::AS_REP, bytes, &|data| Ok(data.ciphertext.to_vec()));
+    let _ = request.read_reply(kdc::AS_REP, bytes, &|data| Ok(data.ciphertext.to_vec().into()));
     let _ = kdc::preauthentication_key(bytes, &[&key]);
     let layer = SecurityLayer::new(key.clone(), SENT_BY_ACCEPTOR, 0, 0);
     let _ = layer.open(bytes);

@@ -4,7 +4,7 @@ mod transport;
 
 use crate::asn1::{self, Fields, flags, integer, message, octets, sequence, sequence_of, string, time};
 use crate::config::Krb5Config;
-use crate::crypto::{EncryptionType, Key, Usage, random_number};
+use crate::crypto::{EncryptionType, Key, Secret, Usage, random_number};
 use crate::error::{KerberosError, Result, ensure};
 use crate::keytab::Keytab;
 use crate::limits::TICKET_LIFETIME_S;
@@ -83,12 +83,7 @@ impl Request<'_> {
         ])
     }
 
-    pub(crate) fn read_reply(
-        &self,
-        kind: u32,
-        bytes: &[u8],
-        decrypt: &dyn Fn(&EncryptedData<'_>) -> Result<Vec<u8>>,
-    ) -> Result<Credential> {
+    pub(crate) fn read_reply(&self, kind: u32, bytes: &[u8], decrypt: &dyn Fn(&EncryptedData<'_>) -> Result<Secret>) -> Result<Credential> {
         if let Some(code) = error_code(bytes) {
             return Err(refusal(code));
         }

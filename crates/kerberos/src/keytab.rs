@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Buf;
 use parking_lot::Mutex;
 
-use crate::crypto::{Key, Usage};
+use crate::crypto::{Key, Secret, Usage};
 use crate::error::{KerberosError, Result, ensure};
 use crate::files::{self, take};
 use crate::messages::EncryptedData;
@@ -76,7 +76,7 @@ impl Keytab {
     }
 
     /// Tries every key of the right type, because some tools write other version numbers than the KDC has.
-    pub(crate) fn decrypt(&self, usage: Usage, data: &EncryptedData<'_>) -> Result<Vec<u8>> {
+    pub(crate) fn decrypt(&self, usage: Usage, data: &EncryptedData<'_>) -> Result<Secret> {
         let mut failure = None;
         for entry in self.entries().iter().filter(|entry| entry.key.kind == data.kind) {
             match entry.key.decrypt(usage, data.ciphertext) {

@@ -1,7 +1,9 @@
 //! The messages between a client and a service (RFC 4120, sections 5.2 to 5.5). The numbers are the RFC's field tags.
 
+use zeroize::Zeroizing;
+
 use crate::asn1::{Fields, flags, integer, message, octets, sequence, sequence_of, string, time};
-use crate::crypto::{EncryptionType, Key, Usage};
+use crate::crypto::{EncryptionType, Key, Secret, Usage};
 use crate::error::{Result, ensure};
 use crate::limits::NAME_BYTES_MAX;
 use crate::principal::Principal;
@@ -93,7 +95,7 @@ pub(crate) fn name(principal: &Principal) -> Vec<u8> {
 }
 
 pub(crate) fn typed(kind: i64, bytes: &[u8]) -> Vec<u8> {
-    sequence(&[(0, integer(kind)), (1, octets(bytes))])
+    sequence(&*Zeroizing::new([(0, integer(kind)), (1, octets(bytes))]))
 }
 
 pub(crate) fn encrypted(key: &Key, usage: Usage, plaintext: &[u8]) -> Vec<u8> {
@@ -202,7 +204,7 @@ impl Authenticator {
         })
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Secret {
         let subkey = self.subkey.as_ref().map(|key| typed(key.kind as i64, key.bytes()));
         let fields = [
             (0, integer(VERSION)),
@@ -214,7 +216,7 @@ impl Authenticator {
             (6, subkey.unwrap_or_default()),
             (7, integer(self.sequence_number.into())),
         ];
-        message(AUTHENTICATOR, &fields)
+        message(AUTHENTICATOR, &*Zeroizing::new(fields)).into()
     }
 }
 

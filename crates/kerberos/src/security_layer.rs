@@ -91,7 +91,7 @@ impl SecurityLayer {
         let (mut message, mut protected_header) = ([head, tail].concat(), header);
         let length = if flags & SEALED != 0 {
             protected_header[6..8].fill(0);
-            message = self.key.decrypt(usage(flags), &message).map_err(altered)?;
+            message = std::mem::take(&mut *self.key.decrypt(usage(flags), &message).map_err(altered)?);
             ensure!(message.ends_with(&protected_header), "the header of a wrap token was altered");
             message.len().checked_sub(HEADER_BYTES + extra).ok_or_else(malformed)?
         } else {

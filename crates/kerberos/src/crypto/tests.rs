@@ -84,7 +84,7 @@ fn encryption_and_checksums_match_rfc_8009() {
             key.encrypt_with(Usage::Ticket, &hex(confounder), &plaintext[..length]),
             hex(expected)
         );
-        assert_eq!(key.decrypt(Usage::Ticket, &hex(expected)).unwrap(), plaintext[..length]);
+        assert_eq!(*key.decrypt(Usage::Ticket, &hex(expected)).unwrap(), plaintext[..length]);
         assert!(key.decrypt(Usage::AsReply, &hex(expected)).is_err());
     }
     assert_eq!(
