@@ -84,10 +84,15 @@ impl Acceptor {
             ticket.client.components != ["WELLKNOWN", "ANONYMOUS"],
             "anonymous tickets are not accepted"
         );
-        let is_path_trusted = !ticket.has_transited || ticket.flags & Ticket::TRANSITED_POLICY_CHECKED != 0;
+        let is_path_trusted = ticket.transited.is_empty()
+            || ticket.flags & Ticket::TRANSITED_POLICY_CHECKED != 0
+            || self
+                .config
+                .allows_transit(&ticket.client.realm, &ticket.transited, &self.principal().realm);
         ensure!(
             is_path_trusted,
-            "the ticket has transited other realms, which the KDC has not checked"
+            "the ticket has transited other realms, which the KDC has not checked and [capaths] does not list: {:?}",
+            ticket.transited
         );
         self.config.check_permitted(ticket.key.kind)
     }

@@ -36,10 +36,13 @@ pub(crate) fn credential(client: Principal, key: Key, plaintext: &[u8]) -> Crede
         key,
         start_s: 0,
         end_s: 0,
+        renew_until_s: 0,
+        flags: 0,
+        service,
     }
 }
 
-/// Reads the bytes as each message that a client, a server or a KDC sends, and as the plaintext of each.
+/// Reads the bytes as each message that a client, a server, a KDC or DNS sends, and as the plaintext of each.
 pub fn messages(bytes: &[u8]) {
     let (key, client) = (key(EncryptionType::Aes256Sha1), service());
     let acceptor = acceptor(key.clone());
@@ -55,11 +58,9 @@ pub fn messages(bytes: &[u8]) {
         let _ = gss::is_mutual(&authenticator);
         assert!(ApReply::verify(&ApReply::encode(&key, &authenticator), &key, &authenticator).is_ok());
     }
-    let request = kdc::Request {
-        client: &client,
-        service: service(),
-        nonce: 1,
-    };
+    let _ = crate::dns::read_response(bytes, 0);
+    let mut request = kdc::Request::new(&client, service(), 0);
+    request.nonce = 1;
     let _ = request.read_reply(kdc::AS_REP, bytes, &|data| Ok(data.ciphertext.to_vec().into()));
     let _ = kdc::preauthentication_key(bytes, &[&key]);
     let layer = SecurityLayer::new(key.clone(), SENT_BY_ACCEPTOR, 0, 0);
@@ -78,6 +79,7 @@ pub fn files(bytes: &[u8]) {
         Principal::parse(&text, None),
     );
     if let Ok(config) = profile.parse(&text, "", |_, _| Ok(())).and_then(|()| Krb5Config::new(profile, "")) {
+        let _ = (config.allows_transit("A.B", &text, "C.B"), config.kdc_timeout("A.B"));
         let _ = config.kdcs(config.realm_of_host("a.example.test").unwrap_or_default());
     }
     for rules in [NameRules::of_kafka(&text, None), NameRules::of_zookeeper(&text, None)]

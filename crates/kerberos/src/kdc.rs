@@ -1,5 +1,7 @@
 //! The AS and TGS exchanges, in which a client gets tickets (RFC 4120, sections 3.1, 3.3 and 5.4).
 
+mod cross_realm;
+mod locator;
 mod transport;
 
 use crate::asn1::{self, Fields, flags, integer, message, octets, sequence, sequence_of, string, time};
@@ -8,8 +10,10 @@ use crate::crypto::{EncryptionType, Key, Secret, Usage, random_number};
 use crate::error::{KerberosError, Result, ensure};
 use crate::keytab::Keytab;
 use crate::limits::TICKET_LIFETIME_S;
-use crate::messages::{ApRequest, Authenticator, Credential, EncryptedData, VERSION, encrypted, name};
+use crate::messages::{ApRequest, Authenticator, Credential, EncryptedData, VERSION, encrypted, host_based_name, name};
 use crate::principal::Principal;
+
+pub(crate) use cross_realm::get_ticket;
 
 const AS_REQ: u32 = 10;
 pub(crate) const AS_REP: u32 = 11;
@@ -27,14 +31,21 @@ pub(crate) const SERVICE_UNKNOWN: i64 = 7;
 pub(crate) const PREAUTH_FAILED: i64 = 24;
 const PREAUTH_REQUIRED: i64 = 25;
 const SERVICE_UNAVAILABLE: i64 = 29;
+const RESPONSE_TOO_BIG: i64 = 52;
+
+/// The option that allows a referral (RFC 6806).
+const CANONICALIZE: u32 = 1 << (31 - 15);
+const RENEW: u32 = 1 << (31 - 30);
+/// Forwardable, proxiable and renewable. Each has the same bit as an option and as a ticket's flag.
+const KEPT_ON_RENEWAL: u32 = 1 << (31 - 1) | 1 << (31 - 3) | 1 << (31 - 8);
 
 /// Gets a ticket-granting ticket with a long-term key.
 pub(crate) async fn log_in(config: &Krb5Config, keytab: &Keytab) -> Result<Credential> {
     let (client, entries) = (&keytab.principal, keytab.entries());
     let newest = |kind: &EncryptionType| entries.iter().find(|entry| entry.key.kind == *kind).map(|entry| &entry.key);
-    let keys = Vec::from_iter(config.permitted.iter().filter_map(newest));
+    let keys = Vec::from_iter(config.preferred("default_tkt_enctypes").iter().filter_map(newest));
     ensure!(!keys.is_empty(), "the keytab has no key of the permitted_enctypes");
-    let request = Request::new(client, Principal::ticket_granting(&client.realm, &client.realm));
+    let request = Request::new(client, Principal::ticket_granting(&client.realm, &client.realm), 0);
     let body = request.body(name(client), &Vec::from_iter(keys.iter().map(|key| key.kind)));
     let mut reply = transport::exchange(config, &client.realm, &encode(AS_REQ, None, &body)).await?;
     if error_code(&reply) == Some(PREAUTH_REQUIRED) {
@@ -46,38 +57,74 @@ pub(crate) async fn log_in(config: &Krb5Config, keytab: &Keytab) -> Result<Crede
     request.read_reply(AS_REP, &reply, &|data| keytab.decrypt(Usage::AsReply, data))
 }
 
-/// Gets a ticket for a service, with a ticket-granting ticket for its realm.
-pub(crate) async fn get_ticket(config: &Krb5Config, tgt: &Credential, service: &Principal) -> Result<Credential> {
-    let request = Request::new(&tgt.client, service.clone());
-    let (body, key) = (request.body(Vec::new(), &config.permitted), &tgt.key);
+/// Exchanges a renewable ticket-granting ticket for one that ends later.
+pub(crate) async fn renew(config: &Krb5Config, tgt: &Credential) -> Result<Credential> {
+    let mut request = Request::new(&tgt.client, tgt.service.clone(), RENEW | tgt.flags & KEPT_ON_RENEWAL);
+    request.until_s = tgt.renew_until_s;
+    ask_tgs(config, tgt, request).await
+}
+
+/// One TGS exchange, with a ticket-granting ticket for the realm of the requested service.
+async fn ask_tgs(config: &Krb5Config, tgt: &Credential, request: Request<'_>) -> Result<Credential> {
+    let (body, key) = (request.body(Vec::new(), &config.preferred("default_tgs_enctypes")), &tgt.key);
     let authenticator = Authenticator::now(&tgt.client, key.kind.checksum_type(), key.checksum(Usage::TgsChecksum, &[&body]));
     let proof = ApRequest::encode(tgt, &authenticator, Usage::TgsAuthenticator, false);
-    let reply = transport::exchange(config, &service.realm, &encode(TGS_REQ, Some((PA_TGS_REQ, &proof)), &body)).await?;
+    let reply = transport::exchange(config, &request.service.realm, &encode(TGS_REQ, Some((PA_TGS_REQ, &proof)), &body)).await?;
     request.read_reply(TGS_REP, &reply, &|data| key.decrypt(Usage::TgsReply, data.ciphertext))
 }
 
 pub(crate) struct Request<'a> {
-    pub(crate) client: &'a Principal,
-    pub(crate) service: Principal,
+    client: &'a Principal,
+    service: Principal,
+    options: u32,
+    until_s: i64,
     pub(crate) nonce: i64,
 }
 
 impl Request<'_> {
-    fn new(client: &Principal, service: Principal) -> Request<'_> {
+    pub(crate) fn new(client: &Principal, service: Principal, options: u32) -> Request<'_> {
         Request {
             client,
             service,
+            options,
+            until_s: crate::now_s() + TICKET_LIFETIME_S,
             nonce: random_number().into(),
         }
     }
 
+    /// Whether the KDC may issue a ticket for `issued` in place of the requested one.
+    fn allows_referral_to(&self, issued: &Principal) -> bool {
+        let is_cross_realm = |principal: &Principal| {
+            principal
+                .granted_realm()
+                .is_some_and(|realm| !realm.eq_ignore_ascii_case(&principal.realm))
+        };
+        let is_expected = self.options & CANONICALIZE != 0 || is_cross_realm(&self.service);
+        is_expected && is_cross_realm(issued) && issued.realm.eq_ignore_ascii_case(&self.service.realm)
+    }
+
     fn body(&self, client_name: Vec<u8>, kinds: &[EncryptionType]) -> Vec<u8> {
         sequence(&[
-            (0, flags(0)),
+            (0, flags(self.options)),
             (1, client_name),
             (2, string(&self.service.realm)),
-            (3, name(&self.service)),
-            (5, time(crate::now_s() + TICKET_LIFETIME_S)),
+            (
+                3,
+                if self.options & CANONICALIZE != 0 {
+                    host_based_name(&self.service)
+                } else {
+                    name(&self.service)
+                },
+            ),
+            (5, time(self.until_s)),
+            (
+                6,
+                if self.options & RENEW != 0 {
+                    time(self.until_s)
+                } else {
+                    Vec::new()
+                },
+            ),
             (7, integer(self.nonce)),
             (8, sequence_of(&Vec::from_iter(kinds.iter().map(|kind| integer(*kind as i64))))),
         ])
@@ -95,8 +142,8 @@ impl Request<'_> {
         let (client, service) = (reply.principal(3)?, part.principal(9)?);
         ensure!(client.eq_ignore_case(self.client), "the KDC issued a ticket to {client} instead");
         ensure!(
-            service.eq_ignore_case(&self.service),
-            "the KDC issued a ticket for {service} instead; referrals are not supported"
+            service.eq_ignore_case(&self.service) || self.allows_referral_to(&service),
+            "the KDC issued a ticket for {service} instead"
         );
         Ok(Credential {
             client,
@@ -104,6 +151,9 @@ impl Request<'_> {
             key: part.key(0)?,
             start_s: part.optional(6, Fields::time)?.unwrap_or(part.time(5)?),
             end_s: part.time(7)?,
+            renew_until_s: part.optional(8, Fields::time)?.unwrap_or(0),
+            flags: part.flags(4)?,
+            service,
         })
     }
 }
@@ -158,6 +208,7 @@ fn refusal(code: i64) -> KerberosError {
         PREAUTH_REQUIRED => ("more preauthentication is required; FAST and PKINIT are not supported", false),
         SERVICE_UNAVAILABLE | 60 => ("it cannot serve the request", true),
         37 => ("clock skew too great", true),
+        28 => ("it does not trust the realms on the way; see [capaths] on the KDC", false),
         68 => ("wrong realm", false),
         _ => ("see the KDC's log", false),
     };

@@ -9,6 +9,7 @@ mod acceptor;
 mod asn1;
 mod config;
 mod crypto;
+mod dns;
 mod error;
 mod files;
 #[doc(hidden)]

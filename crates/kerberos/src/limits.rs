@@ -39,3 +39,21 @@ pub(crate) const KDC_BACKOFF: Duration = Duration::from_secs(1);
 /// The first and the longest wait after the KDC has rejected a key. Each such attempt counts towards locking the account.
 pub(crate) const WRONG_KEY_BACKOFF_MIN: Duration = Duration::from_secs(30);
 pub(crate) const WRONG_KEY_BACKOFF_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// Referrals for one ticket, and realms on one trust path.
+pub(crate) const REALM_HOPS_MAX: usize = 10;
+
+/// Realms for which the process remembers a KDC that works.
+pub(crate) const REALMS_MAX: usize = 1000;
+
+/// A UDP datagram, and a DNS message over TCP.
+pub(crate) const DATAGRAM_BYTES_MAX: usize = 64 << 10;
+
+/// A request to a KDC over UDP is repeated after this time.
+pub(crate) const UDP_RESEND: Duration = Duration::from_secs(3);
+
+/// The timeout for each name server, in the first and the second round.
+pub(crate) const DNS_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
+
+/// The longest time between two checks of whether a ticket cache needs renewal, in seconds.
+pub(crate) const RENEWAL_CHECK_MAX_S: i64 = 30;

@@ -3,12 +3,13 @@
 //! Tickets are fetched when a connection needs them. One that is used in the last fifth of its lifetime is replaced in the background, so
 //! a connection waits for the KDC only if there is no valid ticket.
 
+mod cache;
 mod service_name;
 mod tgt;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -26,6 +27,7 @@ use crate::messages::Credential;
 use crate::principal::Principal;
 use crate::sasl_client::{Qop, SaslClient};
 use crate::{gss, kdc, now_s, ticket_cache};
+use cache::Cache;
 use service_name::ServiceName;
 use tgt::Tgt;
 
@@ -43,7 +45,7 @@ struct Shared {
 
 enum Source {
     Keytab(Keytab),
-    Cache(PathBuf),
+    Cache(Arc<Cache>),
 }
 
 /// The outcome of the latest request for a service's ticket.
@@ -62,10 +64,10 @@ impl Login {
         Login::new(config, keytab.principal.clone(), Source::Keytab(keytab))
     }
 
-    /// `None` is the user's default cache. Something else, such as `kinit`, must keep its ticket valid.
+    /// `None` is the user's default cache. A renewable ticket is renewed for as long as the login exists.
     pub fn from_cache(config: Krb5Config, cache: Option<&str>) -> Result<Login> {
-        let path = ticket_cache::locate(&config, cache)?;
-        Login::new(config, ticket_cache::load(&path)?.client, Source::Cache(path))
+        let cache = Cache::open(&config, ticket_cache::locate(&config, cache)?)?;
+        Login::new(config, cache.tgt()?.client, Source::Cache(cache))
     }
 
     /// From the options of a `Krb5LoginModule`. If they allow both, a usable keytab is preferred to the cache, because it does not expire.
@@ -81,9 +83,6 @@ impl Login {
             uses_cache,
             "Krb5LoginModule needs useKeyTab=true or useTicketCache=true; there is no prompt for a password"
         );
-        if options.is_set("renewTGT") {
-            tracing::warn!("renewTGT=true has no effect: renew the ticket cache with kinit, or use a keytab");
-        }
         let expected = options.principal(&config)?;
         let login = Login::from_cache(config, options.get("ticketCache")).map_err(|error| match keytab_error {
             Some(first) => KerberosError::new(format!("{first}; and {error}")),
@@ -191,7 +190,7 @@ impl Shared {
 
     async fn fetch(&self, cached: &mut Tgt, name: &ServiceName) -> Result<Credential> {
         let tgt = match &self.source {
-            Source::Cache(path) => ticket_cache::load(path)?,
+            Source::Cache(cache) => cache.tgt()?,
             Source::Keytab(keytab) => cached.get(&self.config, keytab).await?,
         };
         ensure!(
@@ -199,12 +198,11 @@ impl Shared {
             "the ticket cache now belongs to {}",
             tgt.client
         );
-        let ticket = self.request(&tgt, &name.principal).await;
+        let ticket = kdc::get_ticket(&self.config, &tgt, &name.principal).await;
         match ticket.as_ref().err().and_then(|error| error.kdc_code) {
             Some(kdc::SERVICE_UNKNOWN) => {
                 if let Some(canonical) = name.canonical(&self.config).await {
-                    return self
-                        .request(&tgt, &canonical)
+                    return kdc::get_ticket(&self.config, &tgt, &canonical)
                         .await
                         .map_err(|error| error.context(format!("also tried {canonical}")));
                 }
@@ -214,16 +212,6 @@ impl Shared {
             None => {}
         }
         ticket
-    }
-
-    async fn request(&self, tgt: &Credential, service: &Principal) -> Result<Credential> {
-        if service.realm == self.principal.realm {
-            return kdc::get_ticket(&self.config, tgt, service).await;
-        }
-        let trust = Principal::ticket_granting(&service.realm, &self.principal.realm);
-        let foreign = kdc::get_ticket(&self.config, tgt, &trust).await;
-        let foreign = foreign.map_err(|error| error.context(format!("cross-realm authentication requires {trust}")))?;
-        kdc::get_ticket(&self.config, &foreign, service).await
     }
 }
 

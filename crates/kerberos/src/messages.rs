@@ -21,11 +21,15 @@ const ENC_AP_REP_PART: u32 = 27;
 #[derive(Debug, Clone)]
 pub(crate) struct Credential {
     pub(crate) client: Principal,
+    pub(crate) service: Principal,
     /// In DER. Only the service can decrypt it.
     pub(crate) ticket: Vec<u8>,
     pub(crate) key: Key,
     pub(crate) start_s: i64,
     pub(crate) end_s: i64,
+    /// 0 if the ticket is not renewable.
+    pub(crate) renew_until_s: i64,
+    pub(crate) flags: u32,
 }
 
 impl Credential {
@@ -86,12 +90,28 @@ impl<'a> Fields<'a> {
 pub(crate) fn name(principal: &Principal) -> Vec<u8> {
     const NT_PRINCIPAL: i64 = 1;
     const NT_SRV_INST: i64 = 2;
-    let is_tgs = principal.components.first().is_some_and(|first| first == "krbtgt");
+    typed_name(
+        if principal.granted_realm().is_some() {
+            NT_SRV_INST
+        } else {
+            NT_PRINCIPAL
+        },
+        principal,
+    )
+}
+
+/// Marks `service/host` as such. MIT's KDC issues no referral for a plain name.
+pub(crate) fn host_based_name(principal: &Principal) -> Vec<u8> {
+    const NT_SRV_HST: i64 = 3;
+    match principal.components.len() {
+        2 if principal.granted_realm().is_none() => typed_name(NT_SRV_HST, principal),
+        _ => name(principal),
+    }
+}
+
+fn typed_name(kind: i64, principal: &Principal) -> Vec<u8> {
     let components = Vec::from_iter(principal.components.iter().map(|component| string(component)));
-    sequence(&[
-        (0, integer(if is_tgs { NT_SRV_INST } else { NT_PRINCIPAL })),
-        (1, sequence_of(&components)),
-    ])
+    sequence(&[(0, integer(kind)), (1, sequence_of(&components))])
 }
 
 pub(crate) fn typed(kind: i64, bytes: &[u8]) -> Vec<u8> {
@@ -142,8 +162,8 @@ pub(crate) struct Ticket {
     pub(crate) flags: u32,
     pub(crate) key: Key,
     pub(crate) client: Principal,
-    /// There are realms between the client's and the service's.
-    pub(crate) has_transited: bool,
+    /// The realms between the client's and the service's.
+    pub(crate) transited: String,
     pub(crate) start_s: i64,
     pub(crate) end_s: i64,
 }
@@ -158,7 +178,7 @@ impl Ticket {
             flags: fields.flags(0)?,
             key: fields.key(1)?,
             client: fields.principal(2)?,
-            has_transited: !fields.typed(4)?.1.is_empty(),
+            transited: String::from_utf8_lossy(fields.typed(4)?.1).into_owned(),
             start_s: fields.optional(6, Fields::time)?.unwrap_or(fields.time(5)?),
             end_s: fields.time(7)?,
         })

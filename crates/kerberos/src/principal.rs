@@ -49,6 +49,14 @@ impl Principal {
         }
     }
 
+    /// The realm for which this service issues tickets, if it is a ticket-granting service.
+    pub(crate) fn granted_realm(&self) -> Option<&str> {
+        match &self.components[..] {
+            [service, realm] if service.eq_ignore_ascii_case("krbtgt") => Some(realm),
+            _ => None,
+        }
+    }
+
     pub fn components(&self) -> &[String] {
         &self.components
     }

@@ -121,7 +121,7 @@ fn a_configuration_has_realms_domains_and_included_files() {
     assert_eq!(config.kdcs("B").unwrap(), [("two".to_owned(), 1)]);
     let realms = ["b.test", "x.b.test", "c.b.test", "x.c.b.test"].map(|host| config.realm_of_host(host).unwrap());
     assert_eq!(realms, ["A", "B", "C", "C"]);
-    assert_fails(config.kdcs("C"), "SRV records");
+    assert_eq!(config.kdcs("C").unwrap(), [], "they are looked up in DNS");
     assert_fails(Login::from_cache(config, Some("KEYRING:persistent:0")), "KEYRING: is not supported");
 }
 
@@ -131,11 +131,54 @@ fn a_wrong_configuration_is_refused_with_its_cause() {
         ("[realms]\n\n}", "krb5.conf line 3"),
         ("[realms]\nA = {\n[libdefaults]", "line 3"),
         ("[libdefaults]\ndefault_realm", "line 2"),
-        ("[libdefaults]\nclockskew = long", "clockskew must be"),
         ("[libdefaults]\npermitted_enctypes = rc4-hmac", "no AES type"),
         ("include DIR/krb5.conf", "more than 100 files"),
         ("include DIR/missing", "No such file"),
     ] {
         assert_fails(config(text), cause);
+    }
+}
+
+/// The table has what the JDK reads from each text. `test_kerberos_domains.py` checks that.
+#[test]
+fn a_configuration_means_what_it_means_to_java() {
+    for row in include_str!("../../testdata/krb5_conf.tsv").lines() {
+        let (text, expected) = row.rsplit_once('\t').unwrap();
+        let config = config(&text.replace('|', "\n")).unwrap();
+        let kdcs = config.kdcs("A.TEST").unwrap_or_default();
+        let actual = format!(
+            "realm={} host={} skew={} dns={} kdcs={} path={}",
+            config.default_realm().unwrap_or_default(),
+            config.realm_of_host("h.b.test").unwrap_or_default(),
+            config.clock_skew_s,
+            config.kdcs("UNLISTED").is_ok(),
+            Vec::from_iter(kdcs.iter().map(|(host, _)| host.as_str())).join(","),
+            config.trust_path("A.TEST", "C.B.TEST").join(","),
+        );
+        assert_eq!(actual, expected, "{text}");
+    }
+}
+
+#[test]
+fn kdcs_have_the_default_port_unless_they_name_a_valid_one() {
+    let listed = |config: &Krb5Config| Vec::from_iter(config.kdcs("A").unwrap().iter().map(|(host, port)| format!("{host} {port}")));
+    let file = config("[realms]\nA = { # main\nkdc = a:,b:kerberos c:0 ::1 [::2] udp/d:750 https://proxy/\n} # end").unwrap();
+    assert_eq!(listed(&file), ["a 88", "b 88", "c 88", "::1 88", "::2 88", "d 750"]);
+    let options = "-Djava.security.krb5.conf=/no/such/file -Djava.security.krb5.realm=a -Djava.security.krb5.kdc=a:88:b:750:c";
+    let properties = Krb5Config::find_with(&|name| dohle_auth::java_options::property(options, name)).unwrap();
+    assert_eq!(listed(&properties), ["a 88", "b 88", "b 750", "c 88"]);
+}
+
+#[test]
+fn a_ticket_may_transit_only_the_realms_of_the_trust_path() {
+    let config = config("[capaths]\nA.TEST = {\nFAR = HUB\nDIRECT.TEST = .\n}").unwrap();
+    for (transited, service, expected) in [
+        ("TEST,B.", "C.B.TEST", true),
+        ("TEST,OTHER.", "C.B.TEST", false),
+        ("TEST,", "C.B.TEST", false),
+        ("HUB", "FAR", true),
+        ("TEST", "DIRECT.TEST", false),
+    ] {
+        assert_eq!(config.allows_transit("A.TEST", transited, service), expected, "{transited}");
     }
 }
