@@ -71,7 +71,7 @@ def migrated_from_zookeeper(cluster: Migration) -> None:
     for meta in cluster.home().glob("data*/meta.properties"):
         edit(meta, "node.id=", "broker.id=")
         edit(meta, "version=1", "version=0")
-        meta.with_name("bootstrap.checkpoint").unlink()
+        meta.with_name("bootstrap.checkpoint").unlink(missing_ok=True)
     configure(cluster, "broker.id=1", "inter.broker.protocol.version=3.9")
 
 

@@ -32,7 +32,7 @@ def test_local_retention_stops_at_a_lost_object(make_node: MakeNode, store: Stor
     node = make_node("node", **NODE | proxy.settings(prefix)).start()
     events = upload(Partition(node.address, "events").create(segment_ms=NEVER_MS, local_retention_bytes=-2), objects)
     lost = sorted(store.sizes(f"{prefix}/topics/"))[-2]
-    content = store.get(lost)
+    proxy.inject("fail", "PUT", f"-{objects * 10 - 20:020}-", status=403)
     store.delete(lost)
     events.alter(local_retention_bytes=1)
     wait("the object is named", lambda: lost in status(node))
@@ -42,9 +42,8 @@ def test_local_retention_stops_at_a_lost_object(make_node: MakeNode, store: Stor
     wait("the check has failed several times", lambda: outage.hits > 3)
     assert events.offset(EARLIEST_LOCAL) == objects * 10 - 20
     proxy.heal()
-    assert events.read() == list(range(objects * 10 + 11))
-    store.put(lost, content)
     events.wait_until_tiered(objects * 10 + 10)
+    assert events.read() == list(range(objects * 10 + 11))
     wait("all is well", lambda: "The cluster is well" in status(node))
 
 
@@ -86,12 +85,9 @@ def test_all_replicas_keep_what_the_store_has_lost_and_can_upload_it_again(tmp_p
         cluster.wait_in_sync("events")
         shutil.rmtree(directory / "topics")
         events.alter(local_retention_bytes=1)
-        wait("each replica has noticed", lambda: all("cannot apply retention" in member.said() for member in cluster.all()))
-        wait_for_status(cluster.address, *(f"events on node {member.id}" for member in cluster.all()))
-        wait("tiering is off", lambda: events.alter(remote_storage_enable="false", remote_log_delete_on_disable="true") is None)
-        events.alter(remote_storage_enable="true")
         events.wait_until_tiered(20)
         assert events.read() == list(range(21))
+        wait_for_status(cluster.address, "The cluster is well")
     finally:
         cluster.kill()
 

@@ -7,7 +7,7 @@ use dohle_client::admin::offsets::at::{EARLIEST_LOCAL, LATEST_TIERED};
 use dohle_sim_nodes::Client::Producer;
 use dohle_sim_nodes::Operation::{DisableTiering, EnableTiering};
 use dohle_sim_nodes::{
-    Cluster, DATA_DIR, Partition, TopicBuilder, Workload, WorkloadOptions, now, secs, simulate, sleep, store, trace, wait_until,
+    Cluster, DATA_DIR, MachineId, Partition, TopicBuilder, Workload, WorkloadOptions, now, secs, simulate, sleep, store, trace, wait_until,
 };
 
 use crate::{assert_contains, starts};
@@ -113,15 +113,102 @@ fn tiering_is_not_disabled_while_one_replica_has_the_last_copy() {
         cluster.restart(2);
         log.wait_for_isr(&[1, 2]);
 
-        store::lose(log.objects().iter().filter(|name| name.ends_with(".log")).nth_back(1).unwrap());
+        // The repair would end the state under test.
+        cluster
+            .dohle("configs --alter --entity-type brokers --entity-default --add-config remote.log.manager.copy.max.bytes.per.second=1")
+            .success();
+        write_large(&cluster, &log, 31..41);
+        sleep(secs(1));
+        store::lose(log.objects().iter().filter(|name| name.ends_with(".log")).nth(1).unwrap());
         log.alter_topic(&[("local.retention.bytes", "1")]).unwrap();
         wait_until("the leader has noticed", || cluster.log(1).contains("t-0: cannot apply retention"));
-        assert_contains(
-            &log.alter_topic(DISABLED).unwrap_err().to_string(),
-            "broker 2 lacks offsets 10 to 29",
-        );
-        assert_eq!(log.read_numbers(), Vec::from_iter(0..31));
+        assert_contains(&log.alter_topic(DISABLED).unwrap_err().to_string(), "broker 2 lacks offsets 10 to ");
+        assert_eq!(log.read_numbers(), Vec::from_iter(0..41));
         log.delete_records(20);
+    });
+}
+
+/// Uploads three objects with ten records each. The replicas keep their segments.
+fn with_three_objects(cluster: &Cluster, replicas: &[MachineId]) -> Partition {
+    let topic = cluster.topic("t").on(replicas).set("remote.storage.enable", "true");
+    let log = topic.set("segment.bytes", "1048576").set("retention.ms", "-1").create();
+    for numbers in [0..11, 11..21, 21..31] {
+        write_large(cluster, &log, numbers.clone());
+        wait_until("the closed segments are uploaded", || log.offset(LATEST_TIERED) == numbers.end - 2);
+    }
+    assert_eq!(log.objects().len(), 3);
+    log
+}
+
+#[track_caller]
+fn assert_all_is_read_from_the_store(cluster: &Cluster, log: &Partition) {
+    log.alter_topic(&[("local.retention.bytes", "1")]).unwrap();
+    wait_until("the segments are deleted", || {
+        cluster.brokers().all(|id| log.files(id, ".log").len() <= 1)
+    });
+    assert_eq!(log.read_numbers(), Vec::from_iter(0..31));
+}
+
+#[test]
+fn a_lost_object_is_uploaded_again_before_its_segment_expires() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = with_three_objects(&cluster, &[1, 2]);
+        store::lose(&log.objects()[1]);
+        assert_all_is_read_from_the_store(&cluster, &log);
+        assert_contains(&cluster.log(1), "offsets 10 to 29 are uploaded again");
+        wait_until("the replaced object is deleted", || log.objects().len() == 2);
+    });
+}
+
+#[test]
+fn a_new_leader_uploads_lost_objects_again_even_without_the_head() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = with_three_objects(&cluster, &[1]);
+        for (lost, from) in [(2..3, 20), (1..2, 10), (0..2, 0)] {
+            let objects = log.objects();
+            cluster.stop(1);
+            objects[lost].iter().for_each(|name| store::lose(name));
+            cluster.restart(1);
+            wait_until("the repair", || {
+                trace().contains(&format!("offsets {from} to 29 are uploaded again"))
+            });
+            wait_until("the sweep", || log.objects().len() == from / 10 + 1);
+        }
+        assert_all_is_read_from_the_store(&cluster, &log);
+    });
+}
+
+#[test]
+fn a_follower_with_the_last_copy_uploads_it_again() {
+    simulate(|| {
+        let cluster = Cluster::builder(2)
+            .controllers(1)
+            .tiered()
+            .set_on(1, "log.local.retention.bytes", "1")
+            .start();
+        let log = with_three_objects(&cluster, &[1, 2]);
+        wait_until("the leader has deleted its segments", || log.offset(EARLIEST_LOCAL) == 30);
+        store::lose(&log.objects()[0]);
+        assert_all_is_read_from_the_store(&cluster, &log);
+        assert_contains(&cluster.log(2), "offsets 0 to 29 are uploaded again");
+    });
+}
+
+#[test]
+fn lost_objects_that_no_replica_has_do_not_keep_later_ones_from_being_repaired() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = with_three_objects(&cluster, &[1]);
+        log.alter_topic(&[("local.retention.bytes", "2000000")]).unwrap();
+        wait_until("the first segment is deleted", || log.offset(EARLIEST_LOCAL) == 10);
+        log.objects().iter().for_each(|name| store::lose(name));
+        log.alter_topic(&[("local.retention.bytes", "1")]).unwrap();
+        wait_until("all segments are deleted", || log.offset(EARLIEST_LOCAL) == 30);
+        assert_eq!(log.start_offset(), 0, "only an operator gives records up");
+        log.delete_records(10);
+        assert_eq!(log.read_numbers(), Vec::from_iter(10..31));
     });
 }
 

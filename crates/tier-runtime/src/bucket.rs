@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use dohle_node::memory;
 use dohle_remote_store::{Range, Store};
-use dohle_tier::{Chain, Footer, Missing, ObjectId, ObjectRef, Pointer, Slice, partition_prefix};
+use dohle_tier::{Chain, Footer, Missing, ObjectId, ObjectRef, Pointer, Slice, TRAILER_BYTES, partition_prefix};
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
@@ -86,6 +86,16 @@ impl Bucket {
             Err(_) => self.footers.lock().remove(key),
         }
         loaded.cloned()
+    }
+
+    /// The footer of an object that no list names, so that its length is unknown.
+    pub(crate) async fn footer_by_id(&self, partition: PartitionId, id: ObjectId) -> Result<Arc<Footer>, TierError> {
+        let trailer = self
+            .store()?
+            .get(&object_name(partition, id), Range::Suffix(TRAILER_BYTES as u64))
+            .await?;
+        let footer_bytes = Footer::length(id, &trailer.bytes).map_err(|error| self.corrupt(partition, id, &error.problem))?;
+        self.footer(partition, ObjectRef { id, footer_bytes }).await
     }
 
     /// Does not add to the cache: a pass over all chains would fill it, and evict what readers need.

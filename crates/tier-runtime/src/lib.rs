@@ -21,6 +21,7 @@ pub mod pointer;
 mod presence;
 mod read_errors;
 mod reader;
+mod repair;
 mod reported_starts;
 mod search;
 pub mod seed;

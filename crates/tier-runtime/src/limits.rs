@@ -82,3 +82,9 @@ pub(crate) const REPORTED_START_VALIDITY: Duration = Duration::from_secs(60);
 pub(crate) const PENDING_DELETIONS_MAX: usize = 10_000;
 /// Configured intervals are cut to this, so that deadlines cannot overflow.
 pub(crate) const DELAY_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// How long a follower leaves the repair of a lost object to its leader.
+pub(crate) const FOLLOWER_REPAIR_DELAY: Duration = Duration::from_secs(15);
+
+/// The longest pause between two attempts to repair a loss.
+pub(crate) const REPAIR_BACK_OFF_MAX: Duration = Duration::from_secs(5 * 60);

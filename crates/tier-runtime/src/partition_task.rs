@@ -24,6 +24,7 @@ use crate::cleaner::{self, Round};
 use crate::error::TierError;
 use crate::flush::FlushCheck;
 use crate::metrics::Operation;
+use crate::repair::{self, RepairSchedule};
 use crate::reported_starts::ReportedStarts;
 use crate::service::TieredStorage;
 use crate::{PartitionId, blocking, limits, local_retention, pointer, seed, upload};
@@ -155,6 +156,7 @@ pub(crate) struct PartitionTask {
     cleaning: Option<Round>,
     /// The earliest time for the next cleaning round.
     cleans_from: Instant,
+    repairs: RepairSchedule,
 }
 
 impl PartitionTask {
@@ -177,6 +179,7 @@ impl PartitionTask {
             turn: None,
             cleaning: None,
             cleans_from: Instant::now(),
+            repairs: RepairSchedule::default(),
         }
     }
 
@@ -231,7 +234,7 @@ impl PartitionTask {
             Ok(()) => tier.health.note_success((replica.topic_id, replica.partition), operation),
             Err(error) => {
                 tier.health.note_failure(replica, operation, &error);
-                // A lost object stays lost until an operator acts, and a back-off would slow down the uploads.
+                // A lost object may stay lost until an operator acts, and a back-off would slow down the uploads.
                 is_ok &= error.is_damage() && matches!(operation, Operation::Retention | Operation::Check);
             }
         };
@@ -245,10 +248,14 @@ impl PartitionTask {
         if self.takes_turns && self.turn.is_none() {
             self.turn = Some(Arc::clone(&self.inbox.turn).lock_owned().await);
         }
+        let repaired = self.repair_if_due(replica, policy.as_ref()).await;
         let uploaded = self.upload_due(replica, policy.as_ref(), &config).await;
         let expired = self.apply_retention(replica, policy.as_ref()).await;
         let compacted = self.compact(replica, &config).await;
-        if let Some(error) = uploaded.as_ref().err().or(compacted.as_ref().err()) {
+        if let Some(error) = [&repaired, &uploaded, &compacted]
+            .into_iter()
+            .find_map(|result| result.as_ref().err())
+        {
             self.takes_turns = matches!(error, TierError::Controller(ErrorCode::InvalidUpdateVersion));
         }
         if self.first_upload.is_none() || !self.takes_turns {
@@ -262,15 +269,33 @@ impl PartitionTask {
         let results = [
             (Operation::Restart, restarted),
             (Operation::Upload, uploaded),
-            (Operation::Check, checked),
+            (Operation::Check, checked.and(repaired)),
             (Operation::Retention, deleted.and(expired)),
             (Operation::Compact, compacted),
             (Operation::Delete, collected),
         ];
         for (operation, result) in results {
+            if result.as_ref().is_err_and(TierError::is_damage) {
+                self.repairs.suspect_loss();
+            }
             note(operation, result);
         }
+        if let Some(due) = self.repairs.due_at(replica) {
+            self.wake_at(due);
+        }
         is_ok
+    }
+
+    async fn repair_if_due(&mut self, replica: &Arc<LocalReplica>, policy: Option<&Policy>) -> Result<(), TierError> {
+        if self.repairs.due_at(replica).is_none_or(|due| due > Instant::now()) {
+            return Ok(());
+        }
+        let outcome = match policy {
+            Some(policy) if !policy.copy_disabled => Box::pin(repair::run(&self.tier, &self.inbox, replica)).await,
+            _ => Ok(false),
+        };
+        self.repairs.record_attempt(&outcome);
+        outcome.map(drop)
     }
 
     fn wake_at(&mut self, at: Instant) {
@@ -527,9 +552,11 @@ impl PartitionTask {
         if self.next_sweep.is_some_and(|next| next <= now)
             && let Some(_permit) = permit.or_else(|| Arc::clone(&self.tier.sweeps).try_acquire_owned().ok())
         {
-            self.tier
-                .sweep(self.partition, |id| self.inbox.obsolete.lock().contains_key(id))
-                .await?;
+            let is_pending = |id: &ObjectId| self.inbox.obsolete.lock().contains_key(id);
+            let may_lack_objects = self.tier.sweep(self.partition, is_pending).await?;
+            if may_lack_objects {
+                self.repairs.suspect_loss();
+            }
             self.next_sweep = led.filter(|_| is_tiered).map(|_| now + limits::SWEEP_INTERVAL);
         }
         let next_deletion = self.inbox.obsolete.lock().values().min().map(|since| *since + delay);

@@ -3,7 +3,7 @@
 use dohle_metadata::config::tiering::is_tiered;
 use dohle_metadata::record::TierRemovalRecord;
 use dohle_protocol::id::{LeaderEpoch, Offset, TopicId};
-use dohle_tier::{Chain, Missing, ObjectId, Pointer, partition_prefix, topic_prefix};
+use dohle_tier::{Chain, Kind, Missing, ObjectId, Pointer, partition_prefix, topic_prefix};
 
 use crate::error::TierError;
 use crate::metrics::Operation;
@@ -27,11 +27,13 @@ impl TieredStorage {
     }
 
     /// Deletes the partition's garbage, except what `is_spared`. Any broker may do this: outdated metadata only spares more.
-    pub(crate) async fn sweep(&self, partition: PartitionId, is_spared: impl Fn(&ObjectId) -> bool) -> Result<(), TierError> {
+    ///
+    /// Returns whether the store has fewer objects than the chain may name.
+    pub(crate) async fn sweep(&self, partition: PartitionId, is_spared: impl Fn(&ObjectId) -> bool) -> Result<bool, TierError> {
         let image = self.node.quorum.image();
         let state = image.topic_by_id(partition.0).and_then(|topic| topic.partitions.get(&partition.1));
         let Some(epoch) = state.map(|state| state.leader_epoch) else {
-            return Ok(());
+            return Ok(false);
         };
         let record = image.tiers().pointer(partition.0, partition.1);
         let pointer = record.map_or(Ok(Pointer::default()), |record| pointer::from_record(record))?;
@@ -44,6 +46,7 @@ impl TieredStorage {
             None => None,
         };
         let (prefix, mut after, mut outcome) = (partition_prefix(partition.0, partition.1), None, Ok(()));
+        let mut present = 0;
         loop {
             let listed = self.bucket.store()?.list(&prefix, after.as_deref(), limits::LIST_PAGE).await?;
             let is_last = listed.len() < limits::LIST_PAGE;
@@ -52,17 +55,19 @@ impl TieredStorage {
             let mut chain = Chain::new(pointer, head.clone());
             let mut garbage = Vec::new();
             for object in listed {
-                if let Some(id) = ObjectId::from_name(&object.name).filter(|id| !is_spared(id))
-                    && chain.may_sweep(id, spared_below, is_tiered)
-                    && self.is_garbage(partition, &mut chain, id, epoch).await?
-                {
+                let Some(id) = ObjectId::from_name(&object.name).filter(|id| !is_spared(id)) else {
+                    continue;
+                };
+                if !chain.may_sweep(id, spared_below, is_tiered) || !self.is_garbage(partition, &mut chain, id, epoch).await? {
+                    present += u64::from(matches!(id.kind, Kind::Data | Kind::Cleaned) && id.sequence <= pointer.sequence);
+                } else {
                     assert!(pointer.head.is_none_or(|head| head.id != id), "the committed head is never garbage");
                     garbage.push(object.name);
                 }
             }
             outcome = outcome.and(self.delete(&garbage, drop).await);
             if is_last {
-                return outcome;
+                return outcome.map(|()| present < chain.object_count_max());
             }
         }
     }

@@ -28,7 +28,7 @@ pub(crate) fn writer(replica: &LocalReplica, epoch: LeaderEpoch) -> Writer {
     reason = "a blocking thread waits for the I/O budget, which only time refills"
 )]
 pub(crate) fn build(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, chain: &Chain, upload: &Upload) -> Result<Change, TierError> {
-    let view = replica.view(epoch).map_err(TierError::Replica)?;
+    let view = replica.view_in_any_role(epoch).map_err(TierError::Replica)?;
     let first = upload.missing.as_ref().map_or(upload.from, |missing| missing.end);
     let mut builder = ObjectBuilder::new(chain, upload, writer(replica, epoch));
     let mut yielder = Yielder::default();

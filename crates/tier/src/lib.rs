@@ -18,6 +18,7 @@ mod name;
 mod pointer;
 mod producers;
 mod read_ahead;
+mod repair;
 mod restore;
 mod retention;
 mod rewrite;
@@ -34,6 +35,7 @@ pub use name::{Kind, NameError, ObjectId, TOPICS_PREFIX, partition_prefix, topic
 pub use pointer::{ObjectRef, Pointer, Refusal};
 pub use producers::Producer;
 pub use read_ahead::ReadAhead;
+pub use repair::previous_head;
 pub use restore::{Inventory, restore_candidates};
 pub use rewrite::Rewrite;
 pub use slice::{Found, Read, Slice, search_time};

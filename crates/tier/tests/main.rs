@@ -6,6 +6,7 @@ mod format;
 mod local_log;
 mod name;
 mod pointer;
+mod repair;
 mod retention;
 mod rewrite;
 mod slice;

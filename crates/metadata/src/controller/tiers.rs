@@ -1,6 +1,6 @@
 //! Tiered storage: which topics may use it, and the records that brokers propose for it.
 //!
-//! Accepting a pointer only from the current leader, and only as the successor of the last one, is what fences a deposed leader. A proposal
+//! Accepting a pointer only in the current leader epoch, and only as the successor of the last one, is what fences a deposed leader. A proposal
 //! travels as a tagged field of an AlterPartition request without partitions, so no API is added to Kafka's.
 
 use std::collections::BTreeMap;
@@ -15,13 +15,16 @@ use dohle_protocol::{ErrorCode, Message};
 use super::draft::Draft;
 use super::features::require_level;
 use super::refusal::Refusal;
-use super::{Controller, TIERED_STORAGE_LEVEL};
+use super::{Controller, METADATA_FEATURE, TIERED_STORAGE_LEVEL};
 use crate::config::resource::ConfigResource;
 use crate::config::tiering::{self, DELETE_ON_DISABLE, ENABLE, is_tiered};
 use crate::config::topic_config::TopicConfig;
 use crate::image::ClusterImage;
 use crate::record::{MetadataRecord, TierOwnerRecord, TierPointerRecord};
 use crate::topic_name;
+
+/// From this level of [`METADATA_FEATURE`] on, every controller accepts a repair by an in-sync follower.
+const FOLLOWER_REPAIR_LEVEL: i16 = 5;
 
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
@@ -89,7 +92,8 @@ fn check_pointer(image: &ClusterImage, broker: BrokerId, leader_epoch: i32, next
     if next == current {
         return Ok(false);
     }
-    if partition.leader != broker {
+    let is_repair = (next.start_offset, next.end_offset) == (current.start_offset, current.end_offset);
+    if partition.leader != broker && !(is_repair && may_repair(image, broker, topic.id, index)) {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
     let parsed = |record: &TierPointerRecord| record.pointer().map_err(|_| ErrorCode::InvalidRequest);
@@ -100,6 +104,13 @@ fn check_pointer(image: &ClusterImage, broker: BrokerId, leader_epoch: i32, next
         Ok(()) if next.bytes >= 0 && next.head_footer_bytes >= 0 => Ok(true),
         Ok(()) | Err(dohle_tier::Refusal::Offsets { .. }) => Err(ErrorCode::InvalidRequest),
     }
+}
+
+/// Whether a broker may replace a partition's objects by others with the same offsets. A follower may have the last copy of their records.
+pub fn may_repair(image: &ClusterImage, broker: BrokerId, topic: TopicId, index: PartitionIndex) -> bool {
+    let accepts_followers = image.features().level(METADATA_FEATURE) >= FOLLOWER_REPAIR_LEVEL;
+    let partition = image.topic_by_id(topic).and_then(|topic| topic.partitions.get(&index));
+    partition.is_some_and(|partition| partition.leader == broker || accepts_followers && partition.isr.contains(&broker))
 }
 
 /// A token is replaced only by a broker that has seen it in the store, so the store always holds one of the two.

@@ -125,6 +125,12 @@ impl LocalReplica {
         replica.view(storage, current_leader_epoch, true)
     }
 
+    /// Like [`LocalReplica::view`], but also on a follower.
+    pub fn view_in_any_role(&self, current_leader_epoch: LeaderEpoch) -> Result<PartitionView, ErrorCode> {
+        let State { replica, storage, .. } = &mut *self.lock_for_request()?;
+        replica.view(storage, current_leader_epoch, false)
+    }
+
     /// The largest epoch that is no larger than `epoch`, and where it ended.
     pub fn end_offset_for_epoch(&self, current_leader_epoch: LeaderEpoch, epoch: LeaderEpoch) -> Result<EpochEnd, ErrorCode> {
         let state = self.lock();
