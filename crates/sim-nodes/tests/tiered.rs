@@ -144,7 +144,10 @@ fn with_three_objects(cluster: &Cluster, replicas: &[MachineId]) -> Partition {
 fn assert_all_is_read_from_the_store(cluster: &Cluster, log: &Partition) {
     log.alter_topic(&[("local.retention.bytes", "1")]).unwrap();
     wait_until("the segments are deleted", || {
-        cluster.brokers().all(|id| log.files(id, ".log").len() <= 1)
+        // Retention by size keeps the segment with the last record. After a flush, an empty one follows it.
+        cluster
+            .brokers()
+            .all(|id| log.files(id, ".log").len() <= 1 + log.files(id, "031.log").len())
     });
     assert_eq!(log.read_numbers(), Vec::from_iter(0..31));
 }
@@ -166,13 +169,14 @@ fn a_new_leader_uploads_lost_objects_again_even_without_the_head() {
     simulate(|| {
         let cluster = tiered_cluster();
         let log = with_three_objects(&cluster, &[1]);
-        for (lost, from) in [(2..3, 20), (1..2, 10), (0..2, 0)] {
+        cluster.dohle("cluster flush").success();
+        for (lost, from) in [(3..4, 30), (1..2, 10), (0..2, 0)] {
             let objects = log.objects();
             cluster.stop(1);
             objects[lost].iter().for_each(|name| store::lose(name));
             cluster.restart(1);
             wait_until("the repair", || {
-                trace().contains(&format!("offsets {from} to 29 are uploaded again"))
+                trace().contains(&format!("offsets {from} to 30 are uploaded again"))
             });
             wait_until("the sweep", || log.objects().len() == from / 10 + 1);
         }
@@ -262,5 +266,25 @@ fn replicas_keep_their_start_while_the_end_of_tiering_waits_for_the_controller()
         assert_contains(&trace, &deletion);
         assert_contains(waiting, " is ready");
         assert!(!waiting.contains(&format!("{deletion}archive-0")), "{waiting}");
+    });
+}
+
+#[test]
+fn an_old_copy_of_the_disks_reports_its_lost_store_at_every_call() {
+    simulate(|| {
+        let cluster = Cluster::builder(1).tiered().start();
+        sleep(secs(1));
+        cluster.stop(1);
+        let copy = cluster.disk(1).crash_keeping(|_| true);
+        cluster.restart(1);
+        sleep(secs(1));
+        cluster.replace_disk(1, copy);
+        cluster.restart(1);
+        let is_reported = || cluster.status().to_string().contains("owns the store");
+        wait_until("the first report", is_reported);
+        for _ in 0..30 {
+            sleep(secs(1));
+            assert!(is_reported());
+        }
     });
 }

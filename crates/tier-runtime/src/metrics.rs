@@ -54,6 +54,12 @@ impl Operation {
     }
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum StoreCheck {
+    Owner,
+    Probe,
+}
+
 type TopicGauge = Family<[(&'static str, String); 1], Gauge>;
 
 #[derive(Debug, Default)]
@@ -66,7 +72,8 @@ pub(crate) struct Health {
     lag_bytes: TopicGauge,
     lag_seconds: TopicGauge,
     read_memory_bytes: Gauge,
-    store_error: Mutex<Option<String>>,
+    /// Why the probe and the check of the owner last failed. Neither's success clears the other's error.
+    store_errors: Mutex<BTreeMap<StoreCheck, String>>,
     /// A deleted topic whose objects could not be deleted at the last attempt, and why.
     pub(crate) removal_failure: Mutex<Option<(TopicId, String)>>,
     /// The last error of each operation that has not succeeded since, and when one was logged.
@@ -78,9 +85,13 @@ impl Health {
         self.errors.get_or_create(&[("operation", operation.names().0)]).inc();
     }
 
-    pub(crate) fn note_store(&self, error: Option<&TierError>) {
-        self.store_usable.set(error.is_none().into());
-        *self.store_error.lock() = error.map(TierError::to_string);
+    pub(crate) fn note_store(&self, check: StoreCheck, error: Option<&TierError>) {
+        let mut errors = self.store_errors.lock();
+        match error {
+            Some(error) => errors.insert(check, error.to_string()),
+            None => errors.remove(&check),
+        };
+        self.store_usable.set(errors.is_empty().into());
     }
 
     pub(crate) fn note_failure(&self, replica: &LocalReplica, operation: Operation, error: &TierError) {
@@ -186,7 +197,7 @@ impl TieredStorage {
 
     /// Why the store could not be used at the last check.
     pub fn store_error(&self) -> Option<String> {
-        self.health.store_error.lock().clone()
+        self.health.store_errors.lock().values().next().cloned()
     }
 
     /// A deleted topic whose objects this broker fails to delete. No topic can have its name.

@@ -19,6 +19,7 @@ use uuid::Uuid;
 
 use crate::error::TierError;
 use crate::limits;
+use crate::metrics::StoreCheck;
 use crate::service::TieredStorage;
 
 const NAME: &str = "owner";
@@ -113,7 +114,7 @@ impl TieredStorage {
         }
         let confirmed = self.confirm(store, &mut ownership).await;
         ownership.failure = confirmed.as_ref().err().map(|error| (Instant::now(), error.to_string()));
-        self.health.note_store(confirmed.as_ref().err());
+        self.health.note_store(StoreCheck::Owner, confirmed.as_ref().err());
         confirmed.map(|()| store)
     }
 

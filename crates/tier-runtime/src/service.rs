@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use crate::bucket::Bucket;
 use crate::error::TierError;
-use crate::metrics::Health;
+use crate::metrics::{Health, StoreCheck};
 use crate::owner::Ownership;
 use crate::pace::Pace;
 use crate::partition_task::{Inbox, PartitionTask};
@@ -170,7 +170,6 @@ impl TieredStorage {
                     }
                 }
                 Err(error) => {
-                    self.health.note_store(Some(&error));
                     if !std::mem::replace(&mut logged, true) {
                         tracing::error!("tiered storage: the store cannot be used; retrying: {error}");
                     }
@@ -184,13 +183,14 @@ impl TieredStorage {
     async fn check_store(&self, is_probed: &mut bool) -> Result<(), TierError> {
         let store = self.bucket.store()?;
         if !*is_probed {
-            for lack in store.probe().await? {
+            let probed = store.probe().await.map_err(TierError::from);
+            self.health.note_store(StoreCheck::Probe, probed.as_ref().err());
+            for lack in probed? {
                 tracing::warn!("tiered storage: {lack}, so two clusters that start on one prefix at once may not notice each other");
             }
             tracing::info!("tiered storage: using {}", store.url());
             *is_probed = true;
         }
-        self.health.note_store(None);
         // During a rolling upgrade the metadata cannot hold the owner's token yet.
         let mut versions = self.node.quorum.watch();
         let _ = versions
