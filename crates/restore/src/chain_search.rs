@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use anyhow::Result;
+use dohle_backup::limits::CLOCK_SKEW_MS_MAX;
 use dohle_protocol::id::Offset;
 use dohle_tier::{Chain, Entry, Footer, Inventory, Kind, Missing, ObjectId, Pointer, Policy, era_of, restore_candidates};
 
@@ -42,6 +43,7 @@ impl ChainSearch {
         let Some(best) = heads.next() else {
             return Ok(Found { damage, ..self.nothing() });
         };
+        damage.extend(self.find_other_history(&best).await?);
         let needed_end = best.id.base_offset.max(self.known.end).max(self.uploaded_to);
         let mut found = self.chain_from(best).await?;
         // A head that was never committed may list objects that have been swept or replaced.
@@ -79,12 +81,17 @@ impl ChainSearch {
         ids.retain(|id| id.base_offset < below);
         // An interrupted restore leaves the beginning of a chain, with higher sequence numbers than the whole one.
         ids.sort_by_key(|id| Reverse(id.base_offset));
+        let committed = match known.head.filter(|_| ids.iter().any(|id| id.sequence > known.sequence)) {
+            Some(head) => self.folder.footer(head.id).await?.ok(),
+            None => None,
+        };
+        let is_undone = |head: &Footer| committed.as_ref().is_some_and(|committed| is_undone_by(head, committed));
         let (mut heads, mut failed) = (Vec::new(), 0);
         for attempts in ids.chunk_by(|a, b| a.base_offset == b.base_offset) {
             let (has_best, mut problems) = (!heads.is_empty(), Vec::new());
             for id in attempts.iter().take(HEADS_TRIED_MAX) {
                 match self.folder.footer(*id).await? {
-                    Ok(head) if self.is_leftover(&head) => {}
+                    Ok(head) if self.is_leftover(&head) || is_undone(&head) => {}
                     Ok(head) => heads.push(head),
                     // Compaction deletes the head that it has superseded.
                     Err(_) if !listed.contains(id) && !heads.is_empty() => {}
@@ -102,6 +109,31 @@ impl ChainSearch {
         }
         heads.sort_by_key(|head| Reverse(head.end_offset));
         Ok(heads)
+    }
+
+    /// Describes the damage if the cluster seems to have given up `best` after its last backup. Only the lost metadata could tell.
+    async fn find_other_history(&self, best: &Footer) -> Result<Option<String>> {
+        let next_uploads = Vec::from_iter(
+            restore_candidates(&self.known, &self.folder.listed)
+                .into_iter()
+                .filter(|id| id.kind == Kind::Data && id.base_offset == self.known.end),
+        );
+        if next_uploads.len() < 2 {
+            return Ok(None);
+        }
+        // A deposed leader may go on uploading for a long time.
+        let rivals = Vec::from_iter(next_uploads.into_iter().filter(|id| id.leader_epoch >= best.id.leader_epoch));
+        for id in rivals.into_iter().take(HEADS_TRIED_MAX) {
+            if self.folder.footer(id).await?.is_ok_and(|rival| is_undone_by(best, &rival)) {
+                return Ok(Some(format!(
+                    "{} holds two histories from offset {} on, as after a return to a copy of the disks. To restore the newer one, move \
+                     away the objects from that offset on that are older than {id}",
+                    self.folder.url(),
+                    id.base_offset
+                )));
+            }
+        }
+        Ok(None)
     }
 
     /// Whether a head belongs to an earlier history of the partition.
@@ -147,6 +179,20 @@ impl ChainSearch {
         });
         Ok(Found { chain, damage, vanished })
     }
+}
+
+/// Whether `head` has a higher sequence number than `other`, but was written before it. The cluster has then gone back to a copy of its
+/// disks in between, and used the sequence numbers again.
+fn is_undone_by(head: &Footer, other: &Footer) -> bool {
+    let skew_ms = if head.id.leader_epoch == other.id.leader_epoch {
+        0
+    } else {
+        CLOCK_SKEW_MS_MAX
+    };
+    let is_older = head.written_ms.saturating_add(skew_ms) < other.written_ms;
+    // A clock may have been set back.
+    let continues_it = head.entries.iter().any(|entry| entry.object.id == other.id);
+    head.id.sequence > other.id.sequence && is_older && !continues_it
 }
 
 pub(crate) fn empty_chain(sequence: u64, offset: Offset) -> Chain {
