@@ -15,7 +15,7 @@ use object_store::{ObjectStore, RetryConfig, StaticCredentialProvider};
 
 use crate::credentials::Renewing;
 use crate::google_federation::Federation;
-use crate::limits::{RETRIES_MAX, RETRY_TIME_MAX};
+use crate::limits::{LONG_RETRIES_MAX, LONG_RETRY_TIME_MAX, RETRIES_MAX, RETRY_TIME_MAX};
 use crate::s3_crypto::S3Crypto;
 use crate::s3_profile::Profile;
 use crate::s3_uploads::S3Uploads;
@@ -161,7 +161,7 @@ impl Inputs<'_> {
             .with_virtual_hosted_style_request(is_in_host)
             .with_crypto_provider(Arc::new(S3Crypto))
             .with_disable_bulk_delete(true)
-            .with_retry(retries())
+            .with_retry(retries(self.settings))
             .with_http_connector(self.transport.clone());
         if let Some(endpoint) = endpoint {
             builder = builder.with_endpoint(if is_in_host { self.virtual_host(&endpoint)? } else { endpoint });
@@ -255,7 +255,7 @@ impl Inputs<'_> {
         let mut builder = GoogleCloudStorageBuilder::new()
             .with_bucket_name(self.bucket)
             .with_disable_bulk_delete(true)
-            .with_retry(retries())
+            .with_retry(retries(self.settings))
             .with_http_connector(self.transport.clone());
         if let Some(endpoint) = self.settings.option("endpoint") {
             builder = builder.with_base_url(endpoint.trim_end_matches('/'));
@@ -285,7 +285,7 @@ impl Inputs<'_> {
                     .ok_or("set account to the name of the storage account")?,
             )
             .with_container_name(self.bucket)
-            .with_retry(retries())
+            .with_retry(retries(self.settings))
             .with_http_connector(self.transport.clone());
         let variable = self.environment;
         let key = self.value("account.key", &["AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_KEY"]);
@@ -323,10 +323,15 @@ impl Inputs<'_> {
     }
 }
 
-fn retries() -> RetryConfig {
+fn retries(settings: &StoreSettings) -> RetryConfig {
+    let (max_retries, retry_timeout) = if settings.has_long_retries {
+        (LONG_RETRIES_MAX, LONG_RETRY_TIME_MAX)
+    } else {
+        (RETRIES_MAX, RETRY_TIME_MAX)
+    };
     RetryConfig {
-        max_retries: RETRIES_MAX,
-        retry_timeout: RETRY_TIME_MAX,
+        max_retries,
+        retry_timeout,
         ..RetryConfig::default()
     }
 }

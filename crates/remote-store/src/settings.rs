@@ -95,6 +95,7 @@ pub(crate) enum Location {
 pub struct StoreSettings {
     url: String,
     pub(crate) location: Location,
+    pub(crate) has_long_retries: bool,
     options: BTreeMap<String, String>,
 }
 
@@ -109,9 +110,16 @@ impl StoreSettings {
         let url = url.trim();
         Ok(StoreSettings {
             location: Location::parse(url)?,
+            has_long_retries: false,
             url: url.trim_end_matches('/').to_owned(),
             options,
         })
+    }
+
+    /// Retries each request for a minute, for a caller that cannot repeat its work later.
+    pub fn with_long_retries(mut self) -> StoreSettings {
+        self.has_long_retries = true;
+        self
     }
 
     /// Without a slash at its end.

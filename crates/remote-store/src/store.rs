@@ -272,7 +272,7 @@ impl Store {
         if is_rejected.load(Ordering::Relaxed) {
             return self.write(name, payload, PutMode::Overwrite).await;
         }
-        let refused = match self.write(name, payload.clone(), mode).await {
+        let refused = match self.write(name, payload.clone(), mode.clone()).await {
             Err(error) if error.is_not_implemented() => {
                 let version = self.write(name, payload, PutMode::Overwrite).await?;
                 if !is_rejected.swap(true, Ordering::Relaxed) {
@@ -285,10 +285,27 @@ impl Store {
         };
         match self.get(name, Range::All).await {
             Ok(stored) if is_same(&stored.bytes, &payload) => Ok(stored.version),
+            Ok(stored) if refused.kind() == ErrorKind::Changed => match self.unquoted_condition(&mode, &stored.version) {
+                Some(unquoted) => Box::pin(self.write_if(name, payload, unquoted)).await,
+                None => Err(refused),
+            },
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             Err(_) if refused.kind() == ErrorKind::Exists => Err(self.error(ErrorKind::Unavailable, "write", name, refused.reason())),
             _ => Err(refused),
         }
+    }
+
+    /// Ceph's gateway sends ETags in quotes, but compares the If-Match of a write with the bare tag. That shows when a condition fails
+    /// although the object has the expected ETag.
+    fn unquoted_condition(&self, failed: &PutMode, Version(stored): &Version) -> Option<PutMode> {
+        let (PutMode::Update(expected), Location::Bucket { cloud: Cloud::S3, .. }) = (failed, &self.settings.location) else {
+            return None;
+        };
+        let quoted = expected.e_tag.as_ref().filter(|_| expected.e_tag == stored.e_tag)?;
+        Some(PutMode::Update(UpdateVersion {
+            e_tag: Some(quoted.strip_prefix('"')?.strip_suffix('"')?.to_owned()),
+            version: expected.version.clone(),
+        }))
     }
 
     async fn write(&self, name: &str, payload: PutPayload, mode: PutMode) -> Result<Version, StoreError> {

@@ -6,11 +6,12 @@ use dohle_client_core::http::{self, ProxyRules};
 use dohle_tls::{ClientTls, TlsSettings};
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
+use hyper::StatusCode;
 use object_store::ClientOptions;
 use object_store::client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService};
 
 use crate::backend::Environment;
-use crate::limits::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
+use crate::limits::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT, THROTTLED_PAUSE};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Transport {
@@ -49,6 +50,10 @@ impl Transport {
             };
             HttpError::new(kind, error)
         })?;
+        if matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
+            // The library has one back-off for all errors, and that should stay short for a connection that was closed.
+            tokio::time::sleep(THROTTLED_PAUSE).await;
+        }
         Ok(response.map(|body| HttpResponseBody::new(body.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error)))))
     }
 }

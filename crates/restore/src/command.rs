@@ -35,10 +35,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 
 pub(crate) async fn restore(arguments: &Arguments, config: NodeConfig) -> Result<()> {
     let settings = store_settings(&config).map_err(|reason| anyhow!(reason))?;
-    let store = Store::open(&settings.context("remote.log.storage.url is not set: it names the store to restore from")?)?;
+    let settings = settings.context("remote.log.storage.url is not set: it names the store to restore from")?;
     if arguments.execute {
         node_files::check_empty(&config)?;
     }
+    // A wrong address fails quickly. Later errors are waited out, since the old cluster may be fenced by then.
+    Store::open(&settings)?.list(names::METADATA_FOLDER, None, 1).await?;
+    let store = Store::open(&settings.with_long_retries())?;
     let restore = Restore { arguments, config, store };
     match &arguments.cluster_id {
         Some(cluster_id) => restore.join(cluster_id).await,
