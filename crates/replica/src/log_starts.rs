@@ -57,6 +57,11 @@ impl LogStarts {
         self.is_failing.load(Ordering::Relaxed)
     }
 
+    #[cfg(test)]
+    pub(crate) fn proposed_offsets(&self) -> Vec<Offset> {
+        self.next_batch.lock().starts.values().map(|(_, offset)| *offset).collect()
+    }
+
     /// Adds a proposal to the next batch. The token is cancelled once that batch is applied here, or has failed.
     pub(crate) fn propose(&self, partition: PartitionId, leader_epoch: LeaderEpoch, offset: Offset) -> CancellationToken {
         let mut batch = self.next_batch.lock();

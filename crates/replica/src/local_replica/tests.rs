@@ -1,6 +1,7 @@
 //! Tests what clients cannot cause or observe: cache eviction, a panic under the lock, and what is synced.
 
 mod direct_writes;
+mod log_start;
 mod mirroring;
 mod replicated;
 mod transactions;

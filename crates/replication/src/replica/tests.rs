@@ -285,3 +285,18 @@ fn a_last_stable_offset_beyond_the_high_watermark_is_a_bug() {
     log.last_stable_offset = Some(Offset(5));
     replica.view(&mut log, LeaderEpoch::NONE, true).unwrap();
 }
+
+#[test]
+fn a_log_start_from_another_leader_acknowledges_nothing_and_its_offsets_are_not_used() {
+    let (mut replica, mut log) = replica_led_by(ME);
+    let end = replica.append_as_leader(&mut log, (), &mut Vec::new()).unwrap().end;
+    assert!(replica.park_until_acknowledged(Acks::All, end, || "uncommitted"));
+    log.next_error = Some(WriteError::Retriable);
+    let effects = replica.apply_log_start(&mut log, Offset(50));
+    assert!(matches!(effects[..], [Effect::CompleteProduce { outcome: Err(_), .. }]));
+    assert!(replica.check_append(&log, LeaderEpoch::NONE, Acks::All).is_err());
+
+    replica.apply_log_start(&mut log, Offset(50));
+    assert!(replica.check_append(&log, LeaderEpoch::NONE, Acks::All).is_ok());
+    assert_eq!((log.end, replica.role().high_watermark()), (50, Offset(50)));
+}
