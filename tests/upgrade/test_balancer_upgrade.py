@@ -46,3 +46,10 @@ def test_an_upgraded_controller_finishes_the_drain_that_the_release_began(cluste
     tool(cluster, "drain", "--id", 1, "--throttle", 100 << 20, "--wait-ms", 120_000)
     cluster.wait("the replica has moved", lambda: counts(cluster, "moved") == {move["to"]: 1})
     assert set(values(cluster.bootstrap, "moved", 1)) == written
+
+
+@pytest.mark.since("0.4.0")
+def test_can_stop_counts_brokers_of_the_release_that_respond(cluster: DohleCluster) -> None:
+    cluster.create("t", assignment=[[1, 2, 3]])
+    restart(cluster, cluster.members[1], BINARY)
+    tool(cluster, "can-stop", "--id", 2, "--wait-ms", 120_000)

@@ -75,6 +75,9 @@ pub(crate) const HTTP_CONNECTIONS_MAX: usize = 1024;
 /// The headers of one request to the metrics port.
 pub(crate) const HTTP_HEADERS_BYTES_MAX: usize = 64 * 1024;
 
+/// The shortest time between two checks for `/can-stop`. Each makes the other brokers connect to one another.
+pub(crate) const CAN_STOP_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
 /// How long a scrape waits for the quorum's leader to confirm that it has a majority.
 pub(crate) const SCRAPE_MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -1,20 +1,28 @@
 //! Checks whether a node can stop now without blocking writes or the metadata quorum. The controller may run an older release.
 
+mod evidence;
+
 use dohle_metadata::controller::Refusal;
 use dohle_metadata::controller::balancer::require_broker;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::balancer::ProblemDescription;
 use dohle_protocol::messages::describe_quorum::{PartitionData, ReplicaState};
+use dohle_protocol::node_report::UnwritableReplica;
 use dohle_service::system;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::ControllerClient;
 use crate::limits::{CONTROLLER_RETRY, MAJORITY_ROUND_TRIPS};
 use crate::majority::{ask_leader, majority_timeout};
+pub use evidence::readiness;
 
-/// The reasons why the node cannot stop now; empty if it can.
-pub async fn blockers(controller: &ControllerClient, node: i32) -> Result<Vec<ProblemDescription>, Refusal> {
+/// The reasons why the node cannot stop now; empty if it can. `unwritable` lists the replicas of this node that reject writes.
+pub async fn blockers(
+    controller: &ControllerClient,
+    node: i32,
+    unwritable: Vec<UnwritableReplica>,
+) -> Result<Vec<ProblemDescription>, Refusal> {
     let transient = |message: &str| Ok(vec![ProblemDescription::new(message.to_owned(), true)]);
     let Some((quorum, offset, has_majority)) = poll_other_voters(controller, node).await else {
         return transient("The active controller cannot be reached, so no leader can change.");
@@ -38,8 +46,12 @@ pub async fn blockers(controller: &ControllerClient, node: i32) -> Result<Vec<Pr
     {
         require_broker(&image, BrokerId(node))?;
     }
+    let evidence = evidence::collect(controller, &image, BrokerId(node), unwritable).await;
+    // A broker may have begun its shutdown meanwhile.
+    let image = controller.quorum.image();
     let config = controller.config.balancer(&image);
-    let checked = system::spawn_blocking(move || dohle_balancer::can_stop::blockers(&image, config, BrokerId(node))).await;
+    let check = move || dohle_balancer::can_stop::blockers(&image, |topic| config.min_isr(&image, topic), BrokerId(node), &evidence);
+    let checked = system::spawn_blocking(check).await;
     let mut blockers = checked.map_err(|error| Refusal::new(ErrorCode::UnknownServerError, error.to_string()))?;
     if !has_majority {
         let is_transient = is_majority(&quorum, node, |_| true);

@@ -3,6 +3,8 @@
 //! Question and report travel as a tagged field (KIP-482) of DescribeLogDirs, and need the same right. Other servers pass over the question,
 //! and other clients get no report. Nodes that are controllers alone are asked by DescribeQuorum: a broker attaches their reports to its list of nodes.
 
+use uuid::Uuid;
+
 use crate::Message;
 use crate::wire::{DecodeError, Decoder, EncodeError, Encoder, TaggedFields};
 
@@ -39,6 +41,9 @@ pub struct NodeQuestion {
     /// The topic whose schema validation is to be reported.
     #[field(tag = 9)]
     pub validation_of: Option<String>,
+    /// Asks for [`NodeReport::readiness`] alone, with a test of the connections to these brokers. Only nodes may ask.
+    #[field(tag = 20)]
+    pub readiness_with: Vec<i32>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -96,6 +101,9 @@ pub struct NodeReport {
     /// For the topic that the question names, if the caller may describe it.
     #[field(tag = 9)]
     pub validation: Vec<TopicValidation>,
+    /// One entry if [`NodeQuestion::readiness_with`] names a broker; none from releases before 0.5.0.
+    #[field(tag = 20)]
+    pub readiness: Vec<Readiness>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -104,6 +112,28 @@ impl NodeReport {
     pub fn version(&self) -> &str {
         if self.release == "0.1.0" { "0.2.0" } else { &self.release }
     }
+}
+
+/// What would keep a broker from acknowledging writes, as it has just found out.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct Readiness {
+    pub broker_epoch: i64,
+    /// The broker cannot reach the active controller, so it is about to be fenced.
+    pub lacks_controller: bool,
+    /// The brokers of the question to which it cannot connect.
+    pub unreachable: Vec<i32>,
+    pub unwritable: Vec<UnwritableReplica>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A replica whose log is not open, or whose disk has failed or is full.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct UnwritableReplica {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    pub unknown_tagged_fields: TaggedFields,
 }
 
 /// The volume that a directory is on.

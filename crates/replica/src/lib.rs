@@ -48,6 +48,7 @@ mod table;
 mod tail_cache;
 mod throttle;
 mod topic_settings;
+mod unwritable;
 mod volumes;
 
 pub use ack_ticket::{AckTicket, Acknowledged};

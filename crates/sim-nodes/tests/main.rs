@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod balancer;
+mod can_stop;
 mod clients;
 mod durability;
 mod log_start;

@@ -11,7 +11,6 @@ use dohle_protocol::messages::balancer::BalancerRequest;
 use dohle_protocol::messages::balancer::operation::{CANCEL_DRAIN, DISABLE_MAINTENANCE, DRAIN, ENABLE_MAINTENANCE, REBALANCE};
 
 use super::*;
-use crate::can_stop::blockers;
 use crate::limits::STEPS_PER_ROUND_MAX;
 use world::{PERCENT, TIMEOUT, TOPIC, World};
 
@@ -416,16 +415,4 @@ fn a_broker_in_maintenance_leads_only_where_it_must_and_keeps_its_replicas() {
     assert_eq!((leaders(&world), world.steps.len()), ([2, 1], 0));
     world.instruct(DISABLE_MAINTENANCE, 1);
     assert_eq!(leaders(&world), [1, 1]);
-}
-
-#[test]
-fn a_broker_can_stop_only_if_enough_other_replicas_are_in_sync() {
-    let mut world = World::new("off", "----");
-    world.file.insert("min.insync.replicas".to_owned(), "2".to_owned());
-    world.add(1, &[1, 2, 3], 1);
-    world.add(1, &[4], 1);
-    let may_wait = |world: &World| [1, 3, 4].map(|id| blockers(&world.image, world.config(), BrokerId(id)).pop().map(|it| it.is_transient));
-    assert_eq!(may_wait(&world), [None, None, Some(false)]);
-    world.set_isr(0, vec![1, 2]);
-    assert_eq!(may_wait(&world), [Some(true), None, Some(false)]);
 }

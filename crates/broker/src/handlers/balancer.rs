@@ -35,7 +35,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
 
 async fn respond(broker: &BrokerState, ctx: &RequestContext, request: BalancerRequest) -> Result<BalancerResponse, Refusal> {
     if request.operation == operation::CAN_STOP {
-        let problems = can_stop::blockers(&broker.controller, request.node_id).await?;
+        let problems = can_stop::blockers(&broker.controller, request.node_id, broker.replica_node.unwritable_replicas()).await?;
         return Ok(BalancerResponse {
             problems,
             ..BalancerResponse::default()

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_controller_client::can_stop;
 use dohle_protocol::ApiKey;
 use dohle_protocol::acl::{Operation, ResourceType};
 use dohle_protocol::batch::BatchHeader;
@@ -20,6 +21,12 @@ use crate::state::BrokerState;
 /// Names only topics that the caller may describe. A watch is a long poll: the connection drops it at a shutdown.
 pub(super) async fn answer(broker: &BrokerState, ctx: &RequestContext, question: &NodeQuestion) -> NodeReport {
     let mut report = of_process(broker);
+    if !question.readiness_with.is_empty() {
+        let unwritable = broker.replica_node.unwritable_replicas();
+        let readiness = can_stop::readiness(&broker.controller, broker.epoch.get(), &question.readiness_with, unwritable);
+        report.readiness.push(Box::pin(readiness).await);
+        return report;
+    }
     if let Ok(watch_ms @ 1..) = u64::try_from(question.watch_ms) {
         let watch = broker.senders.watch();
         tokio::time::sleep(Duration::from_millis(watch_ms).min(SENDERS_WATCH_MAX)).await;

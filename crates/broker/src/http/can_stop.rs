@@ -4,36 +4,36 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use dohle_controller_client::can_stop::blockers;
-use dohle_controller_client::limits::CONTROLLER_RETRY;
+use dohle_protocol::messages::balancer::{ProblemDescription, StopVerdict};
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::Port;
 use super::auth::HttpPeer;
+use crate::limits::CAN_STOP_INTERVAL_MIN;
 
 /// When the last check began, and its reasons if it was completed. Callers need no authentication, so checks are shared and spaced out.
 #[derive(Default)]
-pub(super) struct LastCheck(Mutex<Option<(Instant, Option<Vec<String>>)>>);
+pub(super) struct LastCheck(Mutex<Option<(Instant, Option<Vec<ProblemDescription>>)>>);
 
 impl LastCheck {
     /// The outcome of a check that began after this call.
-    async fn reasons(&self, port: &Port) -> Vec<String> {
+    async fn reasons(&self, port: &Port) -> Vec<ProblemDescription> {
         let asked = Instant::now();
         let mut last = self.0.lock().await;
         match &*last {
             Some((began, Some(reasons))) if *began > asked => return reasons.clone(),
-            Some((began, _)) => sleep_until(*began + CONTROLLER_RETRY).await,
+            Some((began, _)) => sleep_until(*began + CAN_STOP_INTERVAL_MIN).await,
             None => {}
         }
         let (_, outcome) = last.insert((Instant::now(), None));
-        let reasons = match blockers(&port.parts.controller, port.parts.node.config.node_id).await {
-            Ok(blockers) => blockers.into_iter().map(|blocker| blocker.message).collect(),
-            Err(refusal) => vec![refusal.message],
-        };
+        let node = &port.parts.node;
+        let checked = Box::pin(blockers(&port.parts.controller, node.config.node_id, node.unwritable_replicas())).await;
+        let reasons = checked.unwrap_or_else(|refusal| vec![ProblemDescription::new(refusal.message, true)]);
         outcome.insert(reasons).clone()
     }
 }
@@ -42,14 +42,26 @@ pub(super) async fn get(
     State(port): State<Arc<Port>>,
     Extension(last): Extension<Arc<LastCheck>>,
     Extension(peer): Extension<HttpPeer>,
+    uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let accepts_unavoidable = match parameters.find_map(|parameter| parameter.strip_prefix("accept_unavoidable")) {
+        None | Some("=false") => false,
+        Some("=true") => true,
+        Some(_) => return (StatusCode::BAD_REQUEST, "accept_unavoidable must be true or false.\n").into_response(),
+    };
     let reasons = last.reasons(&port).await;
-    let mut body = json!({"can_stop": reasons.is_empty()});
-    if !reasons.is_empty() && super::gets_details(&port, &peer, &headers).await {
-        body["reasons"] = json!(reasons);
+    let verdict = StopVerdict::of(&reasons);
+    let can_stop = verdict.allows_stop(accepts_unavoidable);
+    let mut body = json!({"can_stop": can_stop});
+    if verdict != StopVerdict::Yes {
+        body["verdict"] = json!(verdict.name());
+        if super::gets_details(&port, &peer, &headers).await {
+            body["reasons"] = reasons.into_iter().map(|reason| reason.message).collect();
+        }
     }
-    let status = if reasons.is_empty() {
+    let status = if can_stop {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE

@@ -111,14 +111,8 @@ enum Action {
     CanStop {
         #[command(flatten)]
         server: Server,
-        /// The id of the broker or controller
-        #[arg(long, short, value_name = "ID")]
-        id: i32,
-        /// Repeat the check for this long, unless waiting cannot help
-        #[arg(long, value_name = "MS", default_value_t = 0)]
-        wait_ms: u32,
         #[command(flatten)]
-        listing: FormatFlag,
+        check: maintenance::StopCheck,
     },
     /// Upload all records of tiered topics and make a backup, for a planned move with `dohle restore`
     Flush {
@@ -223,9 +217,7 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
             Action::Drain { id, cancel: true, .. } => retire::cancel_drain(&admin, *id).await?,
             Action::Drain { id, wait_ms, pace, .. } => retire::drain(&admin, *id, pace, wait_ms.map(millis)).await?,
             Action::Maintenance { id, enable, .. } => maintenance::set(&admin, *id, *enable).await?,
-            Action::CanStop { id, wait_ms, listing, .. } => {
-                return maintenance::can_stop(&admin, *id, millis(*wait_ms), listing.format).await;
-            }
+            Action::CanStop { check, .. } => return maintenance::can_stop(&admin, check).await,
             Action::Balance { cancel: true, .. } => balance::cancel(&admin).await?,
             Action::Flush { timeout_ms, .. } => flush::flush(&admin, millis(*timeout_ms), &mut out).await?,
             Action::Balance { execute, pace, format, .. } => balance::balance(&admin, pace, *execute, *format).await?,

@@ -212,3 +212,36 @@ impl ProblemDescription {
         }
     }
 }
+
+/// The outcome of [`operation::CAN_STOP`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopVerdict {
+    Yes,
+    /// Waiting may remove a problem.
+    NotYet,
+    /// Stopping blocks some writes, and no later moment would be better.
+    Never,
+}
+
+impl StopVerdict {
+    pub fn of(problems: &[ProblemDescription]) -> StopVerdict {
+        match problems {
+            [] => StopVerdict::Yes,
+            _ if problems.iter().any(|problem| problem.is_transient) => StopVerdict::NotYet,
+            _ => StopVerdict::Never,
+        }
+    }
+
+    /// The value in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            StopVerdict::Yes => "yes",
+            StopVerdict::NotYet => "not_yet",
+            StopVerdict::Never => "never",
+        }
+    }
+
+    pub fn allows_stop(self, accepts_unavoidable: bool) -> bool {
+        self == StopVerdict::Yes || (self == StopVerdict::Never && accepts_unavoidable)
+    }
+}

@@ -64,6 +64,7 @@ macro_rules! whole {
 impl Authorize for DescribeLogDirsRequest {
     fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<DescribeLogDirsResponse> {
         let is_allowed = match attached::<NodeQuestion>(&self.unknown_tagged_fields) {
+            Ok(Some(question)) if !question.readiness_with.is_empty() => authorizer.is_node(),
             Ok(Some(question)) if question.local_starts_of.is_some() => authorizer.is_node(),
             Ok(Some(question)) if question.flush_step != 0 => authorizer.may_cluster(Alter),
             _ => authorizer.may_cluster(Describe),

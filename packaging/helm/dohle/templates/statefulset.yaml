@@ -90,7 +90,7 @@ spec:
                 command:
                   - /bin/bash
                   - -c
-                  - dohle cluster can-stop --id $((${POD_NAME##*-} + 1)) --wait-ms {{ div (mul .Values.terminationGracePeriodSeconds 2000) 3 }}
+                  - dohle cluster can-stop --accept-unavoidable --id $((${POD_NAME##*-} + 1)) --wait-ms {{ div (mul .Values.terminationGracePeriodSeconds 2000) 3 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/dohle }

@@ -4,10 +4,10 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use dohle_client::Admin;
-use dohle_protocol::messages::balancer::{BalancerRequest, operation};
+use dohle_protocol::messages::balancer::{BalancerRequest, StopVerdict, operation};
 
 use crate::limits::MOVES_LOOK_PAUSE;
-use crate::listing::{Format, Listing, row};
+use crate::listing::{FormatFlag, Listing, row};
 
 /// The exit status of `can-stop` if the check itself has failed.
 pub(super) const UNKNOWN: u8 = 2;
@@ -32,12 +32,29 @@ pub(super) async fn set(admin: &Admin, id: i32, enables: bool) -> anyhow::Result
     Ok(())
 }
 
-pub(super) async fn can_stop(admin: &Admin, id: i32, wait: Duration, format: Option<Format>) -> anyhow::Result<ExitCode> {
+#[derive(Debug, clap::Args)]
+pub(super) struct StopCheck {
+    /// The id of the broker or controller
+    #[arg(long, short, value_name = "ID")]
+    id: i32,
+    /// Repeat the check for this long, unless waiting cannot help
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    wait_ms: u32,
+    /// Also succeed if waiting cannot avoid the outage, as with a topic that has a single replica
+    #[arg(long)]
+    accept_unavoidable: bool,
+    #[command(flatten)]
+    listing: FormatFlag,
+}
+
+pub(super) async fn can_stop(admin: &Admin, check: &StopCheck) -> anyhow::Result<ExitCode> {
+    let id = check.id;
+    let wait = Duration::from_millis(check.wait_ms.into());
     let began = Instant::now();
     let blockers = loop {
         let checked = admin.balancer(BalancerRequest::new(operation::CAN_STOP, id)).await;
         let may_change = match &checked {
-            Ok(response) => response.problems.iter().any(|blocker| blocker.is_transient),
+            Ok(response) => StopVerdict::of(&response.problems) == StopVerdict::NotYet,
             Err(error) => error.is_retriable(),
         };
         if !may_change || began.elapsed() >= wait {
@@ -45,11 +62,22 @@ pub(super) async fn can_stop(admin: &Admin, id: i32, wait: Duration, format: Opt
         }
         tokio::time::sleep(MOVES_LOOK_PAUSE).await;
     };
+    let verdict = StopVerdict::of(&blockers);
+    let can_stop = verdict.allows_stop(check.accept_unavoidable);
     let reasons = Vec::from_iter(blockers.into_iter().map(|blocker| blocker.message));
-    match format {
-        Some(format) => Listing::new(["node", "can_stop", "reasons"], [row![id, reasons.is_empty(), reasons]]).print(format)?,
-        None if reasons.is_empty() => println!("Node {id} can stop now."),
-        None => println!("Node {id} cannot stop now.\n{}", reasons.join("\n")),
+    let lines = reasons.join("\n");
+    match (check.listing.format, verdict) {
+        (Some(format), _) => Listing::new(
+            ["node", "can_stop", "reasons", "verdict"],
+            [row![id, can_stop, reasons, verdict.name()]],
+        )
+        .print(format)?,
+        (None, StopVerdict::Yes) => println!("Node {id} can stop now."),
+        (None, StopVerdict::NotYet) => println!("Node {id} cannot stop now.\n{lines}"),
+        (None, StopVerdict::Never) if can_stop => println!("Node {id} can stop now, with an outage that waiting cannot avoid.\n{lines}"),
+        (None, StopVerdict::Never) => {
+            println!("Node {id} cannot stop now.\n{lines}\nWaiting will not help. --accept-unavoidable accepts this outage.")
+        }
     }
-    Ok(ExitCode::from(u8::from(!reasons.is_empty())))
+    Ok(ExitCode::from(u8::from(!can_stop)))
 }
