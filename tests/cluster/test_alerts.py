@@ -193,8 +193,10 @@ def test_alerts_about_disks_fire_and_clear(tmp_path: Path) -> None:
             (disk / "filler").write_bytes(bytes(256 << 20))
         with contextlib.closing(Connection(node)) as connection:
             prometheus.wait_until_firing(*alerts[:2], meanwhile=lambda: connection.produce("t", 0, bytes(900_000)))
+        prometheus.wait_until_firing("WritesRefused")
+        prometheus.wait_for("kafka_server_replicamanager_underminisrpartitioncount == 1")
         (disk / "filler").unlink()
-        prometheus.wait_until_clear(*alerts)
+        prometheus.wait_until_clear(*alerts, "WritesRefused")
 
         node.stop()
         away = second.rename(disk / "away")

@@ -100,7 +100,7 @@ fn replication_gauges(node: &ReplicaNode, image: &ClusterImage, min_isr: impl Fn
         for (index, partition) in topic.partitions.iter() {
             gauges.leaderless += usize::from(partition.leader.is_none());
             if partition.leader == node.services.me {
-                let health = IsrHealth::of(image, (topic.id, *index), partition, isr_min);
+                let health = IsrHealth::of(node, image, (topic.id, *index), partition, isr_min);
                 gauges.led += 1;
                 gauges.under_replicated += usize::from(health.is_under_replicated);
                 gauges.under_min_isr += usize::from(health.is_under_min_isr);

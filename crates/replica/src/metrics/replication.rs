@@ -6,6 +6,8 @@ use dohle_protocol::id::{PartitionIndex, TopicId};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
+use crate::replica_node::ReplicaNode;
+
 /// The gauges of one scrape, for the partitions that this broker leads.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct ReplicationGauges {
@@ -25,12 +27,20 @@ pub struct IsrHealth {
     pub replication_factor: usize,
     pub in_sync: usize,
     pub is_under_replicated: bool,
+    /// Also if the leader's disk rejects writes. Kafka would take the partition offline, and raise an alert that way.
     pub is_under_min_isr: bool,
     pub is_at_min_isr: bool,
 }
 
 impl IsrHealth {
-    pub fn of(image: &ClusterImage, key: (TopicId, PartitionIndex), partition: &PartitionImage, min_isr: usize) -> IsrHealth {
+    /// `node` leads the partition.
+    pub fn of(
+        node: &ReplicaNode,
+        image: &ClusterImage,
+        key: (TopicId, PartitionIndex),
+        partition: &PartitionImage,
+        min_isr: usize,
+    ) -> IsrHealth {
         let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
         let replication_factor = replicas.saturating_sub(partition.adding_replicas.len());
         // A single replica keeps accepting writes while the balancer moves it.
@@ -40,7 +50,7 @@ impl IsrHealth {
             replication_factor,
             in_sync,
             is_under_replicated: in_sync < replication_factor,
-            is_under_min_isr: in_sync < min_isr,
+            is_under_min_isr: in_sync < min_isr || node.rejects_writes(key) == Some(true),
             is_at_min_isr: in_sync == min_isr,
         }
     }
@@ -64,7 +74,7 @@ impl ReplicationMetrics {
         );
         registry.register(
             "under_min_isr_partitions",
-            "Partitions led here with fewer replicas in sync than min.insync.replicas: nothing is acknowledged to acks=all",
+            "Partitions led here that reject acks=all: the ISR is below min.insync.replicas, or the disk is full or has failed",
             self.under_min_isr.clone(),
         );
         registry.register(

@@ -26,7 +26,7 @@ pub(super) fn add(scrape: &Scrape<'_>, names: KafkaNames, page: &mut Page) {
             let is_responsible = names == KafkaNames::All && (leads || (partition.leader.is_none() && scrape.is_active_controller));
             if is_responsible || partition.replicas.contains(&me) {
                 let health = if leads {
-                    IsrHealth::of(scrape.image, (topic.id, *index), partition, min_isr)
+                    IsrHealth::of(scrape.node, scrape.image, (topic.id, *index), partition, min_isr)
                 } else {
                     IsrHealth::default()
                 };
