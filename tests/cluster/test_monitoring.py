@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 import requests
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer
 
+from harness import tiered
 from harness.cluster import DohleCluster
 from harness.load import QUIET
 from harness.node import ROOT, Node, dohle
@@ -119,6 +120,62 @@ def test_sums_over_the_nodes_count_everything_once(cluster: Monitored) -> None:
         cluster.prometheus.wait_for(query)
 
 
+def test_confluents_names_show_what_a_client_did(cluster: Monitored) -> None:
+    cluster.create("timed", assignment=[[1, 2, 3]])
+    cluster.write("timed", b"x")
+    software = {"client.software.name": "timed", "client.software.version": "1.2"}
+    settings = {"bootstrap.servers": cluster.bootstrap, "group.id": "timed", "fetch.wait.max.ms": 700, **software, **QUIET}
+    requested, sockets = "kafka_network_requestmetrics", "kafka_server_socketservermetrics"
+    long_poll = '{request="FetchConsumer", quantile="0.999"}'
+    connections = f'{sockets}_connections{{client_software_name="timed", client_software_version="1.2"}}'
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["timed"])
+        for query in (
+            f"{requested}_remotetimems{long_poll} > 600 and {requested}_totaltimems >= {requested}_remotetimems",
+            f'{requested}_localtimems{{request="Produce", quantile="0.50"}} > 0',
+            f'sum({requested}_requestspersec{{request="Produce"}}) == sum(dohle_requests_total{{api="Produce"}})',
+            f'sum({requested}_requestspersec{{request="Fetch"}}) == sum({requested}_requestspersec{{request=~"Fetch.+"}})',
+            f'{requested}_requestspersec{{request="FetchFollower", version="17"}}',
+            f"sum({requested}_errorspersec) == sum(dohle_errors_total)",
+            'sum(kafka_server_brokertopicmetrics_messagesinpersec{topic="timed"}) == 1',
+            "sum(kafka_coordinator_group_groupmetadatamanager_numgroupsstable) == 1",
+            "count(kafka_server_kafkaserver_brokerstate == 3) == 3",
+            "kafka_server_fetchsessioncache_numincrementalfetchsessions >= 2",
+            "kafka_server_replicafetchermanager_minfetchrate > 0 and kafka_server_replicafetchermanager_maxlag == 0",
+            f"{connections} and on () sum({sockets}_connections) == sum({sockets}_connection_count)",
+        ):
+            cluster.prometheus.wait_for(query, meanwhile=lambda: consumer.poll(0))
+    cluster.prometheus.wait_for(f"absent({connections}) and on () {sockets}_connection_close_rate > 0")
+
+
+def test_confluents_names_show_tiered_and_stray_logs(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    target = f"127.0.0.1:{free_port()}"
+    (tmp_path / "store").mkdir()
+    store = f"file://{tmp_path}/store"
+    node = Node(tmp_path, metrics_listener=target, metrics_kafka_names="confluent", remote_log_storage_url=store, **tiered.NODE).start()
+    request.addfinalizer(node.kill)
+    node.stop()
+    (node.data / "stray-0").mkdir()
+    (node.data / f"stray-0/{0:020}.log").write_bytes(bytes(123))
+    node.start()
+    partition = tiered.Partition(node.address, "tiered").create()
+    partition.write(range(11))
+    partition.wait_until_tiered(10)
+    page = requests.get(f"http://{target}/metrics", timeout=60).text
+    values = {name: float(value) for name, value in re.findall(r"(?m)^(\w\S*) (\S+)$", page)}
+    assert values['kafka_log_log_tiersize{topic="tiered"}'] == values['dohle_remote_bytes{topic="tiered"}'] > 0
+    assert values["kafka_tier_tasks_archive_tierarchiver_bytespersec"] > 0
+    assert [values[f"kafka_server_replicamanager_straypartitions{name}"] for name in ("count", "totalsize")] == [1, 123]
+
+
+def test_a_probe_can_accept_the_outage_of_a_single_replica(cluster: Monitored) -> None:
+    cluster.create("scratch", assignment=[[1]])
+    cluster.wait("nothing is left to wait for", lambda: cluster.get(1, "/can-stop").json().get("verdict") == "never")
+    assert [cluster.get(1, f"/can-stop?accept_unavoidable={value}").status_code for value in ("false", "maybe")] == [503, 400]
+    cluster.wait("the outage is accepted", lambda: cluster.get(1, "/can-stop?accept_unavoidable=true").ok)
+    cluster.tool("topics --delete --topic scratch")
+
+
 def test_every_lag_appears_once_with_more_brokers_than_replicas(cluster: Monitored) -> None:
     cluster.create("spread", assignment=[[1], [2], [3]])
     group = 'a "quoted\\ name'
@@ -209,6 +266,7 @@ def test_a_node_is_ready_only_once_it_has_caught_up(cluster: Monitored) -> None:
         cluster.wait("node 3 is healthy", lambda: cluster.get(3, "/health").ok)
         cluster.wait("only the backlog is left", lambda: "not in sync: 1, such as backlog-0" in cluster.get(3, "/ready").text)
         assert cluster.get(3, "/ready").status_code == 503
+        cluster.prometheus.wait_for(f'0 < kafka_server_replicafetchermanager_maxlag{{instance="{cluster.targets[3]}"}} < 6')
         cluster.wait_until_ready(1, 2)
     cluster.wait_until_ready(3)
     assert 3 in cluster.partitions("backlog", via=[3])[0].isr

@@ -16,7 +16,7 @@ use dohle_coordinator_runtime::{
 use dohle_metadata::controller::Controller;
 use dohle_mirror_runtime::Mirrors;
 use dohle_node::config;
-use dohle_node::config::{Endpoint, Listener, NodeConfig, Settings, Voters};
+use dohle_node::config::{Endpoint, KafkaNames, Listener, NodeConfig, Settings, Voters};
 use dohle_node::memory;
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::{Quorum, QuorumConfig};
@@ -554,7 +554,7 @@ fn named_addresses(bound: &BoundListener) -> impl Iterator<Item = (String, Socke
 
 fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: Option<Store>) -> Arc<BrokerState> {
     let me = BrokerId(config.node_id);
-    let metrics = Arc::new(ServerMetrics::default());
+    let metrics = Arc::new(ServerMetrics::new(config.kafka_metric_names() >= KafkaNames::Confluent));
     let (config, quorum) = (Arc::new(config), Arc::new(quorum));
     let authorizer = Arc::new(Authorizer::new(&config, &quorum, &metrics));
     let quotas = Arc::new(Quotas::new(&config, &metrics));

@@ -81,6 +81,9 @@ pub(crate) const CAN_STOP_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// How long a scrape waits for the quorum's leader to confirm that it has a majority.
 pub(crate) const SCRAPE_MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The combinations of listener, client software and version that get a series. Clients choose the latter two.
+pub(crate) const CLIENT_KIND_SERIES_MAX: usize = 1000;
+
 /// The shortest period over which rates and averages with Kafka's names are taken: its `metrics.sample.window.ms`.
 pub(crate) const KAFKA_METRICS_WINDOW: Duration = Duration::from_secs(30);
 

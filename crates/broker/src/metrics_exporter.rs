@@ -134,6 +134,8 @@ impl Exporter {
             replication: self.node.update_metrics(&image, |topic| assignments.flush_policy(topic), min_isr),
             is_active_controller,
             lags,
+            groups: &self.groups,
+            tier: &self.tier,
         };
         let mut text = String::new();
         self.process.write(&mut text)?;

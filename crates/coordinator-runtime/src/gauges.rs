@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_coordinator::GroupShard;
+use dohle_coordinator::{GroupShard, GroupState, GroupType};
 use dohle_protocol::transaction_records::TransactionStatus;
 use dohle_service::{clock, system};
 use prometheus_client::registry::Registry;
@@ -29,6 +29,11 @@ impl GroupCoordinator {
         gauges.lags_left_out += positions.len() - gauges.lags.len();
         self.metrics.set(&gauges);
         gauges.lags
+    }
+
+    /// The number of such groups at the last [`GroupCoordinator::update_metrics`].
+    pub fn group_count(&self, group_type: GroupType, state: GroupState) -> i64 {
+        self.metrics.count(group_type, state)
     }
 }
 

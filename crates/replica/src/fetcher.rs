@@ -363,6 +363,7 @@ impl Fetcher {
     }
 
     async fn on_response(&mut self, response: FetchResponse) {
+        self.queue.count_response();
         if std::mem::take(&mut self.is_unreachable) {
             tracing::info!("replica fetcher: fetching from broker {} again", self.leader);
         }

@@ -1,7 +1,7 @@
 //! Queues of partitions that are ready to fetch, one per fetcher.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use dohle_protocol::id::BrokerId;
@@ -47,6 +47,7 @@ pub(crate) struct LeaderQueue {
     added: Notify,
     /// When the leader's catch-up fetcher last had a replica.
     catching_up_at: Mutex<Option<Instant>>,
+    responses: AtomicU64,
 }
 
 impl FetcherQueues {
@@ -75,6 +76,13 @@ impl FetcherQueues {
         }))
     }
 
+    /// How many responses the fetchers for a leader have received.
+    pub(crate) fn responses_from(&self, leader: BrokerId) -> u64 {
+        let leaders = self.leaders.lock();
+        let queues = leaders.queues.range((leader, FetcherKind::Tail)..=(leader, FetcherKind::CatchUp));
+        queues.map(|(_, queue)| queue.responses.load(Ordering::Relaxed)).sum()
+    }
+
     /// Drops a queue, so that the next `add` starts a new fetcher.
     pub(crate) fn forget(&self, fetcher: FetcherId) {
         self.leaders.lock().queues.remove(&fetcher);
@@ -91,6 +99,10 @@ impl FetcherQueues {
 }
 
 impl LeaderQueue {
+    pub(crate) fn count_response(&self) {
+        self.responses.fetch_add(1, Ordering::Relaxed);
+    }
+
     pub(crate) fn take(&self) -> Vec<(Arc<LocalReplica>, bool)> {
         self.is_urgent.store(false, Ordering::Release);
         let ready = std::mem::take(&mut *self.ready.lock());

@@ -61,7 +61,9 @@ pub use local_replica::{
     TransactionalCommitter,
 };
 pub use log_directory::LogDirectory;
+pub use metrics::fetchers::FetcherGauges;
 pub use metrics::replication::{IsrHealth, ReplicationGauges};
+pub use metrics::strays::StrayGauges;
 pub use metrics::traffic::TrafficTotals;
 pub use partition_view::{Isolation, PartitionView};
 pub use produce_wait::ProduceWait;

@@ -22,6 +22,7 @@ mod transactions;
 use std::io;
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
+use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, OnceLock, Weak};
 
 use dohle_protocol::ErrorCode;
@@ -71,6 +72,8 @@ pub struct LocalReplica {
     pub topic_id: TopicId,
     pub partition: PartitionIndex,
     pub(crate) traffic: Traffic,
+    /// The leader's high watermark minus this log's end, at the last fetch as a follower.
+    pub(crate) follower_lag: AtomicI64,
     services: Arc<ReplicaServices>,
     /// The same as in `state`, readable without the lock.
     location: CurrentLocation,
@@ -214,6 +217,7 @@ impl LocalReplica {
                 topic_id: identity.topic_id,
                 partition: identity.partition,
                 traffic: Traffic::new(),
+                follower_lag: AtomicI64::new(0),
                 location: CurrentLocation::new(location),
                 state: Mutex::new(state),
                 placeholder: OnceLock::new(),

@@ -1,11 +1,13 @@
 //! Metrics of the local replicas: appends, syncs, log sizes, compaction, integrity and replication.
 
 mod cleaner;
+pub(crate) mod fetchers;
 mod gauges;
 mod integrity;
 mod io_budget;
 mod open_transactions;
 pub(crate) mod replication;
+pub(crate) mod strays;
 pub(crate) mod traffic;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -21,6 +23,7 @@ use integrity::IntegrityMetrics;
 use io_budget::IoBudgetMetrics;
 use open_transactions::OpenTransactionMetrics;
 use replication::ReplicationMetrics;
+use strays::StrayLogs;
 use traffic::{TrafficMetrics, TrafficTotals};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -38,6 +41,7 @@ struct PolicyLabels {
 pub struct ReplicaMetrics {
     pub(crate) cleaner: CleanerMetrics,
     pub(crate) integrity: IntegrityMetrics,
+    pub(crate) strays: StrayLogs,
     io_budget: IoBudgetMetrics,
     traffic: TrafficMetrics,
     replication: ReplicationMetrics,
@@ -59,6 +63,7 @@ impl Default for ReplicaMetrics {
         ReplicaMetrics {
             cleaner: CleanerMetrics::default(),
             integrity: IntegrityMetrics::default(),
+            strays: StrayLogs::default(),
             io_budget: IoBudgetMetrics::default(),
             traffic: TrafficMetrics::default(),
             replication: ReplicationMetrics::default(),

@@ -256,7 +256,8 @@ impl ReplicaTable {
         let (found, futures) = (self.found.lock(), self.moves.found.lock());
         let is_unknown = |(log, _): &&LogOnDisk| self.topic(&log.identity.topic).is_none();
         let is_unused = |(log, _): &&LogOnDisk| !self.awaits_retry((log.identity.topic_id, log.identity.partition));
-        for (log, _) in found.values().filter(is_unused).chain(futures.iter().filter(is_unknown)) {
+        for (log, directory) in found.values().filter(is_unused).chain(futures.iter().filter(is_unknown)) {
+            self.services.metrics.strays.add(log, &**directory.disk());
             tracing::warn!(
                 dir = %log.dir.display(),
                 "stray log: the metadata do not have this partition, and do not show that it was deleted; its log is kept. Remove the \

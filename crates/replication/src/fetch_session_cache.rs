@@ -109,6 +109,7 @@ pub struct FetchSessionCache<W = ()> {
     slots_max: usize,
     replica_lag_time_ms_max: i64,
     partitions: usize,
+    evictions: u64,
     sessions: BTreeMap<i32, FetchSession<W>>,
 }
 
@@ -118,6 +119,7 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
             slots_max,
             replica_lag_time_ms_max: REPLICA_LAG_TIME_MS_MAX,
             partitions: 0,
+            evictions: 0,
             sessions: BTreeMap::new(),
         }
     }
@@ -137,6 +139,11 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
 
     pub fn len(&self) -> usize {
         self.sessions.len()
+    }
+
+    /// How many sessions have had to make room for new ones.
+    pub fn evictions(&self) -> u64 {
+        self.evictions
     }
 
     pub fn is_empty(&self) -> bool {
@@ -285,6 +292,7 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
         });
         let Some(last) = last else { return false };
         evictable[..=last].iter().for_each(|(_, id, _)| self.remove(*id));
+        self.evictions += last as u64 + 1;
         true
     }
 

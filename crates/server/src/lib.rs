@@ -13,7 +13,7 @@ mod response;
 mod sasl;
 
 pub use authorization::{AuthorizationOutcome, Authorize, Authorizer, Completion, delegation_tokens};
-pub use metrics::ServerMetrics;
+pub use metrics::{ClientKind, Latencies, ListenerMetrics, RequestMetrics, RequestSummary, ServerMetrics, Stages};
 pub use net::acceptor;
 pub use net::connection_services::ConnectionServices;
 pub use net::listener::{BoundListener, ListenError};

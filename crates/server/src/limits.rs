@@ -119,3 +119,12 @@ pub(crate) const SOFTWARE_BYTES_MAX: usize = 256;
 /// Group members that one connection tracks, and the length of the group id and member id of each. A client has one; a proxy may have more.
 pub(crate) const GROUP_MEMBERS_TRACKED_MAX: usize = 64;
 pub(crate) const GROUP_MEMBER_ID_BYTES_TRACKED_MAX: usize = 1024;
+
+/// Latency percentiles under Kafka's names cover the requests of one to two such periods.
+pub(crate) const LATENCY_WINDOW: Duration = Duration::from_secs(60);
+
+/// The responses of a connection whose sending is timed at once. Beyond that, the oldest counts as sent.
+pub(crate) const TIMED_RESPONSES_MAX: usize = 256;
+
+/// Requests are counted by API version below this one. Others, which only ApiVersions can have, count as version 0.
+pub(crate) const COUNTED_API_VERSIONS: usize = 32;

@@ -1,9 +1,11 @@
 //! Metrics of the request server: requests, errors, bytes, connections and throttling.
 
+mod latencies;
 mod quotas;
+mod requests;
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dohle_protocol::{ApiKey, ErrorCode};
@@ -15,7 +17,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
+pub use latencies::Latencies;
 use quotas::QuotaMetrics;
+pub(crate) use requests::RequestKind;
+pub use requests::{ClientKind, RequestMetrics, RequestSummary, Stages};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ApiLabels {
@@ -28,8 +33,20 @@ struct ErrorLabels {
     error: &'static str,
 }
 
+/// The connections of one listener.
+#[derive(Debug, Clone, Default)]
+pub struct ListenerMetrics {
+    pub open: Gauge,
+    pub opened: Counter,
+    pub closed: Counter,
+    /// For how long connection limits have kept the listener from accepting.
+    pub blocked_nanos: Counter,
+}
+
 #[derive(Debug)]
 pub struct ServerMetrics {
+    /// `None` unless they are exported, because they add work to every request.
+    pub request_details: Option<Arc<RequestMetrics>>,
     pub quotas: QuotaMetrics,
     /// Each API's series of `requests` and `request_seconds`, in the order of [`ApiKey::ALL`]. Cached on first use, because every request
     /// updates them.
@@ -40,12 +57,13 @@ pub struct ServerMetrics {
     received_bytes: Counter,
     sent_bytes: Counter,
     connections: Gauge,
-    connections_by_listener: Mutex<BTreeMap<String, Gauge>>,
+    connections_by_listener: Mutex<BTreeMap<String, ListenerMetrics>>,
 }
 
 impl Default for ServerMetrics {
     fn default() -> ServerMetrics {
         ServerMetrics {
+            request_details: None,
             quotas: QuotaMetrics::default(),
             completed: ApiKey::ALL.iter().map(|_| OnceLock::new()).collect(),
             requests: Family::default(),
@@ -61,6 +79,13 @@ impl Default for ServerMetrics {
 }
 
 impl ServerMetrics {
+    pub fn new(with_request_details: bool) -> ServerMetrics {
+        ServerMetrics {
+            request_details: with_request_details.then(Arc::default),
+            ..ServerMetrics::default()
+        }
+    }
+
     /// Registers all but [`ServerMetrics::quotas`].
     pub fn register(&self, registry: &mut Registry) {
         registry.register("requests", "Requests completed, by API", self.requests.clone());
@@ -90,6 +115,9 @@ impl ServerMetrics {
     }
 
     pub fn error(&self, api: ApiKey, code: ErrorCode) {
+        if let Some(details) = &self.request_details {
+            details.count_error(api, code);
+        }
         self.errors
             .get_or_create(&ErrorLabels {
                 api: api.name(),
@@ -114,8 +142,7 @@ impl ServerMetrics {
         self.sent_bytes.inc_by(bytes as u64);
     }
 
-    /// The number of open connections of one listener.
-    pub fn connections_of(&self, listener: &str) -> Gauge {
+    pub fn connections_of(&self, listener: &str) -> ListenerMetrics {
         self.connections_by_listener.lock().entry(listener.to_owned()).or_default().clone()
     }
 

@@ -12,5 +12,6 @@ pub(crate) mod rate_limited_log;
 mod receive_low_water;
 mod request_memory;
 mod request_reader;
+mod request_timer;
 pub(crate) mod service;
 mod unauthenticated;

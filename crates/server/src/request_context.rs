@@ -49,6 +49,8 @@ pub struct ConnectionInfo {
     pub heartbeat_sender: Mutex<Option<(BrokerId, i64)>>,
     /// Whether a Raft request has arrived on this connection.
     pub has_carried_raft: AtomicBool,
+    /// Whether the latest Fetch on this connection came from a follower.
+    pub is_follower: AtomicBool,
     pub client: Arc<ConnectedClient>,
     pub mute: Arc<Mute>,
     /// Paces the connection's cold reads.
@@ -75,6 +77,7 @@ impl ConnectionInfo {
             appends: AppendOrder::default(),
             heartbeat_sender: Mutex::default(),
             has_carried_raft: AtomicBool::new(false),
+            is_follower: AtomicBool::new(false),
             client: Arc::default(),
             mute: Arc::default(),
             pacer: Arc::default(),

@@ -1,5 +1,7 @@
 //! What tiered storage reports: counters, the errors that persist, and the size and upload lag of each topic.
 
+pub(crate) mod uploads;
+
 use std::collections::BTreeMap;
 
 use dohle_protocol::id::TopicId;

@@ -29,7 +29,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     }
     let software = (&*request.client_software_name, &*request.client_software_version);
     broker.clients.on_client_software(ctx, software);
-    if broker.client_metrics.is_enabled() {
+    if broker.client_metrics.is_enabled() || broker.metrics.request_details.is_some() {
         ctx.connection.client.report_software(software);
     }
     let is_advertised = |key: &&ApiKey| !key.is_private() && !broker.client_metrics.hides(**key);

@@ -1,6 +1,7 @@
 //! Fetch: reads batches from each partition in order; if there is too little, waits for an append to wake it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dohle_node::StoredRecords;
@@ -35,6 +36,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let mut bytes_min = usize::try_from(request.min_bytes).unwrap_or_default();
     let origin = origin(broker, &request, ctx.api_version);
     let is_follower = matches!(origin, FetchOrigin::Follower(_));
+    ctx.connection.is_follower.store(is_follower, Ordering::Relaxed);
     if is_follower {
         // A follower is woken by the first record, whatever its `min_bytes`.
         bytes_min = bytes_min.min(1);

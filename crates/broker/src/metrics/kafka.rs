@@ -1,8 +1,9 @@
 //! Exports series under the names that Kafka has in Prometheus, so that existing dashboards and alerts keep working.
 //!
-//! The names are those of the JMX exporter with Strimzi's rules, and of kafka_exporter. Dashboards sum them over all nodes, so a figure of
-//! the cluster comes from the active controller alone, and a figure of a partition from its leader.
+//! The names are those of the JMX exporter with Strimzi's and Confluent's rules, and of kafka_exporter. Dashboards sum them over all nodes,
+//! so a figure of the cluster comes from the active controller alone, and a figure of a partition from its leader.
 
+mod confluent;
 mod counters;
 mod page;
 mod partitions;
@@ -11,19 +12,21 @@ mod window;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dohle_coordinator_runtime::GroupLag;
+use dohle_coordinator_runtime::{GroupCoordinator, GroupLag};
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::KafkaNames;
 use dohle_node::inter_broker_address;
 use dohle_replica::{ReplicaNode, ReplicationGauges};
 use dohle_server::ServerMetrics;
+use dohle_tier_runtime::TieredStorage;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use super::process;
 pub(crate) use counters::KafkaCounters;
 use page::Page;
-use window::{Rates, Sample, Window};
+use window::{Meters, Rates, Sample, Window};
 
 /// What the node's own metrics have already collected for this scrape.
 pub(crate) struct Scrape<'a> {
@@ -34,6 +37,8 @@ pub(crate) struct Scrape<'a> {
     pub(crate) replication: ReplicationGauges,
     pub(crate) is_active_controller: bool,
     pub(crate) lags: &'a [GroupLag],
+    pub(crate) groups: &'a GroupCoordinator,
+    pub(crate) tier: &'a TieredStorage,
 }
 
 pub(crate) struct KafkaMetrics {
@@ -41,6 +46,7 @@ pub(crate) struct KafkaMetrics {
     server: Arc<ServerMetrics>,
     runtime: Handle,
     window: Mutex<Window>,
+    meters: Mutex<Meters>,
 }
 
 impl KafkaMetrics {
@@ -52,6 +58,7 @@ impl KafkaMetrics {
             server,
             runtime,
             window,
+            meters: Mutex::new(Meters::new(Instant::now())),
         }
     }
 
@@ -77,6 +84,9 @@ impl KafkaMetrics {
             }
             partitions::add(scrape, names, &mut page);
         }
+        if names == KafkaNames::Confluent {
+            self.confluent(scrape, &mut page);
+        }
         if names == KafkaNames::All {
             consumer_groups(scrape, &mut page);
             if scrape.is_active_controller {
@@ -101,7 +111,7 @@ impl KafkaMetrics {
         }
         let listeners = &scrape.node.config.listeners;
         for listener in listeners.clients.iter().chain(&listeners.controllers) {
-            let open = self.server.connections_of(&listener.name).get();
+            let open = self.server.connections_of(&listener.name).open.get();
             page.series(&[("listener", &listener.name)])
                 .add("kafka_server_socket_server_metrics_connection_count", open);
         }
@@ -109,10 +119,17 @@ impl KafkaMetrics {
 
     fn controller(&self, scrape: &Scrape<'_>, page: &mut Page) {
         let empty = ClusterImage::default();
-        let image = if scrape.is_active_controller { scrape.image } else { &empty };
+        // Confluent's dashboards average the numbers of brokers, topics and partitions over all controllers.
+        let is_averaged = scrape.node.config.kafka_metric_names() == KafkaNames::Confluent;
+        let image = if scrape.is_active_controller || is_averaged {
+            scrape.image
+        } else {
+            &empty
+        };
         let brokers = |is_fenced| image.brokers().iter().filter(|broker| broker.fenced == is_fenced).count();
         let partitions = || image.topics().iter().flat_map(|topic| topic.partitions.values());
-        let imbalanced = partitions().filter(|partition| partition.replicas.first() != Some(&partition.leader));
+        let imbalanced =
+            partitions().filter(|partition| scrape.is_active_controller && partition.replicas.first() != Some(&partition.leader));
         let unclean_elections = self.counters.changes().unclean_elections;
         page.series(&[])
             .add("kafka_controller_kafkacontroller_activebrokercount", brokers(false))

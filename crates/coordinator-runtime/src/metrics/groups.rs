@@ -163,6 +163,14 @@ impl GroupMetrics {
         self.offsets_expired.inc_by(counters.offsets_expired);
     }
 
+    pub(crate) fn count(&self, group_type: GroupType, state: GroupState) -> i64 {
+        let labels = ProtocolStateLabels {
+            protocol: group_type.name(),
+            state: state.name(),
+        };
+        self.by_protocol.get(&labels).map_or(0, |gauge| gauge.get())
+    }
+
     pub(crate) fn set(&self, gauges: &GroupGauges) {
         for state in GroupState::ALL {
             let mut total = 0;

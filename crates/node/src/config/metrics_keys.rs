@@ -10,10 +10,11 @@ const KAFKA_PARTITIONS_MAX: &str = "metrics.kafka.partitions.max";
 pub(super) const METRICS_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         KAFKA_NAMES,
-        ConfigKind::Enum(&["none", "alerts", "jmx", "all"]),
+        ConfigKind::Enum(&["none", "alerts", "jmx", "confluent", "all"]),
         Some("alerts"),
         "Which series are also exported under Kafka's names (not a Kafka setting). alerts: the five of the usual broker alerts. jmx: \
-         also those of dashboards for the JMX exporter. all: also those of kafka_exporter.",
+         also those of Strimzi's dashboards. confluent: jmx and those of Confluent's, with request latencies. all: jmx and \
+         those of kafka_exporter.",
     ),
     ConfigKey::new(
         KAFKA_PARTITIONS_MAX,
@@ -36,12 +37,13 @@ pub(super) const METRICS_KEYS: &[ConfigKey] = &[
     ),
 ];
 
-/// The values of `metrics.kafka.names`. Each includes the ones before it.
+/// The values of `metrics.kafka.names`. Each includes the ones before it, except that `All` does not include `Confluent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KafkaNames {
     None,
     Alerts,
     Jmx,
+    Confluent,
     All,
 }
 
@@ -51,6 +53,7 @@ impl NodeConfig {
         match self.metrics_listener.as_ref().map(|_| self.values.text(KAFKA_NAMES)) {
             Some("alerts") => KafkaNames::Alerts,
             Some("jmx") => KafkaNames::Jmx,
+            Some("confluent") => KafkaNames::Confluent,
             Some("all") => KafkaNames::All,
             _ => KafkaNames::None,
         }

@@ -1,6 +1,7 @@
 //! What a fetcher calls on a follower: what to fetch next, and the leader's response.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use dohle_protocol::id::{BrokerId, Offset};
@@ -100,7 +101,9 @@ impl LocalReplica {
                 .replica
                 .on_fetch_response(&mut state.storage, token, result, records, &mut effects);
             if let (FetchResult::Records { high_watermark, .. }, FetcherStep::Continue | FetcherStep::AwaitSync) = (result, step) {
-                let is_behind = state.storage.log.log_end_offset() < high_watermark;
+                let lag = high_watermark.0.saturating_sub(state.storage.log.log_end_offset().0);
+                self.follower_lag.store(lag, Ordering::Relaxed);
+                let is_behind = lag > 0;
                 state.next_fetcher = if is_behind { FetcherKind::CatchUp } else { FetcherKind::Tail };
                 if is_behind && has_records && step == FetcherStep::Continue {
                     // The kernel would write the whole backlog at once, and stall every other sync on the disk. Nothing waits for this one.

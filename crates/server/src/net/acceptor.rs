@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use dohle_node::config::Listener;
 use dohle_service::system::{ListeningPort, Socket};
-use prometheus_client::metrics::gauge::Gauge;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::limits;
-use crate::metrics::ServerMetrics;
+use crate::metrics::{ListenerMetrics, ServerMetrics};
 use crate::net::connection;
 use crate::net::connection_counts::{CountedConnection, TooManyConnections};
 use crate::net::connection_services::{ConnectionServices, half_of_open_files};
@@ -79,8 +79,20 @@ impl<S: Service> Acceptor<S> {
                 tracing::warn!(peer = %peer_addr, listener = %self.listener.name,
                     "{what}. If a limit set at run time locks you out, restart with dynamic.connection.limits.enable=false");
             }
-            let _ = tokio::time::timeout(limits::CONNECTIONS_MAX_RECHECK_INTERVAL, connections.one_closed()).await;
+            self.block_on_limit(tokio::time::timeout(
+                limits::CONNECTIONS_MAX_RECHECK_INTERVAL,
+                connections.one_closed(),
+            ))
+            .await;
         }
+    }
+
+    /// Counts the wait as time in which the listener is blocked.
+    async fn block_on_limit(&self, wait: impl Future) {
+        let began = Instant::now();
+        wait.await;
+        let metrics = self.services.metrics.connections_of(&self.listener.name);
+        metrics.blocked_nanos.inc_by(began.elapsed().as_nanos() as u64);
     }
 
     /// Closes a connection after a while, which slows down a client that would try again at once.
@@ -114,7 +126,7 @@ impl<S: Service> Acceptor<S> {
             if self.services.rate_limited_log.should_log_once(what) {
                 tracing::warn!(listener = %name, "{what}");
             }
-            tokio::time::sleep(wait).await;
+            self.block_on_limit(tokio::time::sleep(wait)).await;
         }
     }
 
@@ -170,7 +182,8 @@ impl<S: Service> Acceptor<S> {
             metrics: Arc::clone(&self.services.metrics),
         };
         open.metrics.connection_opened();
-        open.of_listener.inc();
+        open.of_listener.open.inc();
+        open.of_listener.opened.inc();
         let listener = Arc::clone(&self.listener);
         let info = ConnectionInfo::new(self.services.numbers.next(), Arc::clone(&listener), local_addr, peer_addr);
         let (service, services, stop) = (Arc::clone(&self.service), Arc::clone(&self.services), self.stop.clone());
@@ -201,13 +214,14 @@ fn log_handshake_failure(services: &ConnectionServices, listener: &Listener, pee
 /// Updates the connection counts on drop, also after a panic.
 struct OpenConnection {
     _counted: CountedConnection,
-    of_listener: Gauge,
+    of_listener: ListenerMetrics,
     metrics: Arc<ServerMetrics>,
 }
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.metrics.connection_closed();
-        self.of_listener.dec();
+        self.of_listener.open.dec();
+        self.of_listener.closed.inc();
     }
 }

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -22,11 +23,13 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::limits;
+use crate::metrics::{ClientKind, RequestKind};
 use crate::net::connection_services::ConnectionServices;
 use crate::net::outgoing::{Outgoing, WriteError};
 use crate::net::partial_requests::Evicted;
 use crate::net::request_memory::RequestMemory;
 use crate::net::request_reader::{ReceiveError, ReceivedRequest, RequestReader};
+use crate::net::request_timer::{RequestTimer, StartedRequest};
 use crate::net::service::Service;
 use crate::quotas::Muted;
 use crate::request_context::ConnectionInfo;
@@ -127,6 +130,7 @@ struct Connection<S> {
     /// Bytes of finished responses that cannot leave yet, over all requests in flight.
     finished_bytes: usize,
     outgoing: Outgoing,
+    request_timer: Option<Box<RequestTimer>>,
     /// The stream has no buffered output.
     is_flushed: bool,
     /// No more requests are taken; the connection ends once those in flight are answered.
@@ -161,6 +165,7 @@ pub(super) async fn serve<S: Service>(
     let rate_limited_log = Arc::clone(&services.rate_limited_log);
     let reader = RequestReader::new(request_bytes_max, memory);
     let now = Instant::now();
+    let details = services.metrics.request_details.clone();
     let mut connection = Connection {
         info: Arc::clone(&info),
         stream,
@@ -168,6 +173,7 @@ pub(super) async fn serve<S: Service>(
         in_flight: VecDeque::new(),
         finished_bytes: 0,
         outgoing: Outgoing::default(),
+        request_timer: details.map(|details| Box::new(RequestTimer::new(details, client_kind(&info)))),
         is_flushed: true,
         ending: None,
         muted: None,
@@ -279,6 +285,7 @@ impl<S: Service> Connection<S> {
         if self.in_flight.back().is_some_and(|previous| MAY_BE_PARKED.contains(&previous.api)) {
             self.info.request_behind.notify_waiters();
         }
+        let timed = self.request_timer.is_some().then(|| (Instant::now(), api_version(&request.bytes)));
         match self.service.begin(&self.info, request.bytes, begun) {
             Ok((api, mut future)) => {
                 let unsettled = self.info.appends.unsettled();
@@ -289,6 +296,9 @@ impl<S: Service> Connection<S> {
                     }
                     Poll::Pending => (State::Working(future), 0),
                 };
+                if let Some((started, version)) = timed {
+                    self.time_request(api, version, started, matches!(state, State::Finished(_)));
+                }
                 self.finished_bytes += finished_bytes;
                 let is_unsettled = self.info.appends.unsettled() > unsettled;
                 self.in_flight.push_back(InFlight {
@@ -301,6 +311,26 @@ impl<S: Service> Connection<S> {
                 });
             }
             Err(refused) => self.ending = Some(refused.into()),
+        }
+    }
+
+    /// Call it after the first poll of the request's handler.
+    fn time_request(&mut self, api: ApiKey, version: u16, started: Instant, is_ready: bool) {
+        let Some(timer) = &mut self.request_timer else { return };
+        let is_follower_fetch = api == ApiKey::Fetch && self.info.is_follower.load(Ordering::Relaxed);
+        timer.on_start(StartedRequest {
+            kind: RequestKind {
+                api,
+                version,
+                is_follower_fetch,
+            },
+            received: self.last_activity,
+            started,
+            polled: Instant::now(),
+            is_ready,
+        });
+        if api == ApiKey::ApiVersions {
+            timer.set_client(client_kind(&self.info));
         }
     }
 
@@ -368,6 +398,9 @@ impl<S: Service> Connection<S> {
                     self.ending = Some(CloseReason::Handler(reason));
                 }
             }
+            if let Some(timer) = &mut self.request_timer {
+                timer.on_complete(self.outgoing.len(), now);
+            }
         }
         now.is_some()
     }
@@ -378,13 +411,14 @@ impl<S: Service> Connection<S> {
             Poll::Ready(flushed) => flushed.map(|()| true)?,
             Poll::Pending => false,
         };
-        match written {
-            Poll::Ready(written) if written > 0 => {
-                self.services.metrics.sent(written);
-                Ok(true)
-            }
-            _ => Ok(false),
+        let written = if let Poll::Ready(written) = written { written } else { 0 };
+        if written > 0 {
+            self.services.metrics.sent(written);
         }
+        if let Some(timer) = &mut self.request_timer {
+            timer.on_write(written, Instant::now);
+        }
+        Ok(written > 0)
     }
 
     /// At a shutdown what has been begun is finished, apart from long polls.
@@ -428,6 +462,22 @@ impl<S: Service> Connection<S> {
             self.timer.as_mut().reset(next);
         }
         Ok(())
+    }
+}
+
+/// Every request header begins with the API key and its version.
+fn api_version(request: &[u8]) -> u16 {
+    request
+        .first_chunk::<4>()
+        .map_or(0, |&[_, _, high, low]| u16::from_be_bytes([high, low]))
+}
+
+fn client_kind(info: &ConnectionInfo) -> ClientKind {
+    let (name, version) = info.client.reported_software();
+    ClientKind {
+        listener: info.listener.name.clone(),
+        software_name: name.to_owned(),
+        software_version: version.to_owned(),
     }
 }
 

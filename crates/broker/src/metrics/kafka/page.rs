@@ -1,12 +1,13 @@
 //! Groups the samples of one scrape by name, as OpenMetrics requires. Unlike a registry, it lets one name have series with and without
 //! labels, and keeps nothing between scrapes.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 #[derive(Default)]
 pub(super) struct Page {
-    lines_by_name: BTreeMap<&'static str, String>,
+    lines_by_name: BTreeMap<Cow<'static, str>, String>,
 }
 
 /// Adds samples that have the same labels.
@@ -34,18 +35,38 @@ impl Page {
         items.truncate(max);
     }
 
+    /// Repeats the samples so far under the other name that `rename` returns for theirs.
+    pub(super) fn add_aliases(&mut self, rename: impl Fn(&str) -> Option<String>) {
+        let mut aliases = Vec::new();
+        for (name, lines) in &self.lines_by_name {
+            if let Some(alias) = rename(name) {
+                let lines: String = lines
+                    .split_inclusive('\n')
+                    .flat_map(|line| [&*alias, &line[name.len()..]])
+                    .collect();
+                aliases.push((Cow::Owned(alias), lines));
+            }
+        }
+        self.lines_by_name.extend(aliases);
+    }
+
     pub(super) fn write(self, text: &mut String) {
         for (name, lines) in self.lines_by_name {
-            let (family, kind) = name.strip_suffix("_total").map_or((name, "gauge"), |family| (family, "counter"));
+            let (family, kind) = match name.strip_suffix("_total") {
+                Some(family) => (family, "counter"),
+                // OpenMetrics allows no counter without that suffix.
+                None if name.ends_with("persec") => (&*name, "unknown"),
+                None => (&*name, "gauge"),
+            };
             text.extend(["# TYPE ", family, " ", kind, "\n", &lines]);
         }
     }
 }
 
 impl Series<'_> {
-    /// A name that ends in `_total` is a counter, and any other a gauge.
+    /// A name that ends in `_total` is a counter.
     pub(super) fn add(&mut self, name: &'static str, value: impl Display) -> &mut Self {
-        let lines = self.page.lines_by_name.entry(name).or_default();
+        let lines = self.page.lines_by_name.entry(name.into()).or_default();
         writeln!(lines, "{name}{} {value}", self.labels).expect("writing to a string cannot fail");
         self
     }

@@ -1,7 +1,9 @@
 //! Turns totals into the rates and averages that Kafka exports. Samples are taken at scrapes, so this needs no timer.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dohle_protocol::id::BrokerId;
 use dohle_quorum::QuorumActivity;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -65,9 +67,51 @@ impl Window {
     }
 }
 
+/// A total whose rate is exported.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Meter {
+    /// By the name of the listener.
+    ConnectionsOpened(String),
+    ConnectionsClosed(String),
+    FetchesFrom(BrokerId),
+    UploadedBytes,
+}
+
+/// The same window for single totals. Each was 0 when the node started.
+pub(super) struct Meters {
+    started: Instant,
+    /// The start of each total's window, and of its next.
+    starts: BTreeMap<Meter, [(Instant, u64); 2]>,
+}
+
+impl Meters {
+    pub(super) fn new(started: Instant) -> Meters {
+        Meters {
+            started,
+            starts: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn per_second(&mut self, meter: Meter, total: u64, now: Instant) -> f64 {
+        let [start, next_start] = self.starts.entry(meter).or_insert([(self.started, 0); 2]);
+        if now - next_start.0 >= KAFKA_METRICS_WINDOW {
+            *start = std::mem::replace(next_start, (now, total));
+        }
+        total.saturating_sub(start.1) as f64 / (now - start.0).as_secs_f64().max(f64::EPSILON)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rate_falls_to_zero_when_its_total_stops_growing() {
+        let start = Instant::now();
+        let mut meters = Meters::new(start);
+        let rates = [10, 40, 80].map(|seconds| meters.per_second(Meter::UploadedBytes, 80, start + Duration::from_secs(seconds)));
+        assert_eq!(rates, [8.0, 2.0, 0.0]);
+    }
 
     #[test]
     fn a_burst_is_seen_by_every_scraper_and_then_leaves_the_window() {

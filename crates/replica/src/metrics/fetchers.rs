@@ -1,0 +1,37 @@
+//! The progress of this broker's replica fetchers.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+use dohle_metadata::image::ClusterImage;
+use dohle_protocol::id::BrokerId;
+
+use crate::replica_node::ReplicaNode;
+
+#[derive(Debug, Default)]
+pub struct FetcherGauges {
+    /// The most records that a replica lacked at its last fetch.
+    pub lag_max: i64,
+    /// The responses so far from each leader that this broker follows now.
+    pub responses: BTreeMap<BrokerId, u64>,
+}
+
+impl ReplicaNode {
+    pub fn fetcher_gauges(&self, image: &ClusterImage) -> FetcherGauges {
+        let mut gauges = FetcherGauges::default();
+        for replica in self.replicas.topics().iter().flat_map(|topic| topic.replicas()) {
+            let partition = image
+                .topic_by_id(replica.topic_id)
+                .and_then(|topic| topic.partitions.get(&replica.partition));
+            let leader = partition.map(|partition| partition.leader);
+            if let Some(leader) = leader.filter(|leader| !leader.is_none() && *leader != self.services.me) {
+                gauges.lag_max = gauges.lag_max.max(replica.follower_lag.load(Ordering::Relaxed));
+                gauges
+                    .responses
+                    .entry(leader)
+                    .or_insert_with(|| self.services.followed.responses_from(leader));
+            }
+        }
+        gauges
+    }
+}
