@@ -55,6 +55,41 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The next failure may stop writes. Run dohle status."
+      - alert: BrokerImpaired
+        expr: max by (job, broker) (dohle_broker_impaired) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Broker {{ $labels.broker }} runs, but cannot be reached or cannot fetch. Run dohle status."
+      - alert: MovesStalled
+        expr: max by (job) (dohle_balancer_stalled_moves) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Moves of replicas make no progress. Run dohle status."
+      - alert: MovesTakenBack
+        expr: sum by (job) (rate(dohle_balancer_taken_back_total[30m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The balancer has taken back a move or a leadership. Run dohle status."
+      - alert: BalancerStuck
+        expr: max by (job) (dohle_balancer_problems) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The balancer cannot replace, drain or spread some replicas. Run dohle status."
+      - alert: DrainStalled
+        expr: max by (job, broker) (dohle_broker_drain_replicas) > 0 and on (job) max by (job) (dohle_balancer_moves - dohle_balancer_stalled_moves) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The drain of broker {{ $labels.broker }} is not finished, and no replica is moving."
+      - alert: BrokerLeftInMaintenance
+        expr: max by (job, broker) (dohle_broker_maintenance) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Broker {{ $labels.broker }} is still in maintenance, so it is not healed and the load is not balanced."
       - alert: SlowWrites
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(dohle_request_seconds_bucket{api="Produce"}[5m]))) > 0.5
         for: 10m

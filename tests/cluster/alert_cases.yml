@@ -9,6 +9,12 @@ StorageErrors: {'dohle_errors_total{error="KAFKA_STORAGE_ERROR"}': [0, 1], 'dohl
 DiskAlmostFull: {dohle_log_dir_free_bytes: [16, 14], dohle_log_dir_size_bytes: [100, 100]}
 OpenFilesAlmostUsedUp: {process_open_fds: [79, 81], process_max_fds: [100, 100], dohle_node_info: [1, 1]}
 UnderReplicated: {dohle_under_replicated_partitions: [0, 1]}
+BrokerImpaired: {dohle_broker_impaired: [0, 1]}
+MovesStalled: {dohle_balancer_stalled_moves: [0, 1]}
+MovesTakenBack: {dohle_balancer_taken_back_total: [0, 1]}
+BalancerStuck: {dohle_balancer_problems: [0, 1]}
+DrainStalled: {dohle_broker_drain_replicas: [5, 5], dohle_balancer_moves: [2, 1], dohle_balancer_stalled_moves: [1, 1]}
+BrokerLeftInMaintenance: {dohle_broker_maintenance: [0, 1]}
 SlowWrites:
   'dohle_request_seconds_bucket{api="Produce", le="0.4"}': [100, 90]
   'dohle_request_seconds_bucket{api="Produce", le="0.8"}': [100, 100]

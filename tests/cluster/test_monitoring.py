@@ -12,6 +12,7 @@ import requests
 from confluent_kafka import Consumer, Producer
 
 from harness import tiered
+from harness.balancing import tool
 from harness.cluster import DohleCluster
 from harness.load import QUIET
 from harness.node import ROOT, Node, dohle
@@ -26,9 +27,9 @@ NOT_ENOUGH_REPLICAS = 19
 
 
 class Monitored(DohleCluster):
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, names: str = "all") -> None:
         internal = {f"{topic}.num.partitions": 1 for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")}
-        super().__init__(folder, metrics_kafka_names="all", cluster_balancer_mode="off", **internal)
+        super().__init__(folder, metrics_kafka_names=names, cluster_balancer_mode="off", **internal)
         self.targets = {number: f"127.0.0.1:{free_port()}" for number in self.members}
         self.console = f"127.0.0.1:{free_port()}"
         for number, member in self.members.items():
@@ -90,9 +91,14 @@ def test_every_dashboard_query_and_documented_kafka_name_finds_a_series(cluster:
         for query in dashboard_queries():
             cluster.prometheus.wait_for(query, meanwhile=lambda: connection.produce("unknown", 0, b"x"))
     producer.commit_transaction()
+    check_documented_names(cluster, without="confluent")
 
+
+def check_documented_names(cluster: Monitored, without: str) -> None:
+    sections = (ROOT / "docs/reference/kafka-metrics.md").read_text().split("\n## ")
+    page = "".join(section for section in sections if not section.startswith(f"{without}\n"))
     documented = set()
-    for prefix, names in re.findall(r"(?m)^\| `(kafka_\w*)` \|(.*?)\|", (ROOT / "docs/reference/kafka-metrics.md").read_text()):
+    for prefix, names in re.findall(r"(?m)^\| `(kafka_\w*)` \|(.*?)\|", page):
         documented |= {prefix + name for name in re.findall(r"`(\w+)`", names)}
     for name in documented:
         cluster.prometheus.wait_for(name)
@@ -120,8 +126,19 @@ def test_sums_over_the_nodes_count_everything_once(cluster: Monitored) -> None:
         cluster.prometheus.wait_for(query)
 
 
-def test_confluents_names_show_what_a_client_did(cluster: Monitored) -> None:
-    cluster.create("timed", assignment=[[1, 2, 3]])
+@pytest.fixture
+def confluent(tmp_path: Path) -> Iterator[Monitored]:
+    cluster = Monitored(tmp_path, "confluent")
+    try:
+        with cluster.prometheus:
+            yield cluster.start()
+    finally:
+        cluster.kill()
+
+
+def test_confluents_names_show_what_clients_and_followers_do(confluent: Monitored) -> None:
+    cluster = confluent
+    cluster.create("timed", assignment=[[1, 2, 3]], follower_replication_throttled_replicas="*")
     cluster.write("timed", b"x")
     software = {"client.software.name": "timed", "client.software.version": "1.2"}
     settings = {"bootstrap.servers": cluster.bootstrap, "group.id": "timed", "fetch.wait.max.ms": 700, **software, **QUIET}
@@ -139,6 +156,7 @@ def test_confluents_names_show_what_a_client_did(cluster: Monitored) -> None:
             f"sum({requested}_errorspersec) == sum(dohle_errors_total)",
             'sum(kafka_server_brokertopicmetrics_messagesinpersec{topic="timed"}) == 1',
             "sum(kafka_coordinator_group_groupmetadatamanager_numgroupsstable) == 1",
+            "avg(kafka_controller_kafkacontroller_globalpartitioncount) == sum(kafka_server_replicamanager_leadercount)",
             "count(kafka_server_kafkaserver_brokerstate == 3) == 3",
             "kafka_server_fetchsessioncache_numincrementalfetchsessions >= 2",
             "kafka_server_replicafetchermanager_minfetchrate > 0 and kafka_server_replicafetchermanager_maxlag == 0",
@@ -146,6 +164,13 @@ def test_confluents_names_show_what_a_client_did(cluster: Monitored) -> None:
         ):
             cluster.prometheus.wait_for(query, meanwhile=lambda: consumer.poll(0))
     cluster.prometheus.wait_for(f"absent({connections}) and on () {sockets}_connection_close_rate > 0")
+    check_documented_names(cluster, without="all")
+
+    with cluster.configured(3, "follower.replication.throttled.rate", 1):
+        cluster.members[3].stop()
+        cluster.fill("timed")
+        cluster.members[3].start()
+        cluster.prometheus.wait_for(f'0 < kafka_server_replicafetchermanager_maxlag{{instance="{cluster.targets[3]}"}} < 6')
 
 
 def test_confluents_names_show_tiered_and_stray_logs(tmp_path: Path, request: pytest.FixtureRequest) -> None:
@@ -266,7 +291,6 @@ def test_a_node_is_ready_only_once_it_has_caught_up(cluster: Monitored) -> None:
         cluster.wait("node 3 is healthy", lambda: cluster.get(3, "/health").ok)
         cluster.wait("only the backlog is left", lambda: "not in sync: 1, such as backlog-0" in cluster.get(3, "/ready").text)
         assert cluster.get(3, "/ready").status_code == 503
-        cluster.prometheus.wait_for(f'0 < kafka_server_replicafetchermanager_maxlag{{instance="{cluster.targets[3]}"}} < 6')
         cluster.wait_until_ready(1, 2)
     cluster.wait_until_ready(3)
     assert 3 in cluster.partitions("backlog", via=[3])[0].isr
@@ -297,6 +321,25 @@ def test_a_single_replica_that_the_balancer_moves_is_not_under_min_isr(tmp_path:
     cluster.wait("the move begins", lambda: "_reassigningpartitions 1\n" in cluster.get(3, "/metrics").text)
     page = cluster.get(3, "/metrics").text
     assert "_reassigningpartitions 1\n" in page and "_underminisrpartitioncount 0\n" in page
+
+
+def test_alerts_about_maintenance_and_a_stalled_drain_fire_and_clear(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    cluster = Monitored(tmp_path)
+    request.addfinalizer(cluster.kill)
+    cluster.start().create("single", assignment=[[3]])
+    cluster.fill("single")
+    alerts = ("BrokerLeftInMaintenance", "MovesStalled", "DrainStalled")
+    with cluster.prometheus as prometheus:
+        tool(cluster, "drain", "--id", 3, "--throttle", 1)
+        prometheus.wait_for('dohle_broker_drain_replicas{broker="3"} == 1 and dohle_broker_draining == 1')
+        prometheus.wait_for("sum(dohle_balancer_moves) == 1 and sum(dohle_balancer_remaining_bytes) > 0")
+        prometheus.wait_until_clear(*alerts)
+        tool(cluster, "maintenance", "--id", 3, "--enable")
+        cluster.members[3].kill()
+        prometheus.wait_until_firing(*alerts)
+        cluster.members[3].start()
+        tool(cluster, "maintenance", "--id", 3, "--disable")
+        prometheus.wait_until_clear(*alerts)
 
 
 @pytest.mark.parametrize(("names", "expected"), [("none", 0), ("alerts", 5), ("jmx", None)])

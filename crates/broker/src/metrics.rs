@@ -1,5 +1,6 @@
 //! The metrics that belong to no other crate: of the node as a whole, of the process, and of clients.
 
+pub(crate) mod balancer;
 pub(crate) mod clients;
 pub(crate) mod kafka;
 pub(crate) mod node;

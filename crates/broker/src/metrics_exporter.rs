@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use dohle_backup_runtime::Backups;
-use dohle_controller_client::{ControllerClient, reaches_majority};
+use dohle_controller_client::{ControllerClient, balancer, reaches_majority};
 use dohle_coordinator_runtime::{EndOffsets, GroupCoordinator, GroupLag, ShareCoordinator, TransactionCoordinator};
 use dohle_mirror_runtime::Mirrors;
 use dohle_registry_runtime::SchemaRegistry;
@@ -21,6 +21,7 @@ use tokio::time::timeout;
 
 use crate::limits::SCRAPE_MAJORITY_TIMEOUT;
 use crate::metadata_applier::assignments::Assignments;
+use crate::metrics::balancer::BalancerMetrics;
 use crate::metrics::clients::ClientMetrics;
 use crate::metrics::kafka::{KafkaMetrics, Scrape};
 use crate::metrics::node::{NodeGauges, NodeMetrics, Room};
@@ -32,6 +33,7 @@ pub(crate) struct Exporter {
     /// Held during a scrape, which clears and refills the gauges by topic.
     scraping: Arc<tokio::sync::Mutex<()>>,
     node_metrics: NodeMetrics,
+    balancer: BalancerMetrics,
     kafka: KafkaMetrics,
     controller: Arc<ControllerClient>,
     end_offsets: EndOffsets,
@@ -56,6 +58,8 @@ impl Exporter {
         state.metrics.register(&mut registry);
         replicas.register_logs(&mut registry);
         node_metrics.register(&mut registry);
+        let balancer = BalancerMetrics::default();
+        balancer.register(&mut registry);
         replicas.register_traffic(&mut registry);
         state.groups.register_metrics(&mut registry);
         state.transactions.register_metrics(&mut registry);
@@ -73,6 +77,7 @@ impl Exporter {
             registry,
             scraping: Arc::default(),
             node_metrics,
+            balancer,
             kafka: KafkaMetrics::new(&state.replica_node, Arc::clone(&state.kafka_counters), Arc::clone(&state.metrics)),
             controller: Arc::clone(&state.controller),
             end_offsets: EndOffsets::new(Arc::clone(&state.replica_node)),
@@ -120,6 +125,9 @@ impl Exporter {
         let image = self.node.quorum.image();
         let assignments = Assignments::new(&image, &self.node.config);
         self.node_metrics.set(&node_gauges(&self.node, rooms, is_active_controller));
+        let balancer = is_active_controller.then(|| balancer::describe(&self.controller));
+        self.balancer
+            .set(balancer.as_ref(), image.brokers().iter().map(|broker| broker.id.0));
         self.transactions.update_metrics();
         self.share_manager.update_metrics();
         self.schema_registry.update_metrics();

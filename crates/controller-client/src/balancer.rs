@@ -17,6 +17,7 @@ use dohle_node::config::cordon;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::PartitionIndex;
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
+use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_service::clock::steady_ms;
 use dohle_service::system;
 use parking_lot::Mutex;
@@ -58,6 +59,13 @@ pub fn is_needed(controller: &ControllerClient) -> bool {
     let (config, image) = (&controller.config, controller.quorum.image());
     let has_choice = !controller.is_alone() || config.log_dirs.len() > 1 || image.balancer().job.is_rebalancing;
     require_level(&image).is_ok() && (has_choice || cordon::is_cordoned(config, &image, &config.log_dirs[0]))
+}
+
+/// The balancer's state. Only the active controller knows more of it than the metadata has.
+pub fn describe(controller: &ControllerClient) -> BalancerResponse {
+    let image = controller.quorum.image();
+    let progress = Arc::clone(&controller.balancer.progress.lock());
+    progress.describe(&image, controller.config.balancer(&image))
 }
 
 /// Returns once [`is_needed`]; `None` if the quorum has stopped.
