@@ -60,6 +60,9 @@ pub(crate) const ZOOKEEPER_FAREWELL: Duration = Duration::from_millis(500);
 /// What `status` names of each kind of trouble; the others are counted.
 pub(crate) const STATUS_NAMED_MAX: usize = 3;
 
+/// The latest events of the balancer that `status` prints as text. Its JSON has all.
+pub(crate) const STATUS_BALANCER_EVENTS_MAX: usize = 3;
+
 /// How often `cluster flush` asks the brokers for their progress.
 pub(crate) const FLUSH_POLL: Duration = Duration::from_millis(250);
 

@@ -21,6 +21,8 @@ pub mod consumer_groups;
 pub mod delegation_tokens;
 pub mod elections;
 pub mod entity_configs;
+#[doc(hidden)]
+pub mod fault_tolerance;
 pub mod features;
 pub mod group_offsets;
 pub mod groups;

@@ -2,7 +2,7 @@
 
 use dohle_sim_nodes::Client::{Monitor, Producer};
 use dohle_sim_nodes::NodeFault::Crash;
-use dohle_sim_nodes::{Cluster, MachineId, Workload, millis, network, secs, simulate, sleep, wait_until};
+use dohle_sim_nodes::{Cluster, MachineId, Workload, dohle, millis, network, secs, simulate, sleep, wait_until};
 
 #[test]
 fn status_shows_no_dead_controller_in_service_with_or_without_a_majority() {
@@ -69,5 +69,73 @@ fn a_paused_broker_is_a_problem_until_it_resumes() {
         wait_until("there is a problem", || !cluster.problems().is_empty());
         cluster.resume(3);
         wait_until("the problem is gone", || cluster.problems().is_empty());
+    });
+}
+
+/// The reason for the first finding of this kind.
+fn reason(cluster: &Cluster, kind: &str) -> Option<String> {
+    let report = cluster.status();
+    let finding = report["findings"].as_array()?.iter().find(|finding| finding["kind"] == kind)?;
+    Some(finding["first"][0]["reason"].as_str()?.to_owned())
+}
+
+#[test]
+fn a_shared_rack_is_a_problem_until_the_suggested_command_has_run() {
+    simulate(|| {
+        let builder = Cluster::builder(4)
+            .controllers(3)
+            .set("cluster.balancer.mode", "off")
+            .set("broker.rack", "a");
+        let cluster = builder.set_on(2, "broker.rack", "b").set_on(3, "broker.rack", "c").start();
+        cluster
+            .topic("t")
+            .on(&[1, 2, 4])
+            .set("min.insync.replicas", "2")
+            .create()
+            .write(0..3);
+        assert_eq!(
+            reason(&cluster, "rack_shared").unwrap(),
+            "2 of 3 are in rack a, and min.insync.replicas is 2"
+        );
+        assert_eq!(cluster.problems().len(), 1);
+        cluster.dohle("cluster balance --execute").success();
+        wait_until("the problem is gone", || cluster.problems().is_empty());
+    });
+}
+
+#[test]
+fn status_says_that_a_dead_voter_was_healed_and_then_that_two_voters_are_too_few() {
+    simulate(|| {
+        let cluster = Cluster::builder(4)
+            .controllers(3)
+            .set("cluster.balancer.mode", "heal")
+            .set("cluster.balancer.node.timeout.ms", "2000")
+            .set("cluster.balancer.interval.ms", "1000")
+            .start();
+        cluster
+            .topic("t")
+            .on(&[1, 2, 3])
+            .set("min.insync.replicas", "2")
+            .create()
+            .write(0..3);
+        cluster.crash(3);
+        wait_until("node 3 is healed", || {
+            reason(&cluster, "node_healed").as_deref() == Some("was healed, and is still down; replicas left on it: 0")
+        });
+        cluster.dohle("cluster decommission --id 3").success();
+        let servers = cluster.bootstrap_servers();
+        dohle(&[
+            "metadata-quorum",
+            "--bootstrap-server",
+            &servers,
+            "remove-controller",
+            "--controller-id",
+            "3",
+        ])
+        .success();
+        wait_until(
+            "one problem is left",
+            || matches!(&cluster.problems()[..], [only] if only["kind"] == "two_voters"),
+        );
     });
 }

@@ -1,9 +1,11 @@
 //! Renders the balancer's part of the status report.
 
 use dohle_protocol::messages::balancer::{BalancerResponse, MoveDescription};
+use dohle_text::date_format::readable_ms;
 use indicatif::HumanBytes;
 use serde_json::{Value, json};
 
+use crate::limits::STATUS_BALANCER_EVENTS_MAX;
 use crate::listing::known;
 use crate::output::plain;
 use crate::time_text::span_text;
@@ -30,8 +32,21 @@ pub(super) fn to_lines(state: &BalancerResponse) -> Vec<String> {
         );
         details.extend(broker.in_maintenance.then(|| format!("Broker {} is in maintenance.", broker.id)));
     }
+    for directory in &state.draining_directories {
+        let left = known(directory.replicas).map_or("unknown".to_owned(), |replicas| replicas.to_string());
+        details.push(format!(
+            "{} of broker {} is draining; replicas left: {left}.",
+            directory.path, directory.broker_id
+        ));
+    }
     details.extend(state.problems.iter().map(|problem| &problem.message).chain(&state.waiting).cloned());
     details.extend(state.moves.iter().map(move_line));
+    let latest = &state.history[state.history.len().saturating_sub(STATUS_BALANCER_EVENTS_MAX)..];
+    details.extend(
+        latest
+            .iter()
+            .map(|event| format!("{}: {}", readable_ms(event.time_ms), event.message)),
+    );
     let headline = format!("Balancer: {}{asked}; {work}", plain(&state.mode));
     [headline]
         .into_iter()
@@ -71,8 +86,17 @@ pub(super) fn to_json(state: &BalancerResponse) -> Value {
             "copied_bytes": it.copied_bytes,
             "remaining_ms": known(it.remaining_ms),
             "blocked_by": it.blocked_by,
+            "stalled_ms": it.stalled_ms,
         })
     });
+    let directories = state
+        .draining_directories
+        .iter()
+        .map(|it| json!({"broker": it.broker_id, "path": it.path, "replicas": known(it.replicas)}));
+    let history = state
+        .history
+        .iter()
+        .map(|it| json!({"time_ms": it.time_ms, "kind": it.kind, "message": it.message}));
     let marked = || state.marked_brokers.iter();
     json!({
         "mode": state.mode,
@@ -83,6 +107,12 @@ pub(super) fn to_json(state: &BalancerResponse) -> Value {
         "moves": Value::from_iter(moves),
         "queued_moves": state.queued_moves,
         "queued_bytes": state.queued_bytes,
+        "draining_directories": Value::from_iter(directories),
+        "impaired": Value::from_iter(state.impaired_brokers.iter().map(|broker| broker.id)),
+        "healed": Value::from_iter(state.healed_brokers.iter().map(|broker| broker.id)),
+        "stuck_replicas": state.stuck_replicas,
+        "unplaced_bytes": state.unplaced_bytes,
+        "history": Value::from_iter(history),
         "waiting": state.waiting,
         "problems": Value::from_iter(state.problems.iter().map(|problem| &*problem.message)),
     })

@@ -109,6 +109,57 @@ pub(super) static UNDER_REPLICATED: Kind = trouble(
     "Under-replicated partitions",
     "fix the listed nodes, and wait for lagging replicas to catch up; dohle topics {server} --describe --under-replicated-partitions",
 );
+pub(super) static RACK_SHARED: Kind = trouble(
+    "rack_shared",
+    "Partitions whose replicas share a rack, and would not survive its failure",
+    "dohle cluster balance {server} --execute",
+);
+pub(super) static TOO_FEW_RACKS: Kind = notice(
+    "too_few_racks",
+    "Partitions with too few racks to stay writable when one fails",
+    "add brokers in another rack; see docs/operating/racks.md",
+);
+pub(super) static VOTERS_SHARE_RACK: Kind = notice(
+    "voters_share_rack",
+    "Racks whose failure would stop the controller quorum",
+    "run controllers in three racks; see \"Add or remove a controller\" in docs/operating/nodes.md",
+);
+pub(super) static TWO_VOTERS: Kind = trouble(
+    "two_voters",
+    "Two voters tolerate no failure, although the topics are replicated for one",
+    "add a third voter; see \"Add or remove a controller\" in docs/operating/nodes.md",
+);
+pub(super) static NO_SPARE_VOTER: Kind = notice(
+    "no_spare_voter",
+    "The controller quorum tolerates no failure",
+    "run three voters; see \"Add or remove a controller\" in docs/operating/nodes.md",
+);
+pub(super) static NO_SPARE_REPLICA: Kind = notice(
+    "no_spare_replica",
+    "Topics whose writes tolerate no failure of a broker",
+    "give them more replicas than min.insync.replicas; see docs/operating/reassignment.md",
+);
+pub(super) static NODE_IMPAIRED: Kind = trouble(
+    "node_impaired",
+    "Brokers that send heartbeats, but do not work",
+    "check the broker's advertised.listeners, its credentials for other brokers, and its log",
+);
+pub(super) static NODE_HEALED: Kind = notice(
+    "node_healed",
+    "Brokers whose replicas the balancer has rebuilt elsewhere",
+    "fill one that is back with dohle cluster balance {server} --execute; remove one that is gone with dohle cluster decommission \
+     {server} --id ID",
+);
+pub(super) static NODE_IN_MAINTENANCE: Kind = notice(
+    "node_in_maintenance",
+    "Brokers in maintenance",
+    "when the work is done, dohle cluster maintenance {server} --disable --id ID",
+);
+pub(super) static MOVE_STALLED: Kind = notice(
+    "move_stalled",
+    "Moves that make no progress",
+    "check the logs of both brokers; see docs/operating/balancer.md",
+);
 pub(super) static NOT_PREFERRED: Kind = notice(
     "not_preferred",
     "Partitions not led by their preferred leader",

@@ -4,6 +4,8 @@ use super::facts::Facts;
 use super::findings::Findings;
 use super::report::{Missing, Report};
 
+mod balancer;
+mod fault_tolerance;
 mod groups;
 mod mirrors;
 mod nodes;
@@ -19,6 +21,10 @@ pub(super) fn judge(facts: &Facts) -> Report {
     let quorum = quorum::judge(facts, &mut findings);
     let nodes = nodes::judge(facts, quorum.as_ref(), &mut findings);
     let unwritable_partitions = partitions::judge(facts, &nodes, &mut findings);
+    fault_tolerance::judge(facts, &mut findings);
+    if let Some(state) = &facts.balancer {
+        balancer::judge(state, &mut findings);
+    }
     transactions::judge(&facts.transactions, facts.now_ms, &mut findings);
     let groups = groups::judge(&facts.groups, &facts.ends, &mut findings);
     mirrors::judge(&facts.mirrors, &mut findings);

@@ -1,0 +1,73 @@
+//! Checks what the balancer knows: brokers that half work, were healed or are in maintenance, and stalled moves.
+
+use dohle_protocol::messages::balancer::BalancerResponse;
+
+use crate::commands::status::findings::{Findings, MOVE_STALLED, NODE_HEALED, NODE_IMPAIRED, NODE_IN_MAINTENANCE};
+
+pub(super) fn judge(state: &BalancerResponse, findings: &mut Findings) {
+    let node = |id: i32| format!("node {id}");
+    for broker in &state.impaired_brokers {
+        findings.add(&NODE_IMPAIRED, || (node(broker.id), broker.message.clone()));
+    }
+    for broker in &state.healed_brokers {
+        let now = if broker.is_back { "is back" } else { "is still down" };
+        findings.add(&NODE_HEALED, || {
+            (
+                node(broker.id),
+                format!("was healed, and {now}; replicas left on it: {}", broker.replicas),
+            )
+        });
+    }
+    for broker in state.marked_brokers.iter().filter(|broker| broker.in_maintenance) {
+        findings.add(&NODE_IN_MAINTENANCE, || {
+            (node(broker.id), "is not healed if it fails, and balancing is paused".to_owned())
+        });
+    }
+    for running in &state.moves {
+        if let Some(blocker) = &running.blocked_by {
+            findings.add(&MOVE_STALLED, || {
+                (format!("{}-{}", running.topic, running.partition), blocker.clone())
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dohle_protocol::messages::balancer::{ImpairedBroker, MarkedBroker, MoveDescription};
+
+    use super::*;
+
+    #[test]
+    fn only_a_broker_that_does_not_work_is_a_problem() {
+        let state = BalancerResponse {
+            impaired_brokers: vec![ImpairedBroker::default()],
+            marked_brokers: vec![
+                MarkedBroker::default(),
+                MarkedBroker {
+                    in_maintenance: true,
+                    ..Default::default()
+                },
+            ],
+            moves: vec![
+                MoveDescription::default(),
+                MoveDescription {
+                    blocked_by: Some(String::new()),
+                    ..Default::default()
+                },
+            ],
+            ..Default::default()
+        };
+        let mut findings = Findings::default();
+        judge(&state, &mut findings);
+        let found = Vec::from_iter(findings.0.iter().map(|it| (it.kind.name, it.count, it.kind.is_trouble)));
+        assert_eq!(
+            found,
+            [
+                ("node_impaired", 1, true),
+                ("node_in_maintenance", 1, false),
+                ("move_stalled", 1, false)
+            ]
+        );
+    }
+}
