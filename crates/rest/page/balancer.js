@@ -1,17 +1,17 @@
-// The balancer: its running moves, the marked brokers, and what it cannot mend.
+// The balancer: its running moves, the marked brokers, what it cannot mend, and its history.
 
 import { call, live } from "./api.js";
 import { badge, bar, figures, h, muted, notice, replace, section } from "./dom.js";
-import { count, duration, size, visible } from "./format.js";
+import { count, duration, size, time, visible } from "./format.js";
+import { jobButton, moveColumns } from "./jobs.js";
 import { table } from "./table.js";
 
-/** @typedef {{bytes: number, copied: number, remaining_ms: number, blocked_by: string | null}} Progress */
-/** @typedef {Progress & {partition: string, from: number, to: number, reason: string}} Move */
+/** @typedef {{bytes: number, copied: number, remaining_ms: number, blocked_by: string | null}} Move */
 /** @typedef {{id: number, draining: boolean, maintenance: boolean, replicas: number}} Marked */
-/** @typedef {{mode: string, rate: number, queued: number, moves: Move[], marked: Marked[], problems: string[], waiting: string[]}} State */
-
-/** @type {Record<string, string>} */
-const REASONS = { lost: "Lost replica", drain: "Drain", rack: "Rack spread", disk: "Disk space", replicas: "Replica count" };
+/** @typedef {{time_ms: number, message: string}} Entry */
+/** @typedef {{marked: Marked[], impaired: number[], healed: number[], directories: {broker: number, path: string, replicas: number}[]}} Brokers */
+/** @typedef {{moves: Move[], queued: number, is_rebalancing: boolean, is_stuck: boolean, problems: string[], waiting: string[]}} Work */
+/** @typedef {Brokers & Work & {mode: string, rate: number, history: Entry[]}} State */
 
 /** @param {Move} move */
 function progress({ bytes, copied }) {
@@ -25,37 +25,77 @@ function remaining({ blocked_by, remaining_ms }) {
 }
 
 /** @param {State} state */
-function notices({ problems, marked, waiting }) {
-  const draining = marked.filter((it) => it.draining).map((it) => `Broker ${it.id} is draining; replicas left: ${count(it.replicas)}.`);
-  const maintained = marked.filter((it) => it.maintenance).map((it) => `Broker ${it.id} is in maintenance.`);
-  const notes = [...draining, ...maintained, ...waiting].map((text) => notice("", visible(text)));
+function notices({ problems, marked, directories, waiting }) {
+  const left = (/** @type {number} */ replicas) => `is draining; replicas left: ${replicas < 0 ? "unknown" : count(replicas)}.`;
+  const draining = marked.filter((it) => it.draining).map((it) => `Broker ${it.id} ${left(it.replicas)}`);
+  const disks = directories.map((it) => `${it.path} of broker ${it.broker} ${left(it.replicas)}`);
+  const notes = [...draining, ...disks, ...waiting].map((text) => notice("", visible(text)));
   return [...problems.map((text) => notice("bad", visible(text))), ...notes];
 }
 
-/** A section that stays hidden in a cluster without a balancer. @param {AbortSignal} signal */
-export function balancerView(signal) {
-  const list = table({
-    label: "Moves",
-    empty: "No replica is moving.",
+/** What the balancer knows of a broker. @param {State} state @param {number} id */
+export function brokerBadges({ marked, impaired, healed }, id) {
+  const marks = marked.find((it) => it.id === id);
+  return [
+    impaired.includes(id) && badge("Impaired", "bad"),
+    marks?.draining && badge(marks.replicas ? "Draining" : "Drained", "warn"),
+    marks?.maintenance && badge("In maintenance", "warn"),
+    healed.includes(id) && badge("Replicas replaced"),
+  ].filter(Boolean);
+}
+
+/** @param {State} state @param {number} broker */
+export function brokerButtons({ marked }, broker) {
+  const marks = marked.find((it) => it.id === broker);
+  return [jobButton({ job: "maintenance", broker }, Boolean(marks?.maintenance)), jobButton({ job: "drain", broker }, Boolean(marks?.draining))];
+}
+
+/** The tones and sentences for the overview. A sentence without a tone is no problem. @param {State} state */
+export function ofBalancer({ impaired, marked, moves, is_stuck }) {
+  return [
+    ...impaired.map((id) => ["bad", `Node ${id} sends heartbeats, but cannot reach another broker or be reached by it.`]),
+    is_stuck && ["", "The balancer needs help: see below."],
+    moves.some((move) => move.blocked_by) && ["", "Some moves make no progress."],
+    ...marked.filter((it) => it.draining).map(({ id, replicas }) => ["", `Node ${id} is ${replicas ? "draining" : "drained"}.`]),
+    ...marked.filter((it) => it.maintenance).map(({ id }) => ["", `Node ${id} is in maintenance.`]),
+  ].filter(Boolean);
+}
+
+/**
+ * A section that stays hidden in a cluster without a balancer, and from users who may not see it. `onState` then gets null.
+ * @param {AbortSignal} signal @param {(state: State | null) => void} onState @param {(error: Error) => void} [onError]
+ */
+export function balancerView(signal, onState, onError) {
+  const columns = [...moveColumns, { title: "Copied", number: true, cell: progress }, { title: "Time left", cell: remaining }];
+  const action = h("span");
+  const moves = table({ label: "Moves", empty: "No replica is moving.", pageRows: 10, columns, tools: action });
+  const events = table({
+    label: "Balancer history",
+    pageRows: 5,
     columns: [
-      { title: "Partition", class: "name", value: (/** @type {Move} */ move) => move.partition },
-      { title: "Reason", value: (/** @type {Move} */ move) => REASONS[move.reason] ?? move.reason },
-      { title: "From", value: (/** @type {Move} */ move) => `Node ${move.from}` },
-      { title: "To", value: (/** @type {Move} */ move) => (move.to === move.from ? "Another directory" : `Node ${move.to}`) },
-      { title: "Copied", number: true, cell: progress },
-      { title: "Time left", cell: remaining },
+      { title: "Time", class: "tight", cell: (/** @type {Entry} */ entry) => time(entry.time_ms) },
+      { title: "Event", cell: (/** @type {Entry} */ entry) => visible(entry.message) },
     ],
   });
+  const past = section("Balancer history", events.node);
   const [view, summary] = [h("div", { hidden: true }), h("div")];
   const update = async () => {
     /** @type {State | null} */
-    const state = await call("api/balancer", { signal });
+    const state = await call("api/balancer", { signal }).catch((error) => {
+      if (error.status === 403) onState(null);
+      else onError?.(error);
+      throw error;
+    });
+    onState(state);
     view.hidden = state === null;
     if (state === null) return;
     const facts = figures(["Mode", state.mode], ["Queued moves", count(state.queued)], ["Rate per broker", `${size(state.rate)}/s`]);
     replace(summary, [facts, ...notices(state)]);
-    list.set(state.moves);
+    replace(action, jobButton({ job: "balance" }, state.is_rebalancing));
+    moves.set(state.moves);
+    events.set(state.history);
+    past.hidden = !state.history.length;
   };
-  replace(view, section("Balancer", live(signal, 5000, [summary, list.node], update)));
+  replace(view, section("Balancer", live(signal, 5000, [summary, moves.node, past], update)));
   return view;
 }

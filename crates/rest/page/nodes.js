@@ -1,7 +1,7 @@
 // Brokers, the quorum and the disks; and the configuration of one broker.
 
 import { call, live, liveTable, loadCluster } from "./api.js";
-import { balancerView } from "./balancer.js";
+import { balancerView, brokerBadges, brokerButtons } from "./balancer.js";
 import { configs } from "./configs.js";
 import { badge, bar, figures, h, heading, href, muted, notice, replace, section } from "./dom.js";
 import { count, duration, size, visible } from "./format.js";
@@ -31,21 +31,40 @@ export const isFromLeader = (quorum) => quorum.members.some(({ id, fetched_ms })
 
 export const isSilent = (quorum, member) => (silence(quorum, member) ?? Infinity) > SILENT_MS;
 
+/** The balancer's state arrives separately, since it needs the controller. */
 export function brokerTable() {
+  let rows = [];
+  let balancer = null;
+  const state = (broker) => {
+    const marks = balancer ? brokerBadges(balancer, broker.id) : [];
+    const own = (broker.is_fenced || !marks.length) && badge(STATES[broker.state], broker.is_fenced ? "bad" : "good");
+    return [own, marks.map((mark) => [" ", mark])];
+  };
   const link = ({ id, is_fenced }) => (is_fenced ? `Node ${id}` : h("a", { href: href("node", { name: id }) }, `Node ${id}`));
   const list = table({
     label: "Brokers",
     columns: [
       { title: "Broker", class: "name", value: (broker) => String(broker.id), cell: link },
-      { title: "State", cell: (broker) => badge(STATES[broker.state], broker.is_fenced ? "bad" : "good") },
+      { title: "State", cell: state },
       { title: "Address", class: "data", value: (broker) => broker.address },
       { title: "Rack", value: (broker) => visible(broker.rack ?? "–") },
       numbers("Leads", (broker) => broker.leads),
       numbers("Replicas", (broker) => broker.replicas),
+      { title: "Actions", class: "tight", cell: (broker) => balancer && brokerButtons(balancer, broker.id) },
     ],
   });
   const row = (health) => (broker) => ({ ...broker, leads: health.leaders[broker.id] ?? 0, replicas: health.replicas[broker.id] ?? 0 });
-  return { node: list.node, set: ([cluster, health]) => list.set(cluster.brokers.map(row(health)).sort((a, b) => a.id - b.id)) };
+  return {
+    node: list.node,
+    set([cluster, health]) {
+      rows = cluster.brokers.map(row(health)).sort((a, b) => a.id - b.id);
+      list.set(rows);
+    },
+    setBalancer(latest) {
+      balancer = latest;
+      list.set(rows);
+    },
+  };
 }
 
 export const loadBrokers = (signal) => Promise.all([loadCluster({ signal }), call("api/health", { signal })]);
@@ -105,14 +124,17 @@ function diskView(signal) {
   return liveTable(signal, 10_000, list, () => call("api/disks", { signal }));
 }
 
-export const nodes = (_, signal) => [
-  heading(null, "Nodes and disks"),
-  section("Brokers", liveTable(signal, 5000, brokerTable(), () => loadBrokers(signal))),
-  section("Quorum", quorumView(signal)),
-  section("Disks", diskView(signal)),
-  balancerView(signal),
-  uploadView(signal),
-];
+export function nodes(_, signal) {
+  const brokers = brokerTable();
+  return [
+    heading(null, "Nodes and disks"),
+    section("Brokers", liveTable(signal, 5000, brokers, () => loadBrokers(signal))),
+    section("Quorum", quorumView(signal)),
+    section("Disks", diskView(signal)),
+    balancerView(signal, brokers.setBalancer),
+    uploadView(signal),
+  ];
+}
 
 export function node(parameters, signal) {
   const id = String(Number(parameters.name));

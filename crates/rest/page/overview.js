@@ -1,6 +1,7 @@
-// The first page: cluster health, brokers, and the groups that lag most.
+// The first page: cluster health, brokers, the balancer, and the groups that lag most.
 
 import { call, cluster, live, liveTable, pause } from "./api.js";
+import { balancerView, ofBalancer } from "./balancer.js";
 import { figures, h, heading, muted, replace, section, topicLink } from "./dom.js";
 import { count, counted } from "./format.js";
 import { groupColumns, loadGroups } from "./groups.js";
@@ -22,7 +23,7 @@ export function overview(_, signal) {
   const troubles = table({ label: "Unhealthy partitions", pageRows: 10, columns: [topic, ...placementColumns] });
   const troubled = section("Unhealthy partitions", troubles.node);
   // What is amiss, by subject; null while it is not known, and false if the user may not know.
-  const findings = { brokers: null, quorum: null, disks: null, outages: null, uploads: null };
+  const findings = { brokers: null, quorum: null, disks: null, outages: null, uploads: null, balancer: null, "fault tolerance": null };
   let writes;
   const found = (subject, sentences) => {
     findings[subject] = sentences;
@@ -33,7 +34,7 @@ export function overview(_, signal) {
     while (!signal.aborted && findings[subject] !== false) {
       const then = subject === "quorum" ? LAST_KNOWN : "";
       const failed = (error) => error.status !== 403 && [["bad", `The ${subject} cannot be queried (${error.message}). ${then}`]];
-      found(subject, await call(`api/${subject}`, { signal }).then(judge, failed));
+      found(subject, await call(`api/${subject.replace(" ", "-")}`, { signal }).then(judge, failed));
       await pause(10_000, signal);
     }
   };
@@ -66,8 +67,14 @@ export function overview(_, signal) {
   watch("disks", ofDisks);
   watch("uploads", ofUploads);
   watch("outages", (outages) => ofOutages((writes = outages)));
+  watch("fault tolerance", ofFaultTolerance);
+  const onBalancer = (state) => {
+    brokers.setBalancer(state);
+    found("balancer", state ? ofBalancer(state) : []);
+  };
+  const balancer = balancerView(signal, onBalancer, (error) => found("balancer", [["warn", `The balancer cannot be queried (${error.message}).`]]));
   const about = muted(`Cluster ${cluster.id} · Dohle ${cluster.version}`);
-  return [heading(null, "Overview", about), content, section("Groups with the highest lag", liveTable(signal, 10_000, lagging, loadLagging))];
+  return [heading(null, "Overview", about), content, balancer, section("Groups with the highest lag", liveTable(signal, 10_000, lagging, loadLagging))];
 }
 
 function ofBrokers({ offline, under_replicated }) {
@@ -93,6 +100,13 @@ function ofOutages({ unreachable, unwritable, partitions }) {
   ].filter(Boolean);
 }
 
+function ofFaultTolerance({ sharing_rack, needs_third_voter }) {
+  return [
+    sharing_rack > 0 && ["warn", `${counted(sharing_rack, "partition")} would not survive the failure of a rack. Balance the cluster to spread the replicas.`],
+    needs_third_voter && ["warn", "Two voters tolerate no failure. Add a third."],
+  ].filter(Boolean);
+}
+
 function ofDisks(disks) {
   return disks.flatMap((disk) => {
     const where = `${disk.path ?? "The disks"} of node ${disk.broker}`;
@@ -105,12 +119,13 @@ function ofDisks(disks) {
 function verdictOf(findings, writes) {
   const all = Object.values(findings).filter(Boolean).flat();
   const box = (tone, title, ...more) => h("div", { class: `verdict ${tone}` }, h("strong", null, title), more);
-  if (all.length) {
+  const list = all.length > 0 && h("ul", null, all.map(([, sentence]) => h("li", null, sentence)));
+  if (all.some(([tone]) => tone)) {
     const tone = all.some(([tone]) => tone === "bad") ? "bad" : "warn";
     const succeed = writes?.is_complete && writes.unwritable === 0 && h("p", null, "Writes succeed.");
-    return box(tone, "The cluster needs attention", h("ul", null, all.map(([, sentence]) => h("li", null, sentence))), succeed);
+    return box(tone, "The cluster needs attention", list, succeed);
   }
   if (Object.values(findings).includes(null)) return box("", "Checking the cluster", h("p", null, "The quorum or the disks have not responded yet."));
   if (Object.values(findings).includes(false)) return box("good", "No problems in what you can see", h("p", null, "Checking the quorum and the disks requires Describe permission on the cluster."));
-  return box("good", "The cluster is well", h("p", null, "All brokers are up, all replicas are in sync, and there is enough disk space."));
+  return box("good", "The cluster is well", h("p", null, "All brokers are up, all replicas are in sync, and there is enough disk space."), list);
 }

@@ -20,6 +20,7 @@ use crate::proxy::Proxy;
 mod balancer;
 mod cluster;
 mod decoding;
+mod fault_tolerance;
 mod field_filter;
 mod files;
 mod groups;
@@ -54,6 +55,10 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/health", get(cluster::health))
         .route("/api/quorum", get(cluster::quorum))
         .route("/api/balancer", get(balancer::get))
+        .route("/api/balancer/plan", get(balancer::plan))
+        .route("/api/balancer/start", post(balancer::start))
+        .route("/api/balancer/end", post(balancer::end))
+        .route("/api/fault-tolerance", get(fault_tolerance::get))
         .route("/api/disks", get(cluster::disks))
         .route("/api/outages", get(outages::get))
         .route("/api/topics", get(topics::list))

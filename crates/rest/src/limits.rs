@@ -148,6 +148,9 @@ pub const REJOINS_MAX: u32 = 2;
 /// Partitions that are offline or lack a replica, and that the console's first page names; it counts all.
 pub const CONSOLE_TROUBLES_MAX: usize = 100;
 
+/// The moves that the console lists in a dry run.
+pub(crate) const CONSOLE_PLANNED_MOVES_MAX: usize = 1000;
+
 /// Messages in one step of the console's search.
 pub const CONSOLE_PAGE_MAX: usize = 100;
 

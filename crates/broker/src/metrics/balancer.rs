@@ -53,7 +53,7 @@ const OF_BROKER: [Row<ReadBroker>; 4] = [
     (
         "broker_impaired",
         "1 if the broker sends heartbeats, but cannot be reached or cannot fetch",
-        |state, id| state.impaired_brokers.iter().any(|it| it.id == id).into(),
+        |state, id| state.impaired_brokers.iter().any(|it| it.id == id && it.kind != "stalled").into(),
     ),
 ];
 
@@ -61,7 +61,8 @@ fn drain_replicas(state: &BalancerResponse, id: i32) -> i64 {
     let directories = state.draining_directories.iter().filter(|it| it.broker_id == id);
     match state.marked_brokers.iter().find(|it| it.id == id && it.is_draining) {
         Some(broker) => broker.replicas.into(),
-        None => directories.map(|it| i64::from(it.replicas.max(0))).sum(),
+        // A directory that its broker has not reported must not look empty.
+        None => directories.map(|it| if it.replicas < 0 { 1 } else { i64::from(it.replicas) }).sum(),
     }
 }
 

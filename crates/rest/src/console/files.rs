@@ -39,6 +39,7 @@ const MODULES: &[(&str, &str)] = modules![
     "traffic",
     "transactions",
     "uploads",
+    "jobs",
     "balancer",
     "configs",
     "groups",

@@ -7,7 +7,9 @@ use crate::commands::status::findings::{Findings, MOVE_STALLED, NODE_HEALED, NOD
 pub(super) fn judge(state: &BalancerResponse, findings: &mut Findings) {
     let node = |id: i32| format!("node {id}");
     for broker in &state.impaired_brokers {
-        findings.add(&NODE_IMPAIRED, || (node(broker.id), broker.message.clone()));
+        // A broker stays listed after a stall for the node timeout, even if it works again.
+        let kind = if broker.kind == "stalled" { &MOVE_STALLED } else { &NODE_IMPAIRED };
+        findings.add(kind, || (node(broker.id), broker.message.clone()));
     }
     for broker in &state.healed_brokers {
         let now = if broker.is_back { "is back" } else { "is still down" };
@@ -41,7 +43,13 @@ mod tests {
     #[test]
     fn only_a_broker_that_does_not_work_is_a_problem() {
         let state = BalancerResponse {
-            impaired_brokers: vec![ImpairedBroker::default()],
+            impaired_brokers: vec![
+                ImpairedBroker::default(),
+                ImpairedBroker {
+                    kind: "stalled".to_owned(),
+                    ..Default::default()
+                },
+            ],
             marked_brokers: vec![
                 MarkedBroker::default(),
                 MarkedBroker {
@@ -65,8 +73,8 @@ mod tests {
             found,
             [
                 ("node_impaired", 1, true),
-                ("node_in_maintenance", 1, false),
-                ("move_stalled", 1, false)
+                ("move_stalled", 2, false),
+                ("node_in_maintenance", 1, false)
             ]
         );
     }
