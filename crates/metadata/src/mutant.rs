@@ -9,10 +9,17 @@ pub enum Mutant {
     ShortLogElected,
     /// The coordinators' topics are not synced for the sake of other topics.
     UnsyncedCoordinators,
+    /// Each replica keeps its own log start offset, as below level 5 of `dohle.metadata`.
+    UncommittedLogStart,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 3] = [Mutant::RemovedBeforeSync, Mutant::ShortLogElected, Mutant::UnsyncedCoordinators];
+    pub const ALL: [Mutant; 4] = [
+        Mutant::RemovedBeforeSync,
+        Mutant::ShortLogElected,
+        Mutant::UnsyncedCoordinators,
+        Mutant::UncommittedLogStart,
+    ];
 }
 
 thread_local! {

@@ -13,6 +13,7 @@ use super::METADATA_FEATURE;
 use super::draft::Draft;
 use crate::config::tiering::is_tiered;
 use crate::image::ClusterImage;
+use crate::mutant::{Mutant, mutant_is};
 use crate::record::LogStartRecord;
 
 /// The first level of [`METADATA_FEATURE`] with log start offsets in the metadata.
@@ -42,7 +43,7 @@ struct Proposals {
 
 /// Whether the cluster's feature level allows log start offsets in the metadata.
 pub fn is_enabled(image: &ClusterImage) -> bool {
-    image.features().level(METADATA_FEATURE) >= LOG_START_LEVEL
+    image.features().level(METADATA_FEATURE) >= LOG_START_LEVEL && !mutant_is(Mutant::UncommittedLogStart)
 }
 
 /// The request by which a broker proposes log start offsets.
