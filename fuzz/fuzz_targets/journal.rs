@@ -9,7 +9,7 @@ use std::path::Path;
 
 use dohle_protocol::batch::crc32c;
 use dohle_storage::journal::{self, ReplayMode};
-use dohle_storage::{Disk, FaultyDisk};
+use dohle_storage::{Disk, FaultyDisk, file_name};
 use libfuzzer_sys::fuzz_target;
 
 use input::Input;
@@ -36,7 +36,10 @@ fuzz_target!(|data: &[u8]| {
     if disk.read(&segments[0]).unwrap() != b"synced" {
         assert_eq!(incomplete.unwrap().len(), 1);
     }
-    assert_eq!(disk.list(&log).unwrap().len(), 1);
+    // The only new file is the marker of skipped records, for which the journal is kept.
+    let has_lost = disk.read(&log.join(file_name::RECORDS_LOST)).is_ok();
+    assert!(!has_lost || disk.read(&dir.join("dohle.journal.kept")).is_ok());
+    assert_eq!(disk.list(&log).unwrap().len(), 1 + usize::from(has_lost));
     assert_eq!(disk.read(&meta).unwrap(), b"version=1\n");
     assert_eq!(journal::replay(&disk, dir, ReplayMode::Strict).unwrap(), None);
 });

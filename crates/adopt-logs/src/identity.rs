@@ -92,6 +92,8 @@ pub fn take_over(disk: &dyn Disk, dir: &Path, cluster_id: &str, node_id: BrokerI
             ));
         }
     }
+    // Folders may have been copied here from a node, and changed by Kafka since.
+    crate::manifests::remove_all(disk, dir)?;
     let copy = saved(dir, META);
     if disk.len(&copy).at(&copy)?.is_none() {
         // An empty copy stands for none, so that a second run does not take the node's file for Kafka's.

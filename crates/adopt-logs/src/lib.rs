@@ -13,6 +13,7 @@ mod downgrade;
 mod error;
 mod identity;
 mod limits;
+mod manifests;
 pub mod old_message;
 mod partition_files;
 mod partition_survey;

@@ -17,14 +17,15 @@ use crate::progress::{Meter, Progress};
 use crate::rewrite::Rewrite;
 use crate::segment_reader::{Entry, SegmentReader};
 use crate::survey::{FolderKind, folders, log_name};
-use crate::{identity, limits};
+use crate::{identity, limits, manifests};
 
 /// Holds the folders that would stop Kafka. It skips all partitions of its metadata topic; 2.8 takes this one for an empty log.
 pub const SET_ASIDE_DIR: &str = "__cluster_metadata-1";
 
 /// Kafka would not keep them up to date, and a second adoption must not find them.
-const NODE_FILES: [&str; 5] = [
+const NODE_FILES: [&str; 6] = [
     RESERVE,
+    log_dir::CHECKED_LOG_STARTS,
     "remembered-metadata",
     "created-logs",
     "initial-users",
@@ -62,6 +63,7 @@ pub fn undo(
         for path in NODE_FILES.map(|name| dir.join(name)) {
             disk.remove_file(&path).if_found(&path)?;
         }
+        undone.warnings.extend(manifests::remove_all(disk, dir)?);
         segments.extend(coordinator_segments(disk, dir, support)?);
     }
     let mut meter = Meter::new(segments.iter().map(|segment| segment.bytes).sum(), progress);

@@ -95,7 +95,7 @@ async fn begin(node: &mut KafkaNode, arguments: &Arguments) -> Result<()> {
 /// After a crash, acknowledged records may be only in a journal, which Kafka cannot read.
 fn replay_journals(node: &KafkaNode) -> Result<()> {
     for dir in node.dirs() {
-        let replayed = journal::replay(&*node.disk, &dir, ReplayMode::Strict);
+        let replayed = journal::replay_among(&*node.disk, &dir, &node.log_dirs, ReplayMode::Strict);
         if let Some(replayed) = replayed.with_context(|| dir.display().to_string())? {
             say(format!("Replayed the journal of {}", dir.display()));
             replayed.warnings.iter().for_each(|warning| say(format!("Warning: {warning}")));

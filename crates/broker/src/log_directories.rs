@@ -147,7 +147,9 @@ impl LockedDirectories {
 
     fn open_each(self, open: impl Fn(LockedDir) -> Result<LogDir, LogDirError>) -> Result<LogDirectories, LogDirError> {
         let mut missing = self.missing;
-        let opened = self.locked.into_iter().map(|dir| (dir.path().to_path_buf(), open(dir)));
+        let paths = Vec::from_iter(self.locked.iter().map(|dir| dir.path().to_path_buf()));
+        let locked = self.locked.into_iter().map(|dir| dir.with_siblings(paths.clone()));
+        let opened = locked.map(|dir| (dir.path().to_path_buf(), open(dir)));
         let working = working(opened, &mut missing)?;
         Ok(LogDirectories { working, missing })
     }

@@ -40,6 +40,7 @@ targets! {
     kerberos,
     key_stores,
     logins,
+    manifest,
     old_messages,
     open_log_files,
     protobuf,

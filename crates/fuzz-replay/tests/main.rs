@@ -37,6 +37,7 @@ targets! {
     kerberos: 3_000,
     key_stores: 1_000,
     logins: 10_000,
+    manifest: 10_000,
     old_messages: 5_000,
     open_log_files: 1_000,
     protobuf: 5_000,

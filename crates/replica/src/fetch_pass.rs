@@ -670,9 +670,6 @@ impl FetchPass {
         let InFiles { replica, view, request } = found;
         match self.metered(found, || view.log.find(*request, self.memory_left())) {
             Ok(read) => {
-                if let Some(to) = view.log.unexplained_gap(request.offset, read.next_offset) {
-                    replica.note_gap(request.offset, to);
-                }
                 let records = Records {
                     first: read.records,
                     stored: read.stored,

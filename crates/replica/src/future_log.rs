@@ -132,7 +132,7 @@ impl FutureLog {
             return Ok(Copied::Cut);
         }
         copy.cut = None;
-        let copied = append_from(log, &source.view, bytes_max);
+        let copied = append_from(log, &source.view, &source.directory, bytes_max);
         follow_log_start(log, source.view.log_start_offset())?;
         note(log);
         let copied = copied?;
@@ -173,6 +173,7 @@ impl FutureLog {
     pub(crate) fn complete(
         &self,
         source: &ReadView,
+        source_directory: &LogDirectory,
         bytes_max: u64,
         replace_current: impl FnOnce(&mut PartitionLog) -> Result<(), LogError>,
     ) -> Result<Option<PartitionLog>, CopyError> {
@@ -181,7 +182,7 @@ impl FutureLog {
             return Ok(None);
         }
         let Some(mut log) = copy.log.take() else { return Ok(None) };
-        let copied = append_from(&mut log, source, bytes_max).and_then(|copied| {
+        let copied = append_from(&mut log, source, source_directory, bytes_max).and_then(|copied| {
             copy.unsynced_bytes += copied;
             if log.log_end_offset() < source.log_end_offset() {
                 return Ok(false);
@@ -233,7 +234,7 @@ impl Progress {
 }
 
 /// Appends the source's next batches. Returns how many bytes.
-fn append_from(log: &mut PartitionLog, source: &ReadView, bytes_max: u64) -> Result<u64, CopyError> {
+fn append_from(log: &mut PartitionLog, source: &ReadView, source_directory: &LogDirectory, bytes_max: u64) -> Result<u64, CopyError> {
     // The copy accepts whatever the source has accepted.
     const ANY_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
     let now_ms = clock::now_ms();
@@ -249,7 +250,9 @@ fn append_from(log: &mut PartitionLog, source: &ReadView, bytes_max: u64) -> Res
         let is_empty = read.records.is_empty();
         if log.log_end_offset() < start {
             // What was copied has been deleted in the source since. Its first batch may begin below its start.
-            log.truncate_fully_and_start_at(if is_empty { start } else { read.first_offset })?;
+            let first = if is_empty { start } else { read.first_offset };
+            let producers = source.producers_at(&**source_directory.disk(), first, now_ms);
+            log.restart_copy(first, producers.map_err(ReadError::Io)?)?;
             log.take_removable_files(i64::MAX).remove();
         }
         if is_empty {

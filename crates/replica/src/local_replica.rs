@@ -14,6 +14,7 @@ mod log_start;
 mod mirroring;
 mod reading;
 mod repair;
+mod set_aside;
 mod share_reads;
 mod storage;
 mod tiering;
@@ -97,6 +98,8 @@ struct State {
     watches_transactions: bool,
     /// Set if acknowledged records are lost.
     damage: Option<Damage>,
+    /// The end of the log is among what is lost, and the controller has not acted on that yet.
+    is_cut_short: bool,
     /// The reason for that, until it has been logged.
     unlogged_loss: Option<String>,
     /// Set while the log has to be restarted behind the tiered records.
@@ -205,6 +208,7 @@ impl LocalReplica {
                 gate: TransactionGate::new(0),
                 watches_transactions: false,
                 damage: None,
+                is_cut_short: false,
                 unlogged_loss: None,
                 restart: None,
                 has_expired_segments: false,
@@ -264,7 +268,10 @@ impl LocalReplica {
                 return true;
             }
             let failed = state.write_pending_unless_synced(state.storage.settings, assignment.replicas.len());
-            state.storage.is_recovering = assignment.is_recovering;
+            state
+                .storage
+                .set_aside
+                .on_assignment(assignment, state.replica.role().leader_epoch());
             let assigned = state.replica.assign(&mut state.storage, assignment, clock::steady_ms());
             state.storage.defer_writes_if_safe(state.replica.replica_count());
             let Some(mut assigned) = assigned else {
@@ -418,7 +425,7 @@ impl LocalReplica {
         state.storage.schedule_tail_eviction(context.now);
         self.watch_transactions(state, context.now);
         state.storage.schedule_checkpoint(CheckpointReason::Progress);
-        if state.storage.has_records_to_flush() || state.storage.log.wants_sync_after(&info) {
+        if state.storage.has_records_to_flush() || info.rolled {
             effects.push(Effect::Sync);
         }
         if info.rolled {

@@ -2,6 +2,7 @@
 
 mod copies;
 mod moves;
+mod new_logs;
 mod offline;
 mod startup_warnings;
 
@@ -17,7 +18,7 @@ use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_quorum::MetadataVersion;
 use dohle_replication::{Assignment, PartitionId};
 use dohle_service::clock;
-use dohle_storage::{Disk, FoundLog, LogIdentity, LogPositions, OpenState, PartitionLog, SharedLog};
+use dohle_storage::{Disk, FoundLog, LogIdentity, LogPositions, OpenState, PartitionLog, SharedLog, manifest};
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
@@ -246,6 +247,7 @@ impl ReplicaTable {
                 Err(error) => tracing::warn!(dir = %log.dir.display(), %error, "cannot mark a log for deletion"),
             }
         }
+        self.remember_first_use(assignments, version);
         self.warn_of_never_created(assignments);
         self.warn_of_unsynced(assignments);
         // Nobody waits for an acknowledgement yet, and after a crash each log has something to sync.
@@ -513,6 +515,7 @@ impl ReplicaTable {
         };
         let wanted: Vec<_> = all.filter(is_missing).collect();
         let opened: Vec<OnceLock<Slot>> = wanted.iter().map(|_| OnceLock::new()).collect();
+        let partitions_before = Vec::from_iter(self.directories().iter().map(|directory| directory.partitions()));
         let next = AtomicUsize::new(0);
         let work = || {
             let take = || next.fetch_add(1, Ordering::Relaxed);
@@ -528,6 +531,7 @@ impl ReplicaTable {
             (1..threads).for_each(|_| drop(spawn()));
             work();
         });
+        self.sync_new_folders(&partitions_before);
         if !at_start {
             self.update_created(|created| created.add(assignments.iter().flat_map(TopicAssignment::partition_ids)));
         }
@@ -608,22 +612,9 @@ impl ReplicaTable {
         match &opened {
             Ok(replica) => {
                 replica.with_log(|log| log.set_cleaned_to(found.cleaned_to));
-                if let Some(missing) = replica.inspect(PartitionLog::first_missing) {
-                    replica.report_damage(&format!(
-                        "the segment with the offsets from {} to {} is missing",
-                        missing.start,
-                        missing.end - 1
-                    ));
-                } else if replica.inspect(PartitionLog::has_damage) {
-                    replica.report_damage(&"recovery has found damaged batches within its log");
-                }
-                let (end, had_ended) = (replica.inspect(PartitionLog::log_end_offset), found.open_state.recovery_point);
-                if replica.inspect(PartitionLog::has_noted_loss).unwrap_or(false) {
-                    replica.report_cut_short("an earlier start found that its log was truncated".to_owned());
-                } else if end < had_ended {
-                    replica.report_cut_short(format!("its log ends at {end}, below the recovery point {had_ended}"));
-                }
-                if is_retry && end < had_ended {
+                replica.report_recovery();
+                let end = replica.inspect(PartitionLog::log_end_offset);
+                if is_retry && end < found.open_state.recovery_point {
                     self.lower_recovery_point(&found.dir, end);
                 }
                 self.resume_move(replica, Some(&found.open_state));
@@ -693,7 +684,13 @@ impl ReplicaTable {
         let Some((found, directory)) = self.found.lock().remove(&(Arc::clone(&assignment.name), partition)) else {
             return Ok(None);
         };
-        let (found, directory) = self.best_copy(assignment, (found, directory));
+        let (mut found, directory) = self.best_copy(assignment, (found, directory));
+        let is_listed = || manifest::read(&**directory.disk(), &found.dir).is_some_and(|manifest| manifest.topic_id == assignment.id);
+        if found.identity.topic_id != assignment.id && is_listed() {
+            // `partition.metadata` has no checksum. Recovery writes it again.
+            found.identity.topic_id = assignment.id;
+            found.open_state.clean_shutdown = false;
+        }
         let found_id = found.identity.topic_id;
         let is_new = || {
             let may_have_lost_id = !directory.files().clean_shutdown() && self.was_created((assignment.id, partition)) != Some(true);

@@ -43,7 +43,7 @@ pub fn read_offsets(disk: &dyn Disk, path: &Path) -> OffsetCheckpoint {
     })
 }
 
-fn parse_offsets(text: &str) -> Option<OffsetCheckpoint> {
+pub(crate) fn parse_offsets(text: &str) -> Option<OffsetCheckpoint> {
     let mut lines = text.lines();
     if lines.next()?.trim() != "0" {
         return None;

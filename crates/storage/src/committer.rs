@@ -19,6 +19,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use crate::disk::{self, Disk, Scheduler};
 use crate::limits;
 use crate::log_file::WriteMode;
+use crate::manifest::ManifestUpdate;
 use crate::sync_target::{SyncError, SyncTarget, unless_deleted};
 
 /// A log that can be made durable: the cell that guards a [`crate::PartitionLog`].
@@ -396,14 +397,20 @@ impl Shared {
         for target in here.iter().filter(|target| !target.replacements.is_empty()) {
             staged.extend(unless_deleted(disk::stage(&*self.disk, &target.replacements)).map_err(SyncError::of_write)?);
         }
-        if !staged.is_empty() {
+        let manifests = || here.iter().filter_map(|target| target.manifest.as_ref());
+        let written = manifests().try_for_each(ManifestUpdate::stage);
+        written.inspect_err(|_| manifests().for_each(ManifestUpdate::discard))?;
+        if !staged.is_empty() || manifests().next().is_some() {
             // Two syncs for all of them: one before they take their places, and one that makes this durable with everything else.
             self.disk.sync_file_system(&self.dir).map_err(SyncError::of_sync)?;
             for files in &staged {
                 unless_deleted(disk::take_places(&*self.disk, files)).map_err(SyncError::of_write)?;
             }
+            manifests().try_for_each(ManifestUpdate::install)?;
         }
-        self.disk.sync_file_system(&self.dir).map_err(SyncError::of_sync)
+        self.disk.sync_file_system(&self.dir).map_err(SyncError::of_sync)?;
+        manifests().for_each(ManifestUpdate::on_durable);
+        Ok(())
     }
 
     fn fail(&self, error: io::Error, logs: &[Arc<dyn Syncable>]) {

@@ -9,6 +9,11 @@ pub const TXN_INDEX: &str = "txnindex";
 pub const SNAPSHOT: &str = "snapshot";
 pub const PARTITION_METADATA: &str = "partition.metadata";
 pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
+pub const MANIFEST: &str = "dohle.manifest";
+/// An empty file without which the manifest does not count. Releases before 0.5.0 remove all `.tmp` files of a log when they open it.
+pub const MANIFEST_GUARD: &str = "dohle.manifest.guard.tmp";
+/// The manifest of a closed log, until the files that it lists are durable.
+pub const CLOSED_MANIFEST: &str = "dohle.manifest.closed.tmp";
 /// Is there while records of the log are known to be lost.
 pub const RECORDS_LOST: &str = "records-lost";
 
@@ -49,7 +54,7 @@ pub(crate) fn is_of_a_log(name: &str) -> bool {
         SEGMENT.contains(&extension) || extension == SNAPSHOT
     });
     let plain = name.strip_suffix(".tmp").unwrap_or(name);
-    is_segments || [PARTITION_METADATA, LEADER_EPOCH_CHECKPOINT, RECORDS_LOST].contains(&plain)
+    is_segments || name.starts_with(MANIFEST) || [PARTITION_METADATA, LEADER_EPOCH_CHECKPOINT, RECORDS_LOST].contains(&plain)
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ use format::Entry;
 use progress::Progress;
 use ring::Ring;
 
-pub use recovery::{ReplayMode, Replayed, check, incomplete_segments, replay};
+pub use recovery::{ReplayMode, Replayed, check, incomplete_segments, replay, replay_among};
 
 /// The journal's name in its log directory. A clean shutdown removes the file.
 pub const FILE_NAME: &str = "dohle.journal";

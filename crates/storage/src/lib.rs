@@ -7,7 +7,7 @@
 //! Start with [`PartitionLog`]. It consists of a `segment_list`, `producers`, leader epochs (`epoch_cache`) and `durability`, each with what it keeps in
 //! memory and on disk, and puts them together: `partition_log/recovery` opens a log, `append` writes, `retention` and `truncate` remove.
 //! `read_view` reads without the log's lock, and `cleaner` compacts. `checker` tells damage from intact batches, for recovery, [`Scrub`] and
-//! `partition_log/repair`.
+//! `partition_log/repair`. The [`manifest`] records which files make up the log.
 //!
 //! [`LogDir`] finds the logs of a directory and keeps its checkpoints, [`Committer`] makes what was written durable, [`disk`] is the file
 //! system as a trait, with an implementation that loses unsynced data for tests. `log_file` leaves large appends to the sync, which
@@ -34,6 +34,7 @@ pub mod limits;
 mod log_config;
 pub mod log_dir;
 mod log_file;
+pub mod manifest;
 pub mod meta_properties;
 mod offset_index;
 pub mod old_format;
@@ -72,7 +73,7 @@ pub use log_config::{CompressionSetting, LogConfig};
 pub use log_dir::{FoundLog, LOCK, LockedDir, LogDir, LogDirError, LogPositions, METADATA_LOG_DIR, SECURITY_DIR};
 pub use meta_properties::MetaProperties;
 pub use partition_log::{AppendContext, AppendError, AppendInfo, AppendOrigin, LogError, LogIdentity, OpenError, OpenState, PartitionLog};
-pub use partition_log::{DamagedRange, PatchError, RepairNeed, SegmentSummary};
+pub use partition_log::{DamagedRange, PatchError, RepairNeed, SegmentSummary, SetAside};
 pub use read_view::{Found, ReadError, ReadRequest, ReadResult, ReadView};
 pub use remembered_metadata::RememberedMetadata;
 pub use scrub::{Scrub, ScrubStep};

@@ -163,8 +163,8 @@ pub const PATCH_BYTES_MAX: u64 = 32 << 20;
 pub const RECENT_MS_MAX: i64 = 10_000;
 pub const RECENT_BYTES_MAX: u64 = 2 << 20;
 
-/// A compacted log is synced in the background after so many bytes, because the append that closes its segment waits for the rest.
-pub const COMPACTED_SYNC_STEP_BYTES: u64 = 8 << 20;
+/// A checkpointed log start offset that is further beyond the end of its log is taken for corrupt: no crash loses so many records.
+pub const LOST_OFFSETS_MAX: i64 = i32::MAX as i64;
 
 /// Bytes that are copied at a time when records are set aside.
 pub const SET_ASIDE_STEP_BYTES: u64 = 1 << 20;

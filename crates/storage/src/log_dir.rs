@@ -1,5 +1,7 @@
 //! A log directory: its lock, its identity, the logs in it, and the checkpoints that tell how far each of them is known to be durable.
 
+mod log_starts;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,9 +16,13 @@ use crate::dir_disk::DirDisk;
 use crate::disk::{self, DirEntry, Disk, EntryKind};
 use crate::file_name;
 use crate::journal::{self, Journal, ReplayMode};
+use crate::manifest;
 use crate::meta_properties::{MetaProperties, MetaPropertiesError};
 use crate::partition_log::{LogIdentity, OpenState};
 use crate::remembered_metadata::{self, RememberedMetadata};
+use crate::sync_target::unless_deleted;
+
+use log_starts::CheckedLogStarts;
 
 /// Whoever uses a log directory holds the lock of this file.
 pub const LOCK: &str = ".lock";
@@ -24,6 +30,7 @@ pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 const BROKER_EPOCH: &str = "brokerEpoch";
 pub const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub const LOG_STARTS: &str = "log-start-offset-checkpoint";
+pub const CHECKED_LOG_STARTS: &str = "dohle.log-starts";
 pub const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 const CLEANED: &str = "cleaner-offset-checkpoint";
 /// The metadata log lives in the directory, but belongs to the quorum.
@@ -59,6 +66,7 @@ pub struct LogDir {
     linked: Vec<PathBuf>,
     /// What the cleaner's checkpoint holds, as far as it is known: it changes seldom, and is written only then.
     cleaned: Mutex<Vec<u8>>,
+    log_starts: CheckedLogStarts,
     remembered: Mutex<RememberedMetadata>,
     _lock: LockGuard,
 }
@@ -69,6 +77,7 @@ pub struct LockedDir {
     disk: Arc<DirDisk>,
     path: PathBuf,
     lock: LockGuard,
+    siblings: Vec<PathBuf>,
 }
 
 struct LockGuard(#[expect(dead_code, reason = "held for what happens when it is dropped")] Box<dyn Send + Sync>);
@@ -83,7 +92,7 @@ impl std::fmt::Debug for LockGuard {
 #[derive(Debug, Clone)]
 pub struct FoundLog {
     pub dir: PathBuf,
-    /// The topic id is zero if `partition.metadata` is missing or damaged.
+    /// The topic id is zero if neither `partition.metadata` nor the manifest has one.
     pub identity: LogIdentity,
     pub open_state: OpenState,
     /// From the checkpoint; zero if unknown. May lie beyond the end of the log after a crash.
@@ -185,17 +194,42 @@ impl LogDir {
     /// must not survive into the next crash. Removes the directories that are marked for deletion.
     pub fn activate(&self) -> Result<(), LogDirError> {
         self.store_identity()?;
-        if self.clean_shutdown() {
-            let removed = self.disk.remove_file(&self.path.join(CLEAN_SHUTDOWN));
-            removed
-                .and_then(|()| self.disk.sync_dir(&self.path))
-                .map_err(|source| LogDirError::Io {
-                    path: self.path.clone(),
-                    source,
-                })?;
-        }
+        self.remove_outdated_files().map_err(|source| LogDirError::Io {
+            path: self.path.clone(),
+            source,
+        })?;
         LogDir::remove_deleted(&*self.disk, &self.path);
         Ok(())
+    }
+
+    fn remove_outdated_files(&self) -> io::Result<()> {
+        for (name, is_outdated) in [
+            (CLEAN_SHUTDOWN, self.clean_shutdown()),
+            (CHECKED_LOG_STARTS, self.log_starts.is_stale),
+        ] {
+            if is_outdated {
+                self.disk.remove_file(&self.path.join(name))?;
+                self.disk.sync_dir(&self.path)?;
+            }
+        }
+        if !self.clean_shutdown() {
+            // They may list what was never synced, and the next shutdown would install those of logs that stay closed.
+            for dir in self.logs_with_closed_manifest()? {
+                disk::remove_unneeded(&*self.disk, &dir.join(file_name::CLOSED_MANIFEST));
+            }
+        }
+        Ok(())
+    }
+
+    fn logs_with_closed_manifest(&self) -> io::Result<Vec<PathBuf>> {
+        let entries = self.disk.list(&self.path)?;
+        let dirs = entries
+            .iter()
+            .filter(|entry| is_directory(entry))
+            .map(|entry| self.path.join(&entry.name));
+        Ok(dirs
+            .filter(|dir| matches!(self.disk.len(&dir.join(file_name::CLOSED_MANIFEST)), Ok(Some(_))))
+            .collect())
     }
 
     /// Removes the logs that are marked for deletion in a directory that the caller has locked.
@@ -231,7 +265,12 @@ impl LogDir {
         let lock = LockGuard(lock);
         disk.watch_file_system(&path).map_err(failed)?;
         let disk = DirDisk::new(disk, &path);
-        Ok(LockedDir { disk, path, lock })
+        Ok(LockedDir {
+            disk,
+            path,
+            lock,
+            siblings: Vec::new(),
+        })
     }
 
     pub fn path(&self) -> &Path {
@@ -296,6 +335,7 @@ impl LogDir {
             file(LOG_STARTS, |log| log.log_start),
             file(HIGH_WATERMARKS, |log| log.high_watermark),
         ];
+        self.log_starts.write(&*self.disk, &self.path, logs)?;
         disk::replace_all(&*self.disk, &files)?;
         let cleaned: Vec<_> = logs
             .iter()
@@ -329,12 +369,13 @@ impl LogDir {
     pub fn mark_clean_shutdown(&self, broker_epoch: i64) -> io::Result<()> {
         // Syncs the file system, also if no journal is in use.
         self.journal.close()?;
-        for linked in &self.linked {
-            match self.disk.sync_file_system(linked) {
-                // The partition has been deleted.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                result => result?,
-            }
+        // A partition may have been deleted.
+        let sync = |dir: &PathBuf| unless_deleted(self.disk.sync_file_system(dir)).map(drop);
+        self.linked.iter().try_for_each(sync)?;
+        let closed = self.logs_with_closed_manifest()?;
+        if !closed.is_empty() {
+            closed.iter().try_for_each(|dir| manifest::file::install_closed(&*self.disk, dir))?;
+            self.linked.iter().chain([&self.path]).try_for_each(sync)?;
         }
         let text = format!(r#"{{"version":0,"{BROKER_EPOCH}":{broker_epoch}}}"#);
         self.disk.replace(&self.path.join(CLEAN_SHUTDOWN), text.as_bytes())
@@ -365,6 +406,11 @@ impl LockedDir {
         &self.disk
     }
 
+    /// Names the node's locked directories, in which the journal's replay looks for logs that were moved there by hand.
+    pub fn with_siblings(self, siblings: Vec<PathBuf>) -> LockedDir {
+        LockedDir { siblings, ..self }
+    }
+
     /// Compares the directory's identity or gives it one, replays its journal, and finds its logs. Changes nothing else: see [`LogDir::activate`].
     pub fn open(self, cluster_id: &str, node_id: BrokerId) -> Result<LogDir, LogDirError> {
         let dir = self.open_beside(cluster_id, node_id, "")?;
@@ -379,7 +425,12 @@ impl LockedDir {
     }
 
     fn open_beside(self, cluster_id: &str, node_id: BrokerId, not_counted: &str) -> Result<LogDir, LogDirError> {
-        let LockedDir { disk, path, lock } = self;
+        let LockedDir {
+            disk,
+            path,
+            lock,
+            siblings,
+        } = self;
         let failed = |source: io::Error| LogDirError::Io {
             path: path.clone(),
             source,
@@ -398,8 +449,9 @@ impl LockedDir {
         for dir in &linked {
             disk.watch_file_system(dir).map_err(failed)?;
         }
-        replay_journal(&*disk, &path).map_err(failed)?;
-        let (logs, futures) = find_logs(&*disk, &path, entries, ended_epoch.is_some());
+        replay_journal(&*disk, &path, &siblings).map_err(failed)?;
+        let (mut logs, futures) = find_logs(&*disk, &path, entries, ended_epoch.is_some());
+        let log_starts = CheckedLogStarts::apply(&*disk, &path, &mut logs);
         let remembered = RememberedMetadata::read(&*disk, &path);
         Ok(LogDir {
             journal: Journal::new(Arc::clone(&disk), &path),
@@ -412,14 +464,15 @@ impl LockedDir {
             futures,
             linked,
             cleaned: Mutex::default(),
+            log_starts,
             remembered: Mutex::new(remembered),
             _lock: lock,
         })
     }
 }
 
-fn replay_journal(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    if let Some(replayed) = journal::replay(disk, path, ReplayMode::Strict)? {
+fn replay_journal(disk: &dyn Disk, path: &Path, siblings: &[PathBuf]) -> io::Result<()> {
+    if let Some(replayed) = journal::replay_among(disk, path, siblings, ReplayMode::Strict)? {
         replayed.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let (dir, segments) = (path.display(), replayed.segments);
         match replayed.restored_bytes {
@@ -555,7 +608,13 @@ fn find_logs(disk: &dyn Disk, path: &Path, entries: Vec<DirEntry>, clean_shutdow
             tracing::warn!(path = %dir.display(), "not a log directory; ignoring it");
             continue;
         };
-        let topic_id = checkpoint::read_partition_metadata(disk, &dir.join(file_name::PARTITION_METADATA)).unwrap_or(TopicId::ZERO);
+        let stated_id = checkpoint::read_partition_metadata(disk, &dir.join(file_name::PARTITION_METADATA));
+        let listed_id = stated_id
+            .is_none()
+            .then(|| manifest::read(disk, &dir))
+            .flatten()
+            .map(|manifest| manifest.topic_id);
+        let topic_id = stated_id.or(listed_id).unwrap_or(TopicId::ZERO);
         let key = (topic.to_owned(), partition);
         let offset = |checkpoint: &OffsetCheckpoint| checkpoint.get(&key).copied();
         let found = if future.is_some() { &mut futures } else { &mut logs };
@@ -567,8 +626,8 @@ fn find_logs(disk: &dyn Disk, path: &Path, entries: Vec<DirEntry>, clean_shutdow
                 topic_id,
             },
             open_state: OpenState {
-                // The checkpoint names all that were closed.
-                clean_shutdown: clean_shutdown && recovery_points.contains_key(&key),
+                // The checkpoint names all that were closed. Recovery restores `partition.metadata`.
+                clean_shutdown: clean_shutdown && recovery_points.contains_key(&key) && listed_id.is_none(),
                 recovery_point: offset(&recovery_points).unwrap_or_default(),
                 log_start: offset(&log_starts),
                 was_cleaned: cleaned.contains_key(&key),

@@ -76,9 +76,21 @@ impl PartitionDir {
         self.disk.write(&self.path.join(file_name::PARTITION_METADATA), &content)
     }
 
-    /// Whether the log says whose it is. A power cut before the first sync leaves the file empty.
-    pub(crate) fn has_whole_metadata(&self) -> bool {
-        checkpoint::read_partition_metadata(&*self.disk, &self.path.join(file_name::PARTITION_METADATA)).is_some()
+    /// The topic id in `partition.metadata`. A power cut before the first sync leaves the file empty.
+    pub(crate) fn read_metadata(&self) -> Option<TopicId> {
+        checkpoint::read_partition_metadata(&*self.disk, &self.path.join(file_name::PARTITION_METADATA))
+    }
+
+    /// A free name for batches that leave the log.
+    pub(crate) fn unused_cut_path(&self, base_offset: Offset) -> io::Result<PathBuf> {
+        let mut number = 1;
+        loop {
+            let path = self.file_as(base_offset, file_name::LOG, &format!(".{number}{}", file_name::CUT));
+            if self.disk.len(&path)?.is_none() {
+                return Ok(path);
+            }
+            number += 1;
+        }
     }
 
     /// Writes down that the log once ended further, or that others do not count on what it has lost any more.

@@ -5,11 +5,14 @@
 
 mod append;
 mod cleaning;
+mod import;
+mod inventory;
 mod journaling;
 mod moving;
 mod recovery;
 mod repair;
 mod retention;
+mod sealing;
 mod segment_recovery;
 mod set_aside;
 mod tiering;
@@ -30,6 +33,7 @@ use crate::limits;
 use crate::log_config::LogConfig;
 use crate::log_dir;
 use crate::log_file::WriteMode;
+use crate::manifest::file::ManifestFile;
 use crate::partition_dir::PartitionDir;
 use crate::producer_state::ProducerState;
 use crate::producers::Producers;
@@ -45,6 +49,7 @@ use journaling::Journaling;
 pub use append::{AppendContext, AppendError, AppendInfo, AppendOrigin};
 pub use recovery::{OpenError, OpenState};
 pub use repair::{DamagedRange, PatchError, RepairNeed};
+pub use set_aside::SetAside;
 pub use tiering::SegmentSummary;
 
 /// Which partition a log belongs to; written to `partition.metadata` and used in messages.
@@ -97,6 +102,9 @@ pub struct PartitionLog {
     producers: Producers,
     epochs: EpochCache,
     durability: Durability,
+    manifest: ManifestFile,
+    /// See [`PartitionLog::lost_end`].
+    lost_end: Option<Box<str>>,
     cleaning: CleaningState,
     /// A write failed in a way that leaves the end of the file unknown: no more appends until the log has been opened anew.
     torn: bool,
@@ -251,10 +259,11 @@ impl PartitionLog {
 
     /// What to sync so that everything done so far, appends and truncations, is durable; `None` if it is.
     pub fn take_sync_target(&mut self) -> Option<SyncTarget> {
-        if self.durability.is_complete(self.log_end) {
+        if self.is_synced() {
             return None;
         }
         self.on_file_sync();
+        let manifest = self.manifest_for_sync();
         let durability = &self.durability;
         let mut files = self.segments.files_to_sync(durability.synced());
         let mut dirs = Vec::new();
@@ -286,6 +295,7 @@ impl PartitionLog {
             } else {
                 vec![self.epoch_checkpoint()]
             },
+            manifest,
             dirs,
             is_elsewhere: self.dir.is_linked(),
             mark: durability.mark(),
@@ -294,6 +304,9 @@ impl PartitionLog {
 
     /// The target has been synced. Returns up to where the log is durable now.
     pub fn on_synced(&mut self, target: &SyncTarget) -> Offset {
+        if let Some(update) = &target.manifest {
+            self.manifest.on_synced(update);
+        }
         self.durability.on_synced(target.up_to, target.mark)
     }
 
@@ -328,6 +341,7 @@ impl PartitionLog {
                 .write(&path, &content)
                 .map_err(|source| self.error(action, source))?;
         }
+        self.close_manifest().map_err(|source| self.error(action, source))?;
         self.take_removable_files(i64::MAX).remove();
         self.segments.close_files();
         Ok(())
@@ -348,6 +362,7 @@ impl PartitionLog {
         self.revoke_journaled(self.segments.len() - 1)?;
         // Entries name the directory, and another log may take that name.
         self.journaling = None;
+        self.manifest.retire();
         self.dir.rename(dir).map_err(|source| self.error("renaming", source))?;
         self.segments.moved_to(self.dir.path());
         Ok(())
@@ -358,14 +373,17 @@ impl PartitionLog {
         self.segments.take_removable_files(self.dir.disk(), now_ms)
     }
 
-    /// The first offsets that are missing with a segment of which it is certain that it was there.
+    /// The first offsets that have been lost with a sealed segment, or with a part of one.
     pub fn first_missing(&self) -> Option<Range<Offset>> {
-        self.segments.first_missing(self.log_start)
+        let losses = self.segments.iter().filter_map(|segment| segment.loss());
+        losses
+            .map(|loss| loss.offsets.start.max(self.log_start)..loss.offsets.end)
+            .find(|lost| !lost.is_empty())
     }
 
-    /// The gap that ends at `to` has been looked at.
-    pub fn accept_gap(&self, to: Offset) {
-        self.segments.accept_gap(to);
+    /// Why synced records may be missing at the end of the log, as it was opened.
+    pub fn lost_end(&self) -> Option<&str> {
+        self.lost_end.as_deref()
     }
 
     /// Writes down that the log once ended further, or that others do not count on what it has lost any more.
@@ -380,20 +398,16 @@ impl PartitionLog {
 
     /// Takes segments out of the list and marks their files as deleted. Readers that hold a view go on using them for a while.
     fn remove_segments(&mut self, range: Range<usize>, now_ms: i64) -> Result<(), LogError> {
-        self.mark_segments_deleted(range.clone(), now_ms)?;
-        self.segments.remove(range);
-        Ok(())
-    }
-
-    fn mark_segments_deleted(&mut self, range: Range<usize>, now_ms: i64) -> Result<(), LogError> {
         self.abort_cleaning()?;
         if !range.is_empty() {
             self.revoke_journaled(range.end - 1)?;
         }
         let remove_at_ms = self.removal_time_ms(now_ms);
         self.segments
-            .mark_deleted(&self.dir, range, remove_at_ms)
-            .map_err(|source| self.torn_by("deleting a segment of", source))
+            .mark_deleted(&self.dir, range.clone(), remove_at_ms)
+            .map_err(|source| self.torn_by("deleting a segment of", source))?;
+        self.segments.remove(range);
+        Ok(())
     }
 
     /// When the files of a segment that is deleted now may be removed.

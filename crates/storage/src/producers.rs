@@ -2,16 +2,19 @@
 //! can be used, and the batches after it.
 
 use std::io;
+use std::ops::Range;
 
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerId};
 
+use crate::disk::{Disk, DiskFile};
 use crate::file_name;
 use crate::partition_dir::PartitionDir;
 use crate::partition_log::{AppendContext, AppendError};
 use crate::producer_snapshot;
 use crate::producer_state::{Admission, ProducerState};
+use crate::read_view::ReadView;
 use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 use crate::segment_list::{self, SegmentList};
@@ -21,6 +24,8 @@ use crate::txn_index::AbortedTxn;
 
 /// Size of a batch with a transaction marker.
 const MARKER_BYTES: usize = 78;
+/// Beyond every batch.
+const END: Offset = Offset(i64::MAX);
 
 #[derive(Debug, Default)]
 pub(crate) struct Producers {
@@ -37,8 +42,6 @@ pub(crate) struct Replay<'a> {
     pub(crate) now_ms: i64,
     /// No snapshot beyond this offset is trusted; what they hold is removed.
     pub(crate) snapshots_up_to: Offset,
-    /// The transaction indexes of the segments from this one on are empty, and to be filled.
-    pub(crate) txn_index_from: Option<Offset>,
     /// Without any snapshot, there were no producers: the log was closed in order.
     pub(crate) trust_absence: bool,
 }
@@ -129,11 +132,6 @@ impl Producers {
         self.newest_snapshot = Some(offset);
     }
 
-    /// Takes a state that has been written as the snapshot at `offset`.
-    pub(crate) fn seed(&mut self, state: ProducerState, offset: Offset) {
-        (self.state, self.newest_snapshot) = (state, Some(offset));
-    }
-
     /// No segment begins at `offset` any more, so no truncation will want to know the producers of then.
     pub(crate) fn drop_snapshot(&self, dir: &PartitionDir, offset: Offset) {
         if self.newest_snapshot != Some(offset) {
@@ -141,10 +139,14 @@ impl Producers {
         }
     }
 
-    /// Forgets everything, as nothing is left of the log.
-    pub(crate) fn clear(&mut self, dir: &PartitionDir) -> io::Result<()> {
-        *self = Producers::default();
-        for snapshot in snapshots(dir)? {
+    /// Forgets everything but `seed`, which has been written as the snapshot at `offset`.
+    pub(crate) fn restart(&mut self, dir: &PartitionDir, offset: Offset, seed: Option<ProducerState>) -> io::Result<()> {
+        self.newest_snapshot = seed.is_some().then_some(offset);
+        self.state = seed.unwrap_or_default();
+        for snapshot in snapshots(dir)?
+            .into_iter()
+            .filter(|snapshot| Some(*snapshot) != self.newest_snapshot)
+        {
             dir.remove(snapshot, file_name::SNAPSHOT);
         }
         Ok(())
@@ -158,104 +160,118 @@ impl Producers {
         self.load(&snapshots(replay.dir)?, replay)
     }
 
-    /// Reads the newest snapshot that can be used, and the batches after it. Snapshots that are damaged, beyond the limit or of no use for
-    /// the next start are removed. `snapshots` are the offsets of those in the directory, and rise.
+    /// Refills the transaction indexes that have been reset, and finds the state at the end of the log. Snapshots that are damaged, beyond
+    /// the limit or of no use for the next start are removed. `snapshots` are the offsets of those in the directory, and rise.
     pub(crate) fn load(&mut self, snapshots: &[Offset], replay: Replay<'_>) -> io::Result<()> {
         let Replay { dir, segments, .. } = replay;
-        self.state = ProducerState::default();
-        let newest_usable = replay
-            .txn_index_from
-            .map_or(replay.snapshots_up_to, |from| from.min(replay.snapshots_up_to));
-        let mut from = None;
-        for &snapshot in snapshots.iter().rev() {
-            let is_segment_start = segments.binary_search_by_key(&snapshot, |segment| segment.base_offset()).is_ok();
-            // Below the log, the markers that ended its open transactions may have been deleted.
-            if snapshot > replay.snapshots_up_to || snapshot < segments.first_offset() {
+        *self = Producers::default();
+        // Below the log, the markers that ended its open transactions may have been deleted.
+        let is_usable = |snapshot: &Offset| (segments.first_offset()..=replay.snapshots_up_to).contains(snapshot);
+        let (usable, unusable): (Vec<Offset>, Vec<Offset>) = snapshots.iter().copied().partition(is_usable);
+        unusable.into_iter().for_each(|snapshot| dir.remove(snapshot, file_name::SNAPSHOT));
+        let mut position = None;
+        for (at, segment) in segments.iter().enumerate().filter(|(_, segment)| segment.aborted().needs_rebuild) {
+            let end = segments.get(at + 1).map_or(END, |next| next.base_offset());
+            let from = self.skip_ahead(position, segment.base_offset(), &usable, replay)?;
+            self.replay(from..end, replay)?;
+            position = Some(segment.loss().map_or(end, |loss| loss.offsets.start));
+        }
+        if position != Some(END) && !(position.is_none() && snapshots.is_empty() && replay.trust_absence) {
+            let from = self.skip_ahead(position, END, &usable, replay)?;
+            self.replay(from..END, replay)?;
+        }
+        for snapshot in usable.into_iter().filter(|snapshot| Some(*snapshot) < self.newest_snapshot) {
+            // A truncation could need those at the starts of segments.
+            if segments.binary_search_by_key(&snapshot, |segment| segment.base_offset()).is_err() {
                 dir.remove(snapshot, file_name::SNAPSHOT);
-            } else if from.is_some() {
-                // Older than the one in use; kept where a truncation could need it.
-                if !is_segment_start {
-                    dir.remove(snapshot, file_name::SNAPSHOT);
-                }
-            } else if snapshot <= newest_usable {
-                let path = dir.file(snapshot, file_name::SNAPSHOT);
-                match producer_snapshot::decode(&dir.disk().read(&path)?) {
-                    Ok(entries) => {
-                        self.state = ProducerState::from_snapshot(&entries, replay.now_ms);
-                        from = Some(snapshot);
-                    }
-                    Err(error) => {
-                        tracing::warn!(path = %path.display(), %error, "discarding a producer snapshot; replaying the log instead");
-                        dir.remove(snapshot, file_name::SNAPSHOT);
-                    }
-                }
             }
-        }
-        self.newest_snapshot = from;
-        if from.is_none() && snapshots.is_empty() && replay.trust_absence {
-            return Ok(());
-        }
-        // Also below the log start offset: a producer may repeat a batch that is tiered or deleted.
-        self.replay(from.unwrap_or(segments.first_offset()), replay)
-    }
-
-    /// Takes the batches from `from` on into the state, and aborted transactions into the indexes that want them.
-    fn replay(&mut self, from: Offset, replay: Replay<'_>) -> io::Result<()> {
-        let first = segment_list::segment_of(replay.segments, from);
-        for segment in &replay.segments[first..] {
-            if segment.base_offset() > from {
-                self.rewrite_snapshot(replay.dir, segment.base_offset())?;
-            }
-            let position = if segment.base_offset() < from {
-                segment.lookup(from)?.position
-            } else {
-                0
-            };
-            let mut scan = Scan::new(&**segment.log(), position, segment.size(), segment.base_offset());
-            let fill_index = replay.txn_index_from.is_some_and(|from| segment.base_offset() >= from);
-            let outcomes = segment.aborted().take_outcomes();
-            let mut aborts = outcomes.as_deref().unwrap_or_default();
-            loop {
-                let batch = match scan.next_batch() {
-                    Ok(Some((_, batch))) => batch,
-                    Ok(None) => break,
-                    Err(ScanError::Io(error)) => return Err(error),
-                    Err(error @ ScanError::Invalid { position, .. }) => {
-                        let behind = segment.position_behind_damage(position)?;
-                        tracing::error!(dir = %replay.dir.path().display(), %error,
-                            "a segment is corrupt; the producer state of the corrupt batches is lost");
-                        scan = Scan::new(&**segment.log(), behind, segment.size(), segment.base_offset());
-                        continue;
-                    }
-                };
-                if outcomes.is_some() {
-                    let (header, is_damaged) = (&batch.header, batch.verify_crc().is_err());
-                    let passed = aborts.partition_point(|txn| txn.last_offset < header.base_offset + i64::from(is_damaged));
-                    self.restore_aborts(segment, &aborts[..passed], replay.now_ms)?;
-                    aborts = &aborts[passed..];
-                    // The index names every abort.
-                    if is_damaged && header.is_control() && header.size_in_bytes() == MARKER_BYTES {
-                        self.end_transaction(header.producer_id, header.base_offset, true, replay.now_ms);
-                    }
-                }
-                if batch.header.base_offset < from || !batch.header.has_producer_id() {
-                    continue;
-                }
-                // A damaged marker ends nothing; who reads it is told.
-                let marker = EndTxnMarker::from_batch(&batch)
-                    .ok()
-                    .flatten()
-                    .filter(|_| batch.verify_crc().is_ok());
-                if let Some(aborted) = self.apply(&batch.header, marker.as_ref(), replay.now_ms)
-                    && fill_index
-                {
-                    segment.aborted().append(aborted)?;
-                }
-            }
-            let in_damage = aborts.partition_point(|txn| segment.is_damaged_above(txn.last_offset));
-            self.restore_aborts(segment, &aborts[..in_damage], replay.now_ms)?;
         }
         Ok(())
+    }
+
+    /// Takes the newest intact snapshot after `position` and up to `limit`, if there is one. Returns the offset from which to replay.
+    fn skip_ahead(&mut self, position: Option<Offset>, limit: Offset, snapshots: &[Offset], replay: Replay<'_>) -> io::Result<Offset> {
+        let candidates = snapshots[..snapshots.partition_point(|snapshot| *snapshot <= limit)].iter().rev();
+        for &snapshot in candidates.take_while(|snapshot| Some(**snapshot) > position) {
+            let path = replay.dir.file(snapshot, file_name::SNAPSHOT);
+            match producer_snapshot::decode(&replay.dir.disk().read(&path)?) {
+                Ok(entries) => {
+                    self.state = ProducerState::from_snapshot(&entries, replay.now_ms);
+                    self.newest_snapshot = Some(snapshot);
+                    return Ok(snapshot);
+                }
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), %error, "discarding a producer snapshot; replaying the log instead");
+                    replay.dir.remove(snapshot, file_name::SNAPSHOT);
+                }
+            }
+        }
+        // Also below the log start offset: a producer may repeat a batch that is tiered or deleted.
+        Ok(position.unwrap_or(replay.segments.first_offset()))
+    }
+
+    fn replay(&mut self, offsets: Range<Offset>, replay: Replay<'_>) -> io::Result<()> {
+        let segments = &replay.segments[segment_list::segment_of(replay.segments, offsets.start)..];
+        for segment in segments.iter().take_while(|segment| segment.base_offset() < offsets.end) {
+            if segment.base_offset() >= offsets.start {
+                self.rewrite_snapshot(replay.dir, segment.base_offset())?;
+            }
+            self.replay_segment(segment, offsets.start..END, replay.now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Takes the batches that begin in `offsets` into the state, and aborted transactions into the index if that has been reset.
+    fn replay_segment(&mut self, segment: &Segment, offsets: Range<Offset>, now_ms: i64) -> io::Result<()> {
+        let from = offsets.start;
+        let position = if segment.base_offset() < from {
+            segment.lookup(from)?.position
+        } else {
+            0
+        };
+        let mut scan = Scan::new(&**segment.log(), position, segment.size(), segment.base_offset());
+        let fill_index = std::mem::take(&mut segment.aborted().needs_rebuild);
+        let outcomes = segment.aborted().take_outcomes();
+        let mut aborts = outcomes.as_deref().unwrap_or_default();
+        loop {
+            let batch = match scan.next_batch() {
+                Ok(Some((_, batch))) if batch.header.base_offset < offsets.end => batch,
+                Ok(_) => break,
+                Err(ScanError::Io(error)) => return Err(error),
+                Err(error @ ScanError::Invalid { position, .. }) => {
+                    let behind = segment.position_behind_damage(position)?;
+                    tracing::error!(path = %segment.log().path().display(), %error,
+                        "a segment is corrupt; the producer state of the corrupt batches is lost");
+                    scan = Scan::new(&**segment.log(), behind, segment.size(), segment.base_offset());
+                    continue;
+                }
+            };
+            if outcomes.is_some() {
+                let (header, is_damaged) = (&batch.header, batch.verify_crc().is_err());
+                let passed = aborts.partition_point(|txn| txn.last_offset < header.base_offset + i64::from(is_damaged));
+                self.restore_aborts(segment, &aborts[..passed], now_ms)?;
+                aborts = &aborts[passed..];
+                // The index names every abort.
+                if is_damaged && header.is_control() && header.size_in_bytes() == MARKER_BYTES {
+                    self.end_transaction(header.producer_id, header.base_offset, true, now_ms);
+                }
+            }
+            if batch.header.base_offset < from || !batch.header.has_producer_id() {
+                continue;
+            }
+            // A damaged marker ends nothing; who reads it is told.
+            let marker = EndTxnMarker::from_batch(&batch)
+                .ok()
+                .flatten()
+                .filter(|_| batch.verify_crc().is_ok());
+            if let Some(aborted) = self.apply(&batch.header, marker.as_ref(), now_ms)
+                && fill_index
+            {
+                segment.aborted().append(aborted)?;
+            }
+        }
+        let in_damage = aborts.partition_point(|txn| segment.is_damaged_above(txn.last_offset));
+        self.restore_aborts(segment, &aborts[..in_damage], now_ms)
     }
 
     /// Writes the snapshot at the start of a segment if it is missing. Once the segments below are deleted, nothing else has their producers.
@@ -297,6 +313,30 @@ impl Producers {
         let mut header = BatchHeader::parse(&marker.to_batch(now_ms, producer_id, entry.epoch, LeaderEpoch::NONE)).ok()?;
         header.base_offset = offset;
         self.apply(&header, Some(&marker), now_ms)
+    }
+}
+
+impl ReadView {
+    /// The producers as they were before the batch at `offset`. `disk` holds the log. Blocks.
+    pub fn producers_at(&self, disk: &dyn Disk, offset: Offset, now_ms: i64) -> io::Result<ProducerState> {
+        let mut producers = Producers::default();
+        let segments = &self.segments[..=segment_list::segment_of(&self.segments, offset)];
+        let mut first = 0;
+        for (at, segment) in segments.iter().enumerate().rev() {
+            // If the segment has been deleted meanwhile, both names have the same suffix.
+            let log = segment.log().path();
+            let name = log.file_name().unwrap_or_default().to_string_lossy();
+            let bytes = unless_deleted(disk.read(&log.with_file_name(name.replace(file_name::LOG, file_name::SNAPSHOT))))?;
+            if let Some(entries) = bytes.and_then(|bytes| producer_snapshot::decode(&bytes).ok()) {
+                producers.state = ProducerState::from_snapshot(&entries, now_ms);
+                first = at;
+                break;
+            }
+        }
+        for segment in &segments[first..] {
+            producers.replay_segment(segment, segment.base_offset()..offset, now_ms)?;
+        }
+        Ok(producers.state)
     }
 }
 
@@ -382,7 +422,6 @@ mod tests {
                 segments: &self.segments,
                 now_ms: 0,
                 snapshots_up_to,
-                txn_index_from: None,
                 trust_absence,
             };
             let mut producers = Producers::default();

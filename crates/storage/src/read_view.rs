@@ -16,7 +16,7 @@ use crate::limits;
 use crate::old_format::OldFormat;
 use crate::read_ends::ReadEnd;
 use crate::scan::{InvalidBatch, ScanError};
-use crate::segment::{Gap, Segment};
+use crate::segment::Segment;
 use crate::segment_list;
 use crate::txn_index::{self, AbortedTxn};
 
@@ -132,9 +132,6 @@ impl ReadView {
             return Ok(None);
         }
         for (at, segment) in self.segments.iter().enumerate().skip(self.segment_of(offset)) {
-            if segment.base_offset() > offset {
-                pass_gap(segment, request)?;
-            }
             let end = self.end_of(at);
             let upper_bound = request.upper_bound.min(end);
             match look(segment, ReadRequest { upper_bound, ..request }) {
@@ -144,8 +141,8 @@ impl ReadView {
                     return self.damage_at(at, offset).map_or(Ok(None), Err);
                 }
                 Ok(Piece::Refused) => return Ok(None),
-                // The segment ends below the offset: its last batches have been compacted away.
-                Ok(Piece::End) => {}
+                // The segment ends below the offset: its last batches have been compacted away, or lost.
+                Ok(Piece::End) => check_not_lost(segment, request)?,
                 Err(error) => return Err(self.explain(error, at, offset)),
             }
         }
@@ -249,7 +246,7 @@ impl ReadView {
                 Ok(Some(Checked::Intact(_, header))) if header.base_offset > offset => header.base_offset,
                 Ok(Some(Checked::Intact(_, header))) => header.next_offset(),
                 // The offset was compacted away, and the damage is in a later segment.
-                Ok(None) if self.segments.get(at + 1).is_some_and(|next| !next.is_behind_missing(offset)) => {
+                Ok(None) if at + 1 < self.segments.len() && !self.segments[at].is_lost_above(offset) => {
                     at += 1;
                     continue;
                 }
@@ -257,13 +254,6 @@ impl ReadView {
             };
             return behind.min(end).max(offset + 1);
         }
-    }
-
-    /// Whether a read from the one offset to the other has passed a gap between two segments of which nothing is known. Returns where it ends.
-    pub fn unexplained_gap(&self, from: Offset, to: Offset) -> Option<Offset> {
-        // What a read returns is of one segment.
-        let segment = &self.segments[self.segment_of(to - 1)];
-        (segment.base_offset() > from && segment.gap_before() == Gap::Unexplained).then(|| segment.base_offset())
     }
 
     fn out_of_range(&self, offset: Offset) -> ReadError {
@@ -275,13 +265,16 @@ impl ReadView {
     }
 }
 
-/// Whether a reader may go on with this segment, though what he asked for lies before it. Whoever asks for a later offset knows of the loss.
+/// Fails if a reader that continues after this segment would skip lost records.
 #[cold]
-fn pass_gap(segment: &Segment, request: ReadRequest) -> Result<(), ReadError> {
-    let (offset, base_offset) = (request.offset, segment.base_offset());
-    match segment.gap_before() {
-        Gap::From(from) if offset <= from && base_offset < request.upper_bound => {
-            let reason = format!("the records up to {} are missing because their segment is missing", base_offset - 1);
+fn check_not_lost(segment: &Segment, request: ReadRequest) -> Result<(), ReadError> {
+    match segment.loss().map(|loss| loss.offsets) {
+        Some(lost) if !lost.is_empty() && lost.start < request.upper_bound => {
+            let offset = request.offset;
+            let reason = format!(
+                "the records up to {} are missing because their segment is missing or truncated",
+                lost.end - 1
+            );
             Err(ReadError::Corrupt { offset, reason })
         }
         _ => Ok(()),

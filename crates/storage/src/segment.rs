@@ -1,9 +1,10 @@
 //! One segment: a log file and the two indexes beside it, from one base offset on.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use dohle_protocol::batch::{BatchHeader, HEADER_BYTES, NO_TIMESTAMP};
 use dohle_protocol::id::Offset;
@@ -14,7 +15,9 @@ use crate::disk::{Disk, DiskFile};
 use crate::file_name;
 use crate::index_file::IndexFile;
 use crate::log_file::LogFile;
+use crate::manifest::{IndexSummary, SegmentEntry};
 use crate::offset_index::OffsetEntry;
+use crate::partition_dir::PartitionDir;
 use crate::read_ends::ReadEnds;
 use crate::scan::{Scan, ScanError};
 use crate::time_index::TimeEntry;
@@ -31,24 +34,21 @@ pub(crate) struct Segment {
     /// Bytes of intact batches in the log file. Published once they can be read.
     size: AtomicU64,
     read_ends: ReadEnds,
-    gap_before: AtomicI64,
+    loss: Mutex<Option<Box<Loss>>>,
+    /// Describes the index files. It has its own lock, because a rebuild holds that of `indexes` for long.
+    index_summary: Mutex<Option<IndexSummary>>,
     indexes: Mutex<Indexes>,
     aborted: Mutex<TxnFile>,
 }
 
-/// What is known of offsets that lie between two segments and in neither. We leave none: segments join. But Apache Kafka's cleaner does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Gap {
-    /// If there is one, a segment may be missing, or its records have been compacted away.
-    Unexplained,
-    /// It has been looked at, and readers go on behind it.
-    Accepted,
-    /// A segment is missing; the one before it ends here.
-    From(Offset),
+/// A sealed segment is missing, or has another size than the manifest says.
+#[derive(Debug, Clone)]
+pub(crate) struct Loss {
+    /// Stays in the manifest, so that every start finds the loss until the file is restored.
+    pub(crate) entry: SegmentEntry,
+    /// From the last intact batch to the next segment. Empty if the file has only grown.
+    pub(crate) offsets: Range<Offset>,
 }
-
-const UNEXPLAINED: i64 = -1;
-const ACCEPTED: i64 = -2;
 
 #[derive(Debug)]
 struct Indexes {
@@ -84,7 +84,8 @@ impl Segment {
             log: LogFile::new(file(file_name::LOG)),
             size: AtomicU64::new(0),
             read_ends: ReadEnds::default(),
-            gap_before: AtomicI64::new(UNEXPLAINED),
+            loss: Mutex::default(),
+            index_summary: Mutex::default(),
             indexes: Mutex::new(Indexes {
                 offsets: IndexFile::empty(file(file_name::OFFSET_INDEX)),
                 times: IndexFile::empty(file(file_name::TIME_INDEX)),
@@ -98,15 +99,17 @@ impl Segment {
     }
 
     /// A segment whose files are there; none of them is touched.
-    pub(crate) fn existing(disk: &dyn Disk, dir: &Path, base_offset: Offset, size: u64, index_interval_bytes: u32) -> Segment {
-        let file = |extension| disk.file(dir.join(file_name::of(base_offset, extension)));
+    pub(crate) fn existing(dir: &PartitionDir, entry: &SegmentEntry, size: u64, index_interval_bytes: u32) -> Segment {
+        let base_offset = entry.base_offset;
+        let file = |extension| dir.disk().file(dir.file(base_offset, extension));
         Segment {
             base_offset,
             index_interval_bytes,
             log: LogFile::new(file(file_name::LOG)),
             size: AtomicU64::new(size),
             read_ends: ReadEnds::default(),
-            gap_before: AtomicI64::new(UNEXPLAINED),
+            loss: Mutex::default(),
+            index_summary: Mutex::new(entry.indexes),
             indexes: Mutex::new(Indexes {
                 offsets: IndexFile::existing(file(file_name::OFFSET_INDEX)),
                 times: IndexFile::existing(file(file_name::TIME_INDEX)),
@@ -140,9 +143,13 @@ impl Segment {
         self.read_ends.damage_end().is_some_and(|end| end > log_start)
     }
 
-    /// Whether the segment before this one is missing, and has not been deleted since.
-    pub(crate) fn is_behind_missing(&self, log_start: Offset) -> bool {
-        matches!(self.gap_before(), Gap::From(_)) && self.base_offset > log_start
+    pub(crate) fn loss(&self) -> Option<Loss> {
+        self.loss.lock().as_deref().cloned()
+    }
+
+    /// Whether the segment differs from the manifest, and its records have not all been deleted since.
+    pub(crate) fn is_lost_above(&self, log_start: Offset) -> bool {
+        self.loss().is_some_and(|loss| loss.offsets.end > log_start)
     }
 
     /// Where intact batches continue behind the invalid one at `position`.
@@ -152,22 +159,37 @@ impl Segment {
         Ok(checker.progress().0)
     }
 
-    /// Between the segment before and this one.
-    pub(crate) fn gap_before(&self) -> Gap {
-        match self.gap_before.load(Ordering::Relaxed) {
-            UNEXPLAINED => Gap::Unexplained,
-            ACCEPTED => Gap::Accepted,
-            from => Gap::From(Offset(from)),
+    /// The file differs from `entry`. What is intact below `end` stays readable, and no file is changed.
+    pub(crate) fn mark_lost(&self, entry: SegmentEntry, end: Offset) -> io::Result<()> {
+        self.reset_indexes();
+        let mut checker = Checker::new(self, Some(end));
+        let mut intact = checker.progress();
+        while let Some(checked) = checker.next()? {
+            if let Checked::Intact(position, header) = checked
+                && header.next_offset() <= end
+            {
+                self.note_recovered(position, &header)?;
+                intact = checker.progress();
+            }
         }
+        let (size, lost_from) = intact;
+        self.size.store(size, Ordering::Release);
+        *self.loss.lock() = Some(Box::new(Loss {
+            entry,
+            offsets: lost_from..end,
+        }));
+        Ok(())
     }
 
-    pub(crate) fn explain_gap_before(&self, gap: Gap) {
-        let value = match gap {
-            Gap::Unexplained => UNEXPLAINED,
-            Gap::Accepted => ACCEPTED,
-            Gap::From(offset) => offset.0,
+    /// Describes a finished segment for the manifest.
+    pub(crate) fn entry(&self) -> SegmentEntry {
+        let intact = || SegmentEntry {
+            base_offset: self.base_offset,
+            size: Some(self.size()),
+            txn_index_crc: Some(self.aborted().crc()),
+            indexes: self.index_summary.lock().filter(|_| self.size() > 0),
         };
-        self.gap_before.store(value, Ordering::Relaxed);
+        self.loss().map_or_else(intact, |loss| loss.entry)
     }
 
     pub(crate) fn read_ends(&self) -> &ReadEnds {
@@ -252,7 +274,7 @@ impl Segment {
         if !indexes.loaded {
             match indexes
                 .load(self.size())
-                .and_then(|()| self.verify_not_empty(&mut indexes))
+                .and_then(|()| self.verify_complete(&mut indexes))
                 .and_then(|()| self.verify_newest(&mut indexes))
             {
                 Ok(()) => indexes.loaded = true,
@@ -264,6 +286,16 @@ impl Segment {
             }
         }
         Ok(indexes)
+    }
+
+    /// Compares the indexes with the manifest, which has no summary of imported ones.
+    fn verify_complete(&self, indexes: &mut Indexes) -> io::Result<()> {
+        let listed = *self.index_summary.lock();
+        match listed {
+            None => self.verify_not_empty(indexes),
+            Some(listed) if listed == indexes.summary()? => Ok(()),
+            Some(_) => Err(io::Error::new(io::ErrorKind::InvalidData, "they differ from the manifest")),
+        }
     }
 
     /// The offset index may be empty only if no batch begins beyond the first interval, however large the last one is.
@@ -320,7 +352,7 @@ impl Segment {
         self.indexes().map(drop)
     }
 
-    /// For indexes that may not have been synced: one that has lost whole entries passes every check.
+    /// For imported indexes that may not have been synced: one that has lost whole entries passes every check.
     pub(crate) fn rebuild_indexes(&self) -> io::Result<()> {
         self.rebuild(&mut self.indexes.lock())
     }
@@ -335,8 +367,15 @@ impl Segment {
             }
         }
         *indexes = rebuilt;
+        self.flush_indexes(indexes)
+    }
+
+    fn flush_indexes(&self, indexes: &mut Indexes) -> io::Result<()> {
         indexes.note_newest()?;
-        indexes.flush()
+        indexes.offsets.flush()?;
+        indexes.times.flush()?;
+        *self.index_summary.lock() = Some(indexes.summary()?);
+        Ok(())
     }
 
     /// Forgets the indexes; [`Segment::note_recovered`] then builds them anew.
@@ -410,6 +449,14 @@ impl Segment {
         Ok(newest.map(|entry| (entry.timestamp, self.base_offset + i64::from(entry.relative_offset))))
     }
 
+    /// The timestamp by which retention goes. It includes lost records, which another replica may have.
+    pub(crate) fn max_timestamp(&self) -> io::Result<Option<i64>> {
+        Ok(match self.loss() {
+            Some(loss) => loss.entry.indexes.map(|indexes| indexes.max_timestamp),
+            None => self.newest()?.map(|(timestamp, _)| timestamp),
+        })
+    }
+
     /// What the age of the segment is measured by: the timestamp of its first batch.
     pub(crate) fn first_timestamp(&self) -> io::Result<Option<i64>> {
         if self.size() == 0 {
@@ -437,11 +484,10 @@ impl Segment {
     /// Writes the indexes to their files, as the segment is complete or the log is being closed. Does nothing if they are there already.
     pub(crate) fn write_indexes(&self) -> io::Result<()> {
         let mut indexes = self.indexes.lock();
-        if !indexes.loaded || self.size() == 0 {
+        if !indexes.loaded || self.size() == 0 || self.loss().is_some() {
             return Ok(());
         }
-        indexes.note_newest()?;
-        indexes.flush()
+        self.flush_indexes(&mut indexes)
     }
 
     /// The files that have to be synced with the log file; a segment that is complete has its indexes on disk.
@@ -510,6 +556,7 @@ impl Segment {
         self.size.store(position, Ordering::Release);
         self.read_ends.forget(position);
         self.log.set_len(position)?;
+        *self.loss.lock() = None;
         indexes.offsets.truncate(|entry| u64::from(entry.position as u32) < position)?;
         let relative_offset = offset - self.base_offset;
         indexes.times.truncate(|entry| i64::from(entry.relative_offset) < relative_offset)?;
@@ -645,8 +692,11 @@ impl Indexes {
         Ok(())
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        self.offsets.flush()?;
-        self.times.flush()
+    fn summary(&mut self) -> io::Result<IndexSummary> {
+        Ok(IndexSummary {
+            offset_entries: self.offsets.len()? as u32,
+            time_entries: self.times.len()? as u32,
+            max_timestamp: self.times.last()?.map_or(NO_TIMESTAMP, |last| last.timestamp),
+        })
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! A deleted segment's files get other names first, and are removed when nobody reads them any more. A start removes what is left of them.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::ops::{Deref, Range};
 use std::path::{Path, PathBuf};
@@ -10,11 +9,10 @@ use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
-use crate::disk::{self, DirEntry, Disk, DiskFile};
+use crate::disk::{self, Disk, DiskFile};
 use crate::file_name;
 use crate::partition_dir::PartitionDir;
-use crate::scan::ScanError;
-use crate::segment::{Gap, Segment};
+use crate::segment::Segment;
 
 /// Reads as a slice of segments, of which there is always one.
 #[derive(Debug)]
@@ -65,17 +63,7 @@ impl SegmentList {
         Ok(SegmentList::of(vec![Arc::new(segment)]))
     }
 
-    /// The segments that are there, of which nothing but the size is looked at. `base_offsets` rise.
-    pub(crate) fn existing(dir: &PartitionDir, base_offsets: &[Offset], index_interval_bytes: u32) -> io::Result<SegmentList> {
-        let segment = |base_offset: &Offset| {
-            let size = dir.disk().len(&dir.file(*base_offset, file_name::LOG))?.unwrap_or(0);
-            let segment = Segment::existing(&**dir.disk(), dir.path(), *base_offset, size, index_interval_bytes);
-            Ok(Arc::new(segment))
-        };
-        Ok(SegmentList::of(base_offsets.iter().map(segment).collect::<io::Result<_>>()?))
-    }
-
-    fn of(segments: Vec<Arc<Segment>>) -> SegmentList {
+    pub(crate) fn of(segments: Vec<Arc<Segment>>) -> SegmentList {
         assert!(!segments.is_empty(), "a log has at least one segment");
         SegmentList {
             segments: Arc::new(segments),
@@ -132,8 +120,11 @@ impl SegmentList {
         Ok(())
     }
 
-    /// Makes a segment that takes the place of all others, which have been marked as deleted: its file may have the name of one of theirs.
+    /// Marks all segments as deleted, and makes an empty one. Its file may have the name of one of theirs.
     pub(crate) fn restart(&mut self, dir: &PartitionDir, base_offset: Offset, index_interval_bytes: u32) -> io::Result<()> {
+        for segment in self.shared().iter().rev() {
+            self.mark_one_deleted(dir, segment, i64::MIN)?;
+        }
         let segment = Segment::create(&**dir.disk(), dir.path(), base_offset, index_interval_bytes)?;
         self.segments = Arc::new(vec![Arc::new(segment)]);
         Ok(())
@@ -167,7 +158,6 @@ impl SegmentList {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 result => result?,
             }
-            self.forget_missing_before(dir, at);
         }
         Ok(())
     }
@@ -200,63 +190,6 @@ impl SegmentList {
             files: self.deleted.extract_if(.., is_due).flat_map(|deleted| deleted.files).collect(),
         }
     }
-
-    /// The first offsets at or above `log_start` that are missing with a segment of which it is certain that it was there.
-    pub(crate) fn first_missing(&self, log_start: Offset) -> Option<Range<Offset>> {
-        self.iter().find_map(|segment| match segment.gap_before() {
-            Gap::From(from) if segment.base_offset() > log_start => Some(from..segment.base_offset()),
-            _ => None,
-        })
-    }
-
-    /// The gap that ends at `to` has been looked at.
-    pub(crate) fn accept_gap(&self, to: Offset) {
-        if let Ok(at) = self.binary_search_by_key(&to, |segment| segment.base_offset()) {
-            self[at].explain_gap_before(Gap::Accepted);
-        }
-    }
-
-    /// Looks at indexes without a log, at these offsets. Where no other segment covers them, the log was there, and others follow it, so nobody has
-    /// removed it. The index stays, for the next start.
-    pub(crate) fn find_missing(&self, dir: &PartitionDir, lost_logs: &[Offset], log_start: Offset) -> io::Result<()> {
-        let remove_indexes = |lost| file_name::INDEXES.into_iter().for_each(|extension| dir.remove(lost, extension));
-        for &lost in lost_logs {
-            let after = self.partition_point(|segment| segment.base_offset() < lost);
-            let (Some(before), Some(after)) = (after.checked_sub(1).map(|before| &self[before]), self.get(after)) else {
-                remove_indexes(lost);
-                continue;
-            };
-            let end = match before.read_end_offset() {
-                Ok(end) => end,
-                Err(ScanError::Io(error)) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
-                Err(_) => lost,
-            };
-            if end > lost || after.base_offset() <= log_start {
-                remove_indexes(lost);
-                continue;
-            }
-            let from = end.max(log_start);
-            after.explain_gap_before(Gap::From(from));
-            tracing::error!(path = %dir.file(lost, file_name::LOG).display(), from = from.0, to = after.base_offset().0 - 1,
-                "a segment is missing; its offsets cannot be read from this replica");
-        }
-        Ok(())
-    }
-
-    /// The segment at this place is deleted. What tells of a missing one before it goes too, or it would speak of what is written there next.
-    fn forget_missing_before(&self, dir: &PartitionDir, at: usize) {
-        let Gap::From(_) = self[at].gap_before() else { return };
-        let before = at.checked_sub(1).map_or(Offset(-1), |before| self[before].base_offset());
-        let between = before + 1..self[at].base_offset();
-        for entry in dir.disk().list(dir.path()).unwrap_or_default() {
-            if let Some((offset, extension)) = file_name::parse(&entry.name)
-                && file_name::INDEXES.contains(&extension)
-                && between.contains(&offset)
-            {
-                dir.remove(offset, extension);
-            }
-        }
-    }
 }
 
 /// Index of the segment that holds `offset`, if any does.
@@ -270,33 +203,6 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
-}
-
-/// A crash may come when the log of a deleted segment has been marked, and its indexes have not. They go before the mark does: alone, they would
-/// say that the log is lost. Returns what is left.
-pub(crate) fn finish_deletions(disk: &dyn Disk, dir: &Path, mut entries: Vec<DirEntry>) -> Vec<DirEntry> {
-    let logs = |is_meant: fn(&str) -> bool| -> BTreeSet<Offset> {
-        let suffixes = entries.iter().filter_map(|entry| {
-            let (offset, extension) = file_name::parse(&entry.name)?;
-            Some((offset, extension.strip_prefix(file_name::LOG)?))
-        });
-        suffixes.filter(|(_, suffix)| is_meant(suffix)).map(|(offset, _)| offset).collect()
-    };
-    let deleted = logs(|suffix| suffix.ends_with(file_name::DELETED));
-    if deleted.is_empty() {
-        return entries;
-    }
-    let present = logs(|suffix| suffix.is_empty() || suffix == file_name::SWAP);
-    entries.retain(|entry| {
-        let is_left = file_name::parse(&entry.name).is_some_and(|(offset, extension)| {
-            file_name::INDEXES.contains(&extension) && deleted.contains(&offset) && !present.contains(&offset)
-        });
-        if is_left {
-            disk::remove_unneeded(disk, &dir.join(&entry.name));
-        }
-        !is_left
-    });
-    entries
 }
 
 #[cfg(test)]

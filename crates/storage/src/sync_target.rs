@@ -10,6 +10,7 @@ use crate::disk::{self, Disk, DiskFile};
 use crate::durability::SyncMark;
 use crate::journal::Journal;
 use crate::log_file::{LogFile, WriteMode};
+use crate::manifest::ManifestUpdate;
 use crate::trouble::Trouble;
 
 /// Why what was to be synced is not durable.
@@ -63,6 +64,8 @@ pub struct SyncTarget {
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     /// Small files to be replaced with new content.
     pub(crate) replacements: Vec<(PathBuf, Vec<u8>)>,
+    /// Written after the files and names that it lists are durable.
+    pub(crate) manifest: Option<ManifestUpdate>,
     /// Directories in which files have been made.
     pub(crate) dirs: Vec<PathBuf>,
     /// The log may be on another file system than its log directory.
@@ -81,6 +84,7 @@ impl SyncTarget {
             pending: None,
             files: Vec::new(),
             replacements: Vec::new(),
+            manifest: None,
             dirs: Vec::new(),
             is_elsewhere: false,
             mark,
@@ -100,7 +104,7 @@ impl SyncTarget {
         for dir in &self.dirs {
             unless_deleted(disk.sync_dir(dir)).map_err(SyncError::of_sync)?;
         }
-        Ok(())
+        self.manifest.as_ref().map_or(Ok(()), ManifestUpdate::commit)
     }
 
     /// What cannot be written stays in memory, so this can be repeated. A deleted log has nothing pending.

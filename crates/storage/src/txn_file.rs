@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use dohle_protocol::batch::crc32c;
 use dohle_protocol::id::Offset;
 
 use crate::disk::DiskFile;
@@ -12,7 +13,11 @@ use crate::txn_index::{self, AbortedTxn, ENTRY_BYTES};
 pub(crate) struct TxnFile {
     file: Arc<dyn DiskFile>,
     entries: Vec<AbortedTxn>,
+    /// The checksum of `entries`, once it has been asked for.
+    crc: Option<u32>,
     was_truncated: bool,
+    /// The index has been reset, and the next replay of the segment fills it.
+    pub(crate) needs_rebuild: bool,
     /// See [`TxnFile::remember_outcomes`].
     previous: Option<Vec<AbortedTxn>>,
 }
@@ -23,7 +28,9 @@ impl TxnFile {
         TxnFile {
             file,
             entries: Vec::new(),
+            crc: None,
             was_truncated: false,
+            needs_rebuild: false,
             previous: None,
         }
     }
@@ -36,6 +43,12 @@ impl TxnFile {
         &self.entries
     }
 
+    /// The CRC-32C of the file.
+    pub(crate) fn crc(&mut self) -> u32 {
+        let bytes = self.entries.iter().flat_map(|txn| txn.to_bytes());
+        *self.crc.get_or_insert_with(|| crc32c(&Vec::from_iter(bytes)))
+    }
+
     /// Also if it is empty now: a power cut would bring its entries back.
     pub(crate) fn needs_sync(&self) -> bool {
         self.was_truncated || !self.entries.is_empty()
@@ -45,12 +58,14 @@ impl TxnFile {
     pub(crate) fn load(&mut self, segment_base: Offset) -> io::Result<()> {
         let bytes = self.file.read_at(0, self.file.len()? as usize)?;
         self.entries = txn_index::decode(&bytes, segment_base).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        self.crc = None;
         Ok(())
     }
 
     pub(crate) fn append(&mut self, txn: AbortedTxn) -> io::Result<()> {
         self.file.write_at((self.entries.len() * ENTRY_BYTES) as u64, &txn.to_bytes())?;
         self.entries.push(txn);
+        self.crc = None;
         Ok(())
     }
 
@@ -60,6 +75,7 @@ impl TxnFile {
         if kept < self.entries.len() {
             self.file.set_len((kept * ENTRY_BYTES) as u64)?;
             self.entries.truncate(kept);
+            self.crc = None;
             self.was_truncated = true;
         }
         Ok(())
@@ -80,9 +96,11 @@ impl TxnFile {
     }
 
     /// Forgets everything, also what an unreadable file holds.
-    pub(crate) fn reset(&mut self) -> io::Result<()> {
+    pub(crate) fn reset(&mut self, has_file: bool) -> io::Result<()> {
         self.entries.clear();
-        self.was_truncated = true;
-        self.file.set_len(0)
+        self.crc = None;
+        self.needs_rebuild = true;
+        self.was_truncated |= has_file;
+        if has_file { self.file.set_len(0) } else { Ok(()) }
     }
 }

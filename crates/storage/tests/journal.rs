@@ -196,7 +196,22 @@ fn a_missing_or_cut_segment_is_reported_and_left_as_it_is() {
         let replayed = journal::replay(&disk, Path::new(DATA), ReplayMode::Strict).unwrap().unwrap();
         assert!(replayed.warnings[0].starts_with(SEGMENT) && disk.read(Path::new("/data/dohle.journal.kept")).is_ok());
         assert_eq!((disk.len(Path::new(SEGMENT)).unwrap(), is_fenced(&disk)), (length, false));
+        assert!(Directory::start(&disk).unwrap().open(0).log.lock().lost_end().is_some());
     }
+}
+
+#[test]
+fn the_replay_follows_a_log_that_was_moved_to_another_directory() {
+    let disk = with_three_frames();
+    let folder = Path::new(SEGMENT).parent().unwrap();
+    let other = Path::new("/other");
+    let moved = other.join(folder.file_name().unwrap());
+    disk.create_dir(other).unwrap();
+    disk.rename(folder, &moved).unwrap();
+    let replayed = journal::replay_among(&disk, Path::new(DATA), &[other.to_owned()], ReplayMode::Strict);
+    assert_eq!(replayed.unwrap().unwrap().warnings, [""; 0]);
+    disk.rename(&moved, folder).unwrap();
+    assert_eq!(values_after_start(&disk, 0), "abcde");
 }
 
 #[test]

@@ -600,16 +600,19 @@ fn a_deleted_log_leaves_its_name_free_and_readers_at_work() {
 }
 
 #[test]
-fn creating_a_log_takes_a_directory_and_two_files() {
+fn creating_a_log_takes_a_directory_and_three_files() {
     let disk = FaultyDisk::new();
     let mut log = new_log(&disk, small());
-    assert_eq!(files(&disk, ""), ["00000000000000000000.log", "partition.metadata"]);
+    assert_eq!(
+        files(&disk, ""),
+        ["00000000000000000000.log", "dohle.manifest.guard.tmp", "partition.metadata"]
+    );
     assert_eq!(
         disk.read(&path("partition.metadata")).unwrap(),
         b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAABw"
     );
     log.close_clean().unwrap();
-    assert_eq!(files(&disk, "").len(), 2, "an empty log is closed without a trace");
+    assert_eq!(files(&disk, "").len(), 3, "an empty log is closed without a trace");
     assert_eq!(reopen_clean(&disk, small()).log_end_offset().0, 0);
 }
 

@@ -11,6 +11,7 @@ mod disk_faults;
 mod fixture;
 mod journal;
 mod log;
+mod manifest;
 mod missing_segments;
 mod model;
 mod moving;

@@ -6,7 +6,7 @@ use crate::fixture::compaction::*;
 use crate::fixture::*;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
-use dohle_storage::{Disk, FaultyDisk, PartitionLog, ReadError};
+use dohle_storage::{Disk, FaultyDisk, PartitionLog, ReadError, manifest};
 use parking_lot::Mutex;
 
 const END: Offset = Offset(360);
@@ -61,7 +61,8 @@ fn d9_a_reader_is_told_that_a_segment_is_missing_and_can_go_on_behind_it() {
             assert_eq!(refused.error_code(), ErrorCode::CorruptMessage);
             assert!(refused.to_string().contains(&format!("up to {} are missing", to - 1)), "{refused}");
             assert_eq!(view.offset_behind_damage(Offset(from)), Offset(to));
-            assert_eq!(view.read(everything(Offset(from + 1))).unwrap().first_offset, Offset(to));
+            assert!(view.read(everything(Offset(from + 1))).is_err(), "nobody skips records unawares");
+            assert_eq!(view.read(everything(Offset(to))).unwrap().first_offset, Offset(to));
         }
     }
 }
@@ -88,12 +89,13 @@ fn d9_a_reader_is_told_of_a_segment_that_goes_missing_under_an_open_log() {
 }
 
 #[test]
-fn a_deletion_that_a_crash_has_interrupted_is_no_loss() {
+fn an_interrupted_deletion_in_an_imported_log_is_no_loss() {
     // Apache Kafka's name, and ours.
     for mark in ["log.deleted", "log.7.deleted"] {
         for clean in [true, false] {
             let disk = closed_log();
             let base = bases(&disk)[1];
+            manifest::remove(&disk, DIR.as_ref()).unwrap();
             disk.rename(&name(base, "log"), &name(base, mark)).unwrap();
             for _ in 0..2 {
                 assert_eq!(reopened(&disk, clean).first_missing(), None, "{mark}");
@@ -103,8 +105,9 @@ fn a_deletion_that_a_crash_has_interrupted_is_no_loss() {
 }
 
 #[test]
-fn a_gap_that_compaction_may_have_left_is_read_over_and_named_once() {
+fn a_gap_that_compaction_may_have_left_in_an_imported_log_is_read_over() {
     let disk = closed_log();
+    manifest::remove(&disk, DIR.as_ref()).unwrap();
     let (base, next) = (bases(&disk)[1], bases(&disk)[2]);
     for extension in ["log", "index", "timeindex"] {
         disk.remove_file(&name(base, extension)).unwrap();
@@ -112,13 +115,7 @@ fn a_gap_that_compaction_may_have_left_is_read_over_and_named_once() {
     for clean in [true, false] {
         let log = reopened(&disk, clean);
         assert_eq!((log.first_missing(), log.log_end_offset()), (None, END));
-        let gap = || {
-            let view = log.read_view();
-            view.unexplained_gap(Offset(base), view.read(everything(Offset(base))).unwrap().next_offset)
-        };
-        assert_eq!(gap(), Some(Offset(next)));
-        log.accept_gap(Offset(next));
-        assert_eq!(gap(), None);
+        assert_eq!(log.read_view().read(everything(Offset(base))).unwrap().first_offset, Offset(next));
     }
 }
 

@@ -202,8 +202,8 @@ fn the_producers_and_epochs_of_tiered_records_survive_a_move_and_a_power_cut() {
         disk.sync_file_system(Path::new("/")).unwrap();
         let producers = log.producers().to_snapshot();
         future.take_place_of(&mut log, PathBuf::from(PLACE)).unwrap();
-        let saved = disk.read(&future.dir().join("leader-epoch-checkpoint")).unwrap();
-        assert_eq!(saved, log.epochs().to_checkpoint().as_bytes());
+        let saved = dohle_storage::manifest::read(&disk, future.dir()).unwrap();
+        assert_eq!(&saved.epochs, log.epochs());
         let state = OpenState {
             recovery_point: future.sync().unwrap(),
             ..OpenState::default()
@@ -215,6 +215,31 @@ fn the_producers_and_epochs_of_tiered_records_survive_a_move_and_a_power_cut() {
                 producers,
                 "{local_batches} batches, seed {seed}"
             );
+        }
+    }
+}
+
+#[test]
+fn a_truncation_or_a_crash_just_after_a_move_keeps_the_producers_of_deleted_records() {
+    for start in [2, 4] {
+        let disk = FaultyDisk::new();
+        let mut log = new_log(&disk, small());
+        append(&mut log, producer_batch(5, 0, 0, 2));
+        log.roll(NOW_MS).unwrap();
+        append(&mut log, producer_batch(6, 0, 0, 2));
+        let producers = log.producers().to_snapshot();
+        (0..2).for_each(|_| append_in(&mut log, 0, 1));
+        log.delete_records_before(Offset(start));
+        assert_eq!(log.apply_retention(NOW_MS, Offset(6)).unwrap(), 1);
+        let mut future = open_at(&disk, FUTURE, OpenState::default());
+        let at_start = log.read_view().producers_at(&disk, Offset(start), NOW_MS).unwrap();
+        future.restart_copy(Offset(start), at_start).unwrap();
+        copy(&log, &mut future);
+        future.take_place_of(&mut log, PathBuf::from(PLACE)).unwrap();
+        let recovered = open_at(&disk.crash_keeping(|_| true), PLACE, OpenState::default());
+        future.truncate_to(Offset(5)).unwrap();
+        for log in [recovered, future] {
+            assert_eq!(log.producers().to_snapshot(), producers);
         }
     }
 }

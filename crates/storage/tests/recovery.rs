@@ -67,8 +67,8 @@ fn a_clean_start_reads_little_and_leaves_nothing_open() {
     let disk = closed_log();
     let reads = disk.count(Operation::Read);
     let log = reopen_clean(&disk, small());
-    // Ends of both indexes, end of the log, epochs, snapshot: the other segments are not touched.
-    assert!(disk.count(Operation::Read) - reads <= 8);
+    // Ends of both indexes, end of the log, manifest, epochs, snapshot: the other segments are not touched.
+    assert!(disk.count(Operation::Read) - reads <= 9);
     assert_eq!(log.recovery_point().0, 120);
     assert!(log.segment_count() > 3);
 }
@@ -584,21 +584,17 @@ fn a_power_cut_after_unsynced_rolls_leaves_a_prefix_of_the_log() {
 }
 
 #[test]
-fn only_a_compacted_log_asks_for_syncs_before_its_segment_is_full() {
-    for (compact, expected) in [(false, 0), (true, 2)] {
-        let mut log = new_log(
-            &FaultyDisk::new(),
-            LogConfig {
-                compact,
-                ..LogConfig::default()
-            },
-        );
-        let syncs = (0..20).filter(|_| {
-            let info = log.append_as_leader(keyed_batch(1_000_000), context(0)).unwrap();
-            log.wants_sync_after(&info)
-        });
-        assert_eq!(syncs.count(), expected);
+fn a_roll_of_a_compacted_log_does_not_wait_for_the_disk() {
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, LogConfig { compact: true, ..small() });
+    append(&mut log, keyed_batch(10));
+    log.sync().unwrap();
+    let syncs = || disk.count(Operation::Sync) + disk.count(Operation::SyncDir);
+    let before = syncs();
+    while log.segment_count() < 4 {
+        append(&mut log, keyed_batch(500));
     }
+    assert_eq!(syncs(), before);
 }
 
 fn keyed_batch(value_bytes: usize) -> bytes::Bytes {

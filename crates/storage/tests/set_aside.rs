@@ -22,7 +22,7 @@ fn fill(log: &mut PartitionLog) {
 fn truncate(mut log: PartitionLog, offset: i64) -> (PathBuf, Vec<u8>) {
     fill(&mut log);
     let mut before = read_bytes(&log);
-    let folder = log.set_aside_from(Offset(offset)).unwrap().unwrap();
+    let folder = log.plan_set_aside(Offset(offset)).unwrap().save().unwrap();
     log.truncate_to(Offset(offset)).unwrap();
     log.take_removable_files(i64::MAX).remove();
     let removed = before.split_off(log.size_in_bytes() as usize);
@@ -69,10 +69,10 @@ fn linked_segments_do_not_change_with_the_log() {
 fn a_failed_attempt_leaves_no_files() {
     let disk = FaultyDisk::new();
     let mut log = new_log(&disk, small());
-    assert_eq!(log.set_aside_from(Offset::ZERO).unwrap(), None);
+    assert!(log.plan_set_aside(Offset::ZERO).is_none());
     fill(&mut log);
     disk.fail(Operation::Write, "set-aside", io::ErrorKind::StorageFull, 1);
-    assert!(log.set_aside_from(Offset(3)).unwrap_err().trouble().is_some());
+    assert!(log.plan_set_aside(Offset(3)).unwrap().save().unwrap_err().trouble().is_some());
     assert_eq!(disk.list(Path::new("data/set-aside/topic-0")).unwrap(), []);
-    assert!(log.set_aside_from(Offset(3)).unwrap().is_some());
+    assert!(log.plan_set_aside(Offset(3)).unwrap().save().is_ok());
 }

@@ -123,6 +123,7 @@ fn an_outdated_epoch_of_deleted_segments_does_not_contradict_the_store() {
         "the record is local"
     );
     log.delete_local_before(Offset(40), NOW_MS).unwrap();
+    dohle_storage::manifest::remove(&disk, log.dir()).unwrap();
     let outdated = format!("0\n1\n{older} 0\n");
     disk.write(&log.dir().join("leader-epoch-checkpoint"), outdated.as_bytes()).unwrap();
     let log = reopen_crashed(&disk, LogConfig::clone(log.config()), Offset(30));

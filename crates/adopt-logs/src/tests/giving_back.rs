@@ -107,6 +107,21 @@ fn folders_that_would_stop_kafka_are_kept_out_of_its_way() {
     assert_eq!(names(&disk, "data/__cluster_metadata-1"), ["security", "security.1", stray]);
 }
 
+#[test]
+fn manifests_are_removed_with_a_warning_if_they_show_a_loss() {
+    for is_lost in [false, true] {
+        let disk = disk_with(&[(0, new(0, 0..2)), (2, new(0, 2..4))]);
+        open(&disk, LOG, true).sync().unwrap();
+        let has_manifest = || names(&disk, LOG).iter().any(|name| name.starts_with(file_name::MANIFEST));
+        assert!(has_manifest());
+        if is_lost {
+            disk.remove_file(&Path::new(LOG).join("00000000000000000000.log")).unwrap();
+        }
+        let undone = give_back(&disk, &[DATA], RecordSupport::Classic).unwrap();
+        assert_eq!((undone.warnings.len(), has_manifest()), (usize::from(is_lost), false));
+    }
+}
+
 fn offset_commit(topic_id: u128) -> (Bytes, Option<Bytes>) {
     let value = OffsetCommitValue {
         offset: 42,

@@ -116,7 +116,9 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
         Action::Format(args) => format(args),
         Action::ReplayJournal { directories, force } => {
             let node = node_directories(directories, &properties(directories)?)?;
-            node.paths.iter().try_for_each(|dir| replay_journal::replay(dir, *force))?;
+            node.paths
+                .iter()
+                .try_for_each(|dir| replay_journal::replay(dir, &node.paths, *force))?;
             Ok(ExitCode::SUCCESS)
         }
     })

@@ -17,6 +17,7 @@ use crate::log_location::LogLocation;
 #[derive(Debug)]
 pub(crate) struct CopySource {
     pub view: ReadView,
+    pub(crate) directory: Arc<LogDirectory>,
     /// The log was truncated to this offset since the last call.
     pub(crate) cut: Option<Offset>,
     pub high_watermark: Offset,
@@ -87,6 +88,7 @@ impl LocalReplica {
         let mut state = self.lock();
         state.awaits(future).then(|| CopySource {
             view: state.storage.log.read_view(),
+            directory: self.directory(),
             cut: state.storage.log.take_cut(),
             high_watermark: state.role().high_watermark(),
             cleaned_to: state.storage.log.cleaned_to(),
@@ -106,7 +108,7 @@ impl LocalReplica {
                 return Ok(Finish::Behind);
             }
             let view = state.storage.log.read_view();
-            let Some(log) = future.complete(&view, limits::MOVE_LAST_BYTES_MAX, |log| {
+            let Some(log) = future.complete(&view, &self.directory(), limits::MOVE_LAST_BYTES_MAX, |log| {
                 log.take_place_of(&mut state.storage.log, dir)
             })?
             else {

@@ -3,9 +3,10 @@
 use std::fmt::Display;
 
 use dohle_metadata::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, INTACT, Standing};
-use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
+use dohle_protocol::id::{BrokerId, LeaderEpoch};
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use dohle_replication::FetcherStep;
+use dohle_storage::PartitionLog;
 
 use super::{LocalReplica, State};
 
@@ -43,20 +44,23 @@ impl LocalReplica {
         state.replica.isr_size() > 1 || !state.replica.is_leader()
     }
 
-    /// A reader at `from` has gone on at `to`, because no segment holds what is between. Apache Kafka's cleaner leaves such gaps, so that is no proof
-    /// of a loss; but where nothing was ever compacted, somebody should look.
-    pub(crate) fn note_gap(&self, from: Offset, to: Offset) {
-        let is_compacted = self.inspect(|log| {
-            log.accept_gap(to);
-            log.config().compact || log.cleaned_to().is_some()
-        });
-        if !is_compacted {
-            tracing::warn!(
-                "{}-{}: no segment holds the offsets from {from} to {}, and readers go on behind them. If the topic was never compacted, files are missing",
-                self.topic,
-                self.partition.0,
-                to - 1
-            );
+    /// Reports the losses that recovery has found.
+    pub(crate) fn report_recovery(&self) {
+        if self.inspect(PartitionLog::has_damage) {
+            // Records that are in tiered storage are not lost.
+            self.apply_tier_pointer();
+        }
+        // First, so that no heartbeat reports only the lesser damage.
+        let lost_end = self.inspect(|log| log.lost_end().map(str::to_owned));
+        self.lock().is_cut_short = lost_end.is_some();
+        if let Some(missing) = self.inspect(PartitionLog::first_missing) {
+            let last = missing.end - 1;
+            self.report_damage(&format!("the segment with the offsets from {} to {last} is missing", missing.start));
+        } else if self.inspect(PartitionLog::has_damage) {
+            self.report_damage(&"recovery has found damaged batches within its log");
+        }
+        if let Some(why) = lost_end {
+            self.report_cut_short(why);
         }
     }
 
@@ -142,6 +146,8 @@ impl LocalReplica {
             condition: match state.damage {
                 None => INTACT,
                 Some(Damage::CutShort) => CUT_SHORT,
+                // A log with damage within may go on leading, and its followers would truncate to its end.
+                Some(_) if state.is_cut_short => CUT_SHORT,
                 Some(Damage::Within | Damage::Replaceable | Damage::Redundant(_)) => DAMAGED_WITHIN,
             },
             last_epoch: log.epochs().latest().map_or(LeaderEpoch::NONE, |latest| latest.epoch).0,
@@ -153,6 +159,9 @@ impl LocalReplica {
     /// The metadata are at this point with a replica that has lost records. Returns whether that is to be kept in mind.
     pub(crate) fn is_damaged_still(&self, standing: Standing) -> bool {
         let mut state = self.lock();
+        if matches!(standing, Standing::Best | Standing::Spare) && std::mem::take(&mut state.is_cut_short) {
+            self.persist_loss(&state, false);
+        }
         match (standing, state.damage) {
             (_, None) => return false,
             (Standing::CountedOn | Standing::Unled, Some(Damage::CutShort)) => return true,

@@ -95,7 +95,7 @@ impl LocalReplica {
         let has_records = !records.is_empty();
         let records = has_records.then_some(FetchedRecords { records, now });
         let mut effects = Vec::new();
-        let step = {
+        let (step, to_set_aside, leader_epoch) = {
             let state = &mut *self.lock();
             let step = state
                 .replica
@@ -104,16 +104,20 @@ impl LocalReplica {
                 let lag = high_watermark.0.saturating_sub(state.storage.log.log_end_offset().0);
                 self.follower_lag.store(lag, Ordering::Relaxed);
                 let is_behind = lag > 0;
+                state.storage.set_aside.on_log_confirmed();
                 state.next_fetcher = if is_behind { FetcherKind::CatchUp } else { FetcherKind::Tail };
                 if is_behind && has_records && step == FetcherStep::Continue {
                     // The kernel would write the whole backlog at once, and stall every other sync on the disk. Nothing waits for this one.
                     effects.push(Effect::Sync);
                 }
             }
-            step
+            (step, state.storage.set_aside.take_pending(), state.role().leader_epoch())
         };
         self.carry_out(effects);
-        step
+        match to_set_aside.and_then(|records| self.set_aside(records, leader_epoch)) {
+            Some(token) => self.on_fetch_response(token, result, Bytes::new(), now),
+            None => step,
+        }
     }
 
     /// The fetcher for `leader` has written the checkpoints after [`FetcherStep::Truncated`].

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replication::ReplicaLog;
-use dohle_storage::LogError;
+use dohle_storage::manifest::ManifestUpdate;
+use dohle_storage::{LogError, SyncError};
 use dohle_text::date_format::readable_ms;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -89,6 +90,16 @@ impl LocalReplica {
     pub(crate) fn apply_retention(self: &Arc<LocalReplica>, now_ms: i64) {
         // Retries the restart of a log, and a proposal after the end of tiering.
         self.apply_log_start();
+        self.commit_manifest(|state| {
+            let is_committed = state.storage.is_start_in_metadata();
+            let limit = if is_committed {
+                state.storage.log_start()
+            } else {
+                Offset(i64::MAX)
+            };
+            let limit = limit.min(state.role().high_watermark());
+            state.storage.log.prepare_retention(now_ms, limit)
+        });
         let mut state = self.lock();
         if state.is_offline() {
             return;
@@ -101,8 +112,25 @@ impl LocalReplica {
             tracing::warn!(topic = %self.topic, partition = self.partition.0, "{error}");
         }
         let removable = state.storage.log.take_removable_files(if needs_space { i64::MAX } else { now_ms });
+        // Nothing else syncs an idle log that was imported, compacted or emptied.
+        let needs_sync =
+            state.storage.log.has_outdated_manifest() && state.storage.log.recovery_point() == state.storage.log.log_end_offset();
         drop(state);
         removable.remove();
+        if needs_sync {
+            self.carry_out(vec![Effect::Sync]);
+        }
+    }
+
+    /// Writes the manifest for a deletion without the lock. After a transient error, the deletion itself tries again. Blocks.
+    pub(super) fn commit_manifest(&self, prepare: impl FnOnce(&mut State) -> Option<ManifestUpdate>) {
+        let mut state = self.lock();
+        let update = if state.is_offline() { None } else { prepare(&mut state) };
+        let directory = self.directory();
+        drop(state);
+        if let Some(Err(SyncError::Failed(error))) = update.map(|update| update.commit()) {
+            directory.disk().fail(&error);
+        }
     }
 
     /// Replicas roll their segments at different offsets, so the leader's retention decides for all. A replica acts on its own only

@@ -55,7 +55,7 @@ impl LocalReplica {
             if info.rolled {
                 storage.on_segment_rolled();
             }
-            Ok(storage.log.wants_sync_after(&info) || storage.has_records_to_flush())
+            Ok(info.rolled || storage.has_records_to_flush())
         })
     }
 

@@ -38,11 +38,7 @@ impl LocalReplica {
             });
         }
         let read = view.log.read(request);
-        let read = read.map_err(|error| report_read_error(self, view, request, &error))?;
-        if let Some(to) = view.log.unexplained_gap(request.offset, read.next_offset) {
-            self.note_gap(request.offset, to);
-        }
-        Ok(read)
+        read.map_err(|error| report_read_error(self, view, request, &error))
     }
 
     /// Adds a read at `offset` to the partition's traffic.

@@ -13,6 +13,7 @@ use dohle_storage::{
 use tokio::time::Instant;
 
 use super::ProduceContext;
+use super::set_aside::SetAsideState;
 use crate::limits;
 use crate::log_location::LogLocation;
 use crate::remote_log::TierSeed;
@@ -31,10 +32,7 @@ pub(super) struct ReplicaStorage {
     pub(super) last_append: Option<Instant>,
     /// For a follower that is about to restart its log behind the tiered records.
     pub(super) seed: Option<Box<TierSeed>>,
-    /// See [`dohle_replication::Assignment::is_recovering`].
-    pub(super) is_recovering: bool,
-    /// The start and end of the records that were set aside for a truncation that has not succeeded yet.
-    set_aside: Option<(Offset, Offset)>,
+    pub(super) set_aside: SetAsideState,
     services: Arc<ReplicaServices>,
     /// The policy in `settings` that applies to the present size of the ISR.
     flush: FlushPolicy,
@@ -73,8 +71,7 @@ impl ReplicaStorage {
             tail: TailCache::new(Arc::clone(&services.tail_budget)),
             last_append: None,
             seed: None,
-            is_recovering: false,
-            set_aside: None,
+            set_aside: SetAsideState::default(),
             services: Arc::clone(services),
             flush: settings.flush(1),
             has_logged_error: false,
@@ -190,32 +187,14 @@ impl ReplicaStorage {
         }
     }
 
-    /// This may be the last copy of committed records, so they are not truncated unless they can be set aside. The high watermark lags
-    /// after a crash, so it is not relied on against a recovering leader. A mirror's records are in its source, or saved by the failback.
-    fn set_aside_committed(&mut self, offset: Offset, high_watermark: Offset) -> Result<(), WriteError> {
-        let range = Some((offset, self.log.log_end_offset()));
-        let may_be_committed = offset < high_watermark || self.is_recovering;
-        if !may_be_committed || self.is_mirrored() || self.set_aside == range {
-            return Ok(());
-        }
-        let (topic, partition) = (&self.log.identity().topic, self.log.identity().partition.0);
-        match bulk::run(bulk::ITEMS_MIN, || self.log.set_aside_from(offset)) {
-            Ok(None) => {}
-            Ok(Some(folder)) => tracing::warn!(
-                "{topic}-{partition}: the truncated records are set aside in {}. Read them with `dohle dump-log`, and then delete the folder",
-                folder.display()
-            ),
+    pub(super) fn on_set_aside_error(&mut self, error: LogError) {
+        if error.trouble().is_none() {
+            self.on_follower_error(&AppendError::Storage(error));
+        } else if !std::mem::replace(&mut self.has_logged_error, true) {
             // The directory may still have room for its other partitions.
-            Err(error) if error.trouble().is_some() => {
-                if !std::mem::replace(&mut self.has_logged_error, true) {
-                    tracing::error!("{topic}-{partition}: this replica stays out of sync until it can set records aside: {error}");
-                }
-                return Err(WriteError::Retriable);
-            }
-            Err(error) => return Err(self.on_follower_error(&AppendError::Storage(error))),
+            let (topic, partition) = (&self.log.identity().topic, self.log.identity().partition.0);
+            tracing::error!("{topic}-{partition}: this replica stays out of sync until it can set records aside: {error}");
         }
-        self.set_aside = range;
-        Ok(())
     }
 
     fn log_truncation(&self, truncation: Truncation) {
@@ -328,6 +307,7 @@ impl ReplicaLog for ReplicaStorage {
             Err(error) => return Err(self.on_leader_error(error, new.is_replicated)),
         };
         self.location.directory.disk().io_budget().record_append(info.bytes.len());
+        self.set_aside.on_log_confirmed();
         let readable_bytes = if context.ends_transaction {
             limits::READABLE_BEHIND_MARKER
         } else {
@@ -349,12 +329,14 @@ impl ReplicaLog for ReplicaStorage {
         if info.rolled {
             self.on_segment_rolled();
         }
-        Ok(self.has_records_to_flush() || self.log.wants_sync_after(&info))
+        Ok(self.has_records_to_flush() || info.rolled)
     }
 
     fn truncate(&mut self, truncation: Truncation) -> Result<(), WriteError> {
-        if let Truncation::Diverged { offset, high_watermark } = truncation {
-            self.set_aside_committed(offset, high_watermark)?;
+        if let Truncation::Diverged { offset, high_watermark } = truncation
+            && !self.set_aside.allows_truncation(&self.log, offset, high_watermark)
+        {
+            return Err(WriteError::Retriable);
         }
         self.tail.clear();
         self.log_truncation(truncation);
@@ -377,7 +359,7 @@ impl ReplicaLog for ReplicaStorage {
             self.has_logged_error = true;
         }
         truncated.map_err(|error| self.on_follower_error(&AppendError::Storage(error)))?;
-        self.set_aside = None;
+        self.set_aside.on_truncated();
         self.location.directory.checkpoint_is_wrong();
         Ok(())
     }

@@ -279,6 +279,10 @@ impl LocalReplica {
 
     /// Deletes the local segments below `offset`, as far as the applied pointer covers them. Blocks.
     pub fn delete_local_before(&self, offset: Offset) -> Result<(), LogError> {
+        self.commit_manifest(|state| {
+            let offset = offset.min(state.role().high_watermark());
+            state.storage.log.prepare_local_deletion(offset)
+        });
         let mut state = self.lock();
         let offset = offset.min(state.role().high_watermark());
         if !state.is_offline() && state.storage.log.delete_local_before(offset, clock::now_ms())? > 0 {

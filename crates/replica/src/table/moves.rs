@@ -265,6 +265,9 @@ impl ReplicaTable {
         let (identity, config) = replica.inspect(|log| (log.identity().clone(), copy_config(log)));
         let mut log = PartitionLog::open(disk, future.dir, identity, config, future.open_state, clock::now_ms())
             .map_err(|error| error.to_string())?;
+        if log.has_damage() {
+            return Err("the copy has lost records".to_owned());
+        }
         let cut = replica.inspect(|whole| {
             log.cut_to_common(whole)?;
             if !source.clean_shutdown {

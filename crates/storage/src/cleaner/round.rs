@@ -23,7 +23,7 @@ use crate::producer_state::ProducerState;
 use crate::producers;
 use crate::read_view::ReadView;
 use crate::scan::{Scan, ScanError};
-use crate::segment::{AppendFailure, Gap, Segment};
+use crate::segment::{AppendFailure, Segment};
 use crate::segment_list;
 use crate::txn_index::AbortedTxn;
 
@@ -242,7 +242,7 @@ impl Cleaning {
                 && index_bytes <= self.config.segment_index_bytes as usize
                 && *end - base_offset <= i64::from(i32::MAX);
             // Merged, the segments before and behind a missing one would look whole.
-            if at > 0 && (!fits || matches!(segment.gap_before(), Gap::From(_))) {
+            if at > 0 && (!fits || segment.loss().is_some() || segments[0].0.loss().is_some()) {
                 return Ok(at);
             }
         }
@@ -258,6 +258,17 @@ impl Cleaning {
         meter: &Meter<'_, C>,
     ) -> Result<u64, CleanError> {
         let base_offset = group[0].0.base_offset();
+        if group[0].0.loss().is_some() {
+            if group[0].0.size() == 0 {
+                return Ok(0);
+            }
+            // Rewriting what is left would hide the loss, and skipping it would revive keys whose tombstones go.
+            let reason = "its size differs from the manifest".to_owned();
+            return Err(CleanError::Damaged {
+                segment: base_offset,
+                reason,
+            });
+        }
         swap::discard(&self.dir, base_offset);
         let cleaned = self.rewrite(group, filter, meter).and_then(|rewritten| {
             let old: Vec<Arc<Segment>> = group.iter().map(|(segment, _)| Arc::clone(segment)).collect();

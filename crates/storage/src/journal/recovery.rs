@@ -14,6 +14,7 @@ use crate::dir_disk::RESERVE;
 use crate::disk::{self, Disk, DiskFile};
 use crate::log_dir::LogDir;
 use crate::meta_properties::{has_journal_fence, set_journal_fence};
+use crate::sync_target::unless_deleted;
 use crate::trouble::Trouble;
 use crate::{file_name, limits};
 
@@ -44,11 +45,16 @@ pub struct Replayed {
 
 /// Completes the segments of the log directory `dir`, which the caller has locked, and removes the journal. `None` if none was in use.
 pub fn replay(disk: &dyn Disk, dir: &Path, mode: ReplayMode) -> io::Result<Option<Replayed>> {
+    replay_among(disk, dir, &[], mode)
+}
+
+/// Like [`replay`], but a log whose folder is missing is looked for in `siblings`, the node's other directories.
+pub fn replay_among(disk: &dyn Disk, dir: &Path, siblings: &[PathBuf], mode: ReplayMode) -> io::Result<Option<Replayed>> {
     let (reader, mut problem) = open(disk, dir)?;
     refuse(dir, problem.as_deref(), mode)?;
     let mut replayed = problem.is_some().then(Replayed::default);
     if let Some(mut reader) = reader {
-        let applied = apply(disk, dir, &mut reader, mode);
+        let applied = apply(disk, dir, siblings, &mut reader, mode);
         let failed = |error: io::Error| io::Error::new(error.kind(), format!("cannot replay {FILE_NAME}, which is kept: {error}"));
         replayed = Some(applied.map_err(failed)?);
         // A block may have become unreadable since the scan.
@@ -152,8 +158,19 @@ fn segment_path(dir: &Path, log: &str, segment: Offset) -> PathBuf {
     dir.join(log).join(file_name::of(segment, file_name::LOG))
 }
 
+/// The log directory that has the folder `log`.
+fn find_home<'a>(disk: &dyn Disk, dir: &'a Path, siblings: &'a [PathBuf], log: &str) -> &'a Path {
+    if !matches!(disk.len(&dir.join(log)), Ok(None)) {
+        return dir;
+    }
+    siblings
+        .iter()
+        .find(|sibling| disk.list(&sibling.join(log)).is_ok())
+        .map_or(dir, PathBuf::as_path)
+}
+
 /// Writes the appends to their segments, and syncs those.
-fn apply(disk: &dyn Disk, dir: &Path, reader: &mut Reader, mode: ReplayMode) -> io::Result<Replayed> {
+fn apply(disk: &dyn Disk, dir: &Path, siblings: &[PathBuf], reader: &mut Reader, mode: ReplayMode) -> io::Result<Replayed> {
     disk.watch_file_system(dir)?;
     let mut files: BTreeMap<PathBuf, (Arc<dyn DiskFile>, u64)> = BTreeMap::new();
     let (mut skipped, mut restored_bytes) = (BTreeMap::new(), 0);
@@ -168,7 +185,13 @@ fn apply(disk: &dyn Disk, dir: &Path, reader: &mut Reader, mode: ReplayMode) -> 
         let Some((file, length)) = files.get_mut(path).filter(|(_, length)| position <= *length + hole_max) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "it is missing or truncated"));
         };
-        if !file.read_at(position, bytes.len()).is_ok_and(|stored| stored == bytes) {
+        let stored = file.read_at(position, bytes.len()).unwrap_or_default();
+        if !path.starts_with(dir) && stored.iter().zip(bytes).any(|(stored, byte)| stored != byte && *stored != 0) {
+            // Nor may later entries be written to it.
+            *length = 0;
+            return Err(io::Error::new(io::ErrorKind::NotFound, "it belongs to another copy of the log"));
+        }
+        if stored != bytes {
             restored_bytes += bytes.len() as u64;
         }
         *length = (*length).max(position + bytes.len() as u64);
@@ -184,8 +207,10 @@ fn apply(disk: &dyn Disk, dir: &Path, reader: &mut Reader, mode: ReplayMode) -> 
         skipped.insert(path.to_owned(), format!("{message}; skipped its records in the journal"));
         Ok(())
     };
+    let mut homes = BTreeMap::new();
     reader.for_each_append(|log, segment, position, bytes| {
-        let path = segment_path(dir, log, segment);
+        let home = homes.entry(log.to_owned()).or_insert_with(|| find_home(disk, dir, siblings, log));
+        let path = segment_path(home, log, segment);
         restore(&path, position, bytes).or_else(|error| skip_or_fail(&path, error))
     })?;
     let syncs_all = files.len() >= limits::SYNCFS_FROM_LOGS && mode == ReplayMode::Strict;
@@ -193,8 +218,15 @@ fn apply(disk: &dyn Disk, dir: &Path, reader: &mut Reader, mode: ReplayMode) -> 
         disk.sync_file_system(dir)?;
     }
     for (path, (file, _)) in &files {
-        if !syncs_all || path.parent().is_some_and(|log| disk.is_link(log)) {
+        if !syncs_all || !path.starts_with(dir) || path.parent().is_some_and(|log| disk.is_link(log)) {
             file.sync_data().or_else(|error| skip_or_fail(path, error))?;
+        }
+    }
+    for log in skipped.keys().filter_map(|path| path.parent()) {
+        // The checkpoints may be older than these records, so nothing else tells the replica that it has lost them.
+        let noted = unless_deleted(disk.replace(&log.join(file_name::RECORDS_LOST), b"0\n"));
+        if mode == ReplayMode::Strict {
+            noted?;
         }
     }
     Ok(Replayed {

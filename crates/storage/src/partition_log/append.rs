@@ -12,10 +12,8 @@ use dohle_protocol::record::RecordError;
 
 use super::{LogError, PartitionLog};
 use crate::batch_validator::{self, NewBatch, RecordRejection, ValidationContext, ValidationError};
-use crate::limits;
 use crate::producer_state::{Admission, ProducerError};
 use crate::segment::AppendFailure;
-use crate::sync_target::SyncError;
 
 /// Who appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +52,7 @@ pub struct AppendInfo {
     pub log_start_offset: Offset,
     /// The batch was in the log already: the offsets are those of then, and nothing has been written.
     pub duplicate: bool,
-    /// A segment has been closed.
+    /// A segment has been closed. The caller should start a sync, which seals it.
     pub rolled: bool,
     /// The batches as written; empty for a duplicate.
     pub bytes: Bytes,
@@ -267,7 +265,7 @@ impl PartitionLog {
                 // The journal does not cover the transaction index.
                 self.bypass_journal();
                 if self.segments.active().aborted().entries().is_empty() {
-                    // This creates the file. No sync follows the roll of a synced log, and recovery then skips the segment.
+                    // This creates the file.
                     self.durability.on_name_change();
                 }
                 let noted = self.segments.active().aborted().append(aborted);
@@ -353,7 +351,10 @@ impl PartitionLog {
             return Err(self.error("closing a segment of", io::Error::other("an earlier write or sync failed")));
         }
         active.finish().map_err(|source| self.error("closing a segment of", source))?;
-        self.sync_before_roll()?;
+        if !self.manifest.exists() {
+            // Otherwise recovery could not tell where a log begins that has kept only its second segment.
+            self.commit_manifest(&self.describe_from(0))?;
+        }
         // From here on there is always one, so that recovery never has to read more than what was not synced.
         self.producers
             .write_snapshot(&self.dir, base_offset)
@@ -362,39 +363,9 @@ impl PartitionLog {
             .add(&self.dir, base_offset, self.config.index_interval_bytes)
             .map_err(|source| self.error("creating a segment in", source))?;
         self.durability.on_name_change();
+        self.manifest.mark_outdated();
         self.rolled_at_ms = now_ms;
         Ok(())
-    }
-
-    /// A power cut may keep the next segment and lose this one, or its end. Recovery notices that by the gap, but it takes a missing first
-    /// segment for retention, and a gap in a compacted log for compaction. The replica would then rejoin the ISR without those records.
-    fn sync_before_roll(&mut self) -> Result<(), LogError> {
-        if self.may_have_gaps() && self.durability.synced() < self.log_end {
-            let synced = self.segments.active().log().stored().sync_data();
-            synced.map_err(|error| self.on_sync_error(error))?;
-        }
-        if (self.may_have_gaps() || self.segments.len() == 1) && !self.durability.are_names_synced() {
-            self.dir.sync().map_err(|error| self.on_sync_error(error))?;
-        }
-        Ok(())
-    }
-
-    fn on_sync_error(&mut self, error: io::Error) -> LogError {
-        match SyncError::of_sync(error) {
-            SyncError::Postponed(source) => self.error("syncing", source),
-            // Only the text is kept, so that no caller takes the error for a transient one.
-            SyncError::Failed(source) => self.torn_by("syncing", io::Error::other(source.to_string())),
-        }
-    }
-
-    pub(super) fn may_have_gaps(&self) -> bool {
-        self.config.compact || self.cleaned_to().is_some()
-    }
-
-    /// Whether to start a sync after `append`, even if nobody waits for one: for a closed segment, or to keep the sync before a roll short.
-    pub fn wants_sync_after(&self, append: &AppendInfo) -> bool {
-        let has_completed_step = || self.segments.active().size() % limits::COMPACTED_SYNC_STEP_BYTES < append.bytes.len() as u64;
-        append.rolled || self.may_have_gaps() && has_completed_step()
     }
 }
 

@@ -11,6 +11,7 @@ use dohle_protocol::id::Offset;
 use super::{LogError, PartitionLog};
 use crate::cleaner::{self, CleanError, Cleaning, Dirtiness};
 use crate::file_name;
+use crate::manifest::{ManifestUpdate, Swap};
 use crate::segment::Segment;
 use crate::trouble::Trouble;
 
@@ -23,6 +24,8 @@ pub(super) struct CleaningState {
     stop: Weak<AtomicBool>,
     /// The segment whose `.log.swap` is there, in the middle of a swap.
     swapping: Option<Offset>,
+    /// The swap that every manifest has to mention until it is finished or rolled back.
+    pub(super) announced: Option<Swap>,
 }
 
 impl CleaningState {
@@ -84,6 +87,16 @@ impl PartitionLog {
         self.abort_cleaning()
     }
 
+    /// The manifest that allows both the old segments and the new one. It has to be durable before the swap begins.
+    pub(crate) fn announce_swap(&mut self, round: &Cleaning, old: &[Arc<Segment>], new: &Segment) -> Result<ManifestUpdate, CleanError> {
+        let range = self.find_unchanged(round, old).ok_or(CleanError::Stopped)?;
+        self.cleaning.announced = Some(Swap {
+            segment: new.entry(),
+            end: self.segments[range.end].base_offset(),
+        });
+        Ok(self.prepare_manifest(&self.describe_from(0)))
+    }
+
     /// A start after this finishes the swap, if the directory has been synced.
     pub(crate) fn begin_swap(&mut self, round: &Cleaning, old: &[Arc<Segment>], new: &Segment) -> Result<(), CleanError> {
         let range = self.find_unchanged(round, old).ok_or(CleanError::Stopped)?;
@@ -107,6 +120,8 @@ impl PartitionLog {
         self.exchange(range, new)
             .map_err(|source| self.torn_by("swapping segments of", source))?;
         self.cleaning.swapping = None;
+        self.cleaning.announced = None;
+        self.manifest.mark_outdated();
         Ok(())
     }
 
@@ -133,7 +148,6 @@ impl PartitionLog {
         for extension in file_name::SEGMENT.into_iter().rev() {
             new.rename(extension, &self.dir.file(new.base_offset(), extension))?;
         }
-        new.explain_gap_before(old[0].gap_before());
         self.segments.replace(range, new);
         Ok(())
     }
@@ -142,6 +156,7 @@ impl PartitionLog {
     pub(super) fn abort_cleaning(&mut self) -> Result<(), LogError> {
         self.cleaning.stop();
         let Some(base_offset) = self.cleaning.swapping.take() else {
+            self.cleaning.announced.take_if(|_| !self.torn);
             return Ok(());
         };
         let name = |suffix| self.dir.file_as(base_offset, file_name::LOG, suffix);
@@ -151,7 +166,9 @@ impl PartitionLog {
             .map_err(|source| self.torn_by("rolling back a segment swap of", source))?;
         cleaner::discard_cleaned(&self.dir, base_offset);
         // Otherwise a crash might bring the `.swap` back, and the next start would put it in the place of what is written from now on.
-        self.dir.sync().map_err(|source| self.torn_by("syncing", source))
+        self.dir.sync().map_err(|source| self.torn_by("syncing", source))?;
+        self.cleaning.announced = None;
+        Ok(())
     }
 
     pub(crate) fn torn_in_swap(&mut self, round: &Cleaning, source: io::Error) -> CleanError {
@@ -166,6 +183,7 @@ impl PartitionLog {
     pub(crate) fn discard_cleaned(&mut self, round: &Cleaning, base_offset: Offset) {
         // Once the `.swap` of the log is there, only the log itself may take it back.
         if self.is_cleaned_by(round) && self.cleaning.swapping.is_none() && !self.torn {
+            self.cleaning.announced = None;
             cleaner::discard_cleaned(&self.dir, base_offset);
         }
     }

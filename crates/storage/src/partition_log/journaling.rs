@@ -44,7 +44,7 @@ impl PartitionLog {
 
     /// Whether the journal can replace the next sync. That is likely if nothing is unsynced yet.
     pub fn fits_journal(&self) -> bool {
-        let fits = self.is_journaled() && (self.journal_tail().is_some() || self.durability.is_complete(self.log_end));
+        let fits = self.is_journaled() && (self.journal_tail().is_some() || self.is_synced());
         fits && self.journaling.as_ref().is_some_and(|journaling| journaling.journal.is_open())
     }
 
@@ -54,7 +54,7 @@ impl PartitionLog {
 
     /// Stages the unsynced appends, if any, in the journal. `None` if [`PartitionLog::take_sync_target`] is needed instead.
     pub fn take_journal_target(&mut self) -> Option<SyncTarget> {
-        if self.durability.is_complete(self.log_end) {
+        if self.is_synced() {
             return Some(SyncTarget::in_journal(None, self.log_end, self.durability.mark()));
         }
         let (Journaling { journal, name, .. }, tail) = self.journal_tail()?;
@@ -104,7 +104,8 @@ impl PartitionLog {
         let journaling = self.journaling.as_ref()?;
         let tail = journaling.tail.as_deref().filter(|tail| !tail.is_empty())?;
         let is_written = !self.torn && !self.segments.active().log().has_pending_below(u64::MAX);
-        (is_written && self.durability.lacks_only_records_from(journaling.tail_start)).then_some((journaling, tail))
+        (is_written && !self.manifest.is_outdated() && self.durability.lacks_only_records_from(journaling.tail_start))
+            .then_some((journaling, tail))
     }
 
     fn restart_journal_tail(&mut self) {

@@ -11,6 +11,9 @@ use std::sync::Arc;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::{LogError, PartitionLog};
+use crate::epoch_cache::EpochCache;
+use crate::manifest::Manifest;
+use crate::producer_state::ProducerState;
 
 impl PartitionLog {
     /// The lowest offset at which the log has been cut since this was asked last. A copy has to be cut there, too.
@@ -30,6 +33,11 @@ impl PartitionLog {
             self.log_end = offset;
         }
         Ok(())
+    }
+
+    /// Empties this copy, and restarts it at `offset` with the [producers](crate::ReadView::producers_at) that its source had there.
+    pub fn restart_copy(&mut self, offset: Offset, producers: ProducerState) -> Result<(), LogError> {
+        self.restart_with(offset, EpochCache::default(), Some(producers))
     }
 
     /// Cuts off what `other`, a log of the same partition, does not have: by leader epochs, as a follower does (KIP-101, KIP-279).
@@ -52,7 +60,7 @@ impl PartitionLog {
     pub fn compare_progress(&self, other: &PartitionLog) -> Ordering {
         let progress = |log: &PartitionLog| {
             let epoch = log.epochs.latest().map_or(LeaderEpoch::NONE, |latest| latest.epoch);
-            (epoch, log.log_end)
+            (epoch, log.log_end, !log.has_damage())
         };
         progress(self).cmp(&progress(other))
     }
@@ -65,7 +73,7 @@ impl PartitionLog {
         // Not one that has begun without a record.
         let epoch = other.last_record_epoch();
         let end = self.end_offset_for_epoch(epoch);
-        end.epoch == epoch && end.end_offset >= other.log_end
+        end.epoch == epoch && end.end_offset >= other.log_end && !self.has_damage()
     }
 
     /// This log, a copy of all records of `other`, becomes the log of the partition, in `dir`. Until this log has been synced, `other`
@@ -75,13 +83,15 @@ impl PartitionLog {
         // Their names would not be right any more.
         self.take_removable_files(i64::MAX).remove();
         if self.segments.first_offset() > Offset::ZERO && self.producers().to_snapshot() != other.producers().to_snapshot() {
-            // The copy's own snapshots lack the producers of deleted records, and recovery uses only one at the start of a segment.
+            // A copy that an older release has begun lacks the producers of deleted records. Recovery needs them at the start of a segment.
             self.roll(other.seen_ms)?;
         }
         if !other.tiered.is_empty() {
             // Recovery cannot read the epochs of tiered records from the copy.
-            let saved = self.dir.disk().replace(&self.epoch_checkpoint().0, &other.epoch_checkpoint().1);
-            saved.map_err(|source| self.error("writing the leader epochs of", source))?;
+            self.commit_manifest(&Manifest {
+                epochs: other.epochs.clone(),
+                ..self.describe_from(0)
+            })?;
         }
         other
             .producers

@@ -1,4 +1,7 @@
-//! Opening a log: after a clean shutdown with as few reads as possible, after a crash by checking what may not have been synced.
+//! Opens a log by comparing its files with its [manifest](crate::manifest).
+//!
+//! A sealed segment that differs is damage. A derived file that differs is rebuilt. Unsealed segments are verified batch by batch, and the
+//! log ends at the first break in them. After a clean shutdown there are none.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,17 +10,21 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 
-use super::{CleaningState, LogIdentity, PartitionLog};
+use super::inventory::Inventory;
+use super::{CleaningState, LogIdentity, PartitionLog, import};
 use crate::checker::{Checked, Checker};
-use crate::cleaner;
-use crate::disk::{self, Disk, EntryKind};
+use crate::disk::{DirEntry, Disk};
 use crate::durability::Durability;
 use crate::epoch_cache::EpochCache;
-use crate::file_name;
 use crate::log_config::LogConfig;
+use crate::manifest::file::ManifestFile;
+use crate::manifest::{self, Manifest, SegmentEntry};
 use crate::partition_dir::PartitionDir;
 use crate::producers::{Producers, Replay};
-use crate::segment_list::{self, SegmentList};
+use crate::scrub::is_sign_of_damage;
+use crate::segment::Segment;
+use crate::segment_list::SegmentList;
+use crate::{file_name, limits};
 
 /// What is known about a log before it is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -46,6 +53,70 @@ impl OpenError {
     }
 }
 
+/// What recovery goes by.
+struct Evidence {
+    files: Inventory,
+    manifest: Manifest,
+    source: ManifestSource,
+    state: OpenState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ManifestSource {
+    Stored,
+    /// Derived from the files of a log that is new, or was last used by another program.
+    Imported,
+    /// Derived from the files, because the stored one is missing or corrupt.
+    Rebuilt,
+}
+
+impl Evidence {
+    fn gather(dir: &PartitionDir, entries: Vec<DirEntry>, config: &LogConfig, state: OpenState) -> io::Result<Evidence> {
+        let files = Inventory::take(dir, entries, state.clean_shutdown)?;
+        if files.has_manifest && !files.has_guard {
+            manifest::remove(&**dir.disk(), dir.path())?;
+        }
+        let derive = |is_lost| import::derive_manifest(dir, &files, config, state, is_lost);
+        // A new log gets its manifest with its first sync.
+        let is_expected = files.has_guard && (files.has_manifest || state.recovery_point > Offset::ZERO);
+        let (manifest, source) = match is_expected.then(|| manifest::file::read_guarded(&**dir.disk(), dir.path())) {
+            None => (derive(false)?, ManifestSource::Imported),
+            Some(Ok(manifest)) => (manifest, ManifestSource::Stored),
+            Some(Err(error)) if is_sign_of_damage(&error) => {
+                tracing::warn!(dir = %dir.path().display(), %error, "the manifest is missing or corrupt; rebuilding it from the segments and checkpoints");
+                (derive(true)?, ManifestSource::Rebuilt)
+            }
+            Some(Err(error)) => return Err(error),
+        };
+        Ok(Evidence {
+            files,
+            manifest,
+            source,
+            state,
+        })
+    }
+
+    fn synced_end(&self) -> Offset {
+        self.state.recovery_point.max(self.manifest.synced_end)
+    }
+
+    /// The last listed segment. A log without any gets a new one.
+    fn last_entry(&self) -> SegmentEntry {
+        self.manifest
+            .segments
+            .last()
+            .copied()
+            .unwrap_or(SegmentEntry::named(self.manifest.log_start))
+    }
+
+    /// Whether the last listed segment is missing, and may have had records.
+    fn has_lost_last_segment(&self) -> bool {
+        let was_empty = |last: &SegmentEntry| self.state.clean_shutdown && last.size == Some(0);
+        let last = self.manifest.segments.last();
+        last.is_some_and(|last| !self.files.has(last.base_offset, file_name::LOG) && !was_empty(last))
+    }
+}
+
 impl PartitionLog {
     /// Opens the log in `dir`, which is made if it does not exist.
     ///
@@ -60,138 +131,158 @@ impl PartitionLog {
         state: OpenState,
         now_ms: i64,
     ) -> Result<PartitionLog, OpenError> {
-        let opened = match Files::list(&*disk, &dir) {
-            Ok(None) => create(disk, &dir, identity, config, now_ms),
-            Ok(Some(files)) => load(disk, &dir, identity, config, now_ms, &files, state),
+        let opened = match disk.list(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => create(disk, &dir, identity, config, now_ms),
+            Ok(entries) => load(PartitionDir::new(disk, &dir), entries, identity, config, state, now_ms),
             Err(error) => Err(error),
         };
         opened.map_err(|source| OpenError { dir, source })
     }
 
-    fn recover(&mut self, files: &Files, state: OpenState) -> io::Result<()> {
-        let mut reset_from = None;
-        if state.clean_shutdown {
-            self.check_missing_indexes(files)?;
-        } else {
-            let unsynced = self
-                .segments
-                .partition_point(|segment| segment.base_offset() <= state.recovery_point)
-                .saturating_sub(1);
-            reset_from = Some(self.recover_segments(unsynced, state)?);
-            if self.log_end < state.recovery_point {
-                tracing::warn!(dir = %self.dir.path().display(), recovery_point = state.recovery_point.0, log_end = self.log_end.0,
-                    "the recovery point is beyond the log end offset; recovering the whole log");
-                reset_from = Some(self.recover_segments(0, state)?);
-            } else if unsynced > 0 && reset_from == Some(state.recovery_point) {
-                // Its records were synced before the roll, which wrote its indexes.
-                self.segments[unsynced - 1].rebuild_indexes()?;
-            }
-            let sealed = self
-                .segments
-                .iter()
-                .take_while(|segment| reset_from.is_none_or(|from| segment.base_offset() < from));
-            sealed.into_iter().try_for_each(|segment| segment.check_indexes())?;
-        }
-        if state.clean_shutdown {
-            match self.segments.active().read_end_offset() {
-                Ok(end) if end >= state.recovery_point => self.log_end = end,
-                found => {
-                    reset_from = Some(self.recover_segments(self.segments.len() - 1, state)?);
-                    tracing::warn!(dir = %self.dir.path().display(), ?found, recovery_point = state.recovery_point.0, log_end = self.log_end.0,
-                        "the end of the log is corrupt despite a clean shutdown; recovered its last segment");
-                }
-            }
-        }
-        let intact = state.clean_shutdown && reset_from.is_none();
+    fn recover(&mut self, found: &Evidence) -> io::Result<()> {
+        let verified_from = self.find_end(found)?;
+        let intact = verified_from == self.segments.len();
         let synced = if intact {
             self.log_end
         } else {
-            self.log_end.min(state.recovery_point)
+            self.log_end.min(found.synced_end())
         };
         self.durability = Durability::of_found_log(synced, intact);
-        self.set_log_start(state.log_start);
-        self.segments.find_missing(&self.dir, &files.lost_logs, self.log_start)?;
-        self.load_epochs(files)?;
-        let reset_from = self.load_txn_indexes(files, reset_from)?;
+        let start = self.find_start(found, intact);
+        self.log_start = start.min(self.log_end);
+        self.report_losses(found, start)?;
+        self.load_epochs(found, intact)?;
+        self.load_txn_indexes(found, verified_from)?;
         let replay = Replay {
             dir: &self.dir,
             segments: &self.segments,
             now_ms: self.seen_ms,
             // The snapshot at the first segment describes only deleted records, which a crash cannot take back.
             snapshots_up_to: synced.max(self.segments.first_offset()),
-            txn_index_from: reset_from,
-            trust_absence: intact,
+            trust_absence: intact && !found.manifest.has_producers,
         };
-        self.producers.load(&files.snapshots, replay)?;
+        self.producers
+            .load(&Vec::from_iter(found.files.offsets(file_name::SNAPSHOT)), replay)?;
+        self.restore_missing_files(found)?;
+        let listed = &found.manifest;
+        if listed.segments.len() != self.segments.len() || listed.swap.is_some() || listed.topic_id != self.identity.topic_id {
+            self.manifest.mark_outdated();
+        }
+        // An empty log would lack the epochs and producers of the tiered records, so such a log is restarted from the store.
+        if start > self.log_end && !self.config.tiered {
+            tracing::info!(dir = %self.dir.path().display(), log_start = start.0, log_end = self.log_end.0,
+                "the log ends below its start offset; restarting it there");
+            self.truncate_fully_and_start_at(start).map_err(|error| error.source)?;
+        } else if found.source == ManifestSource::Rebuilt
+            || self.manifest.exists() && (listed.segments.is_empty() || self.manifest.covers(self.log_end))
+        {
+            self.commit_manifest(&self.describe_from(0)).map_err(|error| error.source)?;
+        }
         self.segments.close_files();
-        // Whether it is the right one, the caller has seen.
-        if files.has_partition_metadata && (state.clean_shutdown || self.dir.has_whole_metadata()) {
-            return Ok(());
-        }
-        self.dir.write_metadata(self.identity.topic_id)
-    }
-
-    /// After a clean shutdown indexes are not looked at before they are needed; but a file that is not there is made at once.
-    fn check_missing_indexes(&self, files: &Files) -> io::Result<()> {
-        for segment in self.segments.iter().filter(|segment| segment.size() > 0) {
-            let has = |indexes: &[Offset]| indexes.binary_search(&segment.base_offset()).is_ok();
-            if !has(&files.offset_indexes) || !has(&files.time_indexes) {
-                segment.check_indexes()?;
-            }
-        }
         Ok(())
     }
 
-    fn set_log_start(&mut self, checkpointed: Option<Offset>) {
-        let first = self.segments.first_offset();
-        self.log_start = match checkpointed {
-            Some(offset) if offset > self.log_end => {
-                tracing::warn!(dir = %self.dir.path().display(), log_start = offset.0, log_end = self.log_end.0,
-                    "the checkpointed log start offset is beyond the log end offset; ignoring it");
-                first
+    /// Sets the log end offset. Returns the index from which segments had to be verified.
+    fn find_end(&mut self, found: &Evidence) -> io::Result<usize> {
+        let unsealed = found.manifest.segments.len().saturating_sub(1);
+        let synced_end = found.synced_end();
+        let active = self.segments.active();
+        let is_as_closed = found.manifest.is_closed && found.last_entry().size.is_none_or(|size| size == active.size());
+        if found.state.clean_shutdown && is_as_closed && unsealed + 1 == self.segments.len() {
+            match active.read_end_offset() {
+                Ok(end) if end >= synced_end => {
+                    self.log_end = end;
+                    return Ok(self.segments.len());
+                }
+                end => tracing::warn!(dir = %self.dir.path().display(), ?end, recovery_point = synced_end.0,
+                    "the end of the log is corrupt despite a clean shutdown; recovering its last segment"),
             }
-            Some(offset) => offset.max(first),
-            None => first,
-        };
+        }
+        // Our segments join, but Kafka's cleaner leaves gaps.
+        let may_have_gaps = found.source != ManifestSource::Stored && (self.config.compact || found.state.was_cleaned);
+        self.recover_segments(unsealed, synced_end, may_have_gaps)?;
+        Ok(unsealed)
     }
 
-    /// From the checkpoint, together with what recovery has found; if there is no usable checkpoint, from the log.
-    fn load_epochs(&mut self, files: &Files) -> io::Result<()> {
-        let recovered = std::mem::take(&mut self.epochs);
-        let path = self.dir.path().join(file_name::LEADER_EPOCH_CHECKPOINT);
-        let text = if files.has_epochs {
-            String::from_utf8_lossy(&self.dir.disk().read(&path)?).into_owned()
+    /// The log start offset. It lies beyond the end if a crash has lost only deleted records.
+    fn find_start(&self, found: &Evidence, intact: bool) -> Offset {
+        let start = found.state.log_start.unwrap_or(found.manifest.log_start);
+        if start - self.log_end > if intact { 0 } else { limits::LOST_OFFSETS_MAX } {
+            tracing::warn!(dir = %self.dir.path().display(), log_start = start.0, log_end = self.log_end.0,
+                "the checkpointed log start offset is beyond the log end offset; ignoring it");
+            return self.segments.first_offset();
+        }
+        start.max(self.segments.first_offset())
+    }
+
+    fn report_losses(&mut self, found: &Evidence, start: Offset) -> io::Result<()> {
+        let losses = self.segments.iter().filter_map(|segment| segment.loss());
+        for loss in losses.filter(|loss| loss.offsets.end > start) {
+            let base_offset = loss.entry.base_offset;
+            let problem = if found.files.has(base_offset, file_name::LOG) {
+                "a segment has another size than its manifest says"
+            } else {
+                "a segment is missing; its offsets cannot be read from this replica"
+            };
+            tracing::error!(path = %self.dir.file(base_offset, file_name::LOG).display(), from = base_offset.max(start).0,
+                to = loss.offsets.end.0 - 1, "{problem}");
+        }
+        self.lost_end = if self.log_end.max(start) < found.synced_end() {
+            note_lost_end(&self.dir, &self.identity)?;
+            Some(format!("its log ends at {}, below the recovery point {}", self.log_end, found.synced_end()).into())
+        } else if found.has_lost_last_segment() {
+            Some(format!("its segment from offset {} on is missing", self.log_end).into())
         } else {
-            String::new()
+            found.files.has_noted_loss.then(|| "its log was found to be truncated".into())
         };
-        let mut changed = false;
-        self.epochs = match EpochCache::from_checkpoint(&text) {
-            Ok(epochs) => epochs,
-            Err(error) => {
-                changed = true;
-                if files.has_epochs && !text.is_empty() {
-                    tracing::warn!(path = %path.display(), %error, "ignoring the leader epoch checkpoint; reading the epochs from the log");
-                }
-                self.scan_epochs()?
-            }
+        Ok(())
+    }
+
+    /// Combines the epochs of the sealed segments with those that verification has found.
+    fn load_epochs(&mut self, found: &Evidence, intact: bool) -> io::Result<()> {
+        let recovered = std::mem::take(&mut self.epochs);
+        let checkpoint = self.read_epoch_checkpoint(&found.files)?;
+        self.epochs = match (found.source, &checkpoint) {
+            (ManifestSource::Stored, _) => found.manifest.epochs.clone(),
+            (_, Some(epochs)) => epochs.clone(),
+            (_, None) => self.scan_epochs()?,
         };
-        // One that began at the end of the log is in no record.
-        let begun = self.epochs.latest().filter(|latest| latest.start_offset == self.log_end);
-        // The checkpoint may be of the time before the log was cut and written anew: what was read off the log is right.
         if let Some(first) = recovered.entries().first() {
-            changed |= self.epochs.truncate_from_end(first.start_offset);
+            self.epochs.truncate_from_end(first.start_offset);
         }
         for entry in recovered.entries() {
-            changed |= self.epochs.assign(entry.epoch, entry.start_offset);
+            self.epochs.assign(entry.epoch, entry.start_offset);
         }
-        if let Some(begun) = begun.filter(|begun| self.epochs.latest().is_none_or(|latest| latest.epoch < begun.epoch)) {
+        // An empty log keeps the epoch of its last deleted record.
+        let keeps_last = intact || found.manifest.log_start >= self.log_end;
+        self.epochs.truncate_from_end(self.log_end + i64::from(keeps_last));
+        // An epoch that began at the end of the log is in no record.
+        if let Some(begun) = checkpoint.as_ref().and_then(EpochCache::latest).filter(|_| !intact)
+            && begun.start_offset == self.log_end
+            && self.epochs.latest().is_none_or(|latest| latest.epoch < begun.epoch)
+        {
             self.epochs.assign(begun.epoch, begun.start_offset);
         }
-        changed |= self.epochs.truncate_from_end(self.log_end + 1);
         // A tiered log learns later where it starts.
-        changed |= !self.config.tiered && self.epochs.truncate_from_start(self.log_start);
-        self.durability.on_epochs(changed && !self.epochs.entries().is_empty());
+        if !self.config.tiered {
+            self.epochs.truncate_from_start(self.log_start);
+        }
+        self.durability.on_epochs(checkpoint.unwrap_or_default() != self.epochs);
         Ok(())
+    }
+
+    fn read_epoch_checkpoint(&self, files: &Inventory) -> io::Result<Option<EpochCache>> {
+        let path = self.dir.path().join(file_name::LEADER_EPOCH_CHECKPOINT);
+        let bytes = if files.has_epochs {
+            self.dir.disk().read(&path)?
+        } else {
+            Vec::new()
+        };
+        let epochs = EpochCache::from_checkpoint(&String::from_utf8_lossy(&bytes));
+        if let (Err(error), false) = (&epochs, bytes.is_empty()) {
+            tracing::warn!(path = %path.display(), %error, "ignoring the leader epoch checkpoint; rebuilding it");
+        }
+        Ok(epochs.ok())
     }
 
     fn scan_epochs(&self) -> io::Result<EpochCache> {
@@ -207,34 +298,58 @@ impl PartitionLog {
         Ok(epochs)
     }
 
-    /// Reads the transaction indexes. Those of checked segments are emptied, and so are those from the first damaged one on; returns from
-    /// which segment on.
-    fn load_txn_indexes(&mut self, files: &Files, mut reset_from: Option<Offset>) -> io::Result<Option<Offset>> {
-        for segment in self.segments.iter() {
+    /// Reads the transaction indexes. Resets those that differ from the manifest, and those of the verified segments.
+    fn load_txn_indexes(&mut self, found: &Evidence, verified_from: usize) -> io::Result<()> {
+        for (at, segment) in self.segments.iter().enumerate() {
             let base_offset = segment.base_offset();
-            let has_file = files.txn_indexes.binary_search(&base_offset).is_ok();
-            if reset_from.is_some_and(|from| base_offset >= from) && segment.is_damaged_above(base_offset) {
-                segment.aborted().remember_outcomes(base_offset, has_file)?;
-            }
-            if !has_file {
-                continue;
-            }
+            let has_file = found.files.has(base_offset, file_name::TXN_INDEX);
             let mut aborted = segment.aborted();
-            if reset_from.is_some_and(|from| base_offset >= from) {
-                aborted.reset()?;
-                continue;
-            }
-            match aborted.load(base_offset) {
-                Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                    tracing::warn!(dir = %self.dir.path().display(), segment = base_offset.0, %error, "rebuilding transaction indexes");
-                    reset_from = Some(base_offset);
-                    aborted.reset()?;
+            if at < verified_from {
+                let is_valid = match has_file.then(|| aborted.load(base_offset)) {
+                    Some(Err(error)) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
+                    loaded => loaded.is_none_or(|loaded| loaded.is_ok()),
+                };
+                let is_complete = match found.manifest.segments.get(at).and_then(|entry| entry.txn_index_crc) {
+                    Some(crc) => crc == aborted.crc(),
+                    None if has_file || segment.size() == 0 => true,
+                    // As in Kafka, whatever has removed the offset index may have removed this one too.
+                    None => found.source != ManifestSource::Rebuilt && found.files.has(base_offset, file_name::OFFSET_INDEX),
+                };
+                if is_valid && is_complete {
+                    continue;
                 }
-                result => result?,
+                if has_file || found.source == ManifestSource::Stored {
+                    tracing::warn!(dir = %self.dir.path().display(), segment = base_offset.0, "rebuilding a transaction index");
+                }
+                self.manifest.mark_outdated();
+            } else if segment.is_damaged_above(base_offset) {
+                aborted.remember_outcomes(base_offset, has_file)?;
+            }
+            aborted.reset(has_file)?;
+        }
+        Ok(())
+    }
+
+    /// Indexes are compared with the manifest at their first use, but Kafka's tools expect the files to exist.
+    fn restore_missing_files(&self, found: &Evidence) -> io::Result<()> {
+        for segment in self.segments.iter().filter(|segment| segment.size() > 0) {
+            let has = |extension| found.files.has(segment.base_offset(), extension);
+            if !has(file_name::OFFSET_INDEX) || !has(file_name::TIME_INDEX) {
+                segment.check_indexes()?;
             }
         }
-        Ok(reset_from)
+        let topic_id = self.identity.topic_id;
+        // After a clean shutdown, the caller has compared it.
+        if found.files.has_partition_metadata && (found.state.clean_shutdown || self.dir.read_metadata() == Some(topic_id)) {
+            return Ok(());
+        }
+        self.dir.write_metadata(topic_id)
     }
+}
+
+/// Records a loss before recovery removes the evidence. Logs that belong to no topic keep their own account of what was durable.
+fn note_lost_end(dir: &PartitionDir, identity: &LogIdentity) -> io::Result<()> {
+    if identity.topic_id.is_zero() { Ok(()) } else { dir.note_loss(true) }
 }
 
 /// A log with one empty segment.
@@ -244,27 +359,45 @@ fn create(disk: Arc<dyn Disk>, dir: &Path, identity: LogIdentity, config: Arc<Lo
     let segments = SegmentList::create(&dir, Offset::ZERO, config.index_interval_bytes)?;
     let mut log = unread(dir, segments, identity, config, now_ms);
     log.durability = Durability::of_new_log();
+    log.dir.disk().create_file(&log.dir.path().join(file_name::MANIFEST_GUARD))?;
     log.dir.write_metadata(log.identity.topic_id)?;
     Ok(log)
 }
 
 fn load(
-    disk: Arc<dyn Disk>,
-    dir: &Path,
+    dir: PartitionDir,
+    entries: Vec<DirEntry>,
     identity: LogIdentity,
     config: Arc<LogConfig>,
-    now_ms: i64,
-    files: &Files,
     state: OpenState,
+    now_ms: i64,
 ) -> io::Result<PartitionLog> {
-    let dir = PartitionDir::new(disk, dir);
-    let segments = if files.logs.is_empty() {
-        SegmentList::create(&dir, state.log_start.unwrap_or_default(), config.index_interval_bytes)?
-    } else {
-        SegmentList::existing(&dir, &files.logs, config.index_interval_bytes)?
-    };
-    let mut log = unread(dir, segments, identity, config, now_ms);
-    log.recover(files, state)?;
+    let mut found = Evidence::gather(&dir, entries, &config, state)?;
+    let stored = (found.source == ManifestSource::Stored).then(|| ManifestFile::holding(&found.manifest));
+    found.files.resolve_swap(&dir, &mut found.manifest)?;
+    found.files.remove_unlisted(&dir, &found.manifest)?;
+    if found.has_lost_last_segment() {
+        note_lost_end(&dir, &identity)?;
+    }
+    let interval = config.index_interval_bytes;
+    let mut segments = found.files.sealed_segments(&dir, &found.manifest, interval)?;
+    let last = found.last_entry();
+    let later = found.files.offsets(file_name::LOG).filter(|base| *base > last.base_offset);
+    for entry in [last].into_iter().chain(later.map(SegmentEntry::named)) {
+        segments.push(Arc::new(match found.files.size(&dir, entry.base_offset)? {
+            Some(size) => Segment::existing(&dir, &entry, size, interval),
+            None => {
+                // Nothing has synced the new name.
+                found.manifest.is_closed = false;
+                Segment::create(&**dir.disk(), dir.path(), entry.base_offset, interval)?
+            }
+        }));
+    }
+    let mut log = unread(dir, SegmentList::of(segments), identity, config, now_ms);
+    if let Some(stored) = stored {
+        log.manifest = stored;
+    }
+    log.recover(&found)?;
     Ok(log)
 }
 
@@ -284,97 +417,13 @@ fn unread(dir: PartitionDir, segments: SegmentList, identity: LogIdentity, confi
         producers: Producers::default(),
         epochs: EpochCache::default(),
         durability: Durability::default(),
+        manifest: ManifestFile::absent(),
+        lost_end: None,
         cleaning: CleaningState::default(),
         torn: false,
         cut_at: None,
         recent: None,
         write_buffers: None,
         journaling: None,
-    }
-}
-
-/// The files of a log, by kind, offsets rising.
-#[derive(Debug, Default)]
-struct Files {
-    logs: Vec<Offset>,
-    offset_indexes: Vec<Offset>,
-    time_indexes: Vec<Offset>,
-    txn_indexes: Vec<Offset>,
-    snapshots: Vec<Offset>,
-    /// Offsets of indexes without a log, between the first log and the last.
-    lost_logs: Vec<Offset>,
-    has_epochs: bool,
-    has_partition_metadata: bool,
-}
-
-impl Files {
-    /// `None` if there is no such directory. Removes what an earlier run left to be removed, and indexes without a log.
-    fn list(disk: &dyn Disk, dir: &Path) -> io::Result<Option<Files>> {
-        let finish = |entries| cleaner::finish_swaps(disk, dir, segment_list::finish_deletions(disk, dir, entries));
-        let entries = match disk.list(dir).and_then(finish) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let mut files = Files::default();
-        for entry in entries {
-            let name = entry.name.as_str();
-            if entry.kind != EntryKind::File {
-                tracing::warn!(path = %dir.join(name).display(), "not a regular file; ignoring it");
-            } else if name.ends_with(file_name::DELETED) || name.ends_with(".tmp") {
-                disk::remove_unneeded(disk, &dir.join(name));
-            } else if name == file_name::LEADER_EPOCH_CHECKPOINT {
-                files.has_epochs = true;
-            } else if name == file_name::PARTITION_METADATA {
-                files.has_partition_metadata = true;
-            } else if let Some((offset, extension)) = file_name::parse(name) {
-                files.of(extension).into_iter().for_each(|offsets| offsets.push(offset));
-            }
-        }
-        for offsets in [
-            file_name::LOG,
-            file_name::OFFSET_INDEX,
-            file_name::TIME_INDEX,
-            file_name::TXN_INDEX,
-            file_name::SNAPSHOT,
-        ] {
-            files.of(offsets).into_iter().for_each(|offsets| offsets.sort_unstable());
-        }
-        files.remove_orphans(disk, dir);
-        Ok(Some(files))
-    }
-
-    fn of(&mut self, extension: &str) -> Option<&mut Vec<Offset>> {
-        match extension {
-            file_name::LOG => Some(&mut self.logs),
-            file_name::OFFSET_INDEX => Some(&mut self.offset_indexes),
-            file_name::TIME_INDEX => Some(&mut self.time_indexes),
-            file_name::TXN_INDEX => Some(&mut self.txn_indexes),
-            file_name::SNAPSHOT => Some(&mut self.snapshots),
-            _ => None,
-        }
-    }
-
-    fn remove_orphans(&mut self, disk: &dyn Disk, dir: &Path) {
-        let logs = std::mem::take(&mut self.logs);
-        let is_within = |offset: &Offset| logs.first().is_some_and(|first| first < offset) && logs.last().is_some_and(|last| offset < last);
-        let mut lost_logs = Vec::new();
-        for extension in file_name::INDEXES {
-            self.of(extension).into_iter().for_each(|offsets| {
-                offsets.retain(|offset| {
-                    let has_log = logs.binary_search(offset).is_ok();
-                    if !has_log && is_within(offset) {
-                        lost_logs.push(*offset);
-                    } else if !has_log {
-                        disk::remove_unneeded(disk, &dir.join(file_name::of(*offset, extension)));
-                    }
-                    has_log
-                });
-            });
-        }
-        lost_logs.sort_unstable();
-        lost_logs.dedup();
-        self.lost_logs = lost_logs;
-        self.logs = logs;
     }
 }

@@ -49,7 +49,7 @@ impl ReadView {
     pub fn repair_need(&self) -> io::Result<RepairNeed> {
         let mut ranges = Vec::new();
         for (at, segment) in self.segments.iter().enumerate() {
-            if segment.is_behind_missing(self.log_start) {
+            if segment.is_lost_above(self.log_start) {
                 return Ok(RepairNeed::Copy);
             }
             if !segment.is_damaged_above(self.log_start) {
@@ -98,7 +98,7 @@ impl ReadView {
 impl PartitionLog {
     /// Whether records that have not been deleted are known to be damaged or missing.
     pub fn has_damage(&self) -> bool {
-        let is_damaged = |segment: &Arc<Segment>| segment.is_damaged_above(self.log_start) || segment.is_behind_missing(self.log_start);
+        let is_damaged = |segment: &Arc<Segment>| segment.is_damaged_above(self.log_start) || segment.is_lost_above(self.log_start);
         self.segments.iter().any(is_damaged)
     }
 

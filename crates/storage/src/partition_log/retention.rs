@@ -6,9 +6,9 @@ use dohle_protocol::id::Offset;
 
 use super::{LogError, PartitionLog};
 use crate::file_name;
+use crate::manifest::ManifestUpdate;
 use crate::segment::Segment;
-use crate::sync_target::unless_deleted;
-use crate::trouble::Trouble;
+use crate::segment_list;
 
 impl PartitionLog {
     /// Moves the log start up: records below `offset` are not read any more. Their segments go with the next [`PartitionLog::apply_retention`].
@@ -49,12 +49,7 @@ impl PartitionLog {
             .count_expired(now_ms, high_watermark)
             .map_err(|source| self.error("checking the age of", source))?;
         let first_kept = self.segments.get(expired).map_or(self.log_end, |segment| segment.base_offset());
-        // A missing first segment is damage, and moves no start.
-        Ok(if expired == 0 {
-            self.log_start
-        } else {
-            first_kept.max(self.log_start)
-        })
+        Ok(first_kept.max(self.log_start))
     }
 
     pub(super) fn delete_oldest(&mut self, expired: usize, now_ms: i64) -> Result<usize, LogError> {
@@ -66,12 +61,9 @@ impl PartitionLog {
         if expired == self.segments.len() {
             self.roll(now_ms)?;
         }
-        self.save_tiered_epochs()
-            .map_err(|source| self.error("writing the leader epochs of", source))?;
-        match self.sync_new_start(self.segments[expired].base_offset()) {
-            // Only the deletion can free space.
-            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => {}
-            synced => synced.map_err(|source| self.error("syncing", source))?,
+        self.abort_cleaning()?;
+        if !self.manifest.has_dropped_before(self.segments[expired].base_offset()) {
+            self.commit_manifest(&self.describe_from(expired))?;
         }
         self.remove_segments(0..expired, now_ms)?;
         let first = self.segments.first_offset();
@@ -80,30 +72,17 @@ impl PartitionLog {
         Ok(expired)
     }
 
-    /// Once the segment at `offset` is the first, recovery can neither rebuild its producer snapshot nor notice that its name is lost.
-    fn sync_new_start(&self, offset: Offset) -> io::Result<()> {
-        if !self.producers().is_empty() {
-            unless_deleted(self.dir.disk().file(self.dir.file(offset, file_name::SNAPSHOT)).sync_data())?;
-        }
-        if self.durability.are_names_synced() {
-            Ok(())
-        } else {
-            self.dir.sync()
-        }
+    /// The manifest that [`PartitionLog::apply_retention`] would write. If the caller commits it first, without the lock, appends do not
+    /// wait for the disk.
+    pub fn prepare_retention(&mut self, now_ms: i64, high_watermark: Offset) -> Option<ManifestUpdate> {
+        self.prepare_deletion(self.count_expired(now_ms, high_watermark).ok()?)
     }
 
-    /// Recovery cannot read the epochs of deleted segments, and outdated ones would make followers and consumers truncate.
-    fn save_tiered_epochs(&self) -> io::Result<()> {
-        if self.tiered.is_empty() || self.durability.are_epochs_synced() {
-            return Ok(());
+    pub(super) fn prepare_deletion(&mut self, expired: usize) -> Option<ManifestUpdate> {
+        if !(1..self.segments.len()).contains(&expired) || self.cleaning.announced.is_some() {
+            return None;
         }
-        let ((path, content), disk) = (self.epoch_checkpoint(), self.dir.disk());
-        match disk.write(&path, &content).and_then(|()| disk.file(path.clone()).sync_data()) {
-            // Only the deletion can free space. Unknown epochs are safe, and the next sync writes them.
-            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => drop(unless_deleted(disk.remove_file(&path))?),
-            saved => saved?,
-        }
-        disk.sync_dir(self.dir.path())
+        Some(self.prepare_manifest(&self.describe_from(expired)))
     }
 
     /// How many of the oldest segments are to go.
@@ -134,16 +113,18 @@ impl PartitionLog {
         if self.config.retention_ms < 0 || !self.config.delete || self.config.tiered {
             return Ok(false);
         }
-        let newest = match segment.newest()?.filter(|(timestamp, _)| *timestamp >= 0) {
-            Some((timestamp, _)) => timestamp,
+        let newest = match segment.max_timestamp()?.filter(|timestamp| *timestamp >= 0) {
+            Some(timestamp) => timestamp,
             None => self.written_ms(segment)?,
         };
         Ok(now_ms.saturating_sub(newest) > self.config.retention_ms)
     }
 
-    /// When the log file was last written to.
+    /// When the log file was last written to. For a lost segment, that of the next intact one.
     pub(super) fn written_ms(&self, segment: &Segment) -> io::Result<i64> {
-        self.dir.disk().modified_ms(&self.dir.file(segment.base_offset(), file_name::LOG))
+        let later = &self.segments[segment_list::segment_of(&self.segments, segment.base_offset())..];
+        let intact = later.iter().find(|later| later.loss().is_none()).unwrap_or(self.segments.active());
+        self.dir.disk().modified_ms(&self.dir.file(intact.base_offset(), file_name::LOG))
     }
 
     /// The time of the newest record of the oldest segment, if that lies in the future and is all that keeps the segment, and with it all that

@@ -8,35 +8,27 @@ use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
-use super::{OpenState, PartitionLog};
+use super::PartitionLog;
 use crate::checker::{Checked, Checker, Damage};
 use crate::disk::DiskFile;
 use crate::file_name;
 use crate::limits;
-use crate::segment::{Gap, Segment};
+use crate::segment::Segment;
 
 impl PartitionLog {
-    /// Checks every batch of the segments from `first` on, rebuilds their indexes, and cuts off a torn end. Returns the base offset of the
-    /// first segment checked.
-    pub(super) fn recover_segments(&mut self, first: usize, state: OpenState) -> io::Result<Offset> {
-        let reset_from = self.segments[first].base_offset();
+    /// Checks every batch of the segments from `first` on, rebuilds their indexes, and cuts off a torn end. The log ends at the first
+    /// gap, unless it `may_have_gaps`.
+    pub(super) fn recover_segments(&mut self, first: usize, recovery_point: Offset, may_have_gaps: bool) -> io::Result<()> {
         for at in first..self.segments.len() {
             let segment = Arc::clone(&self.segments[at]);
-            let torn = self.check_segment(at, state.recovery_point)?;
+            let torn = self.check_segment(at, recovery_point)?;
             let (end, next) = (self.log_end, self.segments.get(at + 1).map(|next| next.base_offset()));
             // A gap means that the end of this segment was lost, and an overlap that the next one should not be there: neither was synced.
-            // Only compaction leaves gaps on purpose, also in a topic that is not compacted any more, and what was synced is no lost end.
-            let is_compacted = self.config.compact || state.was_cleaned;
-            let may_part = torn.is_none() && (is_compacted || end < state.recovery_point);
-            let joins = next.is_none_or(|next| next == end || next > end && may_part);
-            if next.is_some_and(|next| next > end) && joins && !is_compacted {
-                // What was synced is gone: others may have it.
-                self.segments[at + 1].explain_gap_before(Gap::From(end));
-            }
+            let joins = next.is_none_or(|next| next == end || next > end && torn.is_none() && may_have_gaps);
             let removed = if joins { 0 } else { self.segments.len() - at - 1 };
             let mut kept = if joins { Vec::new() } else { self.set_segments_aside(at + 1)? };
             if let Some(torn) = &torn {
-                let was_synced = torn.offsets.start < state.recovery_point;
+                let was_synced = torn.offsets.start < recovery_point;
                 if was_synced || torn.may_hold_batches || torn.bytes.end < segment.size() {
                     kept.push(self.set_tail_aside(&segment, torn.bytes.start)?);
                 }
@@ -63,7 +55,7 @@ impl PartitionLog {
                 break;
             }
         }
-        Ok(reset_from)
+        Ok(())
     }
 
     /// Takes the batches of one segment into its indexes, the epochs and the end of the log. Returns where it has to be cut. Changes no file.
@@ -110,18 +102,20 @@ impl PartitionLog {
         for at in (first..self.segments.len()).rev() {
             let base_offset = self.segments[at].base_offset();
             if self.segments[at].size() > 0 {
-                let path = self.unused_path(base_offset)?;
+                let path = self.dir.unused_cut_path(base_offset)?;
                 self.dir.disk().rename(&self.dir.file(base_offset, file_name::LOG), &path)?;
                 kept.push(path);
             }
             self.remove_segments(at..at + 1, i64::MIN).map_err(|error| error.source)?;
         }
+        // A segment that came back could join the records that are appended next.
+        self.dir.sync()?;
         Ok(kept)
     }
 
     /// Copies a segment from `start` on into a new file, durably.
     fn set_tail_aside(&self, segment: &Segment, start: u64) -> io::Result<PathBuf> {
-        let path = self.unused_path(segment.base_offset())?;
+        let path = self.dir.unused_cut_path(segment.base_offset())?;
         self.dir.disk().create_file(&path)?;
         let file = self.dir.disk().file(path.clone());
         let copy = |position| file.write_at(position - start, &segment.log().read_at(position, limits::SCAN_CHUNK_BYTES_MAX)?);
@@ -132,18 +126,5 @@ impl PartitionLog {
             return Err(error);
         }
         Ok(path)
-    }
-
-    fn unused_path(&self, base_offset: Offset) -> io::Result<PathBuf> {
-        let mut number = 1;
-        loop {
-            let path = self
-                .dir
-                .file_as(base_offset, file_name::LOG, &format!(".{number}{}", file_name::CUT));
-            if self.dir.disk().len(&path)?.is_none() {
-                return Ok(path);
-            }
-            number += 1;
-        }
     }
 }

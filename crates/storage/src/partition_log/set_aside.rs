@@ -1,47 +1,79 @@
 //! Saves the end of a log for an operator, before a truncation removes committed records.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 use uuid::Uuid;
 
 use super::{LogError, PartitionLog};
-use crate::disk::DiskFile;
+use crate::disk::{Disk, DiskFile};
 use crate::file_name;
 use crate::limits::SET_ASIDE_STEP_BYTES;
 use crate::log_dir::SET_ASIDE_DIR;
+use crate::log_file::WriteMode;
 use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 
+/// The end of a log, to be saved without the log's lock.
+#[derive(Debug)]
+pub struct SetAside {
+    /// From the offset of the truncation to the end of the log.
+    pub offsets: Range<Offset>,
+    /// The first of them that is not deleted.
+    from: Offset,
+    disk: Arc<dyn Disk>,
+    segments: Arc<Vec<Arc<Segment>>>,
+    folder: PathBuf,
+}
+
 impl PartitionLog {
-    /// Durably saves what [`PartitionLog::truncate_to`] is about to remove, as segment files in a new folder. Returns that folder, or
-    /// `None` if there are no such records. Copies at most one segment if the file system has hard links. Blocks.
-    pub fn set_aside_from(&self, offset: Offset) -> Result<Option<PathBuf>, LogError> {
+    /// What [`PartitionLog::truncate_to`] is about to remove; `None` if there are no such records.
+    pub fn plan_set_aside(&self, offset: Offset) -> Option<SetAside> {
         let from = offset.max(self.log_start);
         if from >= self.log_end {
-            return Ok(None);
+            return None;
         }
         let mut folder = self.dir.path().with_file_name(SET_ASIDE_DIR);
         folder.push(format!("{}-{}", self.identity.topic, self.identity.partition));
         folder.push(format!("truncated-{from}-{}.{}", self.log_end - 1, Uuid::new_v4().simple()));
-        if let Err(source) = self.save_into(&folder, from) {
+        Some(SetAside {
+            offsets: offset..self.log_end,
+            from,
+            disk: Arc::clone(self.dir.disk()),
+            segments: self.segments.shared(),
+            folder,
+        })
+    }
+}
+
+impl SetAside {
+    /// Durably saves the records as segment files in a new folder, and returns that. Copies at most one segment if the file system has hard
+    /// links. Blocks.
+    pub fn save(self) -> Result<PathBuf, LogError> {
+        if let Err(source) = self.save_into(&self.folder, self.from) {
             // Retries must not fill the disk. The log still has all records.
-            let _ = self.dir.disk().remove_dir(&folder);
-            return Err(self.error("setting aside the end of", source));
+            let _ = self.disk.remove_dir(&self.folder);
+            return Err(LogError {
+                action: "setting records aside in",
+                path: self.folder,
+                source,
+            });
         }
-        Ok(Some(folder))
+        Ok(self.folder)
     }
 
     fn save_into(&self, folder: &Path, from: Offset) -> io::Result<()> {
-        let disk = self.dir.disk();
+        let disk = &self.disk;
         disk.create_dir(folder)?;
         let first = self
             .segments
             .partition_point(|segment| segment.base_offset() <= from)
             .saturating_sub(1);
         for (index, segment) in self.segments.iter().enumerate().skip(first) {
-            segment.log().finish(segment.size())?;
+            segment.log().write_pending(WriteMode::PageCache)?;
             let (position, base_offset) = if index == first {
                 find_batch(segment, from)?
             } else {
@@ -52,7 +84,10 @@ impl PartitionLog {
             // The truncation may shorten the first file in place, and only unlinks the others.
             if index == first || disk.hard_link(&segment.log().path(), &path).is_err() {
                 // A copy that fills the disk would stop the other partitions too.
-                if disk.free_bytes(folder).is_ok_and(|free| free / 2 < segment.size() - position) {
+                if disk
+                    .free_bytes(folder)
+                    .is_ok_and(|free| free / 2 < segment.size().saturating_sub(position))
+                {
                     return Err(io::ErrorKind::StorageFull.into());
                 }
                 disk.create_file(&path)?;
@@ -86,7 +121,7 @@ fn find_batch(segment: &Segment, offset: Offset) -> io::Result<(u64, Offset)> {
 
 fn copy(segment: &Segment, start: u64, to: &dyn DiskFile) -> io::Result<()> {
     for position in (start..segment.size()).step_by(SET_ASIDE_STEP_BYTES as usize) {
-        let length = (segment.size() - position).min(SET_ASIDE_STEP_BYTES);
+        let length = segment.size().saturating_sub(position).min(SET_ASIDE_STEP_BYTES);
         to.write_at(position - start, &segment.log().read_at(position, length as usize)?)?;
     }
     Ok(())

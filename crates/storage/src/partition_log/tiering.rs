@@ -1,15 +1,15 @@
 //! A log whose older records are in tiered storage. It has two starts: the earliest offset of both tiers, and the first local one.
 
 use std::ops::Range;
-use std::path::PathBuf;
 
 use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::{LogError, PartitionLog};
 use crate::epoch_cache::{EpochCache, EpochStart};
-use crate::producer_snapshot::{self, ProducerSnapshotEntry};
+use crate::file_name;
+use crate::manifest::ManifestUpdate;
+use crate::producer_snapshot::ProducerSnapshotEntry;
 use crate::producer_state::ProducerState;
-use crate::{disk, file_name};
 
 /// What retention and uploads need to know of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +37,9 @@ impl PartitionLog {
     pub fn set_tiered(&mut self, offsets: Range<Offset>) {
         let start = offsets.start.min(self.log_end);
         self.tiered = offsets;
+        // The store serves the records of lost segments.
+        let lost_ends = self.segments.iter().filter_map(|segment| Some(segment.loss()?.offsets.end));
+        let start = lost_ends.filter(|end| *end <= self.tiered.end).fold(start, Ord::max);
         self.raise_local_start(start);
     }
 
@@ -65,8 +68,8 @@ impl PartitionLog {
                 base_offset: segment.base_offset(),
                 end_offset,
                 bytes: segment.size(),
-                newest_ms: match segment.newest()?.filter(|(timestamp, _)| (0..=latest_ms).contains(timestamp)) {
-                    Some((timestamp, _)) => timestamp,
+                newest_ms: match segment.max_timestamp()?.filter(|timestamp| (0..=latest_ms).contains(timestamp)) {
+                    Some(timestamp) => timestamp,
                     None if segment.size() == 0 => self.rolled_at_ms,
                     None => self.written_ms(segment)?,
                 },
@@ -84,10 +87,19 @@ impl PartitionLog {
 
     /// Deletes the segments that end at or below `offset`, but none with a record that is neither tiered nor deleted. Returns how many.
     pub fn delete_local_before(&mut self, offset: Offset, now_ms: i64) -> Result<usize, LogError> {
+        self.delete_oldest(self.count_local_before(offset), now_ms)
+    }
+
+    /// Like [`PartitionLog::prepare_retention`], for [`PartitionLog::delete_local_before`].
+    pub fn prepare_local_deletion(&mut self, offset: Offset) -> Option<ManifestUpdate> {
+        self.prepare_deletion(self.count_local_before(offset))
+    }
+
+    fn count_local_before(&self, offset: Offset) -> usize {
         let bound = offset.min(self.tiered.end.max(self.log_start));
         let closed = self.segments[1..].partition_point(|next| next.base_offset() <= bound);
         let has_active = self.log_end <= bound && self.segments.active().size() > 0;
-        self.delete_oldest(closed + usize::from(has_active), now_ms)
+        closed + usize::from(has_active)
     }
 
     /// Replaces the log, durably, by an empty one that continues the tiered records at `end`, with their leader epochs and producers.
@@ -103,26 +115,7 @@ impl PartitionLog {
         for entry in epochs.iter().filter(|entry| entry.start_offset < end) {
             cache.assign(entry.epoch, entry.start_offset);
         }
-        let state = ProducerState::from_snapshot(producers, now_ms);
-        let snapshot = producer_snapshot::encode(&state.to_snapshot());
-        let staged = [
-            self.stage(&file_name::of(end, file_name::SNAPSHOT), &snapshot)?,
-            self.stage(file_name::LEADER_EPOCH_CHECKPOINT, cache.to_checkpoint().as_bytes())?,
-        ];
-        self.restart_with(end, &staged)?;
-        self.epochs = cache;
-        self.producers.seed(state, end);
+        self.restart_with(end, cache, Some(ProducerState::from_snapshot(producers, now_ms)))?;
         self.sync().map(drop)
-    }
-
-    /// Writes and syncs a file under a temporary name, which recovery removes. Returns that path and the final one.
-    fn stage(&self, name: &str, content: &[u8]) -> Result<(PathBuf, PathBuf), LogError> {
-        let (disk, staged) = (self.dir.disk(), self.dir.path().join(format!("{name}.staged.tmp")));
-        let written = disk.write(&staged, content).and_then(|()| disk.file(staged.clone()).sync_data());
-        if let Err(source) = written {
-            disk::remove_unneeded(&**disk, &staged);
-            return Err(self.error("writing the state of the tiered records into", source));
-        }
-        Ok((staged, self.dir.path().join(name)))
     }
 }

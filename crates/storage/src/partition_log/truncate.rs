@@ -1,14 +1,17 @@
 //! Truncates a log: removes records that the leader does not have, or the uncommitted end of the metadata log.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
 use super::{LogError, PartitionLog};
+use crate::epoch_cache::EpochCache;
+use crate::manifest::Manifest;
+use crate::producer_state::ProducerState;
 use crate::producers::Replay;
 use crate::scan::ScanError;
 use crate::segment::Segment;
+use crate::{file_name, producer_snapshot};
 
 impl PartitionLog {
     /// Removes the batch that contains `offset` and all after it. Returns the new end of the log, which is below `offset` if that was in the
@@ -33,7 +36,9 @@ impl PartitionLog {
         }
         let kept = self.segments.partition_point(|segment| segment.base_offset() < offset).max(1);
         self.begin_truncation(offset)?;
-        self.remove_segments(kept..self.segments.len(), i64::MIN)?;
+        if kept < self.segments.len() || self.manifest.covers(offset) {
+            self.reopen_segment(kept - 1)?;
+        }
         let active = Arc::clone(self.segments.active());
         let end = truncate_segment(&active, offset).map_err(|source| self.error("truncating", source))?;
         active
@@ -50,13 +55,32 @@ impl PartitionLog {
             segments: &self.segments,
             now_ms: self.seen_ms,
             snapshots_up_to: end,
-            txn_index_from: None,
             trust_absence: false,
         };
         self.producers
             .reload(replay)
             .map_err(|source| self.error("reading the producers of", source))?;
         Ok(end)
+    }
+
+    /// Makes the segment at `index` the active one, and takes back what the manifest says about its records.
+    fn reopen_segment(&mut self, index: usize) -> Result<(), LogError> {
+        let base_offset = self.segments[index].base_offset();
+        if self.segments[index].loss().is_some() {
+            let created = self.dir.disk().create_file(&self.dir.file(base_offset, file_name::LOG));
+            created.map_err(|source| self.error("creating a segment in", source))?;
+        }
+        self.manifest.mark_outdated();
+        self.commit_manifest(&Manifest {
+            log_start: self.log_start.min(base_offset),
+            ..self.describe(0..index + 1, self.durability.synced().min(base_offset))
+        })?;
+        if index + 1 < self.segments.len() {
+            self.remove_segments(index + 1..self.segments.len(), i64::MIN)?;
+            // A segment that came back could join the records that are appended next.
+            self.dir.sync().map_err(|source| self.torn_by("syncing", source))?;
+        }
+        Ok(())
     }
 
     /// Whether a power cut could undo a truncation, a restart or a move of this log.
@@ -66,41 +90,45 @@ impl PartitionLog {
 
     /// Removes everything; the next record gets `offset`. If that fails nothing can be appended; it may be tried again.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), LogError> {
-        self.restart_with(offset, &[])
+        self.restart_with(offset, EpochCache::default(), None)
     }
 
-    /// The same, with synced files to rename from the first path to the second. After a crash, a log that starts at `offset` has them.
-    pub(super) fn restart_with(&mut self, offset: Offset, staged: &[(PathBuf, PathBuf)]) -> Result<(), LogError> {
-        // Should old segments come back beside the new one, recovery would take the gap for compaction.
-        let must_sync = self.may_have_gaps() || !staged.is_empty();
+    /// The same, with the epochs and producers of the records before `offset`. A crash leaves the old log or the new one.
+    pub(super) fn restart_with(&mut self, offset: Offset, epochs: EpochCache, producers: Option<ProducerState>) -> Result<(), LogError> {
+        if let Some(state) = &producers {
+            let snapshot = producer_snapshot::encode(&state.to_snapshot());
+            let written = self.dir.disk().replace(&self.dir.file(offset, file_name::SNAPSHOT), &snapshot);
+            written.map_err(|source| self.error("writing the producer snapshot of", source))?;
+        }
         self.begin_truncation(offset)?;
         self.cut_at = Some(Offset::ZERO);
-        self.mark_segments_deleted(0..self.segments.len(), i64::MIN)?;
+        self.durability.on_epochs(true);
+        let empty = Manifest {
+            topic_id: self.identity.topic_id,
+            log_start: offset,
+            synced_end: offset,
+            is_closed: false,
+            has_producers: producers.is_some(),
+            epochs,
+            segments: Vec::new(),
+            swap: None,
+        };
+        // Until the second manifest is durable, a start would discard whatever is appended.
+        self.torn = true;
+        self.commit_manifest(&empty)?;
         self.producers
-            .clear(&self.dir)
-            .map_err(|source| self.torn_by("removing the producer snapshots of", source))?;
-        if must_sync {
-            self.sync_and_install(staged).map_err(|source| self.torn_by("restarting", source))?;
-        }
-        // Only now: the file of a new segment may have the name of an old one.
+            .restart(&self.dir, offset, producers)
+            .map_err(|source| self.error("removing the producer snapshots of", source))?;
         self.segments
             .restart(&self.dir, offset, self.config.index_interval_bytes)
-            .map_err(|source| self.torn_by("creating a segment in", source))?;
-        self.torn = false;
+            .map_err(|source| self.error("replacing the segments of", source))?;
         self.log_start = offset;
         self.log_end = offset;
+        self.epochs = empty.epochs;
         self.durability.restart_at(offset);
-        self.durability.on_epochs(true);
-        self.epochs.clear();
+        self.commit_manifest(&self.describe_from(0))?;
+        self.torn = false;
         Ok(())
-    }
-
-    fn sync_and_install(&self, staged: &[(PathBuf, PathBuf)]) -> std::io::Result<()> {
-        self.dir.sync()?;
-        for (from, to) in staged {
-            self.dir.disk().rename(from, to)?;
-        }
-        if staged.is_empty() { Ok(()) } else { self.dir.sync() }
     }
 
     /// The next sync makes the truncation durable.

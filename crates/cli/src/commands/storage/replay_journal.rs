@@ -1,13 +1,13 @@
 //! `dohle storage replay-journal`: completes the segments of a node that did not shut down cleanly, without starting it.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use dohle_storage::journal::{self, ReplayMode};
 use dohle_storage::{LogDir, MetaProperties, RealDisk};
 
-pub(super) fn replay(dir: &Path, force: bool) -> anyhow::Result<()> {
+pub(super) fn replay(dir: &Path, all_dirs: &[PathBuf], force: bool) -> anyhow::Result<()> {
     let (disk, name) = (RealDisk::new(), dir.display());
     ensure!(
         MetaProperties::read(&disk, dir)?.is_some(),
@@ -17,7 +17,7 @@ pub(super) fn replay(dir: &Path, force: bool) -> anyhow::Result<()> {
     let meta = dir.join(MetaProperties::FILE_NAME);
     let before = meta.metadata()?;
     let mode = if force { ReplayMode::Force } else { ReplayMode::Strict };
-    let replayed = journal::replay(&disk, dir, mode);
+    let replayed = journal::replay_among(&disk, dir, all_dirs, mode);
     let Some(replayed) = replayed.with_context(|| name.to_string())? else {
         println!("{name}: no journal to replay");
         return Ok(());

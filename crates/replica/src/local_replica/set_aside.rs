@@ -1,0 +1,81 @@
+//! Saves records that may have been committed before a follower truncates them: this may be their last copy.
+//!
+//! The truncation is refused at first. The fetcher then copies the records without the partition's lock, and applies the response again.
+
+use std::ops::Range;
+
+use dohle_protocol::id::{LeaderEpoch, Offset};
+use dohle_replication::{Assignment, FetchToken};
+use dohle_service::bulk;
+use dohle_storage::{PartitionLog, SetAside};
+
+use super::{LocalReplica, State};
+
+#[derive(Debug, Default)]
+pub(super) struct SetAsideState {
+    /// The leader may have been elected uncleanly. The high watermark is no guide then, because it lags behind the former leader's.
+    distrusts_leader: bool,
+    /// What a refused truncation waits for.
+    pending: Option<Box<SetAside>>,
+    /// The offsets that were saved for a truncation that has not succeeded yet.
+    saved: Option<Range<Offset>>,
+}
+
+impl SetAsideState {
+    /// A replica that was down or cut off has missed elections, and the metadata do not say whether they were clean.
+    pub(super) fn on_assignment(&mut self, assignment: &Assignment, previous_epoch: LeaderEpoch) {
+        self.distrusts_leader |= assignment.is_recovering || assignment.leader_epoch.0 > previous_epoch.0.saturating_add(1);
+    }
+
+    /// The log is the leader's, or a prefix of it.
+    pub(super) fn on_log_confirmed(&mut self) {
+        self.distrusts_leader = false;
+    }
+
+    pub(super) fn on_truncated(&mut self) {
+        self.saved = None;
+    }
+
+    /// False if records have to be saved first. Those of a mirror are in its source, or are saved by the failback.
+    pub(super) fn allows_truncation(&mut self, log: &PartitionLog, offset: Offset, high_watermark: Offset) -> bool {
+        let may_be_committed = offset < high_watermark || self.distrusts_leader;
+        if may_be_committed && !log.config().mirrored && self.saved != Some(offset..log.log_end_offset()) {
+            self.pending = log.plan_set_aside(offset).map(Box::new);
+        }
+        self.pending.is_none()
+    }
+
+    pub(super) fn take_pending(&mut self) -> Option<SetAside> {
+        self.pending.take().map(|records| *records)
+    }
+}
+
+impl LocalReplica {
+    /// Saves `records`. Returns a token with which to apply the response of the leader in `leader_epoch` again, if that still holds. Blocks.
+    pub(super) fn set_aside(&self, records: SetAside, leader_epoch: LeaderEpoch) -> Option<FetchToken> {
+        let offsets = records.offsets.clone();
+        let saved = bulk::run(bulk::ITEMS_MIN, || records.save());
+        let State { replica, storage, .. } = &mut *self.lock();
+        let is_current = replica.role().leader_epoch() == leader_epoch && storage.log.log_end_offset() == offsets.end;
+        match saved {
+            Ok(folder) => tracing::warn!(
+                "{}-{}: the truncated records are set aside in {}. Read them with `dohle dump-log`, and then delete the folder",
+                self.topic,
+                self.partition.0,
+                folder.display()
+            ),
+            Err(error) => {
+                // Otherwise the log may have been deleted meanwhile.
+                if is_current && !replica.has_stopped_writes() {
+                    storage.on_set_aside_error(error);
+                }
+                return None;
+            }
+        }
+        if !is_current {
+            return None;
+        }
+        storage.set_aside.saved = Some(offsets);
+        replica.next_fetch(&*storage).map(|(position, _)| position.token)
+    }
+}

@@ -1,0 +1,276 @@
+//! The manifest of a log: a checksummed record of its segments, so that recovery can tell a lost file from a deleted one.
+//!
+//! Invariants:
+//!
+//! 1. The names of all listed segments are durable. All but the last are *sealed*: their records are durable, and their sizes final.
+//! 2. The manifest changes before a listed segment is deleted, truncated or replaced.
+//! 3. It counts only beside its guard file, which releases without manifests remove when they open the log.
+//!
+//! `file` stores it, `partition_log/sealing` decides when, and `partition_log/recovery` compares it with the files.
+
+pub(crate) mod file;
+
+use bytes::{Buf, BufMut};
+use dohle_protocol::batch::crc32c;
+use dohle_protocol::id::{LeaderEpoch, Offset, TopicId};
+use uuid::Uuid;
+
+use crate::epoch_cache::EpochCache;
+
+pub use file::{ManifestUpdate, read, remove};
+
+const MAGIC: &[u8; 8] = b"DOHLEMF0";
+
+/// What a log consists of.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Manifest {
+    pub topic_id: TopicId,
+    /// The local log start offset. The directory's checkpoint may have a later one.
+    pub log_start: Offset,
+    /// The records below this offset are durable.
+    pub synced_end: Offset,
+    /// Written at a clean shutdown, so the last entry is complete too.
+    pub is_closed: bool,
+    pub has_producers: bool,
+    pub epochs: EpochCache,
+    /// In the order of their offsets. Empty while the log is being restarted at `log_start`.
+    pub segments: Vec<SegmentEntry>,
+    pub swap: Option<Swap>,
+}
+
+/// One segment in a [`Manifest`]. An unknown value matches any file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SegmentEntry {
+    pub base_offset: Offset,
+    pub size: Option<u64>,
+    /// The CRC-32C of the transaction index. An absent file counts as empty.
+    pub txn_index_crc: Option<u32>,
+    pub indexes: Option<IndexSummary>,
+}
+
+/// What the indexes of a segment are compared with at their first use. Single entries are compared with the log by each lookup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IndexSummary {
+    pub offset_entries: u32,
+    pub time_entries: u32,
+    pub max_timestamp: i64,
+}
+
+/// A cleaned segment that may have replaced the segments from its base offset up to `end`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Swap {
+    pub segment: SegmentEntry,
+    pub end: Offset,
+}
+
+/// Why bytes are not a manifest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ManifestError {
+    #[error("its checksum does not match")]
+    Checksum,
+    #[error("it has an unknown version")]
+    Version,
+    #[error("its content is invalid")]
+    Malformed,
+}
+
+impl Manifest {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = MAGIC.to_vec();
+        out.put_u128(self.topic_id.0.as_u128());
+        out.put_i64(self.log_start.0);
+        out.put_i64(self.synced_end.0);
+        out.put_u8(self.is_closed.into());
+        out.put_u8(self.has_producers.into());
+        out.put_u32(self.epochs.entries().len() as u32);
+        for entry in self.epochs.entries() {
+            out.put_i32(entry.epoch.0);
+            out.put_i64(entry.start_offset.0);
+        }
+        out.put_u32(self.segments.len() as u32);
+        self.segments.iter().for_each(|segment| segment.encode(&mut out));
+        put_optional(&mut out, self.swap, |out, swap| {
+            swap.segment.encode(out);
+            out.put_i64(swap.end.0);
+        });
+        out.put_u32(crc32c(&out));
+        out
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Manifest, ManifestError> {
+        let content = strip_checksum(bytes).ok_or(ManifestError::Checksum)?;
+        let mut input = content.strip_prefix(MAGIC).ok_or(ManifestError::Version)?;
+        let manifest = Manifest::decode_fields(&mut input).ok_or(ManifestError::Malformed)?;
+        let is_valid = input.is_empty() && manifest.segments.is_sorted_by(|one, next| one.base_offset < next.base_offset);
+        is_valid.then_some(manifest).ok_or(ManifestError::Malformed)
+    }
+
+    fn decode_fields(input: &mut &[u8]) -> Option<Manifest> {
+        Some(Manifest {
+            topic_id: TopicId(Uuid::from_u128(input.try_get_u128().ok()?)),
+            log_start: get_offset(input)?,
+            synced_end: get_offset(input)?,
+            is_closed: get_bool(input)?,
+            has_producers: get_bool(input)?,
+            epochs: get_epochs(input)?,
+            segments: (0..input.try_get_u32().ok()?)
+                .map(|_| SegmentEntry::decode(input))
+                .collect::<Option<_>>()?,
+            swap: get_optional(input, |input| {
+                Some(Swap {
+                    segment: SegmentEntry::decode(input)?,
+                    end: get_offset(input)?,
+                })
+            })?,
+        })
+    }
+
+    /// The index of the segment that begins at `base_offset`.
+    pub(crate) fn position(&self, base_offset: Offset) -> Option<usize> {
+        self.segments.binary_search_by_key(&base_offset, |entry| entry.base_offset).ok()
+    }
+}
+
+impl SegmentEntry {
+    /// A segment of which only the name is known.
+    pub(crate) fn named(base_offset: Offset) -> SegmentEntry {
+        SegmentEntry {
+            base_offset,
+            size: None,
+            txn_index_crc: None,
+            indexes: None,
+        }
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.put_i64(self.base_offset.0);
+        put_optional(out, self.size, BufMut::put_u64);
+        put_optional(out, self.txn_index_crc, BufMut::put_u32);
+        put_optional(out, self.indexes, |out, indexes| {
+            out.put_u32(indexes.offset_entries);
+            out.put_u32(indexes.time_entries);
+            out.put_i64(indexes.max_timestamp);
+        });
+    }
+
+    fn decode(input: &mut &[u8]) -> Option<SegmentEntry> {
+        Some(SegmentEntry {
+            base_offset: get_offset(input)?,
+            size: get_optional(input, |input| input.try_get_u64().ok())?,
+            txn_index_crc: get_optional(input, |input| input.try_get_u32().ok())?,
+            indexes: get_optional(input, |input| {
+                Some(IndexSummary {
+                    offset_entries: input.try_get_u32().ok()?,
+                    time_entries: input.try_get_u32().ok()?,
+                    max_timestamp: input.try_get_i64().ok()?,
+                })
+            })?,
+        })
+    }
+}
+
+/// The bytes before the CRC-32C at the end, if they match it.
+pub(crate) fn strip_checksum(bytes: &[u8]) -> Option<&[u8]> {
+    let (content, crc) = bytes.split_last_chunk()?;
+    (crc32c(content) == u32::from_be_bytes(*crc)).then_some(content)
+}
+
+fn put_optional<T>(out: &mut Vec<u8>, value: Option<T>, put: impl FnOnce(&mut Vec<u8>, T)) {
+    out.put_u8(value.is_some().into());
+    if let Some(value) = value {
+        put(out, value);
+    }
+}
+
+fn get_optional<T>(input: &mut &[u8], get: impl FnOnce(&mut &[u8]) -> Option<T>) -> Option<Option<T>> {
+    if get_bool(input)? { get(input).map(Some) } else { Some(None) }
+}
+
+fn get_bool(input: &mut &[u8]) -> Option<bool> {
+    input.try_get_u8().ok().filter(|byte| *byte <= 1).map(|byte| byte == 1)
+}
+
+fn get_offset(input: &mut &[u8]) -> Option<Offset> {
+    input.try_get_i64().ok().filter(|offset| *offset >= 0).map(Offset)
+}
+
+fn get_epochs(input: &mut &[u8]) -> Option<EpochCache> {
+    let mut epochs = EpochCache::default();
+    let count = input.try_get_u32().ok()?;
+    for _ in 0..count {
+        epochs.assign(LeaderEpoch(input.try_get_i32().ok()?), get_offset(input)?);
+    }
+    // The cache drops entries that do not rise.
+    (epochs.entries().len() == count as usize).then_some(epochs)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
+
+    use super::*;
+
+    type EntryFields = (Option<u64>, Option<u32>, Option<(u32, u32, i64)>);
+
+    fn entry((base_offset, (size, txn_index_crc, indexes)): (i64, EntryFields)) -> SegmentEntry {
+        SegmentEntry {
+            base_offset: Offset(base_offset),
+            size,
+            txn_index_crc,
+            indexes: indexes.map(|(offset_entries, time_entries, max_timestamp)| IndexSummary {
+                offset_entries,
+                time_entries,
+                max_timestamp,
+            }),
+        }
+    }
+
+    prop_compose! {
+        fn manifests()(
+            (id, is_closed, has_producers) in any::<(u128, bool, bool)>(),
+            (start, end) in (0..i64::MAX, 0..i64::MAX),
+            starts in vec((0..i32::MAX, 0..i64::MAX), 0..8),
+            segments in btree_map(0..i64::MAX, any::<EntryFields>(), 0..8),
+            swap in any::<Option<EntryFields>>(),
+        ) -> Manifest {
+            let mut epochs = EpochCache::default();
+            for (epoch, offset) in starts {
+                epochs.assign(LeaderEpoch(epoch), Offset(offset));
+            }
+            Manifest {
+                topic_id: TopicId(Uuid::from_u128(id)),
+                log_start: Offset(start),
+                synced_end: Offset(end),
+                is_closed,
+                has_producers,
+                epochs,
+                segments: segments.into_iter().map(entry).collect(),
+                swap: swap.map(|fields| Swap { segment: entry((start, fields)), end: Offset(end) }),
+            }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_manifest_is_read_back_unless_it_is_cut_or_a_bit_flips(manifest in manifests(), at in any::<usize>()) {
+            let mut bytes = manifest.encode();
+            prop_assert_eq!(Manifest::decode(&bytes), Ok(manifest));
+            let position = at / 8 % bytes.len();
+            prop_assert!(Manifest::decode(&bytes[..position]).is_err());
+            bytes[position] ^= 1 << (at % 8);
+            prop_assert_eq!(Manifest::decode(&bytes), Err(ManifestError::Checksum));
+        }
+
+        #[test]
+        fn other_content_with_a_valid_checksum_is_refused_or_read_exactly(manifest in manifests(), (at, byte) in any::<(usize, u8)>()) {
+            let mut bytes = strip_checksum(&manifest.encode()).unwrap().to_vec();
+            let position = at % bytes.len();
+            bytes[position] = byte;
+            bytes.put_u32(crc32c(&bytes));
+            if let Ok(decoded) = Manifest::decode(&bytes) {
+                prop_assert_eq!(decoded.encode(), bytes);
+            }
+        }
+    }
+}

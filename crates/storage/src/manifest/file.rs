@@ -1,0 +1,272 @@
+//! Reads and replaces the manifest file of a log.
+//!
+//! Updates are made under the log's lock, and most are written without it. They are numbered, so that none replaces a later one.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread;
+
+use dohle_protocol::id::Offset;
+use parking_lot::Mutex;
+
+use super::Manifest;
+use crate::disk::{self, Disk, DiskFile};
+use crate::file_name::{CLOSED_MANIFEST, MANIFEST, MANIFEST_GUARD};
+use crate::limits;
+use crate::partition_dir::PartitionDir;
+use crate::sync_target::{SyncError, unless_deleted};
+
+/// What a log knows about its manifest file.
+#[derive(Debug, Default)]
+pub(crate) struct ManifestFile {
+    progress: Arc<Mutex<Progress>>,
+    /// The number of the latest update.
+    latest: u64,
+    /// Set while the next sync has to write the manifest. Updates up to this number lack a change.
+    outdated_through: Option<u64>,
+    /// No manifest that is or may get on the disk says anything about the records from here on.
+    covered_end: Offset,
+    /// The checksum of the manifest with which the log was opened, until the first update.
+    opened_crc: Option<[u8; 4]>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The number of the update that is in the file.
+    installed: u64,
+    /// The number of the latest durable update, and the base offset of its first segment.
+    durable: Option<(u64, Offset)>,
+    /// The folder has been renamed, and its old name may be another log's.
+    is_retired: bool,
+}
+
+/// A new manifest for a log, which can be written without the log's lock.
+#[derive(Debug)]
+#[must_use = "nothing is written before the commit"]
+pub struct ManifestUpdate {
+    progress: Arc<Mutex<Progress>>,
+    dir: PartitionDir,
+    number: u64,
+    first_offset: Offset,
+    content: Vec<u8>,
+    /// Files that have to be durable first.
+    pub(crate) files: Vec<Arc<dyn DiskFile>>,
+    /// Whether the folder has names that have to be durable first.
+    pub(crate) has_new_names: bool,
+}
+
+impl ManifestFile {
+    pub(crate) fn absent() -> ManifestFile {
+        ManifestFile {
+            outdated_through: Some(0),
+            ..ManifestFile::default()
+        }
+    }
+
+    pub(crate) fn holding(manifest: &Manifest) -> ManifestFile {
+        let file = ManifestFile {
+            covered_end: covered_end(manifest),
+            opened_crc: manifest.encode().last_chunk().copied(),
+            ..ManifestFile::default()
+        };
+        file.progress.lock().durable = Some((0, Offset::ZERO));
+        file
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.progress.lock().durable.is_some()
+    }
+
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.outdated_through.is_some()
+    }
+
+    pub(crate) fn mark_outdated(&mut self) {
+        self.outdated_through = Some(self.latest);
+    }
+
+    /// Whether a truncation to `offset` would contradict the manifest.
+    pub(crate) fn covers(&self, offset: Offset) -> bool {
+        offset < self.covered_end
+    }
+
+    /// Whether no segment below `offset` is listed, now or after a crash.
+    pub(crate) fn has_dropped_before(&self, offset: Offset) -> bool {
+        let durable = self.progress.lock().durable;
+        durable.is_some_and(|(number, first_offset)| number == self.latest && first_offset >= offset)
+    }
+
+    pub(crate) fn update(&mut self, dir: &PartitionDir, manifest: &Manifest) -> ManifestUpdate {
+        self.latest += 1;
+        if self.is_outdated() {
+            // This update may supersede that of a running sync, and seal less.
+            self.outdated_through = Some(self.latest - 1);
+        }
+        self.covered_end = self.covered_end.max(covered_end(manifest));
+        self.opened_crc = None;
+        ManifestUpdate {
+            progress: Arc::clone(&self.progress),
+            dir: dir.clone(),
+            number: self.latest,
+            first_offset: manifest.segments.first().map_or(Offset::ZERO, |first| first.base_offset),
+            content: manifest.encode(),
+            files: Vec::new(),
+            has_new_names: true,
+        }
+    }
+
+    /// A sync of the whole log has written `update`.
+    pub(crate) fn on_synced(&mut self, update: &ManifestUpdate) {
+        self.outdated_through.take_if(|through| *through < update.number);
+    }
+
+    /// The latest update, which holds `manifest`, is durable.
+    pub(crate) fn on_committed(&mut self, manifest: &Manifest) {
+        self.covered_end = covered_end(manifest);
+    }
+
+    /// Removes a manifest that cannot be replaced. Until the next sync, a start would import the files as they are.
+    pub(crate) fn withdraw(&mut self, dir: &PartitionDir) -> io::Result<()> {
+        self.retire();
+        self.progress.lock().durable = None;
+        self.opened_crc = None;
+        remove(&**dir.disk(), dir.path())?;
+        dir.sync()
+    }
+
+    /// Cancels the updates that have not been written yet.
+    pub(crate) fn retire(&mut self) {
+        let old = std::mem::take(&mut self.progress);
+        let mut old = old.lock();
+        old.is_retired = true;
+        self.progress.lock().durable = old.durable;
+        self.mark_outdated();
+    }
+
+    /// Writes the manifest of a closed log beside the current one, unless they are equal. See [`install_closed`].
+    pub(crate) fn stage_closed(&mut self, dir: &PartitionDir, manifest: &Manifest) -> io::Result<()> {
+        let content = manifest.encode();
+        if content.last_chunk() == self.opened_crc.as_ref() {
+            return Ok(());
+        }
+        self.retire();
+        self.outdated_through = None;
+        let path = dir.path().join(CLOSED_MANIFEST);
+        let written = dir.disk().write(&path, &content);
+        written.inspect_err(|_| disk::remove_unneeded(&**dir.disk(), &path))
+    }
+}
+
+fn covered_end(manifest: &Manifest) -> Offset {
+    manifest.synced_end.max(manifest.log_start)
+}
+
+impl ManifestUpdate {
+    /// Makes this manifest, or a later one, durable. Blocks.
+    pub fn commit(&self) -> Result<(), SyncError> {
+        let sync_dir = || unless_deleted(self.dir.sync()).map_err(SyncError::of_sync);
+        for file in &self.files {
+            unless_deleted(file.sync_data()).map_err(SyncError::of_sync)?;
+        }
+        self.stage()?;
+        let installed = unless_deleted(self.dir.disk().file(self.staged_path()).sync_data())
+            .map_err(SyncError::of_write)
+            .and_then(|_| if self.has_new_names { sync_dir() } else { Ok(None) })
+            .and_then(|_| self.install());
+        installed.inspect_err(|_| self.discard())?;
+        sync_dir()?;
+        self.on_durable();
+        Ok(())
+    }
+
+    /// Writes the manifest under a temporary name.
+    pub(crate) fn stage(&self) -> Result<(), SyncError> {
+        let staged = self.unless_retired(|_| self.dir.disk().write(&self.staged_path(), &self.content));
+        staged.inspect_err(|_| self.discard())
+    }
+
+    /// Gives the staged manifest its name. It is durable by now, and so is all that it lists.
+    pub(crate) fn install(&self) -> Result<(), SyncError> {
+        self.unless_retired(|progress| {
+            let disk = self.dir.disk();
+            if progress.installed > self.number {
+                disk::remove_unneeded(&**disk, &self.staged_path());
+            } else {
+                disk.rename(&self.staged_path(), &self.dir.path().join(MANIFEST))?;
+                progress.installed = self.number;
+            }
+            match progress.durable {
+                Some(_) => Ok(()),
+                None => disk.create_file(&self.dir.path().join(MANIFEST_GUARD)),
+            }
+        })
+    }
+
+    /// The folder has been synced after [`ManifestUpdate::install`].
+    pub(crate) fn on_durable(&self) {
+        let mut progress = self.progress.lock();
+        progress.durable = progress.durable.max(Some((self.number, self.first_offset)));
+    }
+
+    /// Removes the staged file after a failure. Otherwise the next start does.
+    pub(crate) fn discard(&self) {
+        let _ = self.unless_retired(|_| self.dir.disk().remove_file(&self.staged_path()));
+    }
+
+    fn unless_retired(&self, write: impl FnOnce(&mut Progress) -> io::Result<()>) -> Result<(), SyncError> {
+        let mut progress = self.progress.lock();
+        if progress.is_retired {
+            return Ok(());
+        }
+        unless_deleted(write(&mut progress)).map(drop).map_err(SyncError::of_write)
+    }
+
+    fn staged_path(&self) -> PathBuf {
+        self.dir.path().join(format!("{MANIFEST}.{}.tmp", self.number))
+    }
+}
+
+/// The manifest of the log in `dir`, if it has one that counts.
+pub fn read(disk: &dyn Disk, dir: &Path) -> Option<Manifest> {
+    is_guarded(disk, dir).then(|| read_guarded(disk, dir).ok())?
+}
+
+/// Reads a manifest whose guard is known to exist.
+pub(crate) fn read_guarded(disk: &dyn Disk, dir: &Path) -> io::Result<Manifest> {
+    Manifest::decode(&disk.read(&dir.join(MANIFEST))?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
+
+/// Whether the log was last opened by a release that keeps its manifest up to date.
+pub(crate) fn is_guarded(disk: &dyn Disk, dir: &Path) -> bool {
+    matches!(disk.len(&dir.join(MANIFEST_GUARD)), Ok(Some(_)))
+}
+
+/// Removes the manifest of the log in `dir`, so that other programs may change the log. The caller makes that durable.
+pub fn remove(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    for name in [CLOSED_MANIFEST, MANIFEST_GUARD, MANIFEST] {
+        unless_deleted(disk.remove_file(&dir.join(name)))?;
+    }
+    Ok(())
+}
+
+/// Gives the manifest of a closed log its name, once the file system has been synced. That saves a sync for each log.
+pub(crate) fn install_closed(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    disk.rename(&dir.join(CLOSED_MANIFEST), &dir.join(MANIFEST))?;
+    disk.create_file(&dir.join(MANIFEST_GUARD))
+}
+
+/// Like [`install_closed`] for many logs at a time: each rename frees a block, for which some file systems wait on the disk.
+pub(crate) fn install_all_closed(disk: &dyn Disk, dirs: &[PathBuf]) -> io::Result<()> {
+    let queue = Mutex::new(dirs.iter());
+    let work = || std::iter::from_fn(|| queue.lock().next()).try_for_each(|dir| install_closed(disk, dir));
+    let helpers_max = if disk.scheduler().is_some() { 0 } else { limits::SYNC_THREADS_MAX };
+    thread::scope(|scope| {
+        let helpers = 0..(dirs.len() / limits::SYNCFS_FROM_LOGS).min(helpers_max);
+        let helpers = Vec::from_iter(helpers.filter_map(|_| thread::Builder::new().spawn_scoped(scope, work).ok()));
+        work()?;
+        helpers
+            .into_iter()
+            .try_for_each(|helper| helper.join().expect("a rename does not panic"))
+    })
+}

@@ -1,0 +1,127 @@
+//! Keeps the log's [manifest](crate::manifest) up to date: after new segments are durable, and before listed ones change.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use dohle_protocol::id::Offset;
+
+use super::{LogError, PartitionLog};
+use crate::manifest::{Manifest, ManifestUpdate, SegmentEntry};
+use crate::sync_target::SyncError;
+use crate::trouble::Trouble;
+use crate::{disk, file_name, segment_list};
+
+impl PartitionLog {
+    /// Whether a sync would write the manifest. A log that never had a record needs none.
+    pub fn has_outdated_manifest(&self) -> bool {
+        self.manifest.is_outdated() && self.log_end > Offset::ZERO
+    }
+
+    /// Whether a sync has nothing to do.
+    pub(super) fn is_synced(&self) -> bool {
+        self.durability.is_complete(self.log_end) && !self.has_outdated_manifest()
+    }
+
+    /// The manifest of a log that consists of the segments in `kept`, and is durable below `synced`.
+    pub(super) fn describe(&self, kept: Range<usize>, synced: Offset) -> Manifest {
+        let segments = &self.segments[kept];
+        let (sealed, unsealed) = segments.split_at(segment_list::segment_of(segments, synced));
+        let last = SegmentEntry::named(unsealed[0].base_offset());
+        Manifest {
+            topic_id: self.identity.topic_id,
+            log_start: self.log_start,
+            synced_end: synced.max(last.base_offset),
+            is_closed: false,
+            has_producers: !self.producers().is_empty(),
+            epochs: self.epochs.clone(),
+            segments: sealed.iter().map(|segment| segment.entry()).chain([last]).collect(),
+            swap: self.cleaning.announced,
+        }
+    }
+
+    /// The manifest of what is durable now, without the segments before the one at `first`.
+    pub(super) fn describe_from(&self, first: usize) -> Manifest {
+        self.describe(first..self.segments.len(), self.durability.synced())
+    }
+
+    /// The update for a sync of the whole log, if it needs one.
+    pub(super) fn manifest_for_sync(&mut self) -> Option<ManifestUpdate> {
+        let manifest = self
+            .has_outdated_manifest()
+            .then(|| self.describe(0..self.segments.len(), self.log_end))?;
+        let mut update = self.manifest.update(&self.dir, &manifest);
+        // The sync has done that before, if it knows of any.
+        update.has_new_names = self.durability.are_names_synced();
+        Some(update)
+    }
+
+    /// An update that does not wait for unsynced records.
+    pub(super) fn prepare_manifest(&mut self, manifest: &Manifest) -> ManifestUpdate {
+        let mut update = self.manifest.update(&self.dir, manifest);
+        if let Some(first) = manifest
+            .segments
+            .first()
+            .filter(|first| first.base_offset > self.segments.first_offset())
+        {
+            // Nothing else will have the producers of the deleted records.
+            update
+                .files
+                .push(self.dir.disk().file(self.dir.file(first.base_offset, file_name::SNAPSHOT)));
+        }
+        if let [.., sealed, _] = &manifest.segments[..]
+            && self.has_unsynced_truncation()
+        {
+            let segment = &self.segments[segment_list::segment_of(&self.segments, sealed.base_offset)];
+            update.files.push(Arc::clone(segment.log().stored()));
+        }
+        update.has_new_names = !manifest.segments.is_empty() && (self.manifest.is_outdated() || !self.durability.are_names_synced());
+        update
+    }
+
+    /// Replaces the manifest durably. On a full disk it is withdrawn instead, because only deletions can free space. Blocks.
+    pub(super) fn commit_manifest(&mut self, manifest: &Manifest) -> Result<(), LogError> {
+        const ACTION: &str = "writing the manifest of";
+        let committed = match self.prepare_manifest(manifest).commit() {
+            Err(SyncError::Postponed(error)) if Trouble::of(&error) == Some(Trouble::Room) => self.withdraw_manifest(),
+            committed => committed,
+        };
+        match committed {
+            Ok(()) => {
+                self.manifest.on_committed(manifest);
+                Ok(())
+            }
+            Err(SyncError::Postponed(source)) => {
+                self.manifest.mark_outdated();
+                Err(self.error(ACTION, source))
+            }
+            // Only the text is kept, so that no caller takes the error for a transient one.
+            Err(SyncError::Failed(source)) => Err(self.torn_by(ACTION, io::Error::other(source.to_string()))),
+        }
+    }
+
+    fn withdraw_manifest(&mut self) -> Result<(), SyncError> {
+        if !self.durability.are_epochs_synced() {
+            // An import would believe the outdated checkpoint. Unknown epochs are safe.
+            disk::remove_unneeded(&**self.dir.disk(), &self.epoch_checkpoint().0);
+        }
+        self.manifest.withdraw(&self.dir).map_err(SyncError::of_sync)
+    }
+
+    /// Describes all files of a log that is being closed, for a start without recovery.
+    pub(super) fn close_manifest(&mut self) -> io::Result<()> {
+        if self.log_end == Offset::ZERO && !self.manifest.exists() {
+            return Ok(());
+        }
+        let manifest = Manifest {
+            is_closed: true,
+            segments: self.segments.iter().map(|segment| segment.entry()).collect(),
+            ..self.describe(0..self.segments.len(), self.log_end)
+        };
+        match self.manifest.stage_closed(&self.dir, &manifest) {
+            // The next start recovers the log from its previous manifest.
+            Err(error) if Trouble::of(&error) == Some(Trouble::Room) => Ok(()),
+            staged => staged,
+        }
+    }
+}

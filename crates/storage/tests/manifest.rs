@@ -1,0 +1,239 @@
+//! A log whose files differ from its manifest, or whose manifest is lost or stale.
+
+use std::path::{Path, PathBuf};
+
+use dohle_protocol::id::{BrokerId, Offset};
+use dohle_storage::disk::Operation;
+use dohle_storage::file_name::{MANIFEST, MANIFEST_GUARD};
+use dohle_storage::{Disk, FaultyDisk, LogDir, LogPositions, OpenState, PartitionLog, RepairNeed};
+
+use crate::fixture::*;
+
+const START: Offset = Offset(4);
+const END: Offset = Offset(120);
+
+fn open_dir(disk: &FaultyDisk) -> LogDir {
+    LogDir::open(arc(disk), Path::new("data"), "cluster", BrokerId(1)).unwrap()
+}
+
+fn start(disk: &FaultyDisk) -> (LogDir, PartitionLog) {
+    let mut dir = open_dir(disk);
+    let state = dir.take_logs().first().map(|found| found.open_state);
+    (dir, open_with(&arc(disk), small(), state.unwrap_or_default()))
+}
+
+/// Returns the disk after a clean shutdown, or after a sync and a power cut.
+fn stop(disk: &FaultyDisk, (dir, mut log): (LogDir, PartitionLog), is_clean: bool) -> FaultyDisk {
+    if is_clean {
+        log.close_clean().unwrap();
+        dir.mark_clean_shutdown(1).unwrap();
+    } else {
+        log.sync().unwrap();
+    }
+    let positions = LogPositions {
+        topic: identity().topic,
+        partition: identity().partition,
+        recovery_point: log.log_end_offset(),
+        log_start: log.log_start_offset(),
+        high_watermark: log.log_end_offset(),
+        cleaned_to: None,
+    };
+    dir.write_checkpoints(&[positions]).unwrap();
+    disk.crash_keeping(|_| false)
+}
+
+/// Several segments with three epochs, and committed and aborted transactions.
+fn stopped(is_clean: bool) -> FaultyDisk {
+    let disk = FaultyDisk::new();
+    let (dir, mut log) = start(&disk);
+    for n in 0..27 {
+        append(&mut log, transactional_batch(1, 3 * n, 3));
+        append_marker(&mut log, 1, n % 3 == 0);
+    }
+    for epoch in [1, 2] {
+        log.append_as_leader(batch(6, 10, NOW_MS), context(epoch)).unwrap();
+    }
+    log.delete_records_before(START);
+    assert!(log.segment_count() > 3 && log.log_end_offset() == END);
+    stop(&disk, (dir, log), is_clean)
+}
+
+/// All that readers, producers and followers can learn from an undamaged log.
+fn content(log: &PartitionLog) -> impl PartialEq + std::fmt::Debug + use<> {
+    assert!(!log.has_damage() && log.lost_end().is_none());
+    let view = log.read_view();
+    let offsets = read_offsets(&view, log.log_start_offset().0);
+    let aborted = view.aborted_transactions(START, END);
+    (
+        offsets,
+        aborted,
+        log.epochs().clone(),
+        log.producers().to_snapshot(),
+        log.segment_summaries(NOW_MS).unwrap(),
+    )
+}
+
+fn remove_segment(disk: &FaultyDisk, name: &str) {
+    for file in files(disk, "").iter().filter(|file| file.starts_with(&name[..20])) {
+        disk.remove_file(&path(file)).unwrap();
+    }
+}
+
+#[test]
+fn damage_to_any_file_but_a_segment_changes_nothing() {
+    let damages: [fn(&FaultyDisk, &Path); 4] = [
+        |disk, path| disk.remove_file(path).unwrap(),
+        |disk, path| disk.tamper(path, Vec::clear),
+        |disk, path| disk.tamper(path, |bytes| bytes.truncate(bytes.len().saturating_sub(34))),
+        |disk, path| disk.tamper(path, |bytes| bytes.iter_mut().rev().skip(1).take(1).for_each(|byte| *byte ^= 1)),
+    ];
+    for is_clean in [true, false] {
+        let intact = stopped(is_clean);
+        let expected = content(&start(&intact.crash(0)).1);
+        let derived = files(&intact, "").into_iter().filter(|name| !name.ends_with(".log"));
+        let checkpoints = ["data/log-start-offset-checkpoint", "data/dohle.log-starts"].map(PathBuf::from);
+        for file in derived.map(|name| path(&name)).chain(checkpoints) {
+            for (kind, damage) in damages.iter().enumerate() {
+                let mut disk = intact.crash(0);
+                damage(&disk, &file);
+                for _ in 0..2 {
+                    let running = start(&disk);
+                    assert_eq!(content(&running.1), expected, "damage {kind} of {file:?}, clean: {is_clean}");
+                    disk = stop(&disk, running, is_clean);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn all_derived_files_are_rebuilt_with_and_without_a_manifest() {
+    let removals: [&[&str]; 4] = [
+        &["index", "snapshot", "checkpoint"],
+        &["snapshot"],
+        &["index", MANIFEST_GUARD],
+        &["txnindex", MANIFEST],
+    ];
+    for suffixes in removals {
+        let disk = stopped(true);
+        let expected = content(&start(&disk.crash(0)).1);
+        for name in suffixes.iter().flat_map(|suffix| files(&disk, suffix)) {
+            disk.remove_file(&path(&name)).unwrap();
+        }
+        assert_eq!(content(&start(&disk).1), expected, "{suffixes:?}");
+    }
+}
+
+#[test]
+fn any_lost_segments_are_reported_at_every_start_and_the_log_start_stays() {
+    for (is_clean, has_manifest) in [(true, true), (false, true), (true, false), (false, false)] {
+        let intact = stopped(is_clean);
+        let names = files(&intact, ".log");
+        for lost in 1..1 << names.len() {
+            let mut disk = intact.crash(0);
+            let removed = names.iter().enumerate().filter(|(at, _)| lost & (1 << at) != 0);
+            removed.for_each(|(_, name)| remove_segment(&disk, name));
+            if !has_manifest {
+                disk.remove_file(&path(MANIFEST)).unwrap();
+            }
+            for _ in 0..2 {
+                let (dir, log) = start(&disk);
+                let case = format!("{lost:b}, clean: {is_clean}, manifest: {has_manifest}");
+                assert_eq!(log.log_start_offset(), START, "{case}");
+                assert_eq!(log.lost_end().is_some(), lost >> (names.len() - 1) == 1, "{case}");
+                assert!(log.has_damage() || log.lost_end().is_some(), "{case}");
+                for offset in START.0..log.log_end_offset().0 {
+                    match log.read_view().read(everything(Offset(offset))) {
+                        Ok(read) => assert!((read.first_offset.0..read.next_offset.0).contains(&offset), "{case}"),
+                        Err(_) => assert!(log.first_missing().is_some(), "{case}"),
+                    }
+                }
+                disk = stop(&disk, (dir, log), is_clean);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_segment_of_another_size_is_damage_until_it_is_restored_or_its_records_are_deleted() {
+    let intact = stopped(true);
+    let first = path(&files(&intact, ".log")[0]);
+    let bytes = intact.read(&first).unwrap();
+    for size in [0, transactional_batch(1, 0, 3).len(), bytes.len() - 1, bytes.len() + 1] {
+        let disk = intact.crash(0);
+        disk.tamper(&first, |bytes| bytes.resize(size, 0));
+        let (dir, mut log) = start(&disk);
+        assert!(log.has_damage() && matches!(log.read_view().repair_need(), Ok(RepairNeed::Copy)));
+        assert_eq!(log.apply_retention(NOW_MS, END).unwrap(), 0, "other replicas have the records");
+        let disk = stop(&disk, (dir, log), true);
+        let (_, mut log) = start(&disk.crash(0));
+        assert!(log.has_damage());
+        log.delete_records_before(Offset(60));
+        assert!(!log.has_damage() && log.apply_retention(NOW_MS, END).unwrap() > 0);
+        disk.replace(&first, &bytes).unwrap();
+        assert_eq!(content(&start(&disk).1), content(&start(&intact.crash(0)).1));
+    }
+}
+
+#[test]
+fn a_truncation_into_a_lost_segment_ends_before_the_loss() {
+    let disk = stopped(true);
+    remove_segment(&disk, &files(&disk, ".log")[1]);
+    let (dir, mut log) = start(&disk);
+    let missing = log.first_missing().unwrap();
+    assert_eq!(log.truncate_to(missing.end).unwrap(), missing.start);
+    assert_eq!(append(&mut log, batch(1, 1, NOW_MS)), missing.start.0);
+    let expected = content(&log);
+    assert_eq!(content(&start(&stop(&disk, (dir, log), false)).1), expected);
+}
+
+#[test]
+fn the_manifest_does_not_count_after_an_older_release_has_opened_the_log() {
+    for is_clean in [true, false] {
+        let mut disk = stopped(is_clean);
+        files(&disk, ".tmp").iter().for_each(|name| disk.remove_file(&path(name)).unwrap());
+        remove_segment(&disk, &files(&disk, ".log")[0]);
+        disk.replace(Path::new("data/log-start-offset-checkpoint"), b"0\n1\ntopic 0 60\n")
+            .unwrap();
+        for _ in 0..2 {
+            let (_, mut log) = start(&disk);
+            assert_eq!((log.log_start_offset().0, log.log_end_offset(), log.has_damage()), (60, END, false));
+            log.sync().unwrap();
+            disk = disk.crash_keeping(|_| false);
+            assert_eq!(files(&disk, ".tmp"), [MANIFEST_GUARD]);
+        }
+    }
+}
+
+#[test]
+fn a_sync_that_a_deletion_overtakes_does_not_list_the_deleted_segments_again() {
+    let disk = stopped(true);
+    let (_, mut log) = start(&disk);
+    log.roll(NOW_MS).unwrap();
+    let overtaken = log.take_sync_target().unwrap();
+    log.delete_records_before(Offset(60));
+    log.prepare_retention(NOW_MS, END).unwrap().commit().unwrap();
+    let syncs = disk.count(Operation::Sync);
+    assert!(log.apply_retention(NOW_MS, END).unwrap() > 0);
+    assert_eq!(disk.count(Operation::Sync), syncs, "a prepared deletion does not wait for the disk");
+    overtaken.sync(&disk).unwrap();
+    log.on_synced(&overtaken);
+    let (_, log) = start(&disk.crash_keeping(|_| true));
+    assert!(!log.has_damage() && log.log_start_offset() > START);
+}
+
+#[test]
+fn a_log_that_ends_below_its_start_restarts_there() {
+    let disk = stopped(false);
+    for log_start in [Some(Offset(200)), None] {
+        let log = open_with(
+            &arc(&disk),
+            small(),
+            OpenState {
+                log_start,
+                ..OpenState::default()
+            },
+        );
+        assert_eq!((log.log_start_offset().0, log.log_end_offset().0, log.lost_end()), (200, 200, None));
+    }
+}
