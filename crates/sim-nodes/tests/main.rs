@@ -7,6 +7,7 @@ mod can_stop;
 mod clients;
 mod durability;
 mod log_start;
+mod lost_files;
 mod mirror;
 mod recovery;
 mod replication;

@@ -1,0 +1,88 @@
+//! A replica that has lost files is repaired, and costs the others nothing.
+
+use std::path::Path;
+
+use dohle_sim_nodes::{Cluster, DATA_DIR, simulate, wait_until};
+use dohle_storage::Disk;
+
+/// Node 1 is the controller, and the brokers begin at 2.
+fn with_brokers(count: usize) -> Cluster {
+    let builder = Cluster::builder(count + 1).controllers(1).brokers(count);
+    builder.set("min.insync.replicas", "1").start()
+}
+
+/// The leader stops last, loses these of its three segments, and returns first.
+fn leader_loses(lost: &'static [usize]) {
+    simulate(move || {
+        let cluster = with_brokers(2);
+        let partition = cluster.topic("t").on(&[2, 3]).set("segment.bytes", "1048576").create();
+        let values = ["a", "b", "c"].map(|letter| letter.repeat(600_000));
+        values.iter().for_each(|value| partition.write([value]));
+        cluster.stop(3);
+        cluster.stop(2);
+        let segments = partition.files(2, ".log");
+        lost.iter().for_each(|at| cluster.disk(2).remove_file(&segments[*at]).unwrap());
+        cluster.restart(2);
+        cluster.restart(3);
+        let sizes = |id| Vec::from_iter(segments.iter().map(|path| cluster.disk(id).len(path).unwrap()));
+        wait_until("the log is repaired", || sizes(2) == sizes(3));
+        partition.wait_for_isr(&[2, 3]);
+        assert!(cluster.log(2).contains("has lost records"));
+        cluster.stop(3);
+        assert!(partition.read() == values);
+    });
+}
+
+#[test]
+fn a_leader_without_its_first_segment_does_not_raise_the_log_start() {
+    leader_loses(&[0]);
+}
+
+#[test]
+fn a_leader_without_its_last_segment_makes_nobody_truncate() {
+    leader_loses(&[2]);
+}
+
+#[test]
+fn a_leader_without_any_segment_makes_nobody_truncate() {
+    leader_loses(&[0, 1, 2]);
+}
+
+#[test]
+fn a_recreated_topic_does_not_get_a_log_that_has_lost_its_topic_id() {
+    simulate(|| {
+        let cluster = with_brokers(2);
+        cluster.topic("t").on(&[2, 3]).create().write(0..10);
+        cluster.crash(2);
+        cluster
+            .disk(2)
+            .tamper(&Path::new(DATA_DIR).join("t-0/partition.metadata"), Vec::clear);
+        cluster.dohle("topics --delete --topic t").success();
+        let partition = cluster.topic("t").on(&[3, 2]).create();
+        partition.write(100..120);
+        cluster.restart(2);
+        partition.wait_for_isr(&[2, 3]);
+        cluster.stop(3);
+        assert_eq!(partition.read_numbers(), Vec::from_iter(100..120));
+    });
+}
+
+#[test]
+fn a_killed_replica_sets_its_records_aside_after_the_others_have_recovered() {
+    simulate(|| {
+        let cluster = with_brokers(3);
+        let partition = cluster.topic("t").on(&[2, 3, 4]).create();
+        partition.write(0..50);
+        cluster.stop(3);
+        cluster.stop(4);
+        partition.write(50..100);
+        cluster.crash(2);
+        cluster.restart(3);
+        cluster.restart(4);
+        cluster.dohle("cluster unregister --id 2").success();
+        partition.wait_for_isr(&[3, 4]);
+        cluster.restart(2);
+        partition.wait_for_isr(&[2, 3, 4]);
+        assert!(cluster.log(2).contains("set-aside/t-0/truncated-50-99."));
+    });
+}
