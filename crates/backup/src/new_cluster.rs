@@ -51,6 +51,9 @@ impl NewCluster {
                 | MetadataRecord::BrokerMarks(_)
                 | MetadataRecord::BalancerMove(_)
                 | MetadataRecord::BalancerJob(_)
+                | MetadataRecord::BalancerNote(_)
+                | MetadataRecord::DirectoryDrain(_)
+                | MetadataRecord::BalancerEvent(_)
                 | MetadataRecord::TierPointer(_)
                 | MetadataRecord::TierOwner(_) => {}
                 // A tiered partition starts where its pointer says, and the others start empty.

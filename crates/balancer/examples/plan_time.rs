@@ -20,6 +20,7 @@ fn cluster(brokers: usize, replicas: usize) -> Cluster {
         state: if at % 100 == 1 { BrokerState::Lost } else { BrokerState::Ready },
         is_draining: at % 100 == 50,
         disks: vec![Disk::new("/data".to_owned(), 4 << 40, 4 << 40)],
+        ..Broker::default()
     };
     let (mut cluster, mut topic) = (Cluster::new((0..brokers).map(broker).collect()), Arc::from(""));
     for at in 0..replicas / RACKS {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::limits::{DISK_HYSTERESIS, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_DIVISOR, DISK_SHARE_MAX};
+use crate::limits::{DISK_HYSTERESIS, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_DIVISOR, DISK_SHARE_MAX, GROWTH_PERIODS, HEADROOM_FACTOR};
 
 #[derive(Debug, Clone)]
 pub struct Cluster {
@@ -12,6 +12,8 @@ pub struct Cluster {
     pub partitions: Vec<Partition>,
     /// The used share above which a disk is too full.
     pub disk_limit: f64,
+    /// Whether all partitions are spread over the racks, or only those that healing has crowded.
+    pub repairs_all_racks: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -21,11 +23,15 @@ pub struct Broker {
     pub state: BrokerState,
     pub is_draining: bool,
     pub disks: Vec<Disk>,
+    /// A copy to it has stalled recently, so it gets only replicas that must move and fit nowhere else.
+    pub has_stalled: bool,
+    /// The working brokers to or from which its link is broken.
+    pub cut_from: Vec<usize>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum BrokerState {
-    /// In service, with a current report.
+    /// In service, with a current report, and connected to the others.
     Ready,
     /// Takes no replicas for now, but is expected back.
     #[default]
@@ -46,7 +52,14 @@ pub struct Disk {
     /// Logs that await deletion. `final_bytes` leaves them out, so it is too low once their removal has begun.
     pub deleting_bytes: i64,
     pub replicas: usize,
+    /// The final size of its replicas.
+    pub log_bytes: i64,
+    /// The sum of [`Partition::growth_bytes`] over its replicas.
+    pub growth_bytes: i64,
     pub is_cordoned: bool,
+    pub is_draining: bool,
+    /// It rejects writes.
+    pub is_full: bool,
     pub needs_relief: bool,
 }
 
@@ -58,12 +71,25 @@ pub struct Partition {
     pub replicas: Vec<Replica>,
     /// `None` if no in-sync replica has reported its size. Such a partition does not move.
     pub bytes: Option<i64>,
+    /// By how much it has grown in about the last node timeout.
+    pub growth_bytes: i64,
     pub kib_per_second: i64,
+    /// The part of its traffic that is more than a burst.
+    pub sustained_kib_per_second: i64,
+    pub min_isr: usize,
     pub has_leader: bool,
     /// Somebody else is moving it, so it does not move.
     pub is_pinned: bool,
     /// It moves only for urgent reasons, for example because an operator has just placed it.
     pub is_held: bool,
+    /// Only its lost and drained replicas move.
+    pub is_excluded: bool,
+    /// Healing has put its replicas into fewer racks.
+    pub is_crowded: bool,
+    /// The topic's `leader.preferred.racks`.
+    pub leader_racks: Arc<[String]>,
+    /// The brokers that could rebuild their offline replica on another disk.
+    pub rebuildable_on: Vec<usize>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -102,6 +128,7 @@ impl Cluster {
             brokers,
             partitions: Vec::new(),
             disk_limit: DISK_SHARE_MAX,
+            repairs_all_racks: true,
         }
     }
 
@@ -148,9 +175,20 @@ impl Cluster {
                 replica.state = ReplicaState::Arriving;
             }
             disks[at].final_bytes += stored;
+            disks[at].log_bytes += stored;
+            disks[at].growth_bytes += partition.growth_bytes;
             disks[at].receive(missing);
         }
         self.partitions.push(partition);
+    }
+
+    pub(crate) fn drain_disk(&mut self, id: i32, path: &str) {
+        let disks = self
+            .brokers
+            .iter_mut()
+            .filter(|broker| broker.id == id)
+            .flat_map(|broker| &mut broker.disks);
+        disks.for_each(|disk| disk.is_draining |= disk.path == path);
     }
 
     /// Asks for the relief of every disk that is above the limit.
@@ -211,7 +249,25 @@ impl Disk {
         self.total_bytes == 0 || self.peak_bytes + bytes <= self.total_bytes - self.reserve()
     }
 
+    /// Whether the logs still have space to grow with `bytes` more. No move that the balancer makes unasked takes that away.
+    pub(crate) fn has_headroom(&self, bytes: i64, limit: f64) -> bool {
+        self.share_with(bytes) <= limit || (self.total_bytes - self.final_bytes - bytes) / HEADROOM_FACTOR >= self.log_bytes + bytes
+    }
+
+    /// Whether the disk keeps its headroom with a replica of the partition, and can also take the growth that has been measured.
+    pub(crate) fn can_sustain(&self, partition: &Partition, limit: f64) -> bool {
+        let bytes = partition.bytes.unwrap_or(0);
+        let growth = GROWTH_PERIODS * (self.growth_bytes + partition.growth_bytes).max(0);
+        self.has_headroom(bytes, limit) && self.has_room(bytes + growth)
+    }
+
+    /// Whether the disk is full, or has used up half of the space above the limit.
+    pub(crate) fn is_critical(&self, limit: f64) -> bool {
+        self.is_full || !self.has_headroom(0, limit.midpoint(1.0))
+    }
+
     pub(crate) fn receive(&mut self, bytes: i64) {
+        self.log_bytes += bytes;
         self.peak_bytes += bytes;
         self.final_bytes += bytes;
         self.replicas += 1;
@@ -229,9 +285,18 @@ impl Partition {
     }
 
     /// Like [`Self::movable_bytes`], for moves that can wait until the partition is healthy.
-    pub(crate) fn balanceable_bytes(&self) -> Option<i64> {
+    pub(crate) fn healthy_bytes(&self) -> Option<i64> {
         let is_healthy = |replica: &Replica| matches!(replica.state, ReplicaState::InSync | ReplicaState::Arriving);
         self.movable_bytes()
             .filter(|_| !self.is_held && self.replicas.iter().all(is_healthy))
+    }
+
+    /// Like [`Self::healthy_bytes`], for moves from which a topic can be excluded.
+    pub(crate) fn balanceable_bytes(&self) -> Option<i64> {
+        self.healthy_bytes().filter(|_| !self.is_excluded)
+    }
+
+    pub(crate) fn prefers_rack_of(&self, broker: &Broker) -> bool {
+        broker.rack.as_ref().is_some_and(|rack| self.leader_racks.contains(rack))
     }
 }

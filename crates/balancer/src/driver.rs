@@ -1,29 +1,41 @@
 //! One round of the active controller's balancer: takes in the brokers' reports, plans, and picks the steps to take now.
 //!
-//! No plan is stored. A new controller starts with an empty driver, so all its timeouts start again.
+//! No plan is stored. A new controller continues from the notes in the metadata, and measures traffic and growth anew.
 
+mod elections;
+mod ledger;
+mod links;
+mod memory;
 mod model;
 mod monitor;
+mod preview;
 mod progress;
+mod stalls;
 mod steps;
+mod usage;
 
 use std::collections::BTreeMap;
 
-use dohle_metadata::config::balancer::{BalancerConfig, Mode};
-use dohle_metadata::controller::balancer::Round;
+use dohle_metadata::config::balancer::{BalancerConfig, Mode, leader_racks};
+use dohle_metadata::controller::balancer::{Action, Round, Step, stores_notes};
 use dohle_metadata::image::ClusterImage;
-use dohle_metadata::image::balancer::{PartitionKey, Reason};
+use dohle_metadata::image::balancer::{Note, NoteKind, PartitionKey, Reason};
 use dohle_metadata::record::BalancerJobRecord;
 use dohle_protocol::id::BrokerId;
-use dohle_protocol::messages::balancer::ProblemDescription;
+use dohle_protocol::messages::balancer::{ImpairedBroker, ProblemDescription};
 use dohle_protocol::messages::report_load::ReportLoadRequest;
 
 use crate::cluster::Cluster;
 use crate::limits::SETTLE_INTERVALS;
-use crate::{Move, Plan, plan};
+use crate::{Move, plan};
+use ledger::Ledger;
+use links::Impairment;
+use memory::Memory;
 use model::Model;
 use monitor::Monitor;
+pub use preview::Preview;
 pub use progress::Progress;
+use stalls::Stalls;
 
 /// What a round is based on. The image is older than the round's reports, so a replica that it shows in sync is reported whole.
 #[derive(Clone, Copy)]
@@ -42,9 +54,9 @@ impl Situation<'_> {
     fn wants(&self, goal: Reason) -> bool {
         let (mode, is_asked) = (self.config.mode, self.image.balancer().job.is_rebalancing);
         match goal {
-            Reason::Drain => true,
-            Reason::Lost | Reason::Disk => is_asked || mode != Mode::Off,
-            Reason::Rack | Reason::Replicas => is_asked || mode == Mode::Continuous,
+            Reason::Drain | Reason::LeaderRack => true,
+            Reason::Lost | Reason::Rack | Reason::Disk => is_asked || mode != Mode::Off,
+            Reason::Traffic | Reason::Bytes | Reason::Replicas => is_asked || mode == Mode::Continuous,
             Reason::Leader => is_asked || mode == Mode::Continuous && self.config.moves_leaders,
         }
     }
@@ -64,26 +76,29 @@ pub struct Driver {
     monitor: Monitor,
     /// When each disk that is not relieved yet exceeded the limit, by broker id and path.
     full_since: BTreeMap<(i32, String), i64>,
-    /// When an operator's reassignment of a partition was last seen.
-    held_since: BTreeMap<PartitionKey, i64>,
+    ledger: Ledger,
+    stalls: Stalls,
+    /// The stored notes have been read.
+    has_recalled: bool,
+    taken_back: i64,
     progress: Progress,
 }
 
 impl Driver {
     /// Takes in the reports that have arrived since the last call, each with whether it was made after the image.
     pub fn observe(&mut self, now: Situation<'_>, reports: Vec<(ReportLoadRequest, bool)>) {
+        if !std::mem::replace(&mut self.has_recalled, true) {
+            self.recall(now);
+        }
         self.monitor.observe(now, reports);
-        self.held_since.retain(|key, since_ms| {
-            if steps::partition(now.image, *key).is_some_and(|partition| partition.is_reassigning()) {
-                *since_ms = now.now_ms;
-            }
-            !now.has_timed_out(*since_ms)
-        });
+        self.ledger.expire(now, &self.monitor);
+        self.stalls.expire(now);
     }
 
-    /// Keeps continuous balancing off a partition that an operator has reassigned, for the node timeout.
+    /// Keeps continuous balancing off a partition that an operator has reassigned, for the node timeout. Its racks are then the operator's choice.
     pub fn hold(&mut self, partition: PartitionKey, now_ms: i64) {
-        self.held_since.insert(partition, now_ms);
+        self.ledger.held_since.insert(partition, now_ms);
+        self.ledger.crowded.remove(&partition);
     }
 
     /// The state as of the last round.
@@ -91,41 +106,61 @@ impl Driver {
         &self.progress
     }
 
-    /// Plans the drain of a broker, or else a rebalance, and changes nothing.
-    pub fn preview(&self, now: Situation<'_>, drained: Option<BrokerId>) -> Plan {
-        let mut cluster = Model::new(now, &self.monitor, &BTreeMap::new()).cluster;
-        let Some(drained) = drained else {
-            cluster.flag_full_disks();
-            return plan(&mut cluster, &Reason::ALL);
-        };
-        cluster
-            .brokers
-            .iter_mut()
-            .for_each(|broker| broker.is_draining |= broker.id == drained.0);
-        let mut plan = plan(&mut cluster, &[Reason::Drain]);
-        plan.stuck.retain(|(broker, ..), _| *broker == drained.0);
-        plan
+    pub fn run_round(&mut self, now: Situation<'_>) -> Orders {
+        let mut orders = Orders::default();
+        orders.round.avoided = self.monitor.avoided(now).into();
+        if self.may_have_work(now) {
+            self.plan_steps(now, &mut orders);
+            orders.round.steps.iter().for_each(|step| self.note_step(now, step));
+        } else {
+            self.progress = Progress::default();
+        }
+        self.describe_brokers(now);
+        if stores_notes(now.image) {
+            orders.round.notes = self.remember(now).changes(now.image);
+        }
+        orders
     }
 
-    pub fn run_round(&mut self, now: Situation<'_>) -> Orders {
-        let (mut orders, stored) = (Orders::default(), now.image.balancer());
-        orders.round.avoided = self.monitor.avoided(now).into();
-        let has_work = now.wants(Reason::Replicas) || !stored.moves.is_empty() || !self.full_since.is_empty();
-        if !has_work && stored.job == BalancerJobRecord::default() && self.monitor.is_quiet(now) {
-            self.progress = Progress::default();
-            return orders;
-        }
+    /// A cheap check that spares most rounds the building of a model.
+    fn may_have_work(&self, now: Situation<'_>) -> bool {
+        let stored = now.image.balancer();
+        now.wants(Reason::Replicas)
+            || stored.job != BalancerJobRecord::default()
+            || !stored.moves.is_empty()
+            || stored.notes_of(NoteKind::Rebuild).next().is_some()
+            || !self.full_since.is_empty()
+            || !self.ledger.crowded.is_empty()
+            || !self.monitor.is_quiet(now)
+            || !self.monitor.links.impaired(now).is_empty()
+            || now
+                .image
+                .topics()
+                .iter()
+                .any(|topic| !leader_racks(now.image, &topic.name).is_empty())
+    }
+
+    fn plan_steps(&mut self, now: Situation<'_>, orders: &mut Orders) {
+        let stored = now.image.balancer();
         if stored.job.is_rebalancing {
-            self.held_since.clear();
+            self.ledger.held_since.clear();
         }
-        let mut model = Model::new(now, &self.monitor, &self.held_since);
+        let mut model = Model::new(now, self, &stored.job.excluded_topics, true);
         let mut waiting = self.monitor.countdowns(now);
         self.flag_full_disks(now, &mut model.cluster, &mut waiting);
-        orders.round.steps = steps::endings(now, &model, &self.monitor);
+        let can_serve = |id| now.image.brokers().is_active(id) && !self.monitor.links.is_unproven(id);
+        self.stalls.observe(now, &model, can_serve);
+        orders.round.steps = self.elections(now);
+        orders.round.steps.extend(steps::endings(now, &model, self));
         let unrest = self.unrest(now).filter(|_| now.wants(Reason::Replicas));
-        let is_due = |goal: &Reason| now.wants(*goal) && (unrest.is_none() || matches!(goal, Reason::Lost | Reason::Drain | Reason::Disk));
+        model.cluster.repairs_all_racks = now.wants(Reason::Replicas) && unrest.is_none();
+        let is_due = |goal: &Reason| match goal {
+            Reason::Traffic if !stored.job.is_rebalancing && !self.monitor.usage.is_reliable(now) => false,
+            Reason::Traffic | Reason::Bytes | Reason::Replicas | Reason::Leader if unrest.is_some() => false,
+            _ => now.wants(*goal),
+        };
         let plan = plan(&mut model.cluster, &Vec::from_iter(Reason::ALL.into_iter().filter(is_due)));
-        let queued = steps::start(now, &model, &plan, &mut orders);
+        let queued = steps::start(now, &model, &plan, orders);
         let is_balanced = unrest.is_none() && plan.moves.is_empty() && stored.moves.is_empty() && model.local_moves.is_empty();
         orders.round.job = self.job_change(now, is_balanced);
         let mut problems = plan.problems();
@@ -134,9 +169,79 @@ impl Driver {
             problems.insert(0, ProblemDescription::new(message, false));
         }
         waiting.extend(unrest);
-        self.progress.update(now, &model, &orders.round.steps, &queued);
+        self.progress.update(now, &model, &self.stalls, &orders.round.steps, &queued);
         (self.progress.waiting, self.progress.problems) = (waiting, problems);
-        orders
+        self.progress.stuck_replicas = plan.stuck_replicas();
+        self.progress.unplaced_bytes = plan.unplaced_bytes;
+    }
+
+    fn note_step(&mut self, now: Situation<'_>, step: &Step) {
+        self.taken_back += i64::from(matches!(step.action, Action::TakeBack(_) | Action::Demote { .. }));
+        match &step.action {
+            Action::Start(change) => self.ledger.on_start(now, &self.monitor, step.partition, change),
+            Action::TakeBack(id) if self.monitor.links.impairment(now, *id).is_none() => self.stalls.penalize(now, *id),
+            Action::Elect(to) | Action::Demote { to, .. } => self.ledger.receivers.extend([*to]),
+            Action::TakeBack(_) | Action::Drop(_) => {}
+        }
+    }
+
+    fn recall(&mut self, now: Situation<'_>) {
+        self.monitor.recall(now);
+        self.ledger.recall(now);
+        self.stalls.penalized.extend(Impairment::recall(now, NoteKind::Stalled));
+        for (note, value) in now.image.balancer().notes_of(NoteKind::Filling) {
+            self.full_since
+                .insert((note.broker.0, note.directory.clone()), now.now_ms - value.number);
+        }
+    }
+
+    fn remember(&self, now: Situation<'_>) -> Memory {
+        let mut memory = Memory::default();
+        self.monitor.remember(now, &mut memory);
+        self.ledger.remember(&mut memory);
+        for (id, impairment) in self.impairments(now) {
+            impairment.remember(now, id, &mut memory);
+        }
+        for ((id, path), since_ms) in &self.full_since {
+            let note = Note {
+                directory: path.clone(),
+                ..NoteKind::Filling.of_broker(BrokerId(*id))
+            };
+            memory.add_timer(note, now.now_ms - since_ms, now.config.node_timeout_ms);
+        }
+        memory
+    }
+
+    /// A broken link explains a stall, and replaces it here.
+    fn impairments(&self, now: Situation<'_>) -> BTreeMap<BrokerId, &Impairment> {
+        let stalled = self.stalls.penalized.iter().map(|(id, penalty)| (*id, penalty));
+        stalled.chain(self.monitor.links.impaired(now)).collect()
+    }
+
+    fn impaired_brokers(&self, now: Situation<'_>) -> Vec<ImpairedBroker> {
+        let described = self.impairments(now).into_iter().map(|(id, impairment)| {
+            let kind = match impairment.kind {
+                NoteKind::Unreachable => "unreachable",
+                NoteKind::CannotFetch => "cannot-fetch",
+                _ => "stalled",
+            };
+            ImpairedBroker {
+                id: id.0,
+                kind: kind.to_owned(),
+                message: impairment.message.clone(),
+                ..ImpairedBroker::default()
+            }
+        });
+        described.collect()
+    }
+
+    fn describe_brokers(&mut self, now: Situation<'_>) {
+        self.progress.impaired = self.impaired_brokers(now);
+        progress::add_impaired(&mut self.progress.problems, &self.progress.impaired);
+        self.progress.healed = self.ledger.healed.iter().copied().collect();
+        self.progress.taken_back = self.taken_back;
+        let left = |key: &(BrokerId, String)| Some((key.clone(), self.monitor.draining_directory(key.0, &key.1)?.needed_logs));
+        self.progress.draining = now.image.balancer().draining_directories.keys().filter_map(left).collect();
     }
 
     /// Why the moves that are not urgent have to wait.
@@ -150,21 +255,25 @@ impl Driver {
         (!has_settled && !now.image.balancer().job.is_rebalancing).then(|| "Balancing waits in case more brokers join.".to_owned())
     }
 
-    /// A disk needs relief from when it exceeds the limit until it reaches the goal. Mere healing first waits for the node timeout.
+    /// A disk needs relief from when it exceeds the limit until it reaches the goal. Mere healing first waits for the node timeout,
+    /// unless the disk is nearly full or would be by then.
     fn flag_full_disks(&mut self, now: Situation<'_>, cluster: &mut Cluster, waiting: &mut Vec<String>) {
         let (before, goal, limit) = (std::mem::take(&mut self.full_since), cluster.disk_goal(), cluster.disk_limit);
-        let is_due = |since_ms: i64| now.wants(Reason::Replicas) || now.has_timed_out(since_ms);
         for broker in cluster.brokers.iter_mut().filter(|_| now.wants(Reason::Disk)) {
             for disk in &mut broker.disks {
                 let (key, share) = ((broker.id, disk.path.clone()), disk.share_with(0));
                 let since_ms = before
                     .get(&key)
                     .copied()
-                    .filter(|since_ms| share > if is_due(*since_ms) { goal } else { limit });
-                let Some(since_ms) = since_ms.or((share > limit).then_some(now.now_ms)) else {
+                    .filter(|since_ms| share > if now.has_timed_out(*since_ms) { goal } else { limit });
+                let Some(mut since_ms) = since_ms.or((share > limit).then_some(now.now_ms)) else {
                     continue;
                 };
-                let is_due = is_due(since_ms);
+                let fills_up = disk.final_bytes + disk.growth_bytes >= disk.total_bytes;
+                if now.wants(Reason::Replicas) || disk.is_critical(limit) || fills_up {
+                    since_ms = since_ms.min(now.now_ms - now.config.node_timeout_ms);
+                }
+                let is_due = now.has_timed_out(since_ms);
                 disk.needs_relief = is_due && !now.image.brokers().marks(BrokerId(broker.id)).in_maintenance;
                 if !is_due {
                     let seconds = monitor::seconds_left(now, since_ms);
@@ -182,6 +291,9 @@ impl Driver {
         let job = &now.image.balancer().job;
         let mut rest = job.clone();
         rest.is_rebalancing &= !is_balanced;
+        if !rest.is_rebalancing {
+            rest.excluded_topics.clear();
+        }
         if !rest.is_rebalancing && !self.monitor.is_draining(now) {
             rest = BalancerJobRecord::default();
         }

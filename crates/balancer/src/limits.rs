@@ -41,3 +41,48 @@ pub(crate) const STEPS_PER_ROUND_MAX: usize = 1_000;
 
 /// Partitions that one message names.
 pub(crate) const PARTITIONS_NAMED_MAX: usize = 3;
+
+/// Changed notes in one metadata change.
+pub(crate) const NOTES_PER_ROUND_MAX: usize = 2_000;
+
+/// A timer is stored this many times while it runs. A change of controller loses at most one such part.
+pub(crate) const TIMER_STEPS: i64 = 10;
+
+/// Healing leaves room for this many times the growth of the last node timeout: by default, for an hour.
+pub(crate) const GROWTH_PERIODS: i64 = 4;
+
+/// A disk that other programs have filled beyond the limit still has headroom if its free space is this many times its logs.
+pub(crate) const HEADROOM_FACTOR: i64 = 10;
+
+/// A broker's bytes or traffic count as even within a tenth of the mean, or within these amounts.
+pub(crate) const LOAD_MARGIN_DIVISOR: i64 = 10;
+pub(crate) const LOAD_MARGIN_BYTES_MIN: i64 = 4 << 20;
+pub(crate) const LOAD_MARGIN_KIB_MIN: i64 = 32;
+
+/// A partition with less than a tenth of the mean size or traffic is balanced only by number.
+pub(crate) const NEGLIGIBLE_LOAD_DIVISOR: i64 = 10;
+
+/// The replicas that are tried for a move by number, before its target is given up for its bytes or traffic.
+pub(crate) const REPLICAS_TRIED_MAX: usize = 16;
+
+/// The time constant of a second average of traffic, which keeps a burst from moving replicas.
+pub(crate) const SUSTAINED_TRAFFIC_WINDOW_MS: f64 = 1_800_000.0;
+
+/// A controller measures traffic for this many intervals before it moves replicas for it unasked.
+pub(crate) const TRAFFIC_INTERVALS_MIN: i64 = 24;
+
+/// Probes must fail for this long before a broker loses work. It gets no new work from the first failure on.
+pub(crate) const IMPAIRED_AFTER_MS: i64 = 2_000;
+
+/// A copy that has received nothing is taken back after the node timeout, within these bounds.
+pub(crate) const STALL_TIMEOUT_MS_MIN: i64 = 15_000;
+pub(crate) const STALL_TIMEOUT_MS_MAX: i64 = 60_000;
+
+/// After a stalled copy, its broker is the last choice for the node timeout, and at least for this long.
+pub(crate) const STALL_PENALTY_MS_MIN: i64 = 60_000;
+
+/// The most that a broker is assumed to fetch ahead of its throttle.
+pub(crate) const THROTTLE_DEBT_BYTES_MAX: i64 = 64 << 20;
+
+/// The folder of a copy between log directories has no room for a longer topic name.
+pub(crate) const LOCAL_COPY_TOPIC_CHARS_MAX: usize = 213;

@@ -17,6 +17,8 @@ pub struct Plan {
     pub(crate) stuck: BTreeMap<(i32, Reason, Obstacle), PartitionList>,
     /// The disks that stay above the limit: broker id and path.
     pub(crate) full_disks: Vec<(i32, String)>,
+    /// The size of the stuck replicas for which no disk has room.
+    pub(crate) unplaced_bytes: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,17 +36,29 @@ pub enum Obstacle {
     NoLeader,
     TooFewBrokers,
     NoRoom,
+    NoHeadroom,
+    NoDisk,
+    LeaderRacks,
+    NoSuccessor,
     Racks,
     OtherMove,
     UnknownSize,
 }
 
 impl Obstacle {
+    fn is_transient(self) -> bool {
+        matches!(self, Obstacle::OtherMove | Obstacle::UnknownSize)
+    }
+
     fn text(self) -> &'static str {
         match self {
             Obstacle::NoLeader => "there is no leader to replicate from",
             Obstacle::TooFewBrokers => "too few brokers are in service for the replication factor",
             Obstacle::NoRoom => "no other broker has an uncordoned disk with enough room",
+            Obstacle::NoHeadroom => "the other disks would have too little room left to grow. Add a broker, or free disk space",
+            Obstacle::NoDisk => "neither its other disks nor another broker can take them",
+            Obstacle::LeaderRacks => "no broker in those racks is in service and has room",
+            Obstacle::NoSuccessor => "no other replica is in sync and out of maintenance",
             Obstacle::Racks => "the brokers that would keep the spread over racks are unavailable or full",
             Obstacle::OtherMove => "another reassignment is running",
             Obstacle::UnknownSize => "the size has not been reported yet",
@@ -106,10 +120,11 @@ impl Plan {
             let what = match reason {
                 Reason::Lost => format!("Cannot replace the lost replicas of {partitions} on broker {broker}"),
                 Reason::Rack => format!("Cannot move {partitions} from broker {broker} to another rack"),
+                Reason::LeaderRack => format!("Cannot move {partitions} from broker {broker} to leader.preferred.racks"),
+                Reason::Leader => format!("Cannot move the leadership of {partitions} off broker {broker}"),
                 _ => format!("Cannot move {partitions} off broker {broker}"),
             };
-            let is_transient = matches!(obstacle, Obstacle::OtherMove | Obstacle::UnknownSize);
-            ProblemDescription::new(format!("{what}: {}.", obstacle.text()), is_transient)
+            ProblemDescription::new(format!("{what}: {}.", obstacle.text()), obstacle.is_transient())
         });
         let full = self.full_disks.iter().map(|(broker, path)| {
             let message = format!("Cannot relieve {path} of broker {broker}: none of its remaining replicas can move to an emptier disk.");
@@ -118,8 +133,13 @@ impl Plan {
         stuck.chain(full).collect()
     }
 
+    pub(crate) fn stuck_replicas(&self) -> i32 {
+        let lasting = self.stuck.iter().filter(|((.., obstacle), _)| !obstacle.is_transient());
+        lasting.map(|(_, partitions)| partitions.count as i32).sum()
+    }
+
     /// Forgets the partitions without a leader, which must not keep a dead broker's other replicas from moving.
-    pub fn ignore_leaderless(&mut self) {
+    pub(crate) fn ignore_leaderless(&mut self) {
         self.stuck.retain(|(.., obstacle), _| *obstacle != Obstacle::NoLeader);
     }
 
@@ -133,6 +153,8 @@ impl Plan {
         BalancerResponse {
             moves: self.moves.iter().map(Move::describe).collect(),
             problems: self.problems(),
+            stuck_replicas: self.stuck_replicas(),
+            unplaced_bytes: self.unplaced_bytes,
             ..BalancerResponse::default()
         }
     }

@@ -1,7 +1,9 @@
 //! Pursues the goals in the order of their urgency. Each move changes the model at once, and no goal undoes an earlier one.
 
 mod disks;
+mod leader_racks;
 mod leaders;
+mod load;
 mod replace;
 mod spread;
 
@@ -11,9 +13,10 @@ use std::ops::Range;
 use dohle_metadata::image::balancer::{Reason, ReplicaMove};
 use dohle_protocol::id::BrokerId;
 
-use crate::cluster::{Cluster, Replica, ReplicaState, percent};
+use crate::cluster::{Cluster, Disk, Replica, ReplicaState, percent};
 use crate::limits::CANDIDATES_PER_RACK;
 use crate::moves::{Move, Plan};
+use load::Load;
 
 /// Plans the moves for `goals`, and leaves `cluster` as it will be after them.
 pub fn plan(cluster: &mut Cluster, goals: &[Reason]) -> Plan {
@@ -23,6 +26,8 @@ pub fn plan(cluster: &mut Cluster, goals: &[Reason]) -> Plan {
             Reason::Lost | Reason::Drain => planner.replace(goal),
             Reason::Rack => planner.repair_racks(),
             Reason::Disk => planner.relieve_disks(),
+            Reason::LeaderRack => planner.keep_leaders_in_racks(),
+            Reason::Traffic | Reason::Bytes => planner.spread_load(goal),
             Reason::Replicas => planner.spread_replicas(),
             Reason::Leader => planner.spread_leaders(),
         }
@@ -41,6 +46,8 @@ struct Planner<'a> {
     topics: Vec<Topic>,
     /// By partition.
     topic_of: Vec<usize>,
+    /// The kinds of load that the current goal must not make less even.
+    guarded: Vec<Load>,
     plan: Plan,
 }
 
@@ -97,6 +104,7 @@ impl Planner<'_> {
             totals,
             topics,
             topic_of,
+            guarded: Vec::new(),
             plan: Plan::default(),
         }
     }
@@ -119,45 +127,68 @@ impl Planner<'_> {
         self.crowding(partition, from, self.rack_of[from])
     }
 
-    /// The best other broker for a replica: by racks, then by disk space if that is short, then by counts. `share_max` bounds the
-    /// target disk's used share with the replica.
-    fn best_target(&self, partition: usize, from: usize, crowding_max: usize, share_max: f64) -> Option<Target> {
+    /// Whether the broker has working links to all replicas of the partition.
+    fn is_linked(&self, partition: usize, broker: usize) -> bool {
+        let mut cut_from = self.cluster.brokers[broker].cut_from.iter();
+        cut_from.all(|other| self.cluster.partitions[partition].replica_on(*other).is_none())
+    }
+
+    fn can_join(&self, partition: usize, broker: usize) -> bool {
+        self.cluster.partitions[partition].replica_on(broker).is_none() && self.is_linked(partition, broker)
+    }
+
+    fn is_in_leader_rack(&self, partition: usize, broker: usize) -> bool {
+        self.cluster.partitions[partition].prefers_rack_of(&self.cluster.brokers[broker])
+    }
+
+    /// Whether moving the replica on `from` into `rack` keeps the spread over racks, and keeps it in the leaders' racks if it is there.
+    fn may_enter(&self, partition: usize, from: usize, rack: usize) -> bool {
+        self.crowding(partition, from, rack) <= self.own_crowding(partition, from)
+            && (!self.is_in_leader_rack(partition, from) || self.is_in_leader_rack(partition, self.racks[rack].brokers[0]))
+    }
+
+    fn disk(&self, at: Target) -> &Disk {
+        &self.cluster.brokers[at.broker].disks[at.disk]
+    }
+
+    /// The best other broker with a disk that `fits` a replica: by its recent stalls, by racks, by disk space if that is short, then by counts.
+    fn best_target(&self, partition: usize, from: usize, crowding_max: usize, fits: impl Fn(&Disk) -> bool) -> Option<Target> {
         let (moved, goal) = (&self.cluster.partitions[partition], self.cluster.disk_goal());
         let bytes = moved.movable_bytes()?;
+        let mut others = moved.replicas.iter().filter(|replica| replica.broker != from);
+        let keeps_leader_rack = others.any(|replica| self.is_in_leader_rack(partition, replica.broker));
         let mut candidates = Vec::new();
         for (at, rack) in self.racks.iter().enumerate() {
             let (crowding, mut roomy) = (self.crowding(partition, from, at), 0);
-            for &(total, broker) in rack.targets.iter().filter(|(_, broker)| moved.replica_on(*broker).is_none()) {
+            for &(total, broker) in rack.targets.iter().filter(|(_, broker)| self.can_join(partition, *broker)) {
                 if crowding > crowding_max || roomy == CANDIDATES_PER_RACK {
                     break;
                 }
-                if let Some((disk, share)) = self.cluster.brokers[broker]
-                    .disk_for(bytes)
-                    .filter(|(_, share)| *share <= share_max)
-                {
-                    roomy += usize::from(share <= goal);
+                let candidate = &self.cluster.brokers[broker];
+                if let Some((disk, share)) = candidate.disk_for(bytes).filter(|(disk, _)| fits(&candidate.disks[*disk])) {
+                    roomy += usize::from(share <= goal && !candidate.has_stalled);
+                    let misses_leader_rack = !keeps_leader_rack && !moved.prefers_rack_of(candidate);
                     let fullness = if share <= goal { 0 } else { percent(share) };
-                    candidates.push((
-                        crowding,
-                        fullness,
-                        total,
-                        self.count(self.topic_of[partition], broker),
-                        broker,
-                        disk,
-                    ));
+                    let count = self.count(self.topic_of[partition], broker);
+                    let rank = (candidate.has_stalled, crowding, misses_leader_rack, fullness, total, count);
+                    candidates.push((rank, broker, disk));
                 }
             }
         }
-        candidates.into_iter().min().map(|(.., broker, disk)| Target { broker, disk })
+        candidates.into_iter().min().map(|(_, broker, disk)| Target { broker, disk })
     }
 
     fn move_replica(&mut self, partition: usize, from: usize, to: Target, reason: Reason) {
         let Cluster { brokers, partitions, .. } = &mut *self.cluster;
         let bytes = partitions[partition].bytes.expect("only a partition of known size moves");
+        let growth_bytes = partitions[partition].growth_bytes;
+        self.guarded.iter_mut().for_each(|load| load.shift(partition, from, to.broker));
         let mut replicas = partitions[partition].replicas.iter_mut();
         let replica = replicas.find(|replica| replica.broker == from).expect("the source has a replica");
         if let Some(disk) = replica.disk.and_then(|disk| brokers[from].disks.get_mut(disk)) {
             disk.final_bytes -= bytes;
+            disk.log_bytes -= bytes;
+            disk.growth_bytes -= growth_bytes;
             disk.replicas = disk.replicas.saturating_sub(1);
         }
         *replica = Replica {
@@ -167,7 +198,8 @@ impl Planner<'_> {
         };
         let disks = &mut brokers[to.broker].disks;
         disks[to.disk].receive(bytes);
-        let directory = (disks.len() > 1).then(|| disks[to.disk].path.clone());
+        disks[to.disk].growth_bytes += growth_bytes;
+        let directory = (disks.len() > 1 || from == to.broker).then(|| disks[to.disk].path.clone());
         for (broker, change) in [(from, -1), (to.broker, 1)] {
             let count = self.topics[self.topic_of[partition]].counts.entry(broker).or_default();
             *count = count.saturating_add_signed(change);

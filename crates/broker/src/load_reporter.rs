@@ -1,16 +1,19 @@
 //! Sends this broker's load reports to the balancer, and starts the moves between log directories that it orders.
 
+use std::path::{Path, absolute};
 use std::sync::Arc;
 
 use dohle_controller_client::limits::{LOAD_REPORT_HOLD, PEER_CONNECT_TIMEOUT};
 use dohle_controller_client::{ControllerClient, NodeConnections, balancer, wait_for_change};
 use dohle_metadata::config::balancer::{BalancerConfig, Mode};
 use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::controller::balancer::has_drain;
 use dohle_metadata::image::balancer::BalancerImage;
 use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::report_load::{DirectoryMove, ReportLoadRequest, ReportLoadResponse};
 use dohle_replica::ReplicaNode;
 use dohle_replica::load_meter::LoadMeter;
+use dohle_replica::prober::Prober;
 use dohle_service::system;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -25,21 +28,24 @@ async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
     // Not the connection for heartbeats, which would queue behind the long poll.
     let link = NodeConnections::new(node.config.node_id, node.config.outgoing.to_controllers.clone());
     let (mut meter, mut round, mut leader) = (LoadMeter::default(), Uuid::nil(), node.quorum.watch_leader());
-    // The balancer orders one move at a time.
-    let mut moving = None;
+    let mut prober = Prober::default();
+    let mut moving = Vec::new();
+    let mut previewed_directory: Option<String> = None;
     let backoff = node.config.broker_heartbeat_interval();
     while balancer::until_needed(controller).await.is_some() {
         let mut request = ReportLoadRequest {
             broker_id: node.config.node_id,
             broker_epoch: node.epoch.get(),
             round,
+            is_probing: true,
             is_loaded: controller.applied_offset.offset() != Offset::NONE,
             ..ReportLoadRequest::default()
         };
         if request.is_loaded {
+            request.probes = prober.probe(node).await;
             // A log that is being removed is listed neither as a replica nor as deleted.
             let _ = timeout(backoff, controller.applied_offset.reaches(node.quorum.version().offset)).await;
-            meter.measure(node, &mut request).await;
+            meter.measure(node, previewed_directory.take().as_deref(), &mut request).await;
         }
         leader.mark_unchanged();
         let response = tokio::select! {
@@ -53,11 +59,14 @@ async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
             continue;
         };
         round = response.round;
+        previewed_directory = response.previewed_directory;
         let config = cluster_config(controller);
         node.move_throttle.set_cluster_rate(config.bytes_per_second.unsigned_abs());
-        moving = supervise(node, config.mode, moving).await;
+        for ordered in std::mem::take(&mut moving) {
+            moving.extend(supervise(node, config.mode, ordered).await);
+        }
         for ordered in response.directory_moves {
-            moving = Some(ordered.clone());
+            moving.push(ordered.clone());
             let node = Arc::clone(node);
             let _ = system::spawn_blocking(move || start_move(&node, &ordered)).await;
         }
@@ -76,13 +85,14 @@ fn cluster_config(controller: &ControllerClient) -> BalancerConfig {
     BalancerConfig::of(&stored, BrokerView::of(&image, BrokerId(active), &file))
 }
 
-/// Cancels an ordered move if the balancer was stopped or the target has filled up. Returns the move while it runs.
-async fn supervise(node: &Arc<ReplicaNode>, mode: Mode, ordered: Option<DirectoryMove>) -> Option<DirectoryMove> {
-    let ordered = ordered?;
+/// Cancels an ordered move if the balancer was stopped or the target is full or cordoned. Returns the move while it runs.
+async fn supervise(node: &Arc<ReplicaNode>, mode: Mode, ordered: DirectoryMove) -> Option<DirectoryMove> {
     let replica = node.replicas.replica(&ordered.topic, ordered.partition).ok()?;
     let future = replica.places().1?;
-    let is_wanted = mode != Mode::Off || node.quorum.image().balancer().job.is_rebalancing;
+    let image = node.quorum.image();
+    let is_wanted = mode != Mode::Off || image.balancer().job.is_rebalancing || has_drain(&image, node.services.me);
     if is_wanted
+        && !future.directory.is_cordoned()
         && node
             .volumes
             .of(future.directory.path())
@@ -113,8 +123,19 @@ fn start_move(
         topic, partition, path, ..
     }: &DirectoryMove,
 ) {
+    let image = node.quorum.image();
+    let source = node
+        .replicas
+        .replica(topic, *partition)
+        .ok()
+        .and_then(|replica| absolute(replica.places().0.path()).ok());
+    let is_drained = image
+        .balancer()
+        .draining_on(node.services.me)
+        .any(|drained| source.as_deref() == Some(Path::new(drained)));
+    let reason = if is_drained { "drain" } else { "disk" };
     match node.replicas.move_replica(topic, *partition, path) {
-        Ok(()) => tracing::info!("balancer: moving {topic}-{partition} to {path}, reason: disk"),
+        Ok(()) => tracing::info!("balancer: moving {topic}-{partition} to {path}, reason: {reason}"),
         Err(error) => tracing::warn!("balancer: cannot move {topic}-{partition} to {path}: {error}"),
     }
 }

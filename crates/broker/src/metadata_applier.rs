@@ -95,6 +95,9 @@ impl MetadataApplier {
             let Some(change) = change else { return };
             let previous = std::mem::replace(&mut applied, Arc::clone(&change.version.image));
             let offset = change.version.offset;
+            if previous.balancer().draining_directories != applied.balancer().draining_directories {
+                configure_placement(&self.node, &applied);
+            }
             if change.delta.has_only_log_starts() {
                 blocking(&self.node, move |node| apply_log_starts(node, &change)).await;
             } else if !change.delta.is_empty() {
@@ -116,6 +119,10 @@ impl MetadataApplier {
                 self.groups.on_metadata_update(&image, offset, &delta);
                 self.transactions.shards.on_metadata_update(&image, &delta);
                 self.shares.on_metadata_update(&image, &delta);
+            }
+            if applied.balancer().rebuilds_on(self.node.services.me).next().is_some() {
+                let image = Arc::clone(&applied);
+                blocking(&self.node, move |node| begin_rebuilds(node, &image)).await;
             }
             self.controller.applied_offset.advance_to(offset);
         }
@@ -148,6 +155,20 @@ fn retry_offline(node: &ReplicaNode, image: &ClusterImage) -> bool {
         let partition = topic.partitions.get(&index).filter(|partition| may_open(partition))?;
         Some(assignments.of_partitions(topic, std::iter::once((index, partition)))).filter(|mine| !mine.partitions.is_empty())
     })
+}
+
+/// Recreates the replicas of a failed directory where the balancer wants them, as long as their leaders have all records.
+fn begin_rebuilds(node: &ReplicaNode, image: &ClusterImage) {
+    let me = node.services.me;
+    for ((id, index), path) in image.balancer().rebuilds_on(me).filter(|(key, _)| node.replicas.can_rebuild(*key)) {
+        if let Some(topic) = image.topic_by_id(id)
+            && let Some(partition) = topic.partitions.get(&index)
+            && Standing::of(image, partition, me) == Standing::Spare
+        {
+            let assignment = Assignments::new(image, &node.config).of_partitions(topic, std::iter::once((index, partition)));
+            node.replicas.rebuild(&assignment, path);
+        }
+    }
 }
 
 /// Clients that are about to learn of new leaders must still find the fenced brokers in the metadata.

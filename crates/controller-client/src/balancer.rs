@@ -15,7 +15,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::balancer::PartitionKey;
 use dohle_node::config::cordon;
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::PartitionIndex;
+use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_service::clock::steady_ms;
@@ -118,14 +118,15 @@ fn has_news(before: &ClusterImage, now: &ClusterImage) -> bool {
         || configured.any(|id| before.configs().broker(id) != now.configs().broker(id))
 }
 
-/// Gives the driver fresh reports, and then calls `work` on a blocking thread.
+/// Gives the driver fresh reports, and then calls `work` on a blocking thread. The directory `previewed` is reported as draining.
 async fn with_fresh_reports<T: Send + 'static>(
     controller: &ControllerClient,
+    previewed: Option<(BrokerId, String)>,
     work: impl FnOnce(&mut Driver, Situation<'_>) -> T + Send + 'static,
 ) -> Result<T, Refusal> {
     let mut driver = Arc::clone(&controller.balancer.driver).lock_owned().await;
     let image = controller.quorum.image();
-    let reports = reports::collect(controller).await;
+    let reports = reports::collect(controller, previewed).await;
     let reassigned = std::mem::take(&mut *controller.balancer.reassigned.lock());
     let (config, now_ms) = (controller.config.balancer(&image), steady_ms());
     let planned = system::spawn_blocking(move || {
@@ -145,7 +146,7 @@ async fn with_fresh_reports<T: Send + 'static>(
 
 /// Returns how long the planning took.
 async fn run_round(controller: &ControllerClient) -> Result<Duration, Refusal> {
-    let planned = with_fresh_reports(controller, |driver, now| {
+    let planned = with_fresh_reports(controller, None, |driver, now| {
         (driver.run_round(now), Arc::new(driver.progress().clone()), now.now_ms)
     });
     let (orders, progress, began_ms) = planned.await?;
@@ -179,6 +180,9 @@ fn log_step(image: &ClusterImage, step: &Step) {
             let (from, to, reason) = (change.from, change.to, change.reason.name());
             tracing::info!("balancer: moving {what} of {topic}-{index} from broker {from} to broker {to}, reason: {reason}");
         }
+        Action::TakeBack(id) => tracing::warn!("balancer: took back the move of {topic}-{index} to broker {id}"),
+        Action::Elect(id) => tracing::info!("balancer: broker {id} leads {topic}-{index}, because it is in a preferred rack"),
+        Action::Demote { from, to } => tracing::warn!("balancer: broker {to} leads {topic}-{index}, because broker {from} is unreachable"),
         Action::Drop(id) => tracing::info!("balancer: ended the move of {topic}-{index} without the replica on broker {id}"),
     }
 }

@@ -24,6 +24,10 @@ pub const LOAD_REPORT_HOLD: Duration = Duration::from_secs(30);
 pub(crate) const BALANCER_PAUSE_MIN: Duration = Duration::from_millis(100);
 pub(crate) const BALANCER_INTERVAL_PER_REPLICA: Duration = Duration::from_micros(200);
 
+/// A dry run collects reports up to this many times, with this pause, while it is undecided whether a broker can take work.
+pub(crate) const PREVIEW_ROUNDS_MAX: usize = 6;
+pub(crate) const PREVIEW_PAUSE: Duration = Duration::from_millis(500);
+
 /// Retry back-off while there is no active controller.
 pub const CONTROLLER_RETRY: Duration = Duration::from_millis(100);
 

@@ -294,8 +294,8 @@ impl Controller {
             Request::BalanceLeaders => Reply::BalanceLeaders {
                 moved: self.balance_leaders(draft),
             },
-            Request::BalancerRound(round) => Reply::BalancerRound(self.run_balancer_round(draft, soft, round)),
-            Request::InstructBalancer(request) => Reply::InstructBalancer(self.instruct_balancer(draft, &request)),
+            Request::BalancerRound(round) => Reply::BalancerRound(self.run_balancer_round(draft, soft, round, now_ms)),
+            Request::InstructBalancer(request) => Reply::InstructBalancer(self.instruct_balancer(draft, &request, now_ms)),
             Request::AlterPartitionReassignments(request) => Reply::AlterPartitionReassignments(self.alter_reassignments(draft, &request)),
             Request::ListPartitionReassignments(request) => {
                 Reply::ListPartitionReassignments(reassignments::list_reassignments(draft.image(), &request))

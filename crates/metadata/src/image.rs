@@ -95,10 +95,16 @@ impl ClusterImage {
             MetadataRecord::Config(record) => self.configs.set(record),
             MetadataRecord::RegisterBroker(record) => self.brokers.register(record),
             MetadataRecord::BrokerChange(record) => self.brokers.change(record),
-            MetadataRecord::UnregisterBroker(record) => self.brokers.unregister(record),
+            MetadataRecord::UnregisterBroker(record) => {
+                self.brokers.unregister(record);
+                self.balancer.remove_broker(BrokerId(record.broker_id));
+            }
             MetadataRecord::BrokerMarks(record) => self.brokers.mark(record),
             MetadataRecord::BalancerMove(record) => self.balancer.set_move(record),
             MetadataRecord::BalancerJob(record) => self.balancer.job = record.clone(),
+            MetadataRecord::BalancerNote(record) => self.balancer.set_note(record),
+            MetadataRecord::DirectoryDrain(record) => self.balancer.set_drain(record),
+            MetadataRecord::BalancerEvent(record) => self.balancer.add_event(record),
             MetadataRecord::ProducerIds(record) => self.producer_ids.set(record),
             MetadataRecord::ScramCredential(record) => self.scram.set(record),
             MetadataRecord::RemoveScramCredential(record) => self.scram.remove(record),

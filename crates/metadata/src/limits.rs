@@ -77,3 +77,9 @@ pub const RESOURCE_NAME_BYTES_MAX: usize = i16::MAX as usize;
 
 /// Dynamic settings of one broker, or of all. Clients choose the listener names in them.
 pub const BROKER_CONFIGS_MAX: usize = 1000;
+
+/// The entries of the balancer's history.
+pub(crate) const BALANCER_EVENTS_MAX: i64 = 100;
+
+/// The balancer's steps of one kind share an entry of its history for this long.
+pub(crate) const BALANCER_EVENT_WINDOW_MS: i64 = 600_000;

@@ -21,7 +21,9 @@ use dohle_protocol::Message;
 use dohle_protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 
 pub use acl::AclRecord;
-pub use balancer::{BalancerJobRecord, BalancerMoveRecord, BrokerMarksRecord};
+pub use balancer::{
+    BalancerEventRecord, BalancerJobRecord, BalancerMoveRecord, BalancerNoteRecord, BrokerMarksRecord, DirectoryDrainRecord,
+};
 pub use broker::{BrokerChangeRecord, BrokerEndpoint, RegisterBrokerRecord, UnregisterBrokerRecord};
 pub use cluster::{ClusterRecord, FeatureLevelRecord, NoOpRecord, ProducerIdsRecord};
 pub use config::ConfigRecord;
@@ -123,6 +125,10 @@ metadata_records! {
     LeaderEpoch(LeaderEpochRecord) = 31;
     /// Since level 5 of the metadata, as all that follow.
     LogStart(LogStartRecord) = 32;
+    /// Since level 5 of the metadata.
+    BalancerNote(BalancerNoteRecord) = 34;
+    DirectoryDrain(DirectoryDrainRecord) = 35;
+    BalancerEvent(BalancerEventRecord) = 36;
 }
 
 fn encode_body<B: Message>(type_id: u32, body: &B) -> Result<Bytes, EncodeError> {

@@ -33,6 +33,7 @@ mod move_throttle;
 pub mod mover;
 pub mod not_leader;
 mod partition_view;
+pub mod prober;
 mod produce_wait;
 mod rejected_batches;
 mod remote_log;

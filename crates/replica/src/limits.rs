@@ -183,3 +183,13 @@ pub(crate) const LOG_STARTS_PER_REQUEST_MAX: usize = 10_000;
 
 /// How long a broker waits for the commit of log start offsets. After that, retention no longer waits for the controller.
 pub(crate) const LOG_START_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A broker probes the next brokers in the order of ids, and beyond those only the 16th, the 32nd and so on.
+pub(crate) const PROBED_NEIGHBOURS: usize = 8;
+
+/// A probe fails after this time. A load report waits only briefly for it, and otherwise repeats the previous outcome.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const PROBE_WAIT: Duration = Duration::from_millis(500);
+
+/// A probe's connection is replaced after this time, because it would outlive a change of firewall rules or credentials.
+pub(crate) const PROBE_CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);

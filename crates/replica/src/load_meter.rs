@@ -5,6 +5,7 @@ use std::path::absolute;
 use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
+use dohle_protocol::id::{PartitionIndex, TopicId};
 use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
 use dohle_replication::PartitionId;
 use dohle_service::bulk;
@@ -21,7 +22,8 @@ pub struct LoadMeter {
 
 impl LoadMeter {
     /// Reads free space last. A log that is deleted meanwhile then makes the disk look emptier, which starts no move off it.
-    pub async fn measure(&mut self, node: &ReplicaNode, report: &mut ReportLoadRequest) {
+    /// The directory `previewed` is reported as if it were draining.
+    pub async fn measure(&mut self, node: &ReplicaNode, previewed: Option<&str>, report: &mut ReportLoadRequest) {
         // Without its first directory the broker stays fenced, so all its replicas are offline.
         let all = node.replicas.directories();
         let online = Vec::from_iter(
@@ -32,22 +34,43 @@ impl LoadMeter {
         report.directories = vec![DirectoryLoad::default(); online.len()];
         let count = online.iter().map(|directory| directory.partitions()).sum();
         bulk::run(count, || self.add_replicas(node, &online, report));
+        for offline in &mut report.offline {
+            offline.can_rebuild = node
+                .replicas
+                .can_rebuild((TopicId(offline.topic_id), PartitionIndex(offline.partition)));
+        }
+        let image = node.quorum.image();
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let mut volumes: Vec<Option<_>> = Vec::new();
         for (directory, mut load) in online.iter().zip(std::mem::take(&mut report.directories)) {
-            load.path = absolute(directory.path()).unwrap_or_default().display().to_string();
+            load.path = absolute(directory.path())
+                .unwrap_or_default()
+                .components()
+                .as_path()
+                .display()
+                .to_string();
             load.is_cordoned = directory.is_cordoned();
+            load.is_full = directory.disk().refuses_records();
+            // Until the cordon is in force, an empty directory could still get a new log.
+            let is_marked = load.is_cordoned && image.balancer().draining_on(node.services.me).any(|path| path == load.path);
+            load.is_draining = is_marked || previewed == Some(load.path.as_str());
+            if load.is_draining {
+                let logs = directory.partitions().max(load.replicas.len()) + node.replicas.unopened_in(directory.path());
+                load.needed_logs = i32::try_from(logs).unwrap_or(i32::MAX);
+            }
             load.deleting_bytes = signed(directory.deleting.lock().values().sum());
             let volume = node.volumes.of_responding(directory.path()).await;
             (load.total_bytes, load.free_bytes) = volume.map_or((-1, 0), |it| {
                 (signed(it.used_bytes.saturating_add(it.usable_bytes)), signed(it.usable_bytes))
             });
             // Without a size, only rejected writes show how much fits.
-            if load.total_bytes == 0 && directory.disk().refuses_records() {
+            if load.total_bytes == 0 && load.is_full {
                 load.total_bytes = load.replicas.iter().map(|replica| replica.bytes).sum();
             }
             // Project quotas give directories of one device different sizes.
-            let identity = volume.and_then(|it| Some((it.device?, it.total_bytes)));
+            let identity = volume
+                .filter(|_| !load.is_draining)
+                .and_then(|it| Some((it.device?, it.total_bytes)));
             if let Some(at) = volumes.iter().position(|known| identity.is_some() && *known == identity) {
                 merge(&mut report.directories[at], load);
             } else {
@@ -109,6 +132,7 @@ fn merge(first: &mut DirectoryLoad, other: DirectoryLoad) {
     if first.is_cordoned {
         (first.path, first.is_cordoned) = (other.path, other.is_cordoned);
     }
+    first.is_full |= other.is_full;
     first.deleting_bytes += other.deleting_bytes;
     first.replicas.extend(other.replicas);
 }

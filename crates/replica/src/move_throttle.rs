@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::NodeConfig;
+use dohle_protocol::id::BrokerId;
 use dohle_replication::PartitionId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -37,9 +38,12 @@ impl MoveThrottle {
     /// Takes the current moves and their rate from the metadata.
     pub(crate) fn update(&self, image: &ClusterImage, config: &NodeConfig) {
         let arriving = image.balancer().moves.iter().filter(|(_, change)| change.to.0 == config.node_id);
+        let rebuilt = image.balancer().rebuilds_on(BrokerId(config.node_id)).map(|(key, _)| key);
         let mut lags = self.least_lags.lock();
         *lags = arriving
-            .map(|(key, _)| (*key, lags.get(key).copied().unwrap_or(i64::MAX)))
+            .map(|(key, _)| *key)
+            .chain(rebuilt)
+            .map(|key| (key, lags.get(&key).copied().unwrap_or(i64::MAX)))
             .collect();
         if !lags.is_empty() {
             let rate = match self.cluster_rate.load(Ordering::Relaxed) {

@@ -4,6 +4,7 @@ mod copies;
 mod moves;
 mod new_logs;
 mod offline;
+mod rebuild;
 mod startup_warnings;
 
 use std::collections::{BTreeSet, HashMap};

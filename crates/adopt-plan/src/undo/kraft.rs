@@ -126,6 +126,7 @@ impl Values {
             MetadataRecord::DelegationToken(record) => self.token(record),
             // Kafka has no balancer, and completes its moves as ordinary reassignments.
             MetadataRecord::BrokerMarks(_) | MetadataRecord::BalancerMove(_) | MetadataRecord::BalancerJob(_) => {}
+            MetadataRecord::BalancerNote(_) | MetadataRecord::DirectoryDrain(_) | MetadataRecord::BalancerEvent(_) => {}
             // Kafka keeps its own features and registrations; configurations are merged with its old ones.
             MetadataRecord::Cluster(_)
             | MetadataRecord::FeatureLevel(_)

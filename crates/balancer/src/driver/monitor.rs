@@ -1,16 +1,19 @@
-//! Tracks the brokers from round to round: their latest reports, how long they have been down, and the traffic of partitions.
+//! Tracks the brokers from round to round: their latest reports, and for how long they or their disks have been down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_metadata::controller::balancer::Avoidance;
-use dohle_metadata::image::balancer::{PartitionKey, Reason};
+use dohle_metadata::image::balancer::{Note, NoteKind, PartitionKey, Reason};
 use dohle_metadata::image::brokers::Marks;
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
 
-use super::Situation;
+use super::links::Links;
+use super::memory::Memory;
+use super::usage::Usage;
+use super::{Situation, steps};
 use crate::cluster::{BrokerState, Disk, percent};
-use crate::limits::{OUTAGE_DIVISOR, TRAFFIC_WINDOW_MS};
+use crate::limits::OUTAGE_DIVISOR;
 
 #[derive(Default)]
 pub(super) struct Monitor {
@@ -19,16 +22,16 @@ pub(super) struct Monitor {
     /// Describes the failure of many brokers, during which none counts as lost.
     pub(super) outage: Option<String>,
     pub(super) last_join_ms: i64,
-    /// Bytes by partition, and the time in which they were counted. Both decay at the same rate.
-    traffic: BTreeMap<PartitionKey, f64>,
-    traffic_ms: f64,
-    observed_ms: Option<i64>,
+    pub(super) links: Links,
+    pub(super) usage: Usage,
 }
 
 #[derive(Default)]
 pub(super) struct Observed {
     epoch: Option<i64>,
-    has_replicas: bool,
+    pub(super) has_replicas: bool,
+    /// Its directories are from a report of this round.
+    is_current: bool,
     /// It has replicas that could be rebuilt from others.
     is_healable: bool,
     pub(super) state: BrokerState,
@@ -39,6 +42,31 @@ pub(super) struct Observed {
     was_down_ms: i64,
     /// Since when each of its offline replicas is so.
     pub(super) offline: BTreeMap<PartitionKey, i64>,
+    /// Since when its replicas are offline according to the previous controller, until it reports which they are.
+    recalled_offline_ms: Option<i64>,
+    /// The offline replicas that it could rebuild on another disk.
+    pub(super) rebuildable: BTreeSet<PartitionKey>,
+}
+
+impl Observed {
+    fn take_in(&mut self, report: ReportLoadRequest, now_ms: i64, in_maintenance: bool) {
+        let recalled_ms = self.recalled_offline_ms.take();
+        let since_ms = |key| {
+            self.offline
+                .get(&key)
+                .copied()
+                .or(recalled_ms)
+                .filter(|_| !in_maintenance)
+                .unwrap_or(now_ms)
+        };
+        self.offline = report.offline.iter().map(key_of).map(|key| (key, since_ms(key))).collect();
+        self.rebuildable = report.offline.iter().filter(|replica| replica.can_rebuild).map(key_of).collect();
+        self.directories = report.directories;
+    }
+
+    fn down_ms(&self, now_ms: i64) -> i64 {
+        self.down_since_ms.map_or(self.was_down_ms, |since_ms| now_ms - since_ms)
+    }
 }
 
 pub(super) fn key_of(replica: &ReplicaLoad) -> PartitionKey {
@@ -50,7 +78,8 @@ pub(super) fn disk_of(directory: &DirectoryLoad) -> Disk {
     disk.deleting_bytes = directory.deleting_bytes;
     disk.final_bytes -= directory.deleting_bytes;
     // An unknown amount of free space is not room.
-    disk.is_cordoned = directory.is_cordoned || directory.total_bytes < 0;
+    disk.is_cordoned = directory.is_cordoned || directory.is_draining || directory.is_full || directory.total_bytes < 0;
+    disk.is_full = directory.is_full;
     disk
 }
 
@@ -59,9 +88,49 @@ pub(super) fn seconds_left(now: Situation<'_>, since_ms: i64) -> i64 {
 }
 
 impl Monitor {
+    pub(super) fn recall(&mut self, now: Situation<'_>) {
+        self.links.recall(now);
+        for kind in [NoteKind::Down, NoteKind::Lost, NoteKind::Offline] {
+            for (note, value) in now.image.balancer().notes_of(kind) {
+                let observed = self.brokers.entry(note.broker).or_default();
+                observed.epoch = now.image.brokers().last_epoch(note.broker);
+                match kind {
+                    NoteKind::Down => observed.was_down_ms = value.number,
+                    NoteKind::Lost => observed.state = BrokerState::Lost,
+                    _ => observed.recalled_offline_ms = Some(now.now_ms - value.number),
+                }
+            }
+        }
+    }
+
+    pub(super) fn remember(&self, now: Situation<'_>, memory: &mut Memory) {
+        let timeout_ms = now.config.node_timeout_ms;
+        for (id, observed) in &self.brokers {
+            memory.add_timer(NoteKind::Down.of_broker(*id), observed.down_ms(now.now_ms), timeout_ms);
+            memory.add_flags((observed.state == BrokerState::Lost).then(|| NoteKind::Lost.of_broker(*id)));
+            if let Some(since_ms) = observed.offline.values().copied().max().or(observed.recalled_offline_ms) {
+                memory.add_timer(NoteKind::Offline.of_broker(*id), now.now_ms - since_ms, timeout_ms);
+            }
+        }
+        for (note, value) in now.image.balancer().notes_of(NoteKind::Rebuild) {
+            if self.is_rebuilding(now, note, &value.text) {
+                memory.add(note.clone(), value.number, &value.text);
+            }
+        }
+    }
+
+    /// Whether a rebuild is neither complete nor has failed. After a failure the replica is healed anew.
+    fn is_rebuilding(&self, now: Situation<'_>, note: &Note, directory: &str) -> bool {
+        let assigned = steps::partition(now.image, note.partition);
+        if !assigned.is_some_and(|it| it.replicas.contains(&note.broker) && !it.isr.contains(&note.broker)) {
+            return false;
+        }
+        let observed = &self.brokers[&note.broker];
+        let can_begin = observed.rebuildable.contains(&note.partition) && observed.directories.iter().any(|it| it.path == directory);
+        can_begin || !self.is_lost(now, note.broker, note.partition)
+    }
+
     pub(super) fn observe(&mut self, now: Situation<'_>, reports: Vec<(ReportLoadRequest, bool)>) {
-        self.count_traffic(now.now_ms, &reports);
-        let mut reports = BTreeMap::from_iter(reports.into_iter().map(|report| (BrokerId(report.0.broker_id), report)));
         let (registered, mut holders) = (now.image.brokers(), BTreeMap::<BrokerId, bool>::new());
         for partition in now.image.topics().iter().flat_map(|topic| topic.partitions.values()) {
             partition
@@ -69,6 +138,9 @@ impl Monitor {
                 .iter()
                 .for_each(|id| *holders.entry(*id).or_default() |= partition.replicas.len() > 1);
         }
+        self.usage.observe(now, &reports);
+        self.links.observe(now, &reports, |id| holders.contains_key(&id));
+        let mut reports = BTreeMap::from_iter(reports.into_iter().map(|report| (BrokerId(report.0.broker_id), report)));
         let mut before = std::mem::take(&mut self.brokers);
         for id in BTreeSet::from_iter(registered.iter().map(|broker| broker.id).chain(holders.keys().copied())) {
             let (epoch, in_maintenance) = (registered.last_epoch(id), registered.marks(id).in_maintenance);
@@ -79,8 +151,8 @@ impl Monitor {
             }
             let report = reports.remove(&id).filter(|(report, _)| Some(report.broker_epoch) == epoch);
             let is_down = report.is_none() && !registered.is_active(id) && !in_maintenance;
-            let is_current = report.as_ref().is_some_and(|(report, is_current)| report.is_loaded && *is_current);
-            let is_ready = is_current && registered.is_active(id) && !in_maintenance;
+            observed.is_current = report.as_ref().is_some_and(|(report, is_current)| report.is_loaded && *is_current);
+            let is_ready = observed.is_current && registered.is_active(id) && !in_maintenance && !self.links.is_unproven(id);
             if is_ready && observed.state != BrokerState::Ready {
                 self.last_join_ms = now.now_ms;
             }
@@ -90,9 +162,7 @@ impl Monitor {
                 _ => BrokerState::Away,
             };
             (observed.has_replicas, observed.is_healable) = (holders.contains_key(&id), holders.get(&id) == Some(&true));
-            let down_ms = observed
-                .down_since_ms
-                .map_or(observed.was_down_ms, |since_ms| now.now_ms - since_ms);
+            let down_ms = observed.down_ms(now.now_ms);
             observed.was_down_ms = if report.as_ref().is_some_and(|(report, _)| !report.is_loaded) {
                 down_ms
             } else {
@@ -100,16 +170,7 @@ impl Monitor {
             };
             observed.down_since_ms = is_down.then_some(now.now_ms - down_ms);
             if let Some((report, _)) = report.filter(|(report, _)| report.is_loaded) {
-                let since_ms = |key| {
-                    observed
-                        .offline
-                        .get(&key)
-                        .copied()
-                        .filter(|_| !in_maintenance)
-                        .unwrap_or(now.now_ms)
-                };
-                observed.offline = report.offline.iter().map(key_of).map(|key| (key, since_ms(key))).collect();
-                observed.directories = report.directories;
+                observed.take_in(report, now.now_ms, in_maintenance);
             }
             self.brokers.insert(id, observed);
         }
@@ -154,35 +215,21 @@ impl Monitor {
         }
     }
 
-    fn count_traffic(&mut self, now_ms: i64, reports: &[(ReportLoadRequest, bool)]) {
-        let Some(before_ms) = self.observed_ms.replace(now_ms) else {
-            return;
-        };
-        let passed_ms = (now_ms - before_ms).max(0) as f64;
-        let decay = (-passed_ms / TRAFFIC_WINDOW_MS).exp();
-        self.traffic_ms = self.traffic_ms * decay + passed_ms;
-        self.traffic.retain(|_, bytes| {
-            *bytes *= decay;
-            *bytes >= 1.0
-        });
-        let directories = reports.iter().flat_map(|(report, _)| &report.directories);
-        for replica in directories
-            .flat_map(|directory| &directory.replicas)
-            .filter(|replica| replica.traffic_bytes > 0)
-        {
-            *self.traffic.entry(key_of(replica)).or_default() += replica.traffic_bytes as f64;
-        }
-    }
-
-    pub(super) fn kib_per_second(&self, partition: PartitionKey) -> i64 {
-        let seconds = (self.traffic_ms / 1000.0).max(1.0);
-        self.traffic.get(&partition).map_or(0, |bytes| (bytes / 1024.0 / seconds) as i64)
+    /// A directory that the broker has reported as draining in this round.
+    pub(super) fn draining_directory(&self, broker: BrokerId, path: &str) -> Option<&DirectoryLoad> {
+        let observed = self.brokers.get(&broker).filter(|observed| observed.is_current)?;
+        observed
+            .directories
+            .iter()
+            .find(|directory| directory.is_draining && directory.path == path)
     }
 
     /// Whether the broker's replica of the partition has been unavailable for the node timeout.
     pub(super) fn is_lost(&self, now: Situation<'_>, broker: BrokerId, partition: PartitionKey) -> bool {
         let observed = &self.brokers[&broker];
+        let is_behind = || steps::partition(now.image, partition).is_some_and(|assigned| !assigned.isr.contains(&broker));
         observed.state == BrokerState::Lost
+            || self.links.is_given_up(now, broker) && is_behind()
             || observed
                 .offline
                 .get(&partition)
@@ -195,13 +242,17 @@ impl Monitor {
             .brokers
             .iter()
             .filter(|(_, observed)| observed.has_replicas && observed.state == BrokerState::Away);
-        away.map(|(id, _)| *id).find(|id| !now.image.brokers().marks(*id).is_draining)
+        away.map(|(id, _)| *id)
+            .find(|id| !now.image.brokers().marks(*id).is_draining && self.links.impairment(now, *id).is_none())
     }
 
     pub(super) fn is_draining(&self, now: Situation<'_>) -> bool {
-        self.brokers
-            .iter()
-            .any(|(id, observed)| observed.has_replicas && now.image.brokers().marks(*id).is_draining)
+        let mut directories = now.image.balancer().draining_directories.keys();
+        directories.any(|(id, path)| self.draining_directory(*id, path).is_none_or(|directory| directory.needed_logs > 0))
+            || self
+                .brokers
+                .iter()
+                .any(|(id, observed)| observed.has_replicas && now.image.brokers().marks(*id).is_draining)
     }
 
     /// Whether there is nothing to drain or heal, which spares building the model.
@@ -230,16 +281,20 @@ impl Monitor {
         self.brokers.iter().filter(|_| heals).filter_map(countdown).collect()
     }
 
-    /// The brokers that have no good disk for new partitions.
+    /// The brokers that have no good disk for new partitions or, unless the balancer is off, are cut off.
     pub(super) fn avoided(&self, now: Situation<'_>) -> BTreeMap<BrokerId, Avoidance> {
         let avoidance = |directory: &DirectoryLoad| match disk_of(directory) {
             _ if directory.is_cordoned => Some(Avoidance::Cordoned),
             disk if !disk.has_room(0) => Some(Avoidance::Full),
             disk => (percent(disk.share_with(0)) > now.config.disk_percent_max).then_some(Avoidance::Filling),
         };
+        let cut_off = |id: BrokerId| match self.links.impairment(now, id).filter(|_| now.wants(Reason::Lost))?.kind {
+            NoteKind::Unreachable => Some(Avoidance::Unreachable),
+            _ => Some(Avoidance::CannotFetch),
+        };
         let brokers = self.brokers.iter();
         brokers
-            .filter_map(|(id, observed)| Some((*id, observed.directories.iter().map(avoidance).min()??)))
+            .filter_map(|(id, observed)| Some((*id, observed.directories.iter().map(avoidance).min().flatten().max(cut_off(*id))?)))
             .collect()
     }
 }

@@ -5,24 +5,35 @@ use std::collections::BTreeMap;
 use dohle_metadata::config::balancer::BalancerConfig;
 use dohle_metadata::controller::balancer::{Action, Step};
 use dohle_metadata::image::ClusterImage;
-use dohle_metadata::image::balancer::{PartitionKey, Reason, ReplicaMove};
+use dohle_metadata::image::balancer::{NoteKind, PartitionKey, Reason, ReplicaMove};
 use dohle_protocol::id::BrokerId;
-use dohle_protocol::messages::balancer::{BalancerResponse, MarkedBroker, MoveDescription, ProblemDescription};
+use dohle_protocol::messages::balancer::{
+    BalancerEvent, BalancerResponse, DrainingDirectory, HealedBroker, ImpairedBroker, MarkedBroker, MoveDescription, ProblemDescription,
+};
 
 use super::model::Model;
+use super::stalls::Stalls;
 use super::{Situation, steps};
 use crate::Move;
+use crate::limits::STALL_TIMEOUT_MS_MIN;
 use crate::moves::describe;
 
 #[derive(Debug, Clone, Default)]
 pub struct Progress {
     /// By partition and receiving broker.
     transfers: BTreeMap<(PartitionKey, BrokerId), Transfer>,
-    local_moves: Vec<(PartitionKey, BrokerId)>,
+    local_moves: Vec<(PartitionKey, BrokerId, Reason)>,
     queued_moves: usize,
     queued_bytes: i64,
     pub(super) waiting: Vec<String>,
     pub problems: Vec<ProblemDescription>,
+    pub(super) impaired: Vec<ImpairedBroker>,
+    pub(super) healed: Vec<BrokerId>,
+    /// The logs that are left in each draining directory that its broker has reported.
+    pub(super) draining: BTreeMap<(BrokerId, String), i32>,
+    pub(super) stuck_replicas: i32,
+    pub(super) unplaced_bytes: i64,
+    pub(super) taken_back: i64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -32,15 +43,17 @@ struct Transfer {
     /// When the transfer was first seen, and the bytes that were missing then.
     first: (i64, i64),
     remaining_ms: i64,
+    stalled_ms: i64,
 }
 
 impl Progress {
-    pub(super) fn update(&mut self, now: Situation<'_>, model: &Model, steps: &[Step], queued: &[&Move]) {
+    pub(super) fn update(&mut self, now: Situation<'_>, model: &Model, stalls: &Stalls, steps: &[Step], queued: &[&Move]) {
         let starting = steps.iter().filter_map(|step| match &step.action {
             Action::Start(change) => Some((step.partition, change.to)),
-            Action::Drop(_) => None,
+            _ => None,
         });
         let running = now.image.balancer().moves.iter().map(|(key, change)| (*key, change.to));
+        let running = running.chain(rebuilds(now.image).map(|(key, to, _)| (key, to)));
         let transfers = Vec::from_iter(running.chain(starting).chain(model.local_moves.iter().copied()));
         let mut sharing = BTreeMap::<BrokerId, i32>::new();
         transfers.iter().for_each(|(_, to)| *sharing.entry(*to).or_default() += 1);
@@ -67,27 +80,41 @@ impl Progress {
                     copied_bytes,
                     first,
                     remaining_ms,
+                    stalled_ms: stalls.stalled_ms(now, key, to),
                 },
             ))
         };
         self.transfers = transfers.into_iter().filter_map(measure).collect();
-        self.local_moves.clone_from(&model.local_moves);
+        let reason = |key, id| {
+            if model.is_on_draining_disk(key, id) {
+                Reason::Drain
+            } else {
+                Reason::Disk
+            }
+        };
+        self.local_moves = model.local_moves.iter().map(|&(key, id)| (key, id, reason(key, id))).collect();
         (self.queued_moves, self.queued_bytes) = (queued.len(), queued.iter().map(|planned| planned.bytes).sum());
     }
 
     /// Marks and moves are those of `image`, which may be newer than the measurements.
     pub fn describe(&self, image: &ClusterImage, config: BalancerConfig) -> BalancerResponse {
         let running = image.balancer().moves.iter().map(|(key, change)| (*key, change.clone()));
-        let local = self.local_moves.iter().map(|&(key, to)| {
+        let local = self.local_moves.iter().copied().chain(rebuilds(image)).map(|(key, to, reason)| {
             (
                 key,
                 ReplicaMove {
-                    reason: Reason::Disk,
+                    reason,
                     from: to,
                     to,
                     directory: None,
                 },
             )
+        });
+        let draining = image.balancer().draining_directories.keys().map(|key| DrainingDirectory {
+            broker_id: key.0.0,
+            path: key.1.clone(),
+            replicas: self.draining.get(key).copied().unwrap_or(-1),
+            ..DrainingDirectory::default()
         });
         BalancerResponse {
             mode: config.mode.name().to_owned(),
@@ -102,6 +129,13 @@ impl Progress {
             queued_bytes: self.queued_bytes,
             waiting: self.waiting.clone(),
             problems: self.problems.clone(),
+            impaired_brokers: self.impaired.clone(),
+            healed_brokers: self.healed.iter().map(|id| healed_broker(image, *id)).collect(),
+            draining_directories: draining.collect(),
+            history: history(image),
+            stuck_replicas: self.stuck_replicas,
+            unplaced_bytes: self.unplaced_bytes,
+            taken_back: self.taken_back,
             ..BalancerResponse::default()
         }
     }
@@ -111,6 +145,14 @@ impl Progress {
         described.blocked_by = steps::blocker(image, steps::partition(image, key)?, change).filter(|_| change.from != change.to);
         if let Some(transfer) = self.transfers.get(&(key, change.to)) {
             (described.bytes, described.copied_bytes) = (transfer.bytes, transfer.copied_bytes);
+            described.stalled_ms = transfer.stalled_ms;
+            if transfer.stalled_ms >= STALL_TIMEOUT_MS_MIN && described.blocked_by.is_none() {
+                described.blocked_by = Some(format!(
+                    "broker {} has received nothing for {} s",
+                    change.to,
+                    transfer.stalled_ms / 1000
+                ));
+            }
             described.remaining_ms = if described.blocked_by.is_some() {
                 -1
             } else {
@@ -119,6 +161,44 @@ impl Progress {
         }
         Some(described)
     }
+}
+
+/// Puts the impaired brokers first, because they may explain the other problems.
+pub(super) fn add_impaired(problems: &mut Vec<ProblemDescription>, impaired: &[ImpairedBroker]) {
+    problems.splice(
+        ..0,
+        impaired.iter().map(|broker| ProblemDescription::new(broker.message.clone(), false)),
+    );
+}
+
+fn rebuilds(image: &ClusterImage) -> impl Iterator<Item = (PartitionKey, BrokerId, Reason)> {
+    image
+        .balancer()
+        .notes_of(NoteKind::Rebuild)
+        .map(|(note, _)| (note.partition, note.broker, Reason::Lost))
+}
+
+fn healed_broker(image: &ClusterImage, id: BrokerId) -> HealedBroker {
+    let partitions = image.topics().iter().flat_map(|topic| topic.partitions.values());
+    HealedBroker {
+        id: id.0,
+        replicas: partitions.filter(|partition| partition.replicas.contains(&id)).count() as i32,
+        is_back: image.brokers().is_active(id),
+        ..HealedBroker::default()
+    }
+}
+
+fn history(image: &ClusterImage) -> Vec<BalancerEvent> {
+    let events = image.balancer().history.values().map(|event| BalancerEvent {
+        time_ms: event.time_ms,
+        kind: event.kind.clone(),
+        message: match event.count {
+            0 => event.message.clone(),
+            count => format!("{}: {count}.", event.message),
+        },
+        ..BalancerEvent::default()
+    });
+    events.collect()
 }
 
 fn marked_brokers(image: &ClusterImage) -> Vec<MarkedBroker> {

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dohle_metadata::controller::balancer::{Action, Step};
+use dohle_metadata::controller::balancer::{Action, Step, has_drain};
 use dohle_metadata::image::ClusterImage;
-use dohle_metadata::image::balancer::{PartitionKey, Reason, ReplicaMove};
+use dohle_metadata::image::balancer::{NoteKind, PartitionKey, Reason, ReplicaMove};
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::id::{BrokerId, PartitionIndex};
 
 use super::model::Model;
-use super::monitor::Monitor;
-use super::{Orders, Situation};
+use super::{Driver, Orders, Situation};
 use crate::limits::{LARGE_COPIES_PER_LEADER_MAX, LARGE_COPY_BYTES, STEPS_PER_ROUND_MAX};
 use crate::{Move, Plan};
 
@@ -18,7 +17,7 @@ pub(super) fn partition(image: &ClusterImage, (topic, index): PartitionKey) -> O
     image.topic_by_id(topic)?.partitions.get(&index)
 }
 
-fn running(image: &ClusterImage) -> impl Iterator<Item = (PartitionKey, &PartitionImage, &ReplicaMove)> {
+pub(super) fn running(image: &ClusterImage) -> impl Iterator<Item = (PartitionKey, &PartitionImage, &ReplicaMove)> {
     image
         .balancer()
         .moves
@@ -26,7 +25,7 @@ fn running(image: &ClusterImage) -> impl Iterator<Item = (PartitionKey, &Partiti
         .filter_map(|(key, change)| Some((*key, partition(image, *key)?, change)))
 }
 
-fn step(partition: PartitionKey, assigned: &PartitionImage, action: Action) -> Step {
+pub(super) fn step(partition: PartitionKey, assigned: &PartitionImage, action: Action) -> Step {
     Step {
         partition,
         partition_epoch: assigned.partition_epoch,
@@ -49,33 +48,42 @@ pub(super) fn blocker(image: &ClusterImage, assigned: &PartitionImage, change: &
     }
 }
 
-pub(super) fn endings(now: Situation<'_>, model: &Model, monitor: &Monitor) -> Vec<Step> {
+pub(super) fn endings(now: Situation<'_>, model: &Model, driver: &Driver) -> Vec<Step> {
+    let Driver {
+        monitor, ledger, stalls, ..
+    } = driver;
     let is_draining = |id: BrokerId| now.image.brokers().marks(id).is_draining;
+    // A broker that cannot be reached may well complete its copy, and would then lead. One that cannot fetch only stalls.
+    let is_hopeless = |key: PartitionKey, to: BrokerId| {
+        let is_empty = model.copy_on(key, to).is_none_or(|(bytes, _)| bytes == 0);
+        monitor.links.is_unreachable(now, to)
+            || is_empty && monitor.links.impairment(now, to).is_some()
+            || stalls.has_timed_out(now, key, to)
+    };
     let ending = |(key, assigned, change): (PartitionKey, &PartitionImage, &ReplicaMove)| {
         let is_given_up = |id: BrokerId| is_draining(id) || monitor.is_lost(now, id, key);
         let dropped = if assigned.isr.contains(&change.to) {
             // A reassignment completes only when all its replicas are in sync, which a second lost one never is.
             let mut behind = assigned.replicas.iter().rev().copied().filter(|id| !assigned.isr.contains(id));
             behind.find(|id| *id == change.from || is_draining(*id) || is_given_up(*id) && now.wants(Reason::Lost))?
+        } else if is_hopeless(key, change.to) {
+            return Some(step(key, assigned, Action::TakeBack(change.to)));
         } else {
+            let is_other_lost = |id: &BrokerId| *id != change.from && monitor.is_lost(now, *id, key);
             let is_wanted = match change.reason {
                 _ if is_draining(change.from) => true,
-                Reason::Drain => false,
-                Reason::Lost if assigned.isr.contains(&change.from) => false,
+                Reason::Drain => has_drain(now.image, change.from),
+                Reason::Lost => now.wants(Reason::Lost) && !assigned.isr.contains(&change.from),
+                Reason::Disk => now.wants(Reason::Disk),
                 // The partition's one move is needed for its lost replica.
-                Reason::Rack | Reason::Replicas
-                    if assigned
-                        .replicas
-                        .iter()
-                        .any(|id| *id != change.from && monitor.is_lost(now, *id, key)) =>
-                {
-                    false
-                }
+                _ if assigned.replicas.iter().any(is_other_lost) => false,
+                Reason::Rack if !ledger.crowded.contains_key(&key) => now.wants(Reason::Replicas),
                 reason => now.wants(reason),
             };
-            let is_overfull = model
-                .copy_on(key, change.to)
-                .is_some_and(|(_, disk)| !disk.has_room(-disk.reserve() / 2));
+            let is_asked_for = change.reason == Reason::Drain || is_draining(change.from);
+            let is_overfull = model.copy_on(key, change.to).is_some_and(|(_, disk)| {
+                !disk.has_room(-disk.reserve() / 2) || !is_asked_for && disk.is_critical(model.cluster.disk_limit)
+            });
             let is_unavailable = now.image.broker(change.to).is_none() || now.image.brokers().marks(change.to).in_maintenance;
             (!is_wanted || is_overfull || is_unavailable || is_given_up(change.to)).then_some(change.to)?
         };
@@ -100,7 +108,7 @@ impl Slots {
     fn take(&mut self, reason: Reason, leader: BrokerId, bytes: i64) {
         self.all += usize::from(reason != Reason::Leader);
         self.lost += usize::from(reason == Reason::Lost);
-        self.urgent += usize::from(reason <= Reason::Drain);
+        self.urgent += usize::from(matches!(reason, Reason::Lost | Reason::Drain));
         *self.large.entry((leader, reason == Reason::Lost)).or_default() += usize::from(bytes >= LARGE_COPY_BYTES);
     }
 
@@ -109,7 +117,9 @@ impl Slots {
         let has_slot = match reason {
             Reason::Lost => self.lost < moves_max,
             Reason::Drain | Reason::Disk => self.all < moves_max,
-            Reason::Rack | Reason::Replicas => self.all < moves_max && self.urgent == 0,
+            Reason::Rack | Reason::LeaderRack | Reason::Traffic | Reason::Bytes | Reason::Replicas => {
+                self.all < moves_max && self.urgent == 0
+            }
             // Leaders are planned for the final layout.
             Reason::Leader => self.all == 0,
         };
@@ -123,16 +133,24 @@ pub(super) fn start<'a>(now: Situation<'_>, model: &Model, plan: &'a Plan, order
     for (key, assigned, change) in running(now.image).filter(|(_, assigned, change)| blocker(now.image, assigned, change).is_none()) {
         slots.take(change.reason, assigned.leader, model.size(key, assigned).unwrap_or(0));
     }
-    let mut copying_locally = BTreeSet::from_iter(model.local_moves.iter().map(|(_, broker)| *broker));
+    for (note, _) in now.image.balancer().notes_of(NoteKind::Rebuild) {
+        if let Some(assigned) = partition(now.image, note.partition).filter(|it| now.image.brokers().is_active(it.leader)) {
+            slots.take(Reason::Lost, assigned.leader, model.size(note.partition, assigned).unwrap_or(0));
+        }
+    }
+    // A broker copies one replica at a time between its disks, or a batch of small ones for a drain.
+    let mut local_bytes = BTreeMap::from_iter(model.local_moves.iter().map(|(_, broker)| (*broker, LARGE_COPY_BYTES)));
     let (mut seen, mut queued) = (BTreeSet::new(), Vec::new());
     for planned in &plan.moves {
         let Some(topic) = now.image.topic(&planned.topic) else { continue };
         let (key, change) = ((topic.id, PartitionIndex(planned.partition)), &planned.change);
         let Some(assigned) = topic.partitions.get(&key.1) else { continue };
-        let awaits_room = change.reason == Reason::Replicas && model.cluster.awaits_deletions(change.to.0);
+        let awaits_room = change.reason.evens_out() && model.cluster.awaits_deletions(change.to.0);
         let is_next = seen.insert(key) && !awaits_room && !assigned.is_reassigning() && orders.round.steps.len() < STEPS_PER_ROUND_MAX;
-        let is_local = change.from == change.to;
-        if is_next && is_local && copying_locally.insert(change.to) {
+        let is_local = change.from == change.to && change.reason != Reason::Lost;
+        if is_next && is_local && local_bytes.get(&change.to).is_none_or(|bytes| *bytes < LARGE_COPY_BYTES) {
+            let batch = if change.reason == Reason::Drain { now.config.moves_max } else { 1 };
+            *local_bytes.entry(change.to).or_default() += planned.bytes.max(LARGE_COPY_BYTES / batch as i64 + 1);
             orders.directory_moves.push(planned.clone());
         } else if is_next && !is_local && slots.is_free(change.reason, assigned.leader, planned.bytes, now.config.moves_max) {
             slots.take(change.reason, assigned.leader, planned.bytes);

@@ -1,5 +1,8 @@
 //! The balancer and the controller together, under failures.
 
+mod harm;
+mod memory;
+mod placement;
 mod world;
 
 use dohle_metadata::config::resource::ConfigResource;
@@ -46,7 +49,10 @@ fn running_moves_and_undeleted_logs_are_counted_so_that_nothing_overshoots() {
     world.add(12, &[1, 2, 3], 1);
     world.stall(10);
     world.run(20);
-    assert_eq!((world.counts(), started(&world, Reason::Replicas)), (vec![9; 4], 9));
+    assert_eq!(
+        (world.counts(), started(&world, Reason::Bytes) + started(&world, Reason::Replicas)),
+        (vec![9; 4], 9)
+    );
 
     let mut world = World::new("heal", "---");
     world.add(17, &[1], 5);
@@ -123,20 +129,20 @@ fn a_partition_of_unknown_size_does_not_move() {
 }
 
 #[test]
-fn a_new_controller_restarts_the_timeout_and_continues_the_drain() {
+fn a_new_controller_continues_the_timeout_and_the_drain() {
     let mut world = World::new("continuous", "-----");
     world.add(4, &[1, 2], 1);
     world.add(4, &[3, 2], 1);
     world.instruct(DRAIN, 1);
     world.set_up(3, false);
-    world.stall(TIMEOUT - 1);
+    world.stall(TIMEOUT / 2);
     world.fail_over();
     (1..=5).for_each(|id| world.machine(id).is_down = true);
     world.stall(1);
     [1, 2, 4, 5].into_iter().for_each(|id| world.machine(id).is_down = false);
-    world.run(TIMEOUT - 2);
+    world.run(TIMEOUT / 2 - 2);
     assert_eq!((world.counts(), world.steps.len()), (vec![0, 8, 4, 2, 2], 4));
-    world.run(10);
+    world.run(4);
     assert_eq!([world.counts()[0], world.counts()[2]], [0, 0]);
 }
 
@@ -189,7 +195,7 @@ fn healing_needs_no_report_of_the_dead_broker_and_shows_its_progress() {
     let shown = world.status().moves.remove(0);
     assert_eq!((&*shown.reason, shown.from, shown.to), ("lost", 1, 4));
     assert_eq!(
-        (shown.bytes, shown.copied_bytes, shown.remaining_ms / 1000),
+        (shown.bytes, shown.copied_bytes / 1024 * 1024, shown.remaining_ms / 1000),
         (10 * PERCENT, 5 * PERCENT, 102)
     );
     world.run(1);

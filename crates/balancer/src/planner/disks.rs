@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::{Planner, Target};
 use crate::Reason;
 use crate::cluster::{Disk, ReplicaState};
-use crate::limits::{DISK_HYSTERESIS, LOCAL_COPY_FREE_BYTES_MIN};
+use crate::limits::{DISK_HYSTERESIS, LOCAL_COPY_FREE_BYTES_MIN, LOCAL_COPY_TOPIC_CHARS_MAX};
 
 impl Planner<'_> {
     pub(super) fn relieve_disks(&mut self) {
@@ -17,7 +17,11 @@ impl Planner<'_> {
                     .disk
                     .filter(|disk| self.cluster.brokers[replica.broker].disks[*disk].needs_relief)
                 {
-                    let movable = partition.movable_bytes().map(|bytes| (Reverse(bytes), at));
+                    // A copy within the broker needs no leader, which a full disk may have cost the partition.
+                    let movable = partition
+                        .bytes
+                        .filter(|_| !partition.is_pinned && !partition.is_excluded)
+                        .map(|bytes| (Reverse(bytes), at));
                     contents.entry((replica.broker, disk)).or_default().extend(movable);
                 }
             }
@@ -39,10 +43,6 @@ impl Planner<'_> {
                 self.plan.full_disks.push(full);
             }
         }
-    }
-
-    fn disk(&self, at: Target) -> &Disk {
-        &self.cluster.brokers[at.broker].disks[at.disk]
     }
 
     /// Takes the largest replicas first, but skips one that overshoots the goal if the smaller ones suffice.
@@ -76,14 +76,20 @@ impl Planner<'_> {
 
     fn relief_target(&self, source: Target, partition: usize, bytes: i64) -> Option<Target> {
         let (broker, share_max) = (source.broker, self.target_share_max(source, bytes));
-        let local = |share_max: f64| {
-            let (disk, share) = self.cluster.brokers[broker].disk_for(bytes)?;
-            let target = Target { broker, disk };
-            let spare = LOCAL_COPY_FREE_BYTES_MIN.min(self.disk(target).total_bytes / 16);
-            (disk != source.disk && share <= share_max && self.disk(target).has_room(bytes + spare)).then_some(target)
-        };
-        local(self.cluster.disk_goal())
-            .or_else(|| self.best_target(partition, broker, self.own_crowding(partition, broker), share_max))
-            .or_else(|| local(share_max))
+        let fits = |disk: &Disk| disk.share_with(bytes) <= share_max && disk.has_headroom(bytes, self.cluster.disk_limit);
+        self.neighbour(partition, broker, |disk| disk.share_with(bytes) <= self.cluster.disk_goal())
+            .or_else(|| self.best_target(partition, broker, self.own_crowding(partition, broker), fits))
+            .or_else(|| self.neighbour(partition, broker, fits))
+    }
+
+    /// Another disk of the broker that `fits` a copy of its replica.
+    pub(super) fn neighbour(&self, at: usize, broker: usize, fits: impl Fn(&Disk) -> bool) -> Option<Target> {
+        let partition = &self.cluster.partitions[at];
+        let source = partition.replica_on(broker)?.disk?;
+        let bytes = partition.bytes.filter(|_| partition.topic.len() <= LOCAL_COPY_TOPIC_CHARS_MAX)?;
+        let (disk, _) = self.cluster.brokers[broker].disk_for(bytes)?;
+        let target = Target { broker, disk };
+        let spare = LOCAL_COPY_FREE_BYTES_MIN.min(self.disk(target).total_bytes / 16);
+        (disk != source && fits(self.disk(target)) && self.disk(target).has_room(bytes + spare)).then_some(target)
     }
 }

@@ -49,13 +49,22 @@ impl Planner<'_> {
         while self.hand_over(choices.iter_mut(), &mut led, by_traffic) {}
         while self.hand_over(choices.iter_mut().rev(), &mut led, by_count) {}
         for Choice { partition, leader, .. } in choices {
-            let replicas = &mut self.cluster.partitions[partition].replicas;
-            if let Some(position @ 1..) = replicas.iter().position(|replica| replica.broker == leader) {
-                let from = replicas[0].broker;
-                replicas.swap(0, position);
-                self.record(partition, [from, leader], Reason::Leader, None, 0);
-            }
+            self.prefer_leader(partition, leader);
         }
+    }
+
+    pub(super) fn prefer_leader(&mut self, partition: usize, leader: usize) {
+        let replicas = &mut self.cluster.partitions[partition].replicas;
+        if let Some(position @ 1..) = replicas.iter().position(|replica| replica.broker == leader) {
+            let from = replicas[0].broker;
+            replicas.swap(0, position);
+            self.record(partition, [from, leader], Reason::Leader, None, 0);
+        }
+    }
+
+    pub(super) fn can_lead(&self, partition: usize, broker: usize) -> bool {
+        let candidate = &self.cluster.brokers[broker];
+        candidate.is_available() && !candidate.has_stalled && self.is_linked(partition, broker)
     }
 
     /// Gives each partition to the replica with the lowest `score`, if any has one. Returns whether a leader has changed.
@@ -72,7 +81,11 @@ impl Planner<'_> {
                 .iter()
                 .map(|replica| replica.broker);
             let scored = brokers.filter_map(|to| Some((score(led[choice.leader], led[to], choice.traffic)?, to)));
-            if let Some((_, to)) = scored.filter(|(_, to)| self.cluster.brokers[*to].is_available()).min() {
+            let keeps_rack = |to| self.is_in_leader_rack(choice.partition, to) || !self.is_in_leader_rack(choice.partition, choice.leader);
+            if let Some((_, to)) = scored
+                .filter(|(_, to)| self.can_lead(choice.partition, *to) && keeps_rack(*to))
+                .min()
+            {
                 led[choice.leader].traffic -= choice.traffic;
                 led[choice.leader].count -= 1;
                 led[to].traffic += choice.traffic;

@@ -1,46 +1,94 @@
-//! Moves the replicas that must not stay: lost ones, those of draining brokers, and those that share a rack.
+//! Moves the replicas that must not stay: lost ones, those of draining brokers and disks, and those that share a rack.
 
 use std::cmp::Reverse;
 
 use super::{Planner, Target};
-use crate::cluster::{BrokerState, Replica, ReplicaState};
+use crate::cluster::{BrokerState, Disk, Replica, ReplicaState};
 use crate::{Obstacle, Reason};
 
 impl Planner<'_> {
-    /// The partitions with the fewest in-sync replicas go first, and of those the largest, which are the hardest to fit.
+    /// The most endangered partitions go first: those with one copy left, then those closest to rejecting writes. Among equals the
+    /// largest go first, which are the hardest to fit.
     pub(super) fn replace(&mut self, reason: Reason) {
-        let must_go = |replica: &&Replica| match reason {
-            Reason::Lost => replica.state == ReplicaState::Lost,
-            _ => self.cluster.brokers[replica.broker].is_draining,
+        let must_go = |replica: &&Replica| {
+            let broker = &self.cluster.brokers[replica.broker];
+            match reason {
+                Reason::Lost => replica.state == ReplicaState::Lost,
+                _ => broker.is_draining || replica.disk.is_some_and(|disk| broker.disks[disk].is_draining),
+            }
         };
         let mut leaving = Vec::new();
         for (at, partition) in self.cluster.partitions.iter().enumerate() {
-            for replica in partition.replicas.iter().filter(must_go) {
-                let in_sync = partition.replicas.iter().filter(|replica| replica.state == ReplicaState::InSync);
-                leaving.push((in_sync.count(), Reverse(partition.bytes), at, replica.broker));
+            for (replaced, replica) in partition.replicas.iter().filter(must_go).enumerate() {
+                let is_copy = |replica: &&Replica| matches!(replica.state, ReplicaState::InSync | ReplicaState::Arriving);
+                let copies = partition.replicas.iter().filter(is_copy).count() + replaced;
+                let spare = copies as i64 - partition.min_isr as i64;
+                leaving.push(((copies > 1, spare, copies), Reverse(partition.bytes), at, replica.broker));
             }
         }
         leaving.sort_unstable();
         for (_, _, partition, from) in leaving {
-            match self.replacement(partition, from) {
+            let target = match reason {
+                _ if self.cluster.brokers[from].is_draining => self.replacement(partition, from, |_| true),
+                Reason::Lost => self.healing_target(partition, from),
+                _ => self.target_off_disk(partition, from),
+            };
+            match target {
                 Ok(target) => self.move_replica(partition, from, target, reason),
+                // The drain reports it.
+                Err(_) if reason == Reason::Lost && self.cluster.brokers[from].is_draining => {}
                 Err(obstacle) => self.report(partition, from, reason, obstacle),
             }
         }
     }
 
-    fn replacement(&self, at: usize, from: usize) -> Result<Target, Obstacle> {
+    /// Another broker, or else another disk of the same one. That also comes before a worse rack.
+    fn healing_target(&self, at: usize, from: usize) -> Result<Target, Obstacle> {
+        let partition = &self.cluster.partitions[at];
+        let broker = &self.cluster.brokers[from];
+        let fits = |disk: &Disk| disk.can_sustain(partition, self.cluster.disk_limit);
+        let remote = self.replacement(at, from, fits);
+        let is_good =
+            |target: Target| self.may_enter(at, from, self.rack_of[target.broker]) && !self.cluster.brokers[target.broker].has_stalled;
+        let can_rebuild = broker.is_available() && partition.rebuildable_on.contains(&from);
+        let Some(bytes) = partition.movable_bytes().filter(|_| can_rebuild && !remote.is_ok_and(is_good)) else {
+            return remote;
+        };
+        match broker.disk_for(bytes) {
+            Some((disk, _)) if fits(&broker.disks[disk]) => Ok(Target { broker: from, disk }),
+            _ => remote.or(Err(Obstacle::NoHeadroom)),
+        }
+    }
+
+    /// The replica of a draining disk stays on its broker, unless only another broker has headroom.
+    fn target_off_disk(&self, at: usize, from: usize) -> Result<Target, Obstacle> {
+        let bytes = self.cluster.partitions[at].bytes.ok_or(Obstacle::UnknownSize)?;
+        let fits = |disk: &Disk| disk.has_headroom(bytes, self.cluster.disk_limit);
+        let crowding = self.own_crowding(at, from);
+        self.neighbour(at, from, fits)
+            .or_else(|| self.best_target(at, from, crowding, fits))
+            .or_else(|| self.neighbour(at, from, |_| true))
+            .or_else(|| self.best_target(at, from, crowding, |_| true))
+            .ok_or_else(|| match self.replacement(at, from, |_| true) {
+                Ok(_) => Obstacle::Racks,
+                Err(Obstacle::TooFewBrokers | Obstacle::NoRoom) => Obstacle::NoDisk,
+                Err(obstacle) => obstacle,
+            })
+    }
+
+    fn replacement(&self, at: usize, from: usize, fits: impl Fn(&Disk) -> bool) -> Result<Target, Obstacle> {
         let partition = &self.cluster.partitions[at];
         if !partition.has_leader {
             return Err(Obstacle::NoLeader);
         }
-        let Some(target) = self.best_target(at, from, usize::MAX, 1.0) else {
+        let Some(target) = self.best_target(at, from, usize::MAX, fits) else {
             let mut brokers = self.cluster.brokers.iter().enumerate();
-            let has_spare = brokers.any(|(other, broker)| broker.is_available() && partition.replica_on(other).is_none());
+            let has_spare = brokers.any(|(other, broker)| broker.is_available() && self.can_join(at, other));
             return Err(match partition.bytes {
                 _ if !has_spare => Obstacle::TooFewBrokers,
                 _ if partition.is_pinned => Obstacle::OtherMove,
                 None => Obstacle::UnknownSize,
+                Some(_) if self.best_target(at, from, usize::MAX, |_| true).is_some() => Obstacle::NoHeadroom,
                 Some(_) => Obstacle::NoRoom,
             });
         };
@@ -75,20 +123,25 @@ impl Planner<'_> {
     /// Moves a replica out of the partition's most crowded rack.
     fn repair_one(&mut self, at: usize) -> Option<()> {
         let partition = &self.cluster.partitions[at];
-        partition.balanceable_bytes()?;
+        let is_wanted = partition.is_crowded || self.cluster.repairs_all_racks && !partition.is_excluded;
+        partition.healthy_bytes().filter(|_| is_wanted)?;
         let settled = partition.replicas.iter().filter(|replica| replica.state == ReplicaState::InSync);
         let ranked = settled.map(|replica| (self.own_crowding(at, replica.broker), self.totals[replica.broker], replica.broker));
         let (crowding, _, from) = ranked.max()?;
-        let target = self.best_target(at, from, crowding.checked_sub(1)?, self.cluster.disk_limit);
+        let fits = |disk: &Disk| disk.can_sustain(partition, self.cluster.disk_limit);
+        let target = self.best_target(at, from, crowding.checked_sub(1)?, fits);
         if target.is_none() && self.has_better_rack(at, from, crowding) {
-            self.report(at, from, Reason::Rack, Obstacle::NoRoom);
+            self.report(at, from, Reason::Rack, Obstacle::Racks);
         }
         self.move_replica(at, from, target?, Reason::Rack);
         Some(())
     }
 
-    fn report(&mut self, partition: usize, from: usize, reason: Reason, obstacle: Obstacle) {
+    pub(super) fn report(&mut self, partition: usize, from: usize, reason: Reason, obstacle: Obstacle) {
         let (partition, broker) = (&self.cluster.partitions[partition], self.cluster.brokers[from].id);
+        if matches!(obstacle, Obstacle::NoRoom | Obstacle::NoHeadroom | Obstacle::NoDisk) {
+            self.plan.unplaced_bytes += partition.bytes.unwrap_or(0);
+        }
         self.plan
             .stuck
             .entry((broker, reason, obstacle))

@@ -1,13 +1,14 @@
 //! Evens out the numbers of replicas: first topic by topic, then in all. The smallest replicas move first.
 //!
 //! Each move lowers the sum of the squared counts per topic, or keeps it and lowers that of the totals. So balancing ends.
+//! Only a move that spreads a skewed topic may make traffic or bytes less even, and their moves never skew a topic.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{Planner, Target};
 use crate::Reason;
 use crate::cluster::ReplicaState;
-use crate::limits::DISK_TOLERANCE;
+use crate::limits::{DISK_TOLERANCE, REPLICAS_TRIED_MAX};
 
 /// The count that is being evened out, the broker's total, and the broker.
 type Rank = (usize, usize, usize);
@@ -39,14 +40,20 @@ impl Planner<'_> {
             targets: Vec::new(),
             closed: BTreeSet::new(),
         };
+        self.guard_loads_before(Reason::Replicas);
         for at in 0..self.topics.len() {
-            let topic = &self.topics[at];
-            let replicas: usize = topic.counts.values().sum();
-            // Placement overlaps partitions by up to their replication factor, which is not worth a move.
-            let count_max = replicas * 3 / 2 / totals.len() + replicas.div_ceil(topic.partitions.len());
-            self.even_out(pass(Some(at), count_max));
+            self.even_out(pass(Some(at), self.count_max(at)));
         }
         self.even_out(pass(None, 0));
+    }
+
+    /// A topic is skewed if a broker has more of its replicas than this.
+    pub(super) fn count_max(&self, topic: usize) -> usize {
+        let topic = &self.topics[topic];
+        let replicas: usize = topic.counts.values().sum();
+        let brokers: usize = self.racks.iter().map(|rack| rack.targets.len()).sum();
+        // Placement overlaps partitions by up to their replication factor, which is not worth a move.
+        replicas * 3 / 2 / brokers.max(1) + replicas.div_ceil(topic.partitions.len())
     }
 
     fn rank(&self, pass: &Pass, broker: usize) -> Rank {
@@ -140,19 +147,23 @@ impl Planner<'_> {
         let mut racks = Vec::from_iter((0..self.racks.len()).filter(|rack| !pass.closed.contains(&(from, *rack))));
         racks.sort_by_key(|rack| pass.targets[*rack].first());
         for rack in racks {
-            let may_enter = |partition: usize| self.crowding(partition, from, rack) <= self.own_crowding(partition, from);
+            let may_enter = |partition: usize| self.may_enter(partition, from, rack);
             if !replicas.iter().any(|(_, partition)| may_enter(*partition)) {
                 pass.closed.insert((from, rack));
                 continue;
             }
             let lower = pass.targets[rack].iter().take_while(|(other, ..)| other + 1 < count);
             for &(_, _, to) in lower.filter(|(_, other, _)| is_skewed || (other + 1 < total && (*other as f64) < pass.mean)) {
-                let position = replicas.iter().position(|&(_, partition)| {
-                    let topic = self.topic_of[partition];
-                    let is_new = self.cluster.partitions[partition].replica_on(to).is_none();
-                    is_new && self.count(topic, to) < self.count(topic, from) && may_enter(partition)
-                });
-                if let Some(position) = position
+                let fitting = replicas
+                    .iter()
+                    .map(|(_, partition)| *partition)
+                    .enumerate()
+                    .filter(|&(_, partition)| {
+                        let topic = self.topic_of[partition];
+                        self.can_join(partition, to) && self.count(topic, to) < self.count(topic, from) && may_enter(partition)
+                    });
+                let is_allowed = |partition| is_skewed && pass.topic.is_some() || self.keeps_loads_even(partition, from, to);
+                if let Some((position, _)) = fitting.take(REPLICAS_TRIED_MAX).find(|(_, partition)| is_allowed(*partition))
                     && let Some(disk) = self.spare_disk(replicas[position], from, to)
                 {
                     return Some((position, Target { broker: to, disk }));
@@ -163,14 +174,15 @@ impl Planner<'_> {
     }
 
     /// A disk of `to` that stays within the goal or, if the source is above that too, gets no fuller than the source is.
-    fn spare_disk(&self, (bytes, partition): (i64, usize), from: usize, to: usize) -> Option<usize> {
+    pub(super) fn spare_disk(&self, (bytes, partition): (i64, usize), from: usize, to: usize) -> Option<usize> {
         let (brokers, goal) = (&self.cluster.brokers, self.cluster.disk_goal());
-        let (disk, share) = brokers[to].disk_for(bytes)?;
+        let (disk, share) = brokers[to].disk_for(bytes).filter(|_| !brokers[to].has_stalled)?;
         let source = self.cluster.partitions[partition].replica_on(from)?.disk;
         let is_no_worse = source.map(|at| &brokers[from].disks[at]).is_some_and(|source| {
             let undoes_relief = brokers[to].disks[disk].needs_relief && !source.needs_relief;
             source.share_with(0) > goal && share <= source.share_with(0) + DISK_TOLERANCE && !undoes_relief
         });
-        (share <= goal || is_no_worse).then_some(disk)
+        let has_headroom = brokers[to].disks[disk].has_headroom(bytes, self.cluster.disk_limit);
+        (share <= goal || is_no_worse && has_headroom).then_some(disk)
     }
 }

@@ -14,6 +14,7 @@ fn cluster(racks: &str) -> Cluster {
         state: BrokerState::Ready,
         is_draining: false,
         disks: vec![Disk::new("/data".to_owned(), 1_000, 1_000)],
+        ..Broker::default()
     };
     Cluster::new((0..).zip(racks.chars()).map(broker).collect())
 }
@@ -208,6 +209,22 @@ fn leaders_are_spread_by_traffic_and_stay_under_noise() {
 }
 
 proptest! {
+    #[test]
+    fn traffic_bytes_and_numbers_do_not_undo_each_other(
+        racks in "[abc]{6}|-{6}",
+        leader_rack in prop::option::of("[ab]"),
+        partitions in prop::collection::vec((prop::sample::subsequence(vec![0, 1, 2, 3, 4], 1..=3), 0..20_i64, 0..20_i64), 0..60),
+    ) {
+        let mut cluster = cluster(&racks);
+        cluster.brokers.iter_mut().for_each(|broker| broker.disks[0].total_bytes = 64 << 30);
+        for (at, (brokers, size, traffic)) in partitions.iter().enumerate() {
+            add(&mut cluster, 1, brokers, size.pow(3) << 20);
+            cluster.partitions[at].sustained_kib_per_second = traffic.pow(3);
+            cluster.partitions[at].leader_racks = leader_rack.iter().filter(|_| at < 12).cloned().collect();
+        }
+        prop_assert!((0..20).any(|_| run(&mut cluster).moves.is_empty()));
+    }
+
     #[test]
     fn plans_keep_replicas_racks_and_free_space_and_come_to_an_end(
         racks in "[abc]{6}|-{6}",

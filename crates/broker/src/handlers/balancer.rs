@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dohle_controller_client::{can_stop, request_timeout};
 use dohle_metadata::controller::Refusal;
-use dohle_metadata::controller::balancer::require_level;
+use dohle_metadata::controller::balancer::check_level;
 use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse, operation};
 use dohle_server::RequestContext;
 
@@ -13,6 +13,7 @@ use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: BalancerRequest) -> BalancerResponse {
     let (kind, id) = (request.operation, request.node_id);
+    let directory = request.directory.clone();
     let response = Box::pin(respond(broker, ctx, request))
         .await
         .unwrap_or_else(|refusal| BalancerResponse {
@@ -25,6 +26,8 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         operation::CANCEL_REBALANCE => "rebalance cancelled".to_owned(),
         operation::DRAIN => format!("drain of broker {id} started"),
         operation::CANCEL_DRAIN => format!("drain of broker {id} cancelled"),
+        operation::DRAIN_DIRECTORY => format!("drain of {directory:?} on broker {id} started"),
+        operation::CANCEL_DRAIN_DIRECTORY => format!("drain of {directory:?} on broker {id} cancelled"),
         operation::ENABLE_MAINTENANCE => format!("maintenance of broker {id} enabled"),
         operation::DISABLE_MAINTENANCE => format!("maintenance of broker {id} disabled"),
         _ => return response,
@@ -41,8 +44,8 @@ async fn respond(broker: &BrokerState, ctx: &RequestContext, request: BalancerRe
             ..BalancerResponse::default()
         });
     }
-    // Below that level the controller may not know this API.
-    require_level(&broker.quorum.image())?;
+    // Below the level that it needs, the controller may not understand the request.
+    check_level(&broker.quorum.image(), &request)?;
     let timeout = request_timeout(request.timeout_ms);
     broker.controller.change_for(ctx, request, timeout).await
 }

@@ -15,6 +15,7 @@ use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 
 mod balance;
+mod drain;
 mod flush;
 mod follow;
 mod layout;
@@ -24,6 +25,7 @@ mod proposal;
 mod retire;
 mod survey;
 
+use drain::DrainArgs;
 use mover::Pace;
 
 /// Describe a cluster, balance its replicas, or decommission a broker.
@@ -77,22 +79,8 @@ enum Action {
         #[command(flatten)]
         pace: Pace,
     },
-    /// Have the controller move all replicas off a broker, and place no new ones there
-    Drain {
-        #[command(flatten)]
-        server: Server,
-        /// The id of the broker
-        #[arg(long, short, value_name = "ID")]
-        id: i32,
-        /// Wait until the broker has no replicas, and fail after this time
-        #[arg(long, value_name = "MS")]
-        wait_ms: Option<u32>,
-        /// End the drain, so that the broker takes replicas again
-        #[arg(long, conflicts_with_all = ["wait_ms", "throttle", "max_moves"])]
-        cancel: bool,
-        #[command(flatten)]
-        pace: Pace,
-    },
+    /// Have the controller move all replicas off a broker or one of its disks, and place no new ones there
+    Drain(DrainArgs),
     /// Move leadership off a broker, and keep its replicas in place however long it is down
     Maintenance {
         #[command(flatten)]
@@ -122,13 +110,16 @@ enum Action {
         #[arg(long, value_name = "MS", default_value_t = 3_600_000)]
         timeout_ms: u32,
     },
-    /// Propose reassignments that even out racks, disks, replicas and leaders
+    /// Propose reassignments that even out racks, disks, traffic, bytes, replicas and leaders
     Balance {
         #[command(flatten)]
         server: Server,
         /// Execute the reassignments; safe to interrupt and run again
         #[arg(long)]
         execute: bool,
+        /// Leave these topics in place
+        #[arg(long, value_name = "TOPIC,...", value_delimiter = ',', conflicts_with = "cancel")]
+        exclude_topics: Vec<String>,
         /// Stop the moves that --execute has started
         #[arg(long, conflicts_with_all = ["execute", "format", "throttle", "max_moves"])]
         cancel: bool,
@@ -168,14 +159,14 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
     | Action::ListEndpoints { server, .. }
     | Action::Unregister { server, .. }
     | Action::Decommission { server, .. }
-    | Action::Drain { server, .. }
+    | Action::Drain(DrainArgs { server, .. })
     | Action::Maintenance { server, .. }
     | Action::CanStop { server, .. }
     | Action::Flush { server, .. }
     | Action::Balance { server, .. }) = &args.action;
     let needs_brokers = matches!(
         args.action,
-        Action::Decommission { .. } | Action::Balance { .. } | Action::Drain { .. } | Action::Maintenance { .. } | Action::CanStop { .. }
+        Action::Decommission { .. } | Action::Balance { .. } | Action::Drain(_) | Action::Maintenance { .. } | Action::CanStop { .. }
     );
     if server.bootstrap_controller.is_some() && needs_brokers {
         return usage("Replica assignments are only available from brokers: use --bootstrap-server");
@@ -214,13 +205,18 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
                 retire::unregister(&admin, *id).await?;
             }
             Action::Decommission { id, dry_run, pace, .. } => retire::decommission(&admin, *id, pace, *dry_run).await?,
-            Action::Drain { id, cancel: true, .. } => retire::cancel_drain(&admin, *id).await?,
-            Action::Drain { id, wait_ms, pace, .. } => retire::drain(&admin, *id, pace, wait_ms.map(millis)).await?,
+            Action::Drain(args) => drain::run(&admin, args).await?,
             Action::Maintenance { id, enable, .. } => maintenance::set(&admin, *id, *enable).await?,
             Action::CanStop { check, .. } => return maintenance::can_stop(&admin, check).await,
             Action::Balance { cancel: true, .. } => balance::cancel(&admin).await?,
             Action::Flush { timeout_ms, .. } => flush::flush(&admin, millis(*timeout_ms), &mut out).await?,
-            Action::Balance { execute, pace, format, .. } => balance::balance(&admin, pace, *execute, *format).await?,
+            Action::Balance {
+                execute,
+                exclude_topics,
+                pace,
+                format,
+                ..
+            } => balance::balance(&admin, pace, exclude_topics, *execute, *format).await?,
         }
         out.flush()?;
         Ok(ExitCode::SUCCESS)

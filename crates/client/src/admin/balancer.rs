@@ -12,6 +12,7 @@ use crate::error::ClientError;
 
 const METADATA_FEATURE: &str = "dohle.metadata";
 const BALANCER_LEVEL: i16 = 4;
+const EXCLUSION_LEVEL: i16 = 5;
 
 impl Admin {
     /// Fails with UNSUPPORTED_VERSION if the cluster has no balancer. Requires Describe permission on the cluster, and Alter for changes.
@@ -39,6 +40,11 @@ impl Admin {
             let message = format!("This needs Dohle 0.4.0 or later, and {METADATA_FEATURE}={BALANCER_LEVEL}.");
             return Err(ClientError::refused(ErrorCode::UnsupportedVersion.code(), Some(message)));
         };
+        // A broker of 0.4.0 would ignore the exclusion, and move those topics.
+        if !request.excluded_topics.is_empty() && !supports_level(&connection, EXCLUSION_LEVEL).await? {
+            let message = format!("Excluding topics needs Dohle 0.5.0 or later, and {METADATA_FEATURE}={EXCLUSION_LEVEL}.");
+            return Err(ClientError::refused(ErrorCode::UnsupportedVersion.code(), Some(message)));
+        }
         let response = connection
             .start(request, 0, self.cluster.config().request_timeout)
             .await?
@@ -68,14 +74,18 @@ impl Admin {
 
 /// The API is not advertised, and a server that lacks it would close the connection.
 async fn serves_balancer(connection: &Connection) -> Result<bool, ClientError> {
+    supports_level(connection, BALANCER_LEVEL).await
+}
+
+async fn supports_level(connection: &Connection, level: i16) -> Result<bool, ClientError> {
     match connection.versions().features.get(METADATA_FEATURE) {
         None => Ok(false),
-        Some(BALANCER_LEVEL..) => Ok(true),
+        Some(finalized) if *finalized >= level => Ok(true),
         Some(_) => {
             let supported = connection.call(&features::request()).await?.supported_features;
             Ok(supported
                 .iter()
-                .any(|feature| feature.name == METADATA_FEATURE && feature.max_version >= BALANCER_LEVEL))
+                .any(|feature| feature.name == METADATA_FEATURE && feature.max_version >= level))
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use dohle_metadata::controller::balancer::{require_broker, require_level};
+use dohle_balancer::Preview;
+use dohle_metadata::controller::balancer::{check_request, require_broker};
 use dohle_metadata::controller::{ControllerReply, ControllerRequest, Refusal};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
@@ -12,16 +13,19 @@ use dohle_server::ClientIdentity;
 use super::with_fresh_reports;
 use crate::client::ControllerClient;
 use crate::controller_api::{ControllerApi, ControllerError};
+use crate::limits::{PREVIEW_PAUSE, PREVIEW_ROUNDS_MAX};
 
 impl ControllerApi for BalancerRequest {
     async fn decide(self, controller: &ControllerClient, client: Option<&ClientIdentity>) -> Result<BalancerResponse, ControllerError> {
         if !controller.is_active_controller() {
             return Err(ControllerError::NotActive(ErrorCode::NotController.into()));
         }
-        require_level(&controller.quorum.image())?;
+        check_request(&controller.quorum.image(), &self)?;
         match self.operation {
-            operation::PLAN_REBALANCE | operation::PLAN_DRAIN => return Ok(preview(controller, &self).await?),
-            operation::DRAIN => drop(preview(controller, &self).await?),
+            operation::PLAN_REBALANCE | operation::PLAN_DRAIN | operation::PLAN_DRAIN_DIRECTORY | operation::PLAN_MAINTENANCE => {
+                return Ok(preview(controller, &self).await?);
+            }
+            operation::DRAIN | operation::DRAIN_DIRECTORY => drop(preview(controller, &self).await?),
             _ => {}
         }
         if !self.is_read_only() {
@@ -37,14 +41,35 @@ impl ControllerApi for BalancerRequest {
 
 /// Refuses a drain that could not be completed.
 async fn preview(controller: &ControllerClient, request: &BalancerRequest) -> Result<BalancerResponse, Refusal> {
-    let drained = (request.operation != operation::PLAN_REBALANCE).then_some(BrokerId(request.node_id));
-    drained.map_or(Ok(()), |id| require_broker(&controller.quorum.image(), id))?;
-    let mut plan = Box::pin(with_fresh_reports(controller, move |driver, now| driver.preview(now, drained))).await?;
-    if request.operation == operation::DRAIN && !controller.quorum.image().brokers().is_active(BrokerId(request.node_id)) {
-        plan.ignore_leaderless();
+    let broker = BrokerId(request.node_id);
+    if request.operation != operation::PLAN_REBALANCE {
+        require_broker(&controller.quorum.image(), broker)?;
     }
-    match plan.refusal().filter(|_| drained.is_some()) {
-        Some(message) => Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message)),
-        None => Ok(plan.describe()),
+    let preview = match request.operation {
+        operation::PLAN_REBALANCE => Preview::Rebalance {
+            excluded_topics: request.excluded_topics.clone(),
+        },
+        operation::PLAN_MAINTENANCE => Preview::Maintenance(broker),
+        operation::PLAN_DRAIN | operation::DRAIN => Preview::Drain {
+            broker,
+            skips_leaderless: request.operation == operation::DRAIN && !controller.quorum.image().brokers().is_active(broker),
+        },
+        _ => Preview::DrainDirectory {
+            broker,
+            path: request.directory.clone(),
+        },
+    };
+    let directory = matches!(preview, Preview::DrainDirectory { .. }).then(|| (broker, request.directory.clone()));
+    let mut rounds = 0;
+    loop {
+        rounds += 1;
+        let preview = preview.clone();
+        let planned = with_fresh_reports(controller, directory.clone(), move |driver, now| {
+            (rounds == PREVIEW_ROUNDS_MAX || !driver.awaits_probes(now)).then(|| driver.preview(now, &preview))
+        });
+        if let Some(planned) = Box::pin(planned).await? {
+            return planned.map_err(|message| Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+        }
+        tokio::time::sleep(PREVIEW_PAUSE).await;
     }
 }

@@ -28,6 +28,8 @@ struct State {
     /// To be sent with the next responses.
     directory_moves: Vec<Move>,
     replicas_max: usize,
+    /// The directory whose drain this round previews.
+    previewed: Option<(BrokerId, String)>,
 }
 
 impl Inbox {
@@ -60,6 +62,8 @@ pub async fn handle_report(controller: &ControllerClient, report: ReportLoadRequ
         let mut rounds = inbox.round.subscribe();
         let _ = timeout(LOAD_REPORT_HOLD, rounds.wait_for(|round| *round != reported)).await;
         response.round = *rounds.borrow();
+        let previewed = inbox.state.lock().previewed.clone();
+        response.previewed_directory = previewed.filter(|(broker, _)| *broker == id).map(|(_, path)| path);
         for planned in inbox.state.lock().directory_moves.extract_if(.., |planned| planned.change.to == id) {
             response.directory_moves.push(DirectoryMove {
                 topic: planned.topic.to_string(),
@@ -73,8 +77,9 @@ pub async fn handle_report(controller: &ControllerClient, report: ReportLoadRequ
 }
 
 /// Starts a round, and waits for the brokers that are in service. Returns each report with whether it is of this round.
-pub(super) async fn collect(controller: &ControllerClient) -> Vec<(ReportLoadRequest, bool)> {
+pub(super) async fn collect(controller: &ControllerClient, previewed: Option<(BrokerId, String)>) -> Vec<(ReportLoadRequest, bool)> {
     let (inbox, round) = (&controller.balancer.inbox, Uuid::new_v4());
+    inbox.state.lock().previewed = previewed;
     inbox.round.send_replace(round);
     let is_complete = || {
         let (image, state) = (controller.quorum.image(), inbox.state.lock());

@@ -1,12 +1,14 @@
 //! The balancer's configuration keys, and their values in force.
 
 use super::broker::BrokerView;
-use super::key::{ConfigKey, ConfigKind, Dynamic};
+use super::key::{ConfigKey, ConfigKind, Dynamic, split_list};
 use super::topic::topic_key;
 use crate::image::ClusterImage;
-use crate::image::balancer::{BalancerImage, Reason};
+use crate::image::balancer::{BalancerImage, NoteKind, Reason};
 
 const MIN_ISR: &str = "min.insync.replicas";
+pub(crate) const EXCLUDE: &str = "balancer.exclude";
+pub(crate) const LEADER_RACKS: &str = "leader.preferred.racks";
 
 const fn key(name: &'static str, kind: ConfigKind, default: Option<&'static str>, doc: &'static str) -> ConfigKey {
     ConfigKey::new(name, kind, default, doc).dynamic(Dynamic::ClusterWide)
@@ -16,8 +18,8 @@ pub const MODE: ConfigKey = key(
     "cluster.balancer.mode",
     ConfigKind::Enum(&["off", "heal", "continuous"]),
     None,
-    "What the balancer does unasked. heal replaces lost replicas and relieves full disks; continuous also evens out racks, replicas and \
-     leaders. If it is not set, new clusters heal, and upgraded, adopted and restored ones are off.",
+    "What the balancer does unasked. heal replaces lost replicas and relieves full disks; continuous also evens out racks, traffic, \
+     bytes, replicas and leaders. If it is not set, new clusters heal, and upgraded, adopted and restored ones are off.",
 );
 pub const NODE_TIMEOUT: ConfigKey = key(
     "cluster.balancer.node.timeout.ms",
@@ -35,7 +37,8 @@ pub const DISK_PERCENT: ConfigKey = key(
     "cluster.balancer.max.disk.percent",
     ConfigKind::Int { min: 20, max: 95 },
     Some("80"),
-    "New partitions avoid a disk that is fuller than this, and the balancer moves replicas off it until it is 10 points below.",
+    "New partitions avoid a disk that is fuller than this, and the balancer moves replicas off it until it is 10 points below. \
+     Healing fills no disk beyond it.",
 );
 pub const MOVES_MAX: ConfigKey = key(
     "cluster.balancer.max.moves",
@@ -86,7 +89,8 @@ impl BalancerConfig {
     pub fn of(stored: &BalancerImage, view: BrokerView<'_>) -> BalancerConfig {
         let number = |key: &ConfigKey| view.value(key).and_then(|value| value.as_long()).expect("it has a numeric default");
         // The limits of a slow drain or rebalance must not hold up the replacement of lost replicas.
-        let is_healing = stored.moves.values().any(|running| running.reason == Reason::Lost);
+        let is_healing =
+            stored.moves.values().any(|running| running.reason == Reason::Lost) || stored.notes_of(NoteKind::Rebuild).next().is_some();
         let overridden = |key: &ConfigKey, value: i64| if value > 0 && !is_healing { value } else { value.max(number(key)) };
         let is_set = |key: &str, value: &str| view.get(key).is_some_and(|set| set.eq_ignore_ascii_case(value));
         let mode = [Mode::Off, Mode::Heal, Mode::Continuous]
@@ -109,4 +113,21 @@ impl BalancerConfig {
         let own = image.topic_config(topic).get(MIN_ISR);
         own.and_then(|value| value.trim().parse().ok()).unwrap_or(self.default_min_isr)
     }
+}
+
+/// A topic's `balancer.exclude`.
+pub fn is_excluded(image: &ClusterImage, topic: &str) -> bool {
+    image
+        .topic_config(topic)
+        .get(EXCLUDE)
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// A topic's `leader.preferred.racks`.
+pub fn leader_racks(image: &ClusterImage, topic: &str) -> Vec<String> {
+    image
+        .topic_config(topic)
+        .get(LEADER_RACKS)
+        .map(|racks| split_list(racks))
+        .unwrap_or_default()
 }

@@ -8,9 +8,11 @@ use super::described::DescribedConfig;
 use super::topic_config::TopicConfig;
 
 /// Keys that begin with these depend on a cluster's brokers, disks and store.
-const LOCAL_PREFIXES: [&str; 7] = [
+const LOCAL_PREFIXES: [&str; 9] = [
+    "balancer.",
     "flush.",
     "follower.replication.",
+    "leader.preferred.",
     "leader.replication.",
     "local.retention.",
     "min.insync.",

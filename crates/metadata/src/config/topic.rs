@@ -53,6 +53,8 @@ macro_rules! topic_keys {
 }
 
 topic_keys! {
+    "balancer.exclude", ConfigKind::Boolean, "false", [], Support::ActedOn,
+    "Whether the balancer leaves this topic in place, except for replicas that are lost or drained (not a Kafka setting).";
     "cleanup.policy", ConfigKind::EnumList(&["compact", "delete"]), "delete", ["log.cleanup.policy"], Support::ActedOn,
     "The retention policy: `delete` removes whole segments by age and size, `compact` keeps the last record of each key (every record \
      must have one). With neither, everything is kept.";
@@ -98,6 +100,8 @@ topic_keys! {
     "Replicas whose replication is throttled on the follower side: `partition:broker` pairs, or `*`.";
     "index.interval.bytes", ConfigKind::int_from(0), "65536", ["log.index.interval.bytes"], Support::ActedOn,
     "The offset index has one entry for about this many bytes of the log. (Kafka's default is 4096.)";
+    "leader.preferred.racks", ConfigKind::List, "", [], Support::ActedOn,
+    "The racks in which the balancer keeps this topic's leaders while an in-sync replica is there (not a Kafka setting).";
     "leader.replication.throttled.replicas", ConfigKind::List, "", [], Support::ActedOn,
     "Replicas whose replication is throttled on the leader side: `partition:broker` pairs, or `*`.";
     "local.retention.bytes", ConfigKind::long_from(-2), "-2", ["log.local.retention.bytes"], Support::ActedOn,

@@ -2,7 +2,9 @@
 //!
 //! Steps are planned outside the controller loop, on an older image. Each is checked again here, and skipped if it no longer fits.
 
-use std::collections::BTreeMap;
+mod history;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
@@ -12,12 +14,17 @@ use dohle_protocol::messages::balancer::{BalancerRequest, operation};
 use super::draft::Draft;
 use super::partition_change::{Election, PartitionChange};
 use super::reassignments::head_for;
-use super::{BALANCER_LEVEL, Controller, Refusal, Soft, features};
+use super::replica_reports::Standing;
+use super::{BALANCER_LEVEL, Controller, METADATA_FEATURE, Refusal, Soft, features};
+use crate::config::balancer::{EXCLUDE, LEADER_RACKS};
 use crate::image::ClusterImage;
-use crate::image::balancer::{PartitionKey, Reason, ReplicaMove};
+use crate::image::balancer::{Note, NoteKind, NoteValue, PartitionKey, Reason, ReplicaMove};
 use crate::image::brokers::Marks;
 use crate::image::topics::PartitionImage;
-use crate::record::BalancerJobRecord;
+use crate::record::{BalancerJobRecord, DirectoryDrainRecord};
+
+/// The first level with the balancer's notes and history, its topic settings, and drains of log directories.
+const NOTES_LEVEL: i16 = 5;
 
 /// Why new partitions avoid a broker, the weakest reason first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +33,9 @@ pub enum Avoidance {
     Filling,
     Maintenance,
     Full,
+    CannotFetch,
+    /// Other brokers cannot reach it, so the periodic preferred election skips it too.
+    Unreachable,
     Draining,
     /// All its log directories are cordoned.
     Cordoned,
@@ -35,9 +45,16 @@ pub type AvoidedBrokers = Arc<BTreeMap<BrokerId, Avoidance>>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
+    /// Starts a move. One within a broker rebuilds the replica of a failed disk.
     Start(ReplicaMove),
     /// Ends the running move by dropping this replica, which is out of sync. Dropping the new replica cancels the move.
     Drop(BrokerId),
+    /// Cancels the running move, because its copy on this broker makes no progress.
+    TakeBack(BrokerId),
+    /// Elects this replica, which is in one of the topic's preferred racks. The order of the replicas stays.
+    Elect(BrokerId),
+    /// Takes the leadership from a broker that cannot be reached. The order of the replicas stays.
+    Demote { from: BrokerId, to: BrokerId },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +73,45 @@ pub struct Round {
     pub avoided: AvoidedBrokers,
     /// The job as it was planned for, and what is left of it.
     pub job: Option<(BalancerJobRecord, BalancerJobRecord)>,
+    /// The notes that have changed. One without a value is removed.
+    pub notes: Vec<(Note, Option<NoteValue>)>,
+}
+
+/// Whether all nodes know the records of notes, events and draining directories.
+pub fn stores_notes(image: &ClusterImage) -> bool {
+    image.features().level(METADATA_FEATURE) >= NOTES_LEVEL
+}
+
+/// Refuses settings that a controller of 0.4.0 would ignore.
+pub(super) fn check_topic_config(image: &ClusterImage, config: &BTreeMap<String, String>) -> Result<(), Refusal> {
+    match config.contains_key(EXCLUDE) || config.contains_key(LEADER_RACKS) {
+        true => features::require_level(image, NOTES_LEVEL, "topic settings for the balancer"),
+        false => Ok(()),
+    }
+}
+
+/// Refuses a request that the metadata level does not allow.
+pub fn check_level(image: &ClusterImage, request: &BalancerRequest) -> Result<(), Refusal> {
+    require_level(image)?;
+    if (operation::PLAN_DRAIN_DIRECTORY..=operation::CANCEL_DRAIN_DIRECTORY).contains(&request.operation) {
+        features::require_level(image, NOTES_LEVEL, "drains of log directories")?;
+    }
+    if !request.excluded_topics.is_empty() {
+        features::require_level(image, NOTES_LEVEL, "rebalances with excluded topics")?;
+    }
+    Ok(())
+}
+
+/// Like [`check_level`], and also refuses to exclude an unknown topic.
+pub fn check_request(image: &ClusterImage, request: &BalancerRequest) -> Result<(), Refusal> {
+    check_level(image, request)?;
+    match request.excluded_topics.iter().find(|name| image.topic(name).is_none()) {
+        Some(name) => Err(Refusal::new(
+            ErrorCode::InvalidRequest,
+            format!("Cannot exclude the unknown topic {name:?}."),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Refuses to use the balancer in a cluster that may have older nodes.
@@ -77,15 +133,25 @@ pub fn require_broker(image: &ClusterImage, id: BrokerId) -> Result<(), Refusal>
 
 impl Controller {
     /// Returns the steps that were carried out.
-    pub(super) fn run_balancer_round(&self, draft: &mut Draft, soft: &mut Soft, mut round: Round) -> Vec<Step> {
+    pub(super) fn run_balancer_round(&self, draft: &mut Draft, soft: &mut Soft, mut round: Round, now_ms: i64) -> Vec<Step> {
         if require_level(draft.image()).is_err() {
             return Vec::new();
         }
         soft.avoided = round.avoided;
         if let Some((_, rest)) = round.job.filter(|(planned, _)| *planned == draft.image().balancer().job) {
+            if draft.image().balancer().job.is_rebalancing && !rest.is_rebalancing {
+                history::add(draft, now_ms, "rebalance", "The rebalance ended.".to_owned());
+            }
             draft.push(rest);
         }
+        if stores_notes(draft.image()) {
+            for (note, value) in &round.notes {
+                history::add_note(draft, now_ms, note, value.as_ref());
+                draft.push(note.to_record(value.as_ref()));
+            }
+        }
         round.steps.retain(|step| self.take_step(draft, step).is_some());
+        history::add_steps(draft, now_ms, &round.steps);
         round.steps
     }
 
@@ -99,9 +165,20 @@ impl Controller {
         let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));
         change.election = Election::Online;
         let mut ownership = None;
+        let mut elected = None;
         match &step.action {
-            Action::Drop(id) => drop_replica(&mut change.after, image.balancer().moves.get(&step.partition)?, *id)?,
+            Action::Drop(id) | Action::TakeBack(id) => drop_replica(&mut change.after, image.balancer().moves.get(&step.partition)?, *id)?,
+            Action::Elect(to) | Action::Demote { to, .. } if can_elect(image, partition, *to) => elected = Some(*to),
+            Action::Elect(_) | Action::Demote { .. } => return None,
             Action::Start(planned) if !can_start(image, partition, planned) => return None,
+            Action::Start(planned) if planned.from == planned.to => {
+                let directory = NoteValue {
+                    number: 0,
+                    text: planned.directory.clone()?,
+                };
+                draft.push(NoteKind::Rebuild.of_replica(planned.to, step.partition).to_record(Some(&directory)));
+                return Some(());
+            }
             Action::Start(planned) if planned.reason == Reason::Leader => {
                 let position = partition.replicas.iter().position(|id| *id == planned.to)?;
                 change.after.replicas.swap(0, position);
@@ -110,17 +187,23 @@ impl Controller {
             Action::Start(planned) => {
                 let replaced = |id: &BrokerId| if *id == planned.from { planned.to } else { *id };
                 head_for(&mut change.after, partition.replicas.iter().map(replaced).collect());
-                ownership = Some(planned.to_record(step.partition).into());
+                let mut record = planned.to_record(step.partition);
+                // Nodes of 0.4.0 would take a move with an unknown reason for an operator's.
+                if planned.reason.evens_out() && !stores_notes(image) {
+                    record.reason = Reason::Replicas as i8;
+                }
+                ownership = Some(record.into());
             }
         }
-        let record = change.record(topic.id, step.partition.1, &|id| brokers.is_active(id))?;
+        let can_lead = |id| brokers.is_active(id) && elected.is_none_or(|elected| elected == id);
+        let record = change.record(topic.id, step.partition.1, &can_lead)?;
         draft.push(record);
         draft.extend(ownership);
         Some(())
     }
 
-    pub(super) fn instruct_balancer(&self, draft: &mut Draft, request: &BalancerRequest) -> Result<(), Refusal> {
-        require_level(draft.image())?;
+    pub(super) fn instruct_balancer(&self, draft: &mut Draft, request: &BalancerRequest, now_ms: i64) -> Result<(), Refusal> {
+        check_request(draft.image(), request)?;
         let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRequest, message));
         if request.bytes_per_second < 0 || request.moves_max < 0 {
             return invalid("The rate and the number of moves must not be negative.".to_owned());
@@ -129,7 +212,11 @@ impl Controller {
         let (before, mut job) = (draft.image().brokers().marks(id), draft.image().balancer().job.clone());
         let mut marks = before;
         match request.operation {
-            operation::REBALANCE | operation::CANCEL_REBALANCE => job.is_rebalancing = request.operation == operation::REBALANCE,
+            operation::REBALANCE | operation::CANCEL_REBALANCE => {
+                job.is_rebalancing = request.operation == operation::REBALANCE;
+                job.excluded_topics = Vec::from_iter(BTreeSet::from_iter(request.excluded_topics.iter().cloned()));
+            }
+            operation::DRAIN_DIRECTORY | operation::CANCEL_DRAIN_DIRECTORY => mark_directory(draft, request)?,
             operation::DRAIN | operation::CANCEL_DRAIN => marks.is_draining = request.operation == operation::DRAIN,
             operation::ENABLE_MAINTENANCE | operation::DISABLE_MAINTENANCE => {
                 require_broker(draft.image(), id)?;
@@ -141,7 +228,10 @@ impl Controller {
             require_broker(draft.image(), id)?;
             draft.push(marks.to_record(id));
         }
-        if matches!(request.operation, operation::REBALANCE | operation::DRAIN) {
+        if matches!(
+            request.operation,
+            operation::REBALANCE | operation::DRAIN | operation::DRAIN_DIRECTORY
+        ) {
             // A request without limits keeps those of the work in progress.
             if request.bytes_per_second > 0 {
                 job.bytes_per_second = request.bytes_per_second;
@@ -155,6 +245,9 @@ impl Controller {
         }
         if marks.in_maintenance != before.in_maintenance {
             self.elect_for_maintenance(draft, id);
+        }
+        if !draft.records().is_empty() {
+            history::add_instruction(draft, now_ms, request);
         }
         Ok(())
     }
@@ -171,11 +264,39 @@ impl Controller {
     }
 }
 
+fn mark_directory(draft: &mut Draft, request: &BalancerRequest) -> Result<(), Refusal> {
+    let id = BrokerId(request.node_id);
+    require_broker(draft.image(), id)?;
+    let is_draining = request.operation == operation::DRAIN_DIRECTORY;
+    if draft.image().balancer().draining_on(id).any(|path| path == request.directory) != is_draining {
+        draft.push(DirectoryDrainRecord {
+            broker_id: id.0,
+            path: request.directory.clone(),
+            is_draining,
+            ..Default::default()
+        });
+    }
+    Ok(())
+}
+
+/// Whether the replica has all committed records, and may take the leadership from a live leader.
+pub fn can_elect(image: &ClusterImage, partition: &PartitionImage, id: BrokerId) -> bool {
+    // An only replica commits alone while it moves, so its copy may be eligible and yet behind.
+    let is_eligible = partition.elr.contains(&id) && partition.original_replicas().len() > 1;
+    (partition.isr.contains(&id) || is_eligible) && !partition.recovering && image.brokers().is_active(id)
+}
+
+/// Whether an operator has asked to empty the broker, or one of its log directories.
+pub fn has_drain(image: &ClusterImage, id: BrokerId) -> bool {
+    image.brokers().marks(id).is_draining || image.balancer().draining_on(id).next().is_some()
+}
+
 fn can_start(image: &ClusterImage, partition: &PartitionImage, planned: &ReplicaMove) -> bool {
     let brokers = image.brokers();
     let fits = match planned.reason {
+        _ if planned.from == planned.to => stores_notes(image) && Standing::of(image, partition, planned.to) == Standing::Spare,
         Reason::Leader => partition.isr.contains(&planned.to),
-        Reason::Drain if !brokers.marks(planned.from).is_draining => false,
+        Reason::Drain if !has_drain(image, planned.from) => false,
         _ => partition.replicas.contains(&planned.from) && !partition.replicas.contains(&planned.to),
     };
     fits && !partition.is_reassigning() && brokers.is_active(planned.to) && brokers.marks(planned.to) == Marks::default()

@@ -256,6 +256,7 @@ impl Controller {
                 topic_name::validate(name).map_err(|error| Refusal::new(ErrorCode::InvalidTopicException, error.to_string()))?;
                 TopicConfig::validate(after).map_err(|error| Refusal::new(ErrorCode::InvalidConfig, error.to_string()))?;
                 super::mirrors::check_config_change(image, name, before, after)?;
+                super::balancer::check_topic_config(image, after)?;
                 self.check_for_tiering(image, name, before, after)?;
                 self.check_for_schemas(image, name, before, after)
             }

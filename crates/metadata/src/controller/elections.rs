@@ -7,6 +7,7 @@ use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_protocol::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult};
 
 use super::Controller;
+use super::balancer::Avoidance;
 use super::doubts::Doubts;
 use super::draft::Draft;
 use super::partition_change::{Election, PartitionChange};
@@ -112,7 +113,7 @@ impl Controller {
         }
         let percentage = view.get("leader.imbalance.per.broker.percentage");
         let percentage = percentage.and_then(|value| value.parse().ok()).unwrap_or(IMBALANCE_PERCENTAGE);
-        let mut moves = self.moves_to_preferred(draft.image(), percentage);
+        let mut moves = self.moves_to_preferred(draft, percentage);
         moves.truncate(ELECTIONS_PER_BALANCE_MAX);
         let moved = moves.len();
         draft.extend(moves);
@@ -120,7 +121,8 @@ impl Controller {
     }
 
     /// To those brokers of whose preferred partitions more than `percentage` of a hundred are led by others.
-    fn moves_to_preferred(&self, image: &ClusterImage, percentage: usize) -> Vec<MetadataRecord> {
+    fn moves_to_preferred(&self, draft: &Draft, percentage: usize) -> Vec<MetadataRecord> {
+        let image = draft.image();
         let mut moves = BTreeMap::<BrokerId, Vec<MetadataRecord>>::new();
         let mut preferred = BTreeMap::<BrokerId, usize>::new();
         for topic in image.topics().iter() {
@@ -137,6 +139,7 @@ impl Controller {
             }
         }
         moves.retain(|broker, moves| moves.len() * 100 > preferred[broker] * percentage);
+        moves.retain(|broker, _| draft.avoided.get(broker) != Some(&Avoidance::Unreachable));
         moves.into_values().flatten().collect()
     }
 }

@@ -38,5 +38,46 @@ pub struct BalancerJobRecord {
     pub bytes_per_second: i64,
     /// Overrides `cluster.balancer.max.moves`, unless it is 0.
     pub moves_max: i32,
+    /// The topics that the rebalance leaves in place, sorted. Since level 5.
+    #[field(tag = 0)]
+    pub excluded_topics: Vec<String>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// Sets or removes a [`Note`](crate::image::balancer::Note), from which the next controller continues.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct BalancerNoteRecord {
+    pub kind: i8,
+    pub broker_id: i32,
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    pub directory: String,
+    pub is_removed: bool,
+    pub number: i64,
+    pub text: String,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// An operator's mark on a log directory. It ends when the broker is unregistered.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct DirectoryDrainRecord {
+    pub broker_id: i32,
+    pub path: String,
+    pub is_draining: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// An entry of the balancer's history. It replaces the entry with the same sequence number.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0-0", flexible = "0+")]
+pub struct BalancerEventRecord {
+    pub sequence: i64,
+    pub time_ms: i64,
+    pub kind: String,
+    pub message: String,
+    /// The number of steps that the entry sums up, or 0.
+    pub count: i64,
     pub unknown_tagged_fields: TaggedFields,
 }

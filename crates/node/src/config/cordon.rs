@@ -26,8 +26,10 @@ fn names(entry: &str, directory: &Path) -> bool {
     entry == "*" || absolute(entry).is_ok_and(|entry| absolute(directory).is_ok_and(|directory| directory == entry))
 }
 
+/// A draining directory is cordoned too.
 pub fn is_cordoned(config: &NodeConfig, image: &ClusterImage, directory: &Path) -> bool {
-    entries(config, image).any(|entry| names(entry, directory))
+    let draining = image.balancer().draining_on(BrokerId(config.node_id));
+    entries(config, image).chain(draining).any(|entry| names(entry, directory))
 }
 
 /// Only warns, because earlier releases accepted any value.

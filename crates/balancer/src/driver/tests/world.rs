@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_metadata::config::balancer::BalancerConfig;
 use dohle_metadata::config::broker::BrokerView;
+use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::controller::balancer::Step;
 use dohle_metadata::controller::{Controller, ControllerReply, ControllerRequest, Soft, known_to_brokers};
 use dohle_metadata::image::ClusterImage;
@@ -18,7 +19,7 @@ use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse};
 use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport, SyncedReplica};
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use dohle_protocol::messages::report_load::{DirectoryLoad, ReplicaLoad, ReportLoadRequest};
+use dohle_protocol::messages::report_load::{DirectoryLoad, Probe, ReplicaLoad, ReportLoadRequest};
 use uuid::Uuid;
 
 use crate::{Driver, Orders, Situation};
@@ -36,6 +37,14 @@ pub(super) struct Machine {
     pub(super) is_loading: bool,
     pub(super) is_cordoned: bool,
     pub(super) has_empty_disk: bool,
+    pub(super) is_unreachable: bool,
+    /// The brokers to which it cannot connect.
+    pub(super) cannot_reach: Vec<i32>,
+    pub(super) has_closed_listener: bool,
+    /// Its copies do not grow, although its probes succeed.
+    pub(super) is_stuck: bool,
+    /// It runs 0.4.0, which does not probe.
+    pub(super) is_old: bool,
     pub(super) foreign_percent: i64,
     /// Reported as awaiting deletion. It takes space only as part of `foreign_percent`.
     pub(super) deleting_percent: i64,
@@ -54,7 +63,9 @@ pub(super) struct World {
     pub(super) steps: Vec<Step>,
     pub(super) driver: Driver,
     machines: BTreeMap<i32, Machine>,
-    sizes: Vec<i64>,
+    pub(super) sizes: Vec<i64>,
+    /// The bytes per round, by partition.
+    pub(super) traffic: BTreeMap<i32, i64>,
     soft: Soft,
     now_ms: i64,
 }
@@ -93,6 +104,11 @@ impl World {
 
     pub(super) fn set(&mut self, key: &str, value: &str) {
         self.file.insert(format!("cluster.balancer.{key}"), value.to_owned());
+    }
+
+    pub(super) fn set_on_topic(&mut self, key: &str, value: &str) {
+        self.image
+            .apply(&ConfigResource::Topic("t".to_owned()).to_record(key, Some(value)).into());
     }
 
     pub(super) fn machine(&mut self, id: i32) -> &mut Machine {
@@ -283,6 +299,7 @@ impl World {
     pub(super) fn copy(&mut self) {
         for (index, mut isr) in (0..).zip(self.replicas()) {
             isr.retain(|id| self.image.brokers().is_active(BrokerId(*id)) && !self.machines[id].offline.contains(&index));
+            isr.retain(|id| !self.machines[id].is_stuck);
             if !self.partition(index).leader.is_none() && isr != raw(&self.partition(index).isr) {
                 self.set_isr(index, isr);
             }
@@ -301,6 +318,13 @@ impl World {
             topic_id: TOPIC,
             partition,
             bytes: self.sizes[partition as usize],
+            traffic_bytes: self
+                .traffic
+                .get(&partition)
+                .copied()
+                .filter(|_| self.partition(partition).leader.0 == broker_id)
+                .unwrap_or(0),
+            can_rebuild: machine.has_empty_disk,
             ..Default::default()
         };
         let disk = |path: &str, foreign_percent: i64, replicas: Vec<ReplicaLoad>| DirectoryLoad {
@@ -319,8 +343,9 @@ impl World {
             .moves
             .iter()
             .filter(|(key, it)| it.to.0 == broker_id && !machine.logs.contains(&key.1.0));
+        let crept = if machine.is_stuck { 0 } else { self.now_ms / ROUND_MS };
         replicas.extend(arriving.map(|(key, _)| ReplicaLoad {
-            bytes: load(&key.1.0).bytes / 2,
+            bytes: load(&key.1.0).bytes / 2 + crept,
             ..load(&key.1.0)
         }));
         let mut directories = vec![disk("/one", machine.foreign_percent, replicas)];
@@ -330,7 +355,27 @@ impl World {
             broker_epoch: self.epoch(broker_id),
             is_loaded: !machine.is_loading,
             directories,
+            is_probing: !machine.is_old,
+            probes: self
+                .machines
+                .keys()
+                .filter(|id| **id != broker_id && !machine.is_old)
+                .map(|id| self.probe(machine, *id))
+                .collect(),
             offline: machine.offline.iter().map(load).collect(),
+            ..Default::default()
+        }
+    }
+
+    fn probe(&self, from: &Machine, broker_id: i32) -> Probe {
+        let to = &self.machines[&broker_id];
+        let listener = |is_listed: bool| Vec::from_iter(is_listed.then(|| "EXTERNAL".to_owned()));
+        Probe {
+            broker_id,
+            broker_epoch: self.epoch(broker_id),
+            error: (to.is_unreachable || from.cannot_reach.contains(&broker_id)).then(|| "refused".to_owned()),
+            open_listeners: listener(!to.has_closed_listener),
+            closed_listeners: listener(to.has_closed_listener),
             ..Default::default()
         }
     }
@@ -359,7 +404,7 @@ impl World {
         self.steps.extend(steps);
     }
 
-    /// Rounds in which the running copies stay half done.
+    /// Rounds in which the running copies stay about half done.
     pub(super) fn stall(&mut self, rounds: usize) {
         for _ in 0..rounds {
             let orders = self.plan();

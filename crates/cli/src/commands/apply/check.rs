@@ -12,6 +12,7 @@ use crate::cluster_file::{Alteration, GroupChange, Plan, Problem, QuotaChange, W
 
 /// Kafka's and Dohle's, to find the one that was meant; which of them there are, the cluster says.
 const TOPIC_CONFIGS: &[&str] = &[
+    "balancer.exclude",
     "cleanup.policy",
     "compression.gzip.level",
     "compression.lz4.level",
@@ -28,6 +29,7 @@ const TOPIC_CONFIGS: &[&str] = &[
     "flush.ms",
     "flush.policy",
     "index.interval.bytes",
+    "leader.preferred.racks",
     "local.retention.bytes",
     "local.retention.ms",
     "max.compaction.lag.ms",

@@ -1,26 +1,34 @@
-//! `dohle cluster balance`: evens out racks, disks, replicas and preferred leaders once.
+//! `dohle cluster balance`: evens out racks, disks, traffic, bytes, replicas and preferred leaders once.
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use dohle_client::Admin;
 use dohle_protocol::messages::balancer::{BalancerRequest, operation};
 
 use super::follow;
 use super::mover::{Mover, Pace, look};
-use super::proposal::Proposal;
+use super::proposal::{Proposal, print_moves};
 use super::survey::Survey;
 use crate::commands::reassign_partitions::join;
 use crate::listing::{Format, Listing, row};
+use crate::output::plain;
 
-pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: Option<Format>) -> anyhow::Result<()> {
+pub(super) async fn balance(admin: &Admin, pace: &Pace, excluded: &[String], executes: bool, format: Option<Format>) -> anyhow::Result<()> {
     let before = &Survey::take(admin).await?;
     let away = join(before.away(&before.layout.replicas));
     ensure!(
         away.is_empty(),
         "These brokers have replicas but are down: {away}. Start them, or move their replicas with `dohle cluster decommission --id ID`."
     );
+    for name in excluded {
+        ensure!(
+            before.layout.replicas.keys().any(|tp| *tp.topic == **name),
+            "Cannot exclude the unknown topic {name:?}."
+        );
+    }
     let has_balancer = admin.describe_balancer().await?.is_some();
-    let proposal = Proposal::new(admin, before, has_balancer, None).await?;
+    let proposal = Proposal::new(admin, before, has_balancer, None, excluded).await?;
     let plan = &proposal.targets;
+    let mut impaired = proposal.planned.impaired_brokers.clone();
     if let Some(format) = format {
         let moves = plan.iter();
         let rows = moves.map(|(tp, to)| row![*tp.topic, tp.partition, before.layout.replicas.get(tp), to]);
@@ -28,7 +36,7 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: 
     }
     let mover = Mover { admin, before, plan };
     if !executes {
-        proposal.print_moves()?;
+        print_moves(&proposal.planned)?;
     }
     mover.show().await?;
     follow::print_notes(&proposal.planned);
@@ -37,10 +45,15 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: 
         return Ok(());
     }
     if executes && has_balancer && !plan.is_empty() {
-        admin.balancer(pace.request(operation::REBALANCE, -1)).await?;
+        let request = |operation| BalancerRequest {
+            excluded_topics: excluded.to_vec(),
+            ..pace.request(operation, -1)
+        };
+        admin.balancer(request(operation::REBALANCE)).await?;
         println!("The controller moves them, even if this command is interrupted; --cancel stops it.");
         let state = follow::until(admin, |state| !state.is_rebalancing).await?;
-        let rest = admin.balancer(BalancerRequest::new(operation::PLAN_REBALANCE, -1)).await?;
+        let rest = admin.balancer(request(operation::PLAN_REBALANCE)).await?;
+        impaired = rest.impaired_brokers;
         ensure!(
             state.moves.is_empty() && rest.moves.iter().all(|planned| planned.bytes == 0),
             "The rebalance was cancelled, or the cluster has changed. Run this again for a new plan."
@@ -52,6 +65,13 @@ pub(super) async fn balance(admin: &Admin, pace: &Pace, executes: bool, format: 
         ensure!(
             is_whole,
             "Some partitions changed in the meantime and were not moved. Run this again for a new plan."
+        );
+    }
+    if let Some(broker) = impaired.first() {
+        bail!(
+            "The cluster is balanced only without broker {}. {}",
+            broker.id,
+            plain(&broker.message)
         );
     }
     println!("The cluster is balanced.");

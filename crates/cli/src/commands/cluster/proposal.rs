@@ -22,15 +22,27 @@ pub(super) struct Proposal {
 }
 
 impl Proposal {
-    /// Plans the drain of a broker, or else a rebalance. Fails if the drain could not be completed.
-    pub(super) async fn new(admin: &Admin, now: &Survey, has_balancer: bool, drained: Option<i32>) -> anyhow::Result<Proposal> {
+    /// Plans the drain of a broker, or else a rebalance without the `excluded` topics. Fails if the drain could not be completed.
+    pub(super) async fn new(
+        admin: &Admin,
+        now: &Survey,
+        has_balancer: bool,
+        drained: Option<i32>,
+        excluded: &[String],
+    ) -> anyhow::Result<Proposal> {
         let planned = match drained {
             Some(id) if has_balancer => admin.balancer(BalancerRequest::new(operation::PLAN_DRAIN, id)).await?,
-            None if has_balancer => admin.balancer(BalancerRequest::new(operation::PLAN_REBALANCE, -1)).await?,
+            None if has_balancer => {
+                let request = BalancerRequest {
+                    excluded_topics: excluded.to_vec(),
+                    ..BalancerRequest::new(operation::PLAN_REBALANCE, -1)
+                };
+                admin.balancer(request).await?
+            }
             Some(id) if now.layout.replicas_on(id) == 0 => BalancerResponse::default(),
             _ => {
                 let goals: &[Reason] = if drained.is_some() { &[Reason::Drain] } else { &Reason::ALL };
-                let plan = dohle_balancer::plan(&mut model(admin, now, drained).await?, goals);
+                let plan = dohle_balancer::plan(&mut model(admin, now, drained, excluded).await?, goals);
                 if let Some(refusal) = plan.refusal().filter(|_| drained.is_some()) {
                     bail!(refusal);
                 }
@@ -46,31 +58,6 @@ impl Proposal {
                 .map(|it| (TopicPartition::new(&*it.topic, it.partition), it.replicas.clone())),
         );
         Ok(Proposal { planned, targets })
-    }
-
-    pub(super) fn print_moves(&self) -> anyhow::Result<()> {
-        let rows = self.planned.moves.iter().map(|it| {
-            let to = it
-                .directory
-                .as_ref()
-                .map_or(it.to.to_string(), |path| format!("{}:{}", it.to, plain(path)));
-            let size = HumanBytes(it.bytes.unsigned_abs()).to_string();
-            vec![
-                format!("{}-{}", it.topic, it.partition),
-                it.reason.clone(),
-                it.from.to_string(),
-                to,
-                size,
-            ]
-        });
-        if !self.planned.moves.is_empty() {
-            write_table(
-                &mut std::io::stdout(),
-                &["PARTITION", "REASON", "FROM", "TO", "SIZE"],
-                &Vec::from_iter(rows),
-            )?;
-        }
-        Ok(())
     }
 
     /// Tells the brokers which log directories to use, before this process starts the reassignments.
@@ -96,7 +83,32 @@ impl Proposal {
     }
 }
 
-async fn model(admin: &Admin, now: &Survey, drained: Option<i32>) -> anyhow::Result<Cluster> {
+pub(super) fn print_moves(planned: &BalancerResponse) -> anyhow::Result<()> {
+    let rows = planned.moves.iter().map(|it| {
+        let to = it
+            .directory
+            .as_ref()
+            .map_or(it.to.to_string(), |path| format!("{}:{}", it.to, plain(path)));
+        let size = HumanBytes(it.bytes.unsigned_abs()).to_string();
+        vec![
+            format!("{}-{}", it.topic, it.partition),
+            it.reason.clone(),
+            it.from.to_string(),
+            to,
+            size,
+        ]
+    });
+    if !planned.moves.is_empty() {
+        write_table(
+            &mut std::io::stdout(),
+            &["PARTITION", "REASON", "FROM", "TO", "SIZE"],
+            &Vec::from_iter(rows),
+        )?;
+    }
+    Ok(())
+}
+
+async fn model(admin: &Admin, now: &Survey, drained: Option<i32>, excluded: &[String]) -> anyhow::Result<Cluster> {
     let ids = BTreeSet::from_iter(now.layout.brokers.keys().chain(now.layout.replicas.values().flatten()).copied());
     let (mut brokers, mut logs) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
     for (broker, id) in ids.into_iter().enumerate() {
@@ -130,6 +142,7 @@ async fn model(admin: &Admin, now: &Survey, drained: Option<i32>) -> anyhow::Res
             state,
             is_draining: drained == Some(id),
             disks,
+            ..Broker::default()
         });
     }
     let mut cluster = Cluster::new(brokers);
@@ -153,6 +166,7 @@ async fn model(admin: &Admin, now: &Survey, drained: Option<i32>) -> anyhow::Res
             replicas: assigned.iter().filter_map(replica).collect(),
             bytes: logs.iter().map(|log| log.bytes).max(),
             has_leader: in_sync.is_some(),
+            is_excluded: excluded.iter().any(|name| **name == *tp.topic),
             is_held: now.moving.contains_key(tp),
             ..Partition::default()
         };

@@ -8,7 +8,7 @@ use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse, oper
 
 use super::follow;
 use super::mover::{Mover, Pace, look};
-use super::proposal::Proposal;
+use super::proposal::{Proposal, print_moves};
 use super::survey::Survey;
 use crate::commands::reassign_partitions::join;
 use crate::limits::{MOVES_LOOK_PAUSE, SIGN_OF_LIFE_TIMEOUT};
@@ -54,14 +54,14 @@ pub(super) async fn decommission(admin: &Admin, id: i32, pace: &Pace, is_dry_run
         join(&registered)
     );
     if is_dry_run || has_balancer {
-        let proposal = Proposal::new(admin, before, has_balancer, Some(id)).await?;
+        let proposal = Proposal::new(admin, before, has_balancer, Some(id), &[]).await?;
         let mover = Mover {
             admin,
             before,
             plan: &proposal.targets,
         };
         if is_dry_run {
-            proposal.print_moves()?;
+            print_moves(&proposal.planned)?;
             follow::print_notes(&proposal.planned);
             return mover.show().await;
         }
@@ -97,7 +97,7 @@ async fn drain_from_here(admin: &Admin, id: i32, pace: &Pace, was_empty: &mut bo
     let mut now = look(admin).await?;
     while now.held_by(id) > 0 {
         *was_empty = false;
-        let proposal = Proposal::new(admin, &now, false, Some(id)).await?;
+        let proposal = Proposal::new(admin, &now, false, Some(id), &[]).await?;
         follow::print_notes(&proposal.planned);
         if !proposal.targets.is_empty() {
             let mover = Mover {

@@ -329,6 +329,8 @@ fn create_topics_with_configs(peer: &mut Peer, version: i16) -> String {
 const VARYING: &[&str] = &[
     "flush.policy",
     "strict.validation",
+    "balancer.exclude",
+    "leader.preferred.racks",
     "confluent.key.schema.validation",
     "confluent.key.subject.name.strategy",
     "confluent.schema.validation.context.name",

@@ -1,0 +1,110 @@
+//! Changes leaders without reordering replicas: away from unreachable brokers, and into a topic's preferred racks.
+
+use dohle_metadata::config::balancer::leader_racks;
+use dohle_metadata::controller::balancer::{Action, Step, can_elect};
+use dohle_metadata::image::ClusterImage;
+use dohle_metadata::image::balancer::{Reason, ReplicaMove};
+use dohle_metadata::image::topics::PartitionImage;
+use dohle_protocol::id::BrokerId;
+
+use super::{Driver, Situation, steps};
+use crate::cluster::BrokerState;
+use crate::limits::STEPS_PER_ROUND_MAX;
+use crate::{Move, Obstacle, Plan};
+
+impl Driver {
+    pub(super) fn elections(&self, now: Situation<'_>) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for topic in now.image.topics().iter() {
+            let racks = leader_racks(now.image, &topic.name);
+            let min_isr = now.config.min_isr(now.image, &topic.name);
+            for (index, assigned) in topic.partitions.iter().filter(|(_, it)| now.image.brokers().is_active(it.leader)) {
+                let action = self
+                    .demotion(now, assigned, min_isr)
+                    .or_else(|| self.return_to_racks(now, assigned, &racks));
+                steps.extend(action.map(|action| steps::step((topic.id, *index), assigned, action)));
+            }
+        }
+        steps.truncate(STEPS_PER_ROUND_MAX);
+        steps
+    }
+
+    /// Mere healing takes leaderships only from brokers that the balancer has given work. The others keep theirs, as in Kafka.
+    fn demotion(&self, now: Situation<'_>, assigned: &PartitionImage, min_isr: usize) -> Option<Action> {
+        let from = assigned.leader;
+        let is_unreachable = |id: &&BrokerId| self.monitor.links.is_unreachable(now, **id);
+        let is_responsible = now.wants(Reason::Replicas) || now.wants(Reason::Lost) && self.ledger.receivers.contains(&from);
+        // Replicas that are cut off together may still be taking writes.
+        if !is_responsible || !is_unreachable(&&from) || assigned.isr.iter().filter(is_unreachable).count() >= min_isr.max(2) {
+            return None;
+        }
+        let to = self
+            .successors(now, assigned)
+            .into_iter()
+            .min_by_key(|id| !assigned.isr.contains(id))?;
+        Some(Action::Demote { from, to })
+    }
+
+    /// The planner first puts the preferred leader into the racks, or the periodic preferred election would undo this.
+    fn return_to_racks(&self, now: Situation<'_>, assigned: &PartitionImage, racks: &[String]) -> Option<Action> {
+        let is_preferred = |id: BrokerId| {
+            now.image
+                .broker(id)
+                .and_then(|it| it.rack.as_ref())
+                .is_some_and(|rack| racks.contains(rack))
+        };
+        if racks.is_empty() || is_preferred(assigned.leader) || !is_preferred(assigned.replicas[0]) {
+            return None;
+        }
+        let mut successors = self.successors(now, assigned).into_iter();
+        successors
+            .find(|id| is_preferred(*id) && assigned.isr.contains(id))
+            .map(Action::Elect)
+    }
+
+    fn successors(&self, now: Situation<'_>, assigned: &PartitionImage) -> Vec<BrokerId> {
+        let is_fit = |id: &BrokerId| {
+            let is_cut = self
+                .monitor
+                .links
+                .cuts
+                .get(id)
+                .is_some_and(|cuts| assigned.isr.iter().any(|other| cuts.contains(other)));
+            self.monitor.brokers[id].state == BrokerState::Ready && !is_cut && can_elect(now.image, assigned, *id)
+        };
+        assigned.replicas.iter().copied().filter(is_fit).collect()
+    }
+}
+
+/// The elections with which a broker would enter maintenance.
+pub(super) fn for_maintenance(image: &ClusterImage, from: BrokerId) -> Plan {
+    let mut plan = Plan::default();
+    let can_lead = |id: BrokerId| id != from && image.brokers().is_active(id) && !image.brokers().marks(id).in_maintenance;
+    for topic in image.topics().iter() {
+        for (index, assigned) in topic.partitions.iter().filter(|(_, assigned)| assigned.leader == from) {
+            let Some(to) = assigned
+                .replicas
+                .iter()
+                .copied()
+                .find(|id| assigned.isr.contains(id) && can_lead(*id))
+            else {
+                let stuck = plan.stuck.entry((from.0, Reason::Leader, Obstacle::NoSuccessor));
+                stuck.or_default().add(&topic.name, index.0);
+                continue;
+            };
+            plan.moves.push(Move {
+                topic: topic.name.clone(),
+                partition: index.0,
+                change: ReplicaMove {
+                    reason: Reason::Leader,
+                    from,
+                    to,
+                    directory: None,
+                },
+                bytes: 0,
+                replicas: assigned.replicas.iter().map(|id| id.0).collect(),
+            });
+        }
+    }
+    plan
+}

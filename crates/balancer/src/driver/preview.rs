@@ -1,0 +1,84 @@
+//! Plans what an operator's instruction would do, and changes nothing.
+
+use dohle_metadata::image::balancer::Reason;
+use dohle_protocol::id::BrokerId;
+use dohle_protocol::messages::balancer::BalancerResponse;
+
+use super::model::Model;
+use super::progress::add_impaired;
+use super::{Driver, Situation, elections};
+use crate::cluster::Cluster;
+use crate::{Plan, plan};
+
+/// An instruction whose effect is to be planned.
+#[derive(Debug, Clone)]
+pub enum Preview {
+    Rebalance {
+        excluded_topics: Vec<String>,
+    },
+    /// With `skips_leaderless`, partitions without a leader do not keep the broker's other replicas from moving.
+    Drain {
+        broker: BrokerId,
+        skips_leaderless: bool,
+    },
+    /// The broker's last report must show the directory as draining.
+    DrainDirectory {
+        broker: BrokerId,
+        path: String,
+    },
+    Maintenance(BrokerId),
+}
+
+impl Driver {
+    /// Whether further reports will decide if a broker can take work.
+    pub fn awaits_probes(&self, now: Situation<'_>) -> bool {
+        self.monitor.links.is_undecided(now)
+    }
+
+    /// Returns the moves, or why a drain could not be completed.
+    pub fn preview(&self, now: Situation<'_>, preview: &Preview) -> Result<BalancerResponse, String> {
+        let model = |excluded: &[String]| Model::new(now, self, excluded, false).cluster;
+        let plan = match preview {
+            Preview::Maintenance(broker) => return Ok(elections::for_maintenance(now.image, *broker).describe()),
+            Preview::Rebalance { excluded_topics } => {
+                let mut cluster = model(excluded_topics);
+                cluster.flag_full_disks();
+                plan(&mut cluster, &Reason::ALL)
+            }
+            Preview::Drain { broker, skips_leaderless } => {
+                let mut cluster = model(&[]);
+                cluster.brokers.iter_mut().for_each(|it| it.is_draining |= it.id == broker.0);
+                self.plan_drain(now, cluster, *broker, *skips_leaderless)?
+            }
+            Preview::DrainDirectory { broker, path } => {
+                if self.monitor.draining_directory(*broker, path).is_none() {
+                    return Err(format!(
+                        "Broker {broker} reports no online log directory {path:?}. `dohle log-dirs --describe` lists them."
+                    ));
+                }
+                let mut cluster = model(&[]);
+                cluster.drain_disk(broker.0, path);
+                self.plan_drain(now, cluster, *broker, false)?
+            }
+        };
+        let mut response = plan.describe();
+        response.impaired_brokers = self.impaired_brokers(now);
+        add_impaired(&mut response.problems, &response.impaired_brokers);
+        Ok(response)
+    }
+
+    fn plan_drain(&self, now: Situation<'_>, mut cluster: Cluster, drained: BrokerId, skips_leaderless: bool) -> Result<Plan, String> {
+        let mut plan = plan(&mut cluster, &[Reason::Drain]);
+        plan.stuck.retain(|(broker, ..), _| *broker == drained.0);
+        if skips_leaderless {
+            plan.ignore_leaderless();
+        }
+        match plan.refusal() {
+            Some(refusal) => Err(self
+                .impaired_brokers(now)
+                .iter()
+                .fold(refusal, |all, it| format!("{all} {}", it.message))),
+            None => Ok(plan),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The observations that the balancer stores for the next active controller.
+//!
+//! Timers are stored as elapsed milliseconds. So the controllers' clocks need not agree, and time without a controller does not count.
+
+use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
+
+use super::PartitionKey;
+use crate::record::BalancerNoteRecord;
+
+/// What a note says. The numbers are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(i8)]
+pub enum NoteKind {
+    /// The broker rebuilds its replica of the partition in the directory `text`. Brokers look these up often, so they sort first.
+    Rebuild = 1,
+    /// The broker has been down for `number` ms.
+    Down = 2,
+    /// The broker has been down for longer than the node timeout.
+    Lost = 3,
+    /// Replicas of the lost broker have been replaced.
+    Healed = 4,
+    /// The broker's offline replicas have been so for at least `number` ms.
+    Offline = 5,
+    /// The broker's directory exceeded the disk limit `number` ms ago, and is not relieved yet.
+    Filling = 6,
+    /// Other brokers have been unable to reach the broker for `number` ms, as `text` explains.
+    Unreachable = 7,
+    /// The broker has been unable to reach others for `number` ms, as `text` explains.
+    CannotFetch = 8,
+    /// A copy to the broker was taken back `number` ms ago, as `text` explains.
+    Stalled = 9,
+    /// The balancer has given the broker a replica or a leadership.
+    Receiver = 10,
+    /// Healing has crowded the partition into fewer racks. Before, `number` pairs of its replicas shared a rack.
+    Crowded = 11,
+    /// An operator has recently reassigned the partition.
+    Held = 12,
+}
+
+impl NoteKind {
+    const ALL: [NoteKind; 12] = [
+        NoteKind::Rebuild,
+        NoteKind::Down,
+        NoteKind::Lost,
+        NoteKind::Healed,
+        NoteKind::Offline,
+        NoteKind::Filling,
+        NoteKind::Unreachable,
+        NoteKind::CannotFetch,
+        NoteKind::Stalled,
+        NoteKind::Receiver,
+        NoteKind::Crowded,
+        NoteKind::Held,
+    ];
+
+    /// The key of a note about a broker.
+    pub fn of_broker(self, broker: BrokerId) -> Note {
+        self.of_replica(broker, (TopicId::ZERO, PartitionIndex(-1)))
+    }
+
+    /// The key of a note about a partition.
+    pub fn of_partition(self, partition: PartitionKey) -> Note {
+        self.of_replica(BrokerId::NONE, partition)
+    }
+
+    /// The key of a note about one replica.
+    pub fn of_replica(self, broker: BrokerId, partition: PartitionKey) -> Note {
+        Note {
+            kind: self,
+            broker,
+            partition,
+            directory: String::new(),
+        }
+    }
+}
+
+/// The kind and the subject of a note.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Note {
+    pub kind: NoteKind,
+    pub broker: BrokerId,
+    pub partition: PartitionKey,
+    pub directory: String,
+}
+
+/// The content of a note. [`NoteKind`] says what the fields mean.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NoteValue {
+    pub number: i64,
+    pub text: String,
+}
+
+impl Note {
+    /// The record that sets the note, or removes it if there is no value.
+    pub(crate) fn to_record(&self, value: Option<&NoteValue>) -> BalancerNoteRecord {
+        let NoteValue { number, text } = value.cloned().unwrap_or_default();
+        BalancerNoteRecord {
+            kind: self.kind as i8,
+            broker_id: self.broker.0,
+            topic_id: self.partition.0.0,
+            partition_index: self.partition.1.0,
+            directory: self.directory.clone(),
+            is_removed: value.is_none(),
+            number,
+            text,
+            ..Default::default()
+        }
+    }
+
+    /// Returns `None` for a kind that a later release has added.
+    pub(super) fn from_record(record: &BalancerNoteRecord) -> Option<(Note, NoteValue)> {
+        let note = Note {
+            kind: NoteKind::ALL.into_iter().find(|kind| *kind as i8 == record.kind)?,
+            broker: BrokerId(record.broker_id),
+            partition: (TopicId(record.topic_id), PartitionIndex(record.partition_index)),
+            directory: record.directory.clone(),
+        };
+        let value = NoteValue {
+            number: record.number,
+            text: record.text.clone(),
+        };
+        Some((note, value))
+    }
+}

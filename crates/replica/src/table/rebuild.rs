@@ -1,0 +1,54 @@
+//! Replaces the replica of a failed log directory with an empty one in another directory, which then fetches from the leader.
+//!
+//! The old log stays on its disk. If that returns, the next start keeps the log that is further ahead (`copies`).
+
+use std::path::Path;
+
+use dohle_replication::PartitionId;
+
+use super::{ReplicaTable, Slot, TopicAssignment};
+
+impl ReplicaTable {
+    /// Whether the partition is offline because its directory has failed, or was missing at startup.
+    pub fn can_rebuild(&self, partition @ (id, index): PartitionId) -> bool {
+        let Some(topic) = self.topic_by_id(id) else { return false };
+        match topic.slots.get(index.0 as usize) {
+            Some(Slot::Online(replica)) => replica.directory().is_offline(),
+            Some(Slot::Offline) if !self.missing_directories().is_empty() && !self.awaits_retry(partition) => {
+                let unopened = self.unopened.lock();
+                !unopened
+                    .iter()
+                    .any(|(log, _)| log.identity.topic == topic.name && log.identity.partition == index)
+            }
+            _ => false,
+        }
+    }
+
+    /// Starts the assignment's partitions afresh in the directory `path`. The controller must no longer count on them. Must not run
+    /// concurrently with a metadata change. Blocks.
+    pub fn rebuild(&self, assignment: &TopicAssignment, path: &str) {
+        let name = &assignment.name;
+        for (index, _) in &assignment.partitions {
+            let failed = self.replica(name, index.0);
+            self.insert(assignment, std::iter::once((*index, Slot::Absent)));
+            if let Ok(failed) = failed {
+                // Its directory is offline, so an error is expected.
+                let _ = failed.close();
+                self.delete_moving(&failed);
+            }
+            tracing::info!("balancer: rebuilding {name}-{index} in {path}, because its log directory has failed");
+            // There is no replica now, so this fails, and remembers the directory for the new one.
+            let _ = self.move_replica(name, index.0, path);
+        }
+        self.add(assignment);
+    }
+
+    /// The logs in a directory that could not be opened. They cannot be copied to another directory.
+    pub(crate) fn unopened_in(&self, path: &Path) -> usize {
+        self.unopened
+            .lock()
+            .iter()
+            .filter(|(_, directory)| directory.path() == path)
+            .count()
+    }
+}
