@@ -51,7 +51,7 @@ pub use node::DATA_DIR;
 pub use os::{CLIENTS, MachineId, STORE, now};
 pub use partition::Partition;
 pub use plan::{Action, Client, NodeFault, Operation};
-pub use simulation::{Simulation, simulate};
+pub use simulation::{Simulation, seed, simulate};
 pub use time::{block_on, millis, secs, sleep, wait_for, wait_until};
 pub use tool::{ToolOutput, dohle};
 pub use topic_builder::TopicBuilder;

@@ -9,6 +9,7 @@ pub(crate) const LOGGED: &[(&str, &str)] = &[
     ("balancer: paused healing", "Healing is paused"),
     ("balancer: relieved a disk", "reason: disk"),
     ("balancer: replaced a lost replica", "reason: lost"),
+    ("balancer: took a move back", "balancer: took back the move"),
     ("cleaner: compacted a log", "cleaned a log"),
     ("cleaner: compacted tiered records", "cleaned the tiered records"),
     ("controller: fenced a broker", " is fenced: "),

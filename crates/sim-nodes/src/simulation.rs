@@ -28,6 +28,7 @@ const STACK_BYTES: usize = 64 << 20;
 type Script<'a> = Box<dyn FnOnce() + Send + 'a>;
 
 thread_local! {
+    static SEED: Cell<u64> = const { Cell::new(0) };
     /// How many simulations this test has begun.
     static RUNS: Cell<usize> = const { Cell::new(0) };
     /// Has a numbered working directory for each simulation of this test.
@@ -38,6 +39,11 @@ thread_local! {
 #[track_caller]
 pub fn simulate(script: impl FnOnce() + Send) -> Outcome {
     Simulation::new().run(script)
+}
+
+/// The seed of the running script, from which it can choose its faults.
+pub fn seed() -> u64 {
+    SEED.get()
 }
 
 /// The conditions under which a script runs. For one build, they determine every packet and its time.
@@ -136,6 +142,7 @@ impl Simulation {
     /// Turns this child process into the simulation, and exits at its end.
     pub(crate) fn enter(&self, script: Script<'_>) -> ! {
         let run = || {
+            SEED.set(self.seed);
             os::boot(self.seed, self.latency);
             trace::start(child::verbosity().expect("only a child simulates"));
             mutants::enable(&self.mutants);
