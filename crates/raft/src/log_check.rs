@@ -68,3 +68,32 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
 fn whole_batch(bytes: &Bytes) -> Option<RecordBatch> {
     RecordBatch::parse(bytes).ok().filter(|batch| batch.verify_crc().is_ok())
 }
+
+#[cfg(test)]
+mod tests {
+    use dohle_protocol::builder::RecordBatchBuilder;
+    use dohle_protocol::id::{LeaderEpoch, Offset};
+    use dohle_storage::FaultyDisk;
+
+    use super::*;
+
+    fn check(terms: [i32; 3]) -> Intact {
+        let (disk, dir) = (FaultyDisk::new(), Path::new("/log"));
+        let batches = (0..).zip(terms).flat_map(|(index, term)| {
+            let mut builder = RecordBatchBuilder::new().base_offset(Offset(index)).leader_epoch(LeaderEpoch(term));
+            builder.append(0, None, Some(b"entry"), &[]);
+            builder.build()
+        });
+        disk.create_dir(dir).unwrap();
+        disk.write(&dir.join("00000000000000000000.log"), &Vec::from_iter(batches)).unwrap();
+        intact(&disk, dir, 0).unwrap()
+    }
+
+    #[test]
+    fn a_decreasing_term_is_damage_although_the_checksums_match() {
+        assert_eq!(check([2, 2, 3]).beyond_damage, None);
+        for terms in [[2, 66, 3], [2, 0, 3], [2, 2, 1]] {
+            assert!(check(terms).beyond_damage.is_some(), "{terms:?}");
+        }
+    }
+}
