@@ -23,8 +23,10 @@ use crate::room::Room;
 use crate::sink::{Delivered, Sink};
 
 mod deferred;
+mod isolation;
 
 use deferred::Retries;
+pub(crate) use isolation::bisect;
 
 pub(crate) struct Delivery {
     pub(crate) taker: Box<dyn Taker>,
@@ -47,6 +49,16 @@ pub(crate) struct CountedSink {
 enum Aside {
     DeadLetter,
     Deferred,
+}
+
+/// The progress of one batch through its attempts. Sinks are identified by their index in the group.
+struct Progress<'a> {
+    /// The events that are neither delivered nor set aside.
+    left: Cow<'a, [Taken]>,
+    /// The sinks whose failure in the latest attempt an event may have caused.
+    suspicious: Vec<usize>,
+    /// The sink that has delivered a sample, although it fails for the batch.
+    working: Option<usize>,
 }
 
 impl Delivery {
@@ -84,10 +96,14 @@ impl Delivery {
                     .await;
             }
             self.channel.take_attempts.add(batch.len());
-            if !self.deliver(&batch, batch_size, &mut retries, &stop).await {
+            let mut ahead = Vec::new();
+            let finisher = self.deliver(&batch, &mut ahead, batch_size, &mut retries, &stop).await;
+            batch.append(&mut ahead);
+            let Some(finisher) = finisher else {
                 self.taker.give_back(batch);
                 break;
-            }
+            };
+            self.sinks[finisher].advance(&batch);
             self.channel.take_successes.add(batch.len());
             if let Err(failure) = self.taker.commit(&batch).await {
                 tracing::warn!("delivered events may be delivered again: {failure}");
@@ -107,37 +123,87 @@ impl Delivery {
         }
     }
 
-    /// Tries until the destination, or the dead letters, have the batch. False if `stop` came first.
-    async fn deliver(&mut self, batch: &[Taken], batch_size: usize, retries: &mut [Retries], stop: &CancellationToken) -> bool {
+    /// Tries until the batch is delivered or set aside, and returns the sink that has finished it; `None` if `stop` came first. Later events
+    /// of the channel may join the batch, and are put into `ahead`.
+    async fn deliver(
+        &mut self,
+        batch: &[Taken],
+        ahead: &mut Vec<Taken>,
+        batch_size: usize,
+        retries: &mut [Retries],
+        stop: &CancellationToken,
+    ) -> Option<usize> {
         let mut backoff = limits::BACKOFF;
-        // What is left of the batch when the destination has refused a part of it, which nobody else takes.
-        let mut left: Cow<'_, [Taken]> = Cow::Borrowed(batch);
-        while !left.is_empty() {
-            let attempted = tokio::select! {
-                attempted = self.attempt(&left, batch_size, retries) => attempted,
-                () = stopped_for_long(stop) => return false,
+        let mut progress = Progress {
+            left: Cow::Borrowed(batch),
+            suspicious: Vec::new(),
+            working: None,
+        };
+        let mut attempts: u32 = 0;
+        loop {
+            let finisher = tokio::select! {
+                finisher = self.attempt(&mut progress, batch_size, retries) => finisher,
+                () = stopped_for_long(stop) => return None,
             };
-            match attempted {
-                Some(refused) if refused.is_empty() => return true,
-                Some(refused) => left = Cow::Owned(refused),
-                None => {}
+            if finisher.is_some() || stop.is_cancelled() {
+                return finisher;
             }
-            if stop.is_cancelled() {
-                return false;
+            attempts = attempts.saturating_add(1);
+            let suspicious = std::mem::take(&mut progress.suspicious);
+            if let Some(&place) = suspicious.get(attempts as usize % suspicious.len().max(1))
+                && attempts >= limits::ATTEMPTS_BEFORE_ISOLATION
+                && progress.working.is_none()
+            {
+                *ahead = self.try_samples(place, &mut progress, stop).await;
+                if progress.working.is_some() {
+                    continue;
+                }
             }
             // The batch may be waiting for room among the deferred events.
             self.retry_deferred(retries, stop).await;
             backoff.wait(stop).await;
         }
-        true
     }
 
-    /// Asks the sinks one after the other until one delivers. Returns what has to be tried again though that one works; `None` if none does.
-    async fn attempt(&mut self, batch: &[Taken], batch_size: usize, retries: &mut [Retries]) -> Option<Vec<Taken>> {
-        for place in self.order.next(Instant::now()) {
+    /// Finds out whether a sink delivers any event. Returns the later events that have joined the batch; none if it does not.
+    async fn try_samples(&mut self, place: usize, progress: &mut Progress<'_>, stop: &CancellationToken) -> Vec<Taken> {
+        let sink = &mut self.sinks[place];
+        let ahead = isolation::look_ahead(&mut *self.taker).await;
+        let sampled = isolation::deliver_sample(&mut *sink.sink, &progress.left, &ahead);
+        let Some(delivered) = stop.run_until_cancelled(sampled).await.flatten() else {
+            // Another sink of the channel may be able to deliver them.
+            self.taker.give_back(ahead);
+            return Vec::new();
+        };
+        sink.counters.attempts.add(1);
+        sink.counters.successes.add(1);
+        self.channel.take_attempts.add(ahead.len());
+        self.order.succeeded(place);
+        progress.working = Some(place);
+        progress.left.to_mut().extend_from_slice(&ahead);
+        progress.left.to_mut().remove(delivered);
+        ahead
+    }
+
+    /// Asks the sinks one after the other until one works. Returns that sink if it has finished the batch.
+    async fn attempt(&mut self, progress: &mut Progress<'_>, batch_size: usize, retries: &mut [Retries]) -> Option<usize> {
+        let places = self.order.next(Instant::now());
+        let last = places.last().copied();
+        for place in places {
             let sink = &mut self.sinks[place];
+            let batch = &*progress.left;
             sink.counters.attempts.add(batch.len());
-            match deliver_to(&mut *sink.sink, batch).await {
+            let outcome = match progress.working == Some(place) {
+                true => bisect(&mut *sink.sink, batch).await,
+                false => deliver_to(&mut *sink.sink, batch).await,
+            };
+            let failure = match outcome {
+                // Failing over is better than deferring everything.
+                Ok(Delivered { mut deferred, .. })
+                    if deferred.len() == batch.len() && Some(place) != last && progress.working.is_none() =>
+                {
+                    Failure::new(deferred.pop().unwrap_or_default().1)
+                }
                 Ok(delivered) => {
                     sink.count(batch.len(), batch_size, &delivered);
                     if !delivered.deferred.is_empty() {
@@ -147,19 +213,23 @@ impl Delivery {
                     refused.extend(sink.lay_aside(batch, delivered.deferred, Aside::Deferred).await);
                     sink.counters.failing.set(u64::from(!refused.is_empty()));
                     if refused.is_empty() {
-                        sink.advance(batch);
                         sink.outage.ends();
                     }
                     self.order.succeeded(place);
-                    return Some(refused);
+                    progress.left = Cow::Owned(refused);
+                    return progress.left.is_empty().then_some(place);
                 }
-                Err(failure) => {
-                    sink.counters.failures.add(1);
-                    sink.counters.failing.set(1);
-                    sink.outage.goes_on(&failure);
-                    self.order.failed(place, Instant::now());
-                }
+                Err(failure) => failure,
+            };
+            if !failure.suspects().is_empty() {
+                sink.counters.successes.add(batch.len() - failure.suspects().len());
+                progress.left = Cow::Owned(isolation::select(batch, failure.suspects()));
+                progress.suspicious.extend(sink.dead_letters.are_kept().then_some(place));
             }
+            sink.counters.failures.add(1);
+            sink.counters.failing.set(1);
+            sink.outage.goes_on(&failure);
+            self.order.failed(place, Instant::now());
         }
         None
     }
@@ -171,11 +241,16 @@ pub(crate) async fn deliver_to(sink: &mut dyn Sink, batch: &[Taken]) -> Result<D
     let size = sink.gathering().map_or(sink.batch_size(), |_| batch.len()).max(1);
     let mut all = Delivered::all();
     for (number, part) in batch.chunks(size).enumerate() {
+        let first = number * size;
         let delivered = AssertUnwindSafe(sink.deliver(part)).catch_unwind().await;
-        let delivered = delivered.unwrap_or_else(|panic| Err(Failure::new(words_of(&*panic))))?;
-        let in_batch = |(place, reason)| (number * size + place, reason);
-        all.refused.extend(delivered.refused.into_iter().map(in_batch));
-        all.deferred.extend(delivered.deferred.into_iter().map(in_batch));
+        match delivered.unwrap_or_else(|panic| Err(Failure::new(words_of(&*panic)).suspecting(0..part.len()))) {
+            Ok(delivered) => all.merge(delivered, |index| first + index),
+            Err(failure) if failure.suspects().is_empty() => return Err(failure),
+            Err(failure) => {
+                let suspects = Vec::from_iter(failure.suspects().iter().map(|index| first + index));
+                return Err(failure.suspecting(all.undelivered().chain(suspects).chain(first + part.len()..batch.len())));
+            }
+        }
     }
     Ok(all)
 }
@@ -258,6 +333,9 @@ async fn stopped_for_long(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(limits::SINK_STOP_MAX).await;
 }
+
+#[cfg(test)]
+mod isolation_tests;
 
 #[cfg(test)]
 mod tests {

@@ -9,12 +9,14 @@ use crate::settings::Settings;
 mod access;
 mod lag;
 mod probe;
+mod topic_check;
 mod topic_file;
 mod unread;
 mod watch;
 mod writer;
 
 pub(crate) use access::check_access;
+pub(crate) use topic_check::{TopicCheck, until_unusable};
 pub(crate) use topic_file::TopicFile;
 pub(crate) use watch::{Watch, Watched};
 pub(crate) use writer::{TopicWriter, Written};

@@ -155,3 +155,19 @@ pub(crate) const DELEGATION_TOKEN_REUSED_FOR: Duration = Duration::from_secs(360
 /// How long `agent check --connect` waits for one destination, and how long it retries the connection to a Kafka cluster.
 pub(crate) const PROBE_MAX: Duration = Duration::from_secs(60);
 pub(crate) const PROBE_CONNECT_MAX: Duration = Duration::from_secs(10);
+
+/// Delivered events of failed batches that a sink remembers. They pile up if another sink of the group finishes those batches.
+pub(crate) const ARRIVED_EVENTS_MAX: usize = 200_000;
+
+/// Failed attempts for a batch before single events are tried, and how many of those are chosen at random in each round.
+pub(crate) const ATTEMPTS_BEFORE_ISOLATION: u32 = 4;
+pub(crate) const RANDOM_SAMPLES: usize = 2;
+
+/// How far, and for how long, a failing sink looks into its channel for an event that the destination accepts.
+pub(crate) const LOOK_AHEAD_EVENTS: usize = 10_000;
+pub(crate) const LOOK_AHEAD_BYTES: usize = 4 * 1024 * 1024;
+pub(crate) const LOOK_AHEAD_WAIT: Duration = Duration::from_millis(100);
+
+/// How long the Kafka sink waits for the automatic creation of a topic, and how many missing topics it remembers.
+pub(crate) const TOPIC_CREATION_WAIT: Duration = Duration::from_secs(3);
+pub(crate) const MISSING_TOPICS_MAX: usize = 10_000;

@@ -12,6 +12,7 @@ use crate::settings::Settings;
 ///
 /// The runner takes a batch from the channel, hands it over, and commits it when it is delivered. After a failure the same batch comes again, for ever,
 /// with a growing pause: a destination that is away, or has forgotten who we are, is an outage, and no reason to drop anything.
+/// If an event may be the cause, the sink says so with [`Failure::suspecting`], and the runner finds out.
 pub(crate) trait Sink: Send {
     /// Returns when the destination has all events of the batch but those that it refuses. May be cancelled.
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>>;
@@ -62,6 +63,33 @@ impl Delivered {
         Delivered {
             refused,
             deferred: Vec::new(),
+        }
+    }
+
+    /// The indexes of the events that the destination does not have.
+    pub(crate) fn undelivered(&self) -> impl Iterator<Item = usize> {
+        self.refused.iter().chain(&self.deferred).map(|(index, _)| *index)
+    }
+
+    /// Adds the result for a part of the batch. `in_batch` translates its indexes.
+    pub(crate) fn merge(&mut self, part: Delivered, in_batch: impl Fn(usize) -> usize) {
+        self.refused
+            .extend(part.refused.into_iter().map(|(index, reason)| (in_batch(index), reason)));
+        self.deferred
+            .extend(part.deferred.into_iter().map(|(index, reason)| (in_batch(index), reason)));
+    }
+
+    /// Adds the events whose topic, directory or index is forbidden or missing. They are deferred if headers have selected it, or if
+    /// another of the batch's `events` was delivered. Otherwise this may be an outage.
+    pub(crate) fn with_denied(mut self, denied: Vec<(usize, String)>, events: usize, is_routed: bool) -> Result<Delivered, Failure> {
+        match denied.first() {
+            Some((_, reason)) if !is_routed && self.undelivered().count() + denied.len() == events => {
+                Err(Failure::new(reason).suspecting(0..events))
+            }
+            _ => {
+                self.deferred.extend(denied);
+                Ok(self)
+            }
         }
     }
 }

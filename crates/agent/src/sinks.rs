@@ -3,6 +3,7 @@
 use crate::known::{Absent, Known};
 use crate::sink::MakeSink;
 
+mod arrived;
 mod avro;
 mod exec;
 mod file_form;

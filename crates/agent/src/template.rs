@@ -99,6 +99,10 @@ impl Template {
         }
     }
 
+    pub(crate) fn has_headers(&self) -> bool {
+        self.0.iter().any(|part| matches!(part, Part::Header(_)))
+    }
+
     /// The text before the first escape that depends on an event.
     pub(crate) fn fixed_prefix(&self) -> &str {
         match self.0.first() {

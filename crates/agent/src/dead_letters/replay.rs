@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::file::Claim;
 use super::topic::LetterTopic;
 use super::{DeadLetters, Line, Store, encode, restore};
-use crate::delivery::deliver_to;
+use crate::delivery::{bisect, deliver_to};
 use crate::failure::Failure;
 use crate::limits::BACKOFF;
 use crate::plan::Plan;
@@ -168,6 +168,7 @@ impl Replay<'_> {
         let delivered = loop {
             match deliver_to(self.sink, &batch).await {
                 Ok(delivered) => break delivered,
+                Err(failure) if attempts == ATTEMPTS && !failure.suspects().is_empty() => break bisect(self.sink, &batch).await?,
                 Err(failure) if attempts == ATTEMPTS => return Err(failure),
                 Err(_) => tokio::time::sleep(backoff.next_delay()).await,
             }

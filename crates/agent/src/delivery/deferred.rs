@@ -13,6 +13,7 @@ use super::{CountedSink, deliver_to};
 use crate::dead_letters::{Claim, LetterFile, Line, Store, encode, restore};
 use crate::failure::Failure;
 use crate::outage::Outage;
+use crate::sink::Delivered;
 
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 const AGE_MAX_MS: i64 = 24 * 60 * 60 * 1000;
@@ -31,6 +32,10 @@ pub(super) struct Retries {
     round_backoff: Backoff,
     claim: Option<Claim>,
     outage: Outage,
+    /// Events in the next batch. It drops to one when an event may have failed a batch, and doubles after any other result.
+    batch_size: usize,
+    /// The sink's count of delivered events when the current round and the one before it began.
+    delivered_before: [u64; 2],
 }
 
 /// Returns when the events are durable.
@@ -48,6 +53,8 @@ impl Retries {
             due: Some(Instant::now()),
             round_backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             claim: None,
+            batch_size: usize::MAX,
+            delivered_before: [u64::MAX; 2],
             outage: Outage::of(format!("sink {sink}, for its deferred events,")),
         }
     }
@@ -88,20 +95,25 @@ impl Retries {
         let Some(store) = sink.dead_letters.store() else { return Ok(None) };
         if self.claim.is_none() {
             self.claim = store.deferred.claim().await?;
+            self.delivered_before = [sink.counters.successes.get(), self.delivered_before[0]];
         }
         let Some(claim) = self.claim.take() else {
             self.round_backoff.reset();
             return Ok(None);
         };
-        let batch = claim.read(sink.sink.batch_size().max(1)).await?;
+        let batch = claim.read(sink.sink.batch_size().clamp(1, self.batch_size)).await?;
         if batch.lines.is_empty() {
             claim.release().await?;
             return Ok(Some(self.round_backoff.next_delay()));
         }
         let lines: Vec<Line> = batch.lines.iter().filter_map(|text| Line::parse(text).ok()).collect();
         let events: Vec<_> = lines.iter().map(restore).collect();
-        let delivered = deliver_to(&mut *sink.sink, &events).await;
-        let delivered = delivered.inspect_err(|_| self.claim = Some(claim.clone()))?;
+        let began = Instant::now();
+        let outcome = deliver_to(&mut *sink.sink, &events).await;
+        // A failure is the event's own only if it was sent alone, and the sink has recently delivered others.
+        let may_expire = outcome.is_ok() || events.len() == 1 && sink.counters.successes.get() > self.delivered_before[1];
+        let delivered = self.defer_suspects(outcome).inspect_err(|_| self.claim = Some(claim.clone()))?;
+        let pause = PAUSE_MIN.max(began.elapsed() * CHANNEL_SHARE);
         if lines.len() < batch.lines.len() {
             move_damaged(store, &batch.lines).await?;
         }
@@ -110,7 +122,7 @@ impl Retries {
             reason,
             ..lines[place].clone()
         };
-        let is_young = |line: &Line| now_ms().saturating_sub(line.time_ms) < AGE_MAX_MS;
+        let is_young = |line: &Line| !may_expire || now_ms().saturating_sub(line.time_ms) < AGE_MAX_MS;
         let (waiting, mut dead): (Vec<Line>, Vec<Line>) = delivered.deferred.into_iter().map(with_reason).partition(is_young);
         dead.extend(delivered.refused.into_iter().map(with_reason));
         store.keep(&dead).await?;
@@ -121,7 +133,22 @@ impl Retries {
         if accepted > 0 {
             tracing::info!("sink {}: {accepted} deferred events were delivered", sink.name);
         }
-        Ok(Some(if waiting.len() < lines.len() { Duration::ZERO } else { PAUSE_MIN }))
+        Ok(Some(if waiting.len() < lines.len() { Duration::ZERO } else { pause }))
+    }
+
+    /// Keeps a failure that an event may have caused from holding up the rest of the file.
+    fn defer_suspects(&mut self, outcome: Result<Delivered, Failure>) -> Result<Delivered, Failure> {
+        self.batch_size = self.batch_size.saturating_mul(2);
+        match outcome {
+            Err(failure) if !failure.suspects().is_empty() => {
+                self.batch_size = 1;
+                Ok(Delivered {
+                    deferred: failure.suspects().iter().map(|index| (*index, failure.to_string())).collect(),
+                    refused: Vec::new(),
+                })
+            }
+            outcome => outcome,
+        }
     }
 }
 
@@ -147,7 +174,7 @@ mod tests {
     use crate::dead_letters::DeadLetters;
     use crate::event::Taken;
     use crate::settings::Settings;
-    use crate::sink::{Delivered, Sink};
+    use crate::sink::Sink;
 
     /// Fails every other time, and otherwise defers all events.
     struct Overloaded(bool);

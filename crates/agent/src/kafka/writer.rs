@@ -50,6 +50,8 @@ pub(crate) struct Unwritten {
     pub(crate) place: usize,
     /// The cluster will never take it: it is too large, not what the topic wants, or for a partition that the topic has not.
     pub(crate) is_refused: bool,
+    /// This client may not write to its topic.
+    pub(crate) is_denied: bool,
     pub(crate) reason: Failure,
 }
 
@@ -73,15 +75,25 @@ impl TopicWriter {
         super::check_access(&self.config.client, topic, Operation::Write).await
     }
 
+    pub(crate) async fn producer(&self) -> Result<&Producer, Failure> {
+        Ok(self.producer.get_or_try_init(|| Producer::connect(self.config.clone())).await?)
+    }
+
+    /// Drops the records of a cancelled write.
+    pub(crate) fn reset(&mut self) {
+        self.producer.take();
+    }
+
     /// Returns those that are not written, when all others are acknowledged.
     pub(crate) async fn write(&self, records: Vec<ProducerRecord>) -> Vec<Unwritten> {
-        let producer = match self.producer.get_or_try_init(|| Producer::connect(self.config.clone())).await {
+        let producer = match self.producer().await {
             Ok(producer) => producer,
             Err(error) => {
                 let unwritten = |place| Unwritten {
                     place,
                     is_refused: false,
-                    reason: Failure::new(&error),
+                    is_denied: false,
+                    reason: error.clone(),
                 };
                 return (0..records.len()).map(unwritten).collect();
             }
@@ -121,11 +133,17 @@ async fn wait_for(deliveries: Vec<Result<Delivery, ProduceError>>) -> (Vec<Unwri
                 place,
                 // A topic that is recreated may lack the partition that the producer had chosen: it can choose another.
                 is_refused: is_refused(&error) && !(was_queued && matches!(error, ProduceError::NoSuchPartition { .. })),
+                is_denied: matches!(error, ProduceError::Refused { code, .. } if is_denial(code)),
                 reason: Failure::new(&error),
             }),
         }
     }
     (unwritten, ends)
+}
+
+/// The second code is for internal topics, and for names that collide with another topic's.
+pub(super) fn is_denial(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::TopicAuthorizationFailed | ErrorCode::InvalidTopicException)
 }
 
 /// Whether the same record would be refused again, whoever leads and whatever is configured for the writer.

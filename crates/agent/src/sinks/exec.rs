@@ -21,7 +21,13 @@ impl Sink for Exec {
     }
 
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
-        Box::pin(async move { self.0.store(batch).await.map(Delivered::except) })
+        Box::pin(async move {
+            self.0
+                .store(batch)
+                .await
+                .map(Delivered::except)
+                .map_err(|failure| failure.suspecting(0..batch.len()))
+        })
     }
 
     fn batch_size(&self) -> usize {

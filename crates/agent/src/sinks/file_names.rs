@@ -95,6 +95,11 @@ impl FileNames {
         (by_name, Delivered::except(refused))
     }
 
+    /// Whether headers select the name.
+    pub(super) fn is_routed(&self) -> bool {
+        self.folder.has_headers() || self.prefix.has_headers()
+    }
+
     /// A new name in the deepest folder that all events share.
     pub(super) fn for_probe(&self) -> Result<String, Failure> {
         let prefix = self.folder.fixed_prefix();

@@ -10,7 +10,6 @@ mod location;
 mod name_nodes;
 mod web;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dohle_service::clock::now_ms;
@@ -18,10 +17,11 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::arrived::Arrived;
 use super::file_form::Form;
 use super::file_names::FileNames;
 use super::s3;
-use crate::event::{EventId, Taken};
+use crate::event::Taken;
 use crate::failure::Failure;
 use crate::file_watch::read_config;
 use crate::limits::FILES_LOOKED_AT_EVERY;
@@ -31,7 +31,7 @@ use file::{Files, Rules};
 use file_system::FileSystem;
 use local::LocalDisk;
 use location::Location;
-use web::{Cause, WebHdfs};
+use web::{Cause, Trouble, WebHdfs};
 
 const NO_COLONS: &str = "HDFS paths must not contain colons";
 
@@ -40,8 +40,7 @@ struct Hdfs {
     files: Arc<Mutex<Files>>,
     batch_size: usize,
     allows_colons: bool,
-    /// Of the batch that failed last.
-    arrived: BTreeSet<EventId>,
+    arrived: Arrived,
     /// Ends the task that closes files whose time is over.
     closer: Option<DropGuard>,
 }
@@ -84,7 +83,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         allows_colons: matches!(file_system, FileSystem::Local(_)),
         files: Arc::new(Mutex::new(Files::new(file_system, rules, form))),
         batch_size: settings.number("hdfs.batchSize", 1000, 1..=100_000),
-        arrived: BTreeSet::new(),
+        arrived: Arrived::default(),
         closer: None,
     }))
 }
@@ -100,10 +99,17 @@ fn refuse_colons(settings: &mut Settings, folder: &str) {
 }
 
 impl Hdfs {
-    /// Fills one file after the other. If the name is impossible, returns how many events were written before that showed, and the reason.
-    async fn write(&mut self, name: &str, events: &[&Taken]) -> Result<Option<(usize, String)>, Failure> {
+    /// Fills one file after the other. The error has the number of events that were written before it.
+    async fn write(&mut self, name: &str, events: &[&Taken]) -> Result<(), (usize, Trouble)> {
         if !self.allows_colons && name.contains(':') {
-            return Ok(Some((0, format!("{name}: {NO_COLONS}"))));
+            let failure = Failure::new(format!("{name}: {NO_COLONS}"));
+            return Err((
+                0,
+                Trouble {
+                    failure,
+                    cause: Cause::BadName,
+                },
+            ));
         }
         let mut written = 0;
         while written < events.len() {
@@ -114,14 +120,15 @@ impl Hdfs {
                     written += count;
                     files.finish_if_closed(name).await;
                 }
-                Err(trouble) if trouble.cause == Cause::BadName => {
-                    files.forget(name);
-                    return Ok(Some((written, trouble.failure.to_string())));
+                Err(trouble) => {
+                    if trouble.cause == Cause::BadName {
+                        files.forget(name);
+                    }
+                    return Err((written, trouble));
                 }
-                Err(trouble) => return Err(trouble.failure),
             }
         }
-        Ok(None)
+        Ok(())
     }
 }
 
@@ -140,20 +147,27 @@ impl Sink for Hdfs {
                 self.closer = Some(close_in_time(self.files.clone()));
             }
             let (by_file, mut delivered) = self.names.share_out(batch, now_ms());
+            let mut denied = Vec::new();
+            self.arrived.begin();
             for (name, places) in by_file {
                 let places: Vec<usize> = places
                     .into_iter()
                     .filter(|place| !self.arrived.contains(&batch[*place].id))
                     .collect();
                 let events: Vec<&Taken> = places.iter().map(|place| &batch[*place]).collect();
-                if let Some((written, reason)) = self.write(&name, &events).await? {
-                    delivered
-                        .refused
-                        .extend(places[written..].iter().map(|place| (*place, reason.clone())));
+                let Err((written, trouble)) = self.write(&name, &events).await else {
+                    continue;
+                };
+                let unwritten = places[written..].iter().map(|place| (*place, trouble.failure.to_string()));
+                match trouble.cause {
+                    Cause::BadName => delivered.refused.extend(unwritten),
+                    Cause::Denied => denied.extend(unwritten),
+                    Cause::Refused | Cause::Missing => return Err(trouble.failure.suspecting(self.arrived.missing(batch))),
+                    _ => return Err(trouble.failure),
                 }
             }
-            self.arrived.clear();
-            Ok(delivered)
+            self.arrived.finish(batch);
+            delivered.with_denied(denied, batch.len(), self.names.is_routed())
         })
     }
 

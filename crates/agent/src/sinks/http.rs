@@ -10,14 +10,18 @@ use futures_util::future::BoxFuture;
 use hyper::header::{ACCEPT, HeaderValue};
 use hyper::{Method, StatusCode};
 
+use super::arrived::Arrived;
 use super::http_client::HttpClient;
-use crate::event::{EventId, Taken};
+use crate::event::Taken;
 use crate::failure::Failure;
 use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
 
 /// What an answer means if nothing else is configured.
 const REFUSALS: [u16; 6] = [400, 411, 413, 414, 415, 422];
+
+/// Statuses that no event causes.
+const OUTAGES: [u16; 3] = [401, 407, 429];
 
 struct Http {
     client: HttpClient,
@@ -26,8 +30,7 @@ struct Http {
     sends_again: BTreeMap<String, bool>,
     /// Statuses that count as a delivery if they are not retried, such as 409 for an event that the server has already.
     counts_as_delivered: BTreeSet<u16>,
-    /// Of the batch that failed last.
-    arrived: BTreeSet<EventId>,
+    arrived: Arrived,
 }
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
@@ -72,7 +75,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         content_type: settings.text_or("contentTypeHeader", "text/plain"),
         sends_again,
         counts_as_delivered,
-        arrived: BTreeSet::new(),
+        arrived: Arrived::default(),
     }))
 }
 
@@ -101,30 +104,41 @@ impl Sink for Http {
 
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
         Box::pin(async move {
-            let mut refused = Vec::new();
+            self.arrived.begin();
+            let mut delivered = Delivered::all();
             for (index, taken) in batch.iter().enumerate() {
                 // Flume passes over empty events, too.
                 if taken.event.body.is_empty() || self.arrived.contains(&taken.id) {
                     continue;
                 }
-                let answer = self
+                let suspect = |failure: Failure| failure.suspecting(delivered.undelivered().chain(index..batch.len()));
+                let sent = self
                     .client
                     .send(&Method::POST, "", &self.content_type, taken.event.body.clone())
-                    .await?;
+                    .await;
+                // A server may also crash or hang on an event.
+                let answer = sent.map_err(suspect)?;
                 let is_refused = REFUSALS.contains(&answer.status.as_u16());
                 match configured(&self.sends_again, answer.status) {
                     Some(false) if self.is_delivery(answer.status) => {}
                     None if answer.status.is_success() => {}
                     retries if retries.map_or(is_refused, |retries| !retries) => {
-                        refused.push((index, answer.summary()));
+                        delivered.refused.push((index, answer.summary()));
                         continue;
                     }
-                    _ => return Err(Failure::new(format!("the server responded with {}", answer.summary()))),
+                    _ => {
+                        let failure = Failure::new(format!("the server responded with {}", answer.summary()));
+                        return Err(if OUTAGES.contains(&answer.status.as_u16()) {
+                            failure
+                        } else {
+                            suspect(failure)
+                        });
+                    }
                 }
-                self.arrived.insert(taken.id.clone());
+                self.arrived.extend([taken.id.clone()]);
             }
-            self.arrived.clear();
-            Ok(Delivered::except(refused))
+            self.arrived.finish(batch);
+            Ok(delivered)
         })
     }
 }

@@ -12,10 +12,11 @@ use dohle_protocol::record::Header;
 use dohle_service::clock::now_ms;
 use futures_util::future::BoxFuture;
 
+use super::arrived::Arrived;
 use crate::avro_event;
-use crate::event::{EventId, Taken};
+use crate::event::Taken;
 use crate::failure::Failure;
-use crate::kafka::{self, TopicWriter};
+use crate::kafka::{self, TopicCheck, TopicWriter};
 use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
 use crate::template::{Template, timestamp_ms};
@@ -23,10 +24,10 @@ use crate::zone::Zone;
 
 struct Kafka {
     writer: TopicWriter,
+    topic_check: TopicCheck,
     records: Records,
     batch_size: usize,
-    /// Of the batch that failed last.
-    arrived: BTreeSet<EventId>,
+    arrived: Arrived,
 }
 
 /// How events become records.
@@ -72,6 +73,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     let writer = TopicWriter::new(kafka::producer(settings, &[("delivery.timeout.ms", "2147483647")])?);
     Some(Box::new(Kafka {
         writer,
+        topic_check: TopicCheck::default(),
         records: Records {
             topic: template.ok()?,
             topic_header: allows_others.then_some(topic_header),
@@ -83,7 +85,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
             zone: Zone::local(),
         },
         batch_size: settings.number("flumeBatchSize", 1000, 1..=100_000),
-        arrived: BTreeSet::new(),
+        arrived: Arrived::default(),
     }))
 }
 
@@ -98,41 +100,66 @@ impl Sink for Kafka {
     }
 
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {
-        Box::pin(async move {
-            let mut refused = Vec::new();
-            let (mut places, mut records) = (Vec::new(), Vec::new());
-            for (place, taken) in batch.iter().enumerate().filter(|(_, taken)| !self.arrived.contains(&taken.id)) {
-                match self.records.record(taken) {
-                    Ok(record) => {
-                        places.push(place);
-                        records.push(record);
-                    }
-                    Err(reason) => refused.push((place, reason)),
-                }
-            }
-            let mut failure = None;
-            let mut unwritten = BTreeSet::new();
-            for record in self.writer.write(records).await {
-                unwritten.insert(record.place);
-                if record.is_refused {
-                    refused.push((places[record.place], record.reason.to_string()));
-                } else {
-                    failure = Some(record.reason);
-                }
-            }
-            let Some(failure) = failure else {
-                self.arrived.clear();
-                return Ok(Delivered::except(refused));
-            };
-            let arrived = (0..places.len()).filter(|place| !unwritten.contains(place));
-            self.arrived.extend(arrived.map(|place| batch[places[place]].id.clone()));
-            Err(failure)
-        })
+        Box::pin(self.write(batch))
     }
 
     fn batch_size(&self) -> usize {
         self.batch_size
     }
+}
+
+impl Kafka {
+    async fn write(&mut self, batch: &[Taken]) -> Result<Delivered, Failure> {
+        self.arrived.begin();
+        let mut refused = Vec::new();
+        let mut pending = Vec::with_capacity(batch.len());
+        for (place, taken) in batch.iter().enumerate().filter(|(_, taken)| !self.arrived.contains(&taken.id)) {
+            match self.records.record(taken) {
+                Ok(record) => pending.push((place, record)),
+                Err(reason) => refused.push((place, reason)),
+            }
+        }
+        let mut topics = topics_of(&pending);
+        let is_routed = topics.iter().any(|topic| Some(&**topic) != self.records.topic.fixed());
+        let cluster = Arc::clone(self.writer.producer().await?.cluster());
+        let unusable = self.topic_check.unusable(&cluster, &topics).await?;
+        let mut denied = Vec::new();
+        if !unusable.is_empty() {
+            topics.retain(|topic| !unusable.contains_key(topic));
+            for (place, ProducerRecord { topic, .. }) in pending.extract_if(.., |(_, record)| unusable.contains_key(&record.topic)) {
+                denied.push((place, format!("topic {topic}: {}", unusable[&topic].message())));
+            }
+        }
+        let (places, records): (Vec<usize>, Vec<ProducerRecord>) = pending.into_iter().unzip();
+        let outcome = tokio::select! {
+            unwritten = self.writer.write(records) => Ok(unwritten),
+            failure = kafka::until_unusable(&cluster, &topics), if is_routed => Err(failure),
+        };
+        let mut failure = None;
+        let mut unwritten = BTreeSet::new();
+        for record in outcome.inspect_err(|_| self.writer.reset())? {
+            unwritten.insert(record.place);
+            if record.is_refused {
+                refused.push((places[record.place], record.reason.to_string()));
+            } else if record.is_denied {
+                denied.push((places[record.place], record.reason.to_string()));
+            } else {
+                failure = Some(record.reason);
+            }
+        }
+        let Some(failure) = failure else {
+            self.arrived.finish(batch);
+            return Delivered::except(refused).with_denied(denied, batch.len(), is_routed);
+        };
+        let arrived = (0..places.len()).filter(|place| !unwritten.contains(place));
+        self.arrived.extend(arrived.map(|place| batch[places[place]].id.clone()));
+        Err(failure)
+    }
+}
+
+fn topics_of(records: &[(usize, ProducerRecord)]) -> Vec<Arc<str>> {
+    let runs = records.chunk_by(|(_, one), (_, next)| one.topic == next.topic);
+    Vec::from_iter(BTreeSet::from_iter(runs.map(|run| Arc::clone(&run[0].1.topic))))
 }
 
 impl Records {
@@ -190,7 +217,7 @@ impl Records {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::Event;
+    use crate::event::{Event, EventId};
 
     fn records(pairs: &[(&str, &str)]) -> Records {
         let mut settings = Settings::of_pairs("a1.sinks.k1", pairs);

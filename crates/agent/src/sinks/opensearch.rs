@@ -17,6 +17,7 @@ use dohle_service::clock::now_ms;
 use dohle_text::date_format::format_ms;
 use futures_util::future::BoxFuture;
 
+use super::arrived::Arrived;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
 use crate::limits::{BULK_BYTES, BULK_LARGE_BYTES, BULK_PAUSE, BULK_ROUNDS_MAX};
@@ -32,9 +33,6 @@ use verdict::Verdict;
 /// Indices whose requirements are remembered. Beyond that, they are forgotten and have to ask again.
 const STREAMS_MAX: usize = 10_000;
 
-/// Stored events that are remembered. They pile up if another sink of the group finishes their batches.
-const STORED_MAX: usize = 200_000;
-
 /// How often an index that has rejected ids gets one again. A rollover can change its mode.
 const ID_TRIAL_INTERVAL_MS: i64 = 60_000;
 
@@ -44,7 +42,7 @@ struct OpenSearch {
     batch_size: usize,
     arrivals: Arrivals,
     /// Of batches that have failed, the events that are stored without their ids. The cluster would not recognise them in a retry.
-    stored: BTreeSet<EventId>,
+    stored: Arrived,
 }
 
 /// The first event of the last two batches, and when it came: events without a time get the same one in each attempt, and so the same index.
@@ -91,6 +89,8 @@ struct Attempt<'a> {
     /// To be sent again after a pause, and the latest reason.
     waiting: Vec<usize>,
     reason: String,
+    /// Rejected in a way that may apply to all events, or only to an index that a pipeline or a header has selected.
+    denied: Vec<(usize, String)>,
     delivered: Delivered,
 }
 
@@ -111,7 +111,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         documents: Documents::read(settings)?,
         batch_size: settings.number("batchSize", 1000, 1..=100_000),
         arrivals: Arrivals::default(),
-        stored: BTreeSet::new(),
+        stored: Arrived::default(),
     }))
 }
 
@@ -278,9 +278,7 @@ impl Sink for OpenSearch {
                 self.documents.timestamp_fields.clear();
                 self.documents.assigning_ids.clear();
             }
-            if self.stored.len() > STORED_MAX {
-                self.stored.clear();
-            }
+            self.stored.begin();
             let mut attempt = Attempt::new(batch, arrival_ms);
             let mut left: Vec<usize> = (0..batch.len()).filter(|place| !self.stored.contains(&batch[*place].id)).collect();
             for round in 0..=BULK_ROUNDS_MAX {
@@ -290,10 +288,8 @@ impl Sink for OpenSearch {
                 }
                 left = std::mem::take(&mut attempt.waiting);
                 if left.is_empty() {
-                    for taken in batch {
-                        self.stored.remove(&taken.id);
-                    }
-                    return Ok(attempt.delivered);
+                    self.stored.finish(batch);
+                    return attempt.delivered.with_denied(attempt.denied, batch.len(), false);
                 }
                 if round == BULK_ROUNDS_MAX {
                     return Err(Failure::new(format!(
@@ -329,7 +325,7 @@ impl OpenSearch {
                 self.documents.assigning_ids.remove(&index);
                 continue;
             }
-            self.stored.insert(taken.id.clone());
+            self.stored.extend([taken.id.clone()]);
             self.documents.assigning_ids.entry(index).or_insert_with_key(|index| {
                 tracing::info!("{index} assigns its own document ids, so it cannot recognise retries by their event ids");
                 // A guess also succeeds if somebody has just repaired the stream.
@@ -388,6 +384,7 @@ impl<'a> Attempt<'a> {
             rewritten: Vec::new(),
             waiting: Vec::new(),
             reason: String::new(),
+            denied: Vec::new(),
             delivered: Delivered::all(),
         }
     }
@@ -450,6 +447,10 @@ impl<'a> Attempt<'a> {
             Verdict::NoRouting => reason.push_str("; routingHeader must name a header that has the value"),
             _ => {}
         }
+        let is_about_index = matches!(verdict, Verdict::IndexUnavailable | Verdict::InvalidIndexName);
+        if *verdict == Verdict::NoPipeline || is_about_index && documents.is_for_current_index(taken, self.arrival_ms) {
+            return self.denied.push((place, reason));
+        }
         let is_outage = match verdict {
             Verdict::NoRouting if documents.routing_header.is_none() => documents.is_for_current_index(taken, self.arrival_ms),
             Verdict::ClusterUnavailable => true,
@@ -457,7 +458,6 @@ impl<'a> Attempt<'a> {
             Verdict::Overloaded => taken.event.size() <= BULK_LARGE_BYTES,
             // Old indices often live on nodes of their own.
             Verdict::DiskFull => !documents.was_late(taken, self.arrival_ms),
-            Verdict::IndexUnavailable | Verdict::InvalidIndexName => documents.is_for_current_index(taken, self.arrival_ms),
             _ => false,
         };
         let may_pass_later = match verdict {

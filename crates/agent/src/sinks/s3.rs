@@ -132,15 +132,17 @@ impl Sink for S3 {
             let upload = self.upload.insert(upload);
             let (mut by_name, mut delivered) = self.names.share_out(batch, upload.began_ms);
             by_name.retain(|name, _| !upload.stored.contains(name));
+            let mut denied = Vec::new();
             for (name, places) in by_name {
                 let events: Vec<&Taken> = places.iter().map(|place| &batch[*place]).collect();
                 let key = format!("{name}.{}.{}{}", upload.began_ms, upload.token.simple(), self.suffix);
                 match self.bucket.put(&key, self.form.write(&events, true)?).await? {
                     Stored::Yes => drop(upload.stored.insert(name)),
+                    Stored::Denied(reason) => denied.extend(places.into_iter().map(|place| (place, reason.clone()))),
                     Stored::Never(reason) => delivered.refused.extend(places.into_iter().map(|place| (place, reason.clone()))),
                 }
             }
-            Ok(delivered)
+            delivered.with_denied(denied, batch.len(), self.names.is_routed())
         })
     }
 
@@ -183,6 +185,19 @@ mod tests {
         assert!(asked.iter().map(|(_, body)| body).eq(["one\n", "two\n", "two\n", "two\n", "one\n"]));
         assert!(asked[1].0.starts_with("PUT /logs/web%201/FlumeData."), "{asked:?}");
         assert!(asked[1] == asked[3] && asked[0] != asked[4], "{asked:?}");
+    }
+
+    #[tokio::test]
+    async fn a_denial_is_an_outage_unless_a_header_has_selected_the_prefix() {
+        let (address, _) = serve(|_, _| (403, "<Error><Code>AccessDenied</Code><Message>No</Message></Error>".to_owned())).await;
+        let endpoint = format!("http://{address}");
+        for (path, deferred) in [("s3://me:secret@logs/%{host}", Some(1)), ("s3://me:secret@logs/%Y", None)] {
+            let mut sink = make(&mut Settings::of_pairs("a1.sinks.k1", &[("path", path), ("endpoint", &endpoint)])).unwrap();
+            assert_eq!(
+                sink.deliver(&batch(&["a"])).await.ok().map(|delivered| delivered.deferred.len()),
+                deferred
+            );
+        }
     }
 
     #[test]

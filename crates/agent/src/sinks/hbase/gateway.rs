@@ -123,7 +123,15 @@ impl Sink for GatewaySink {
                             parts.extend([half, part]);
                         }
                     },
-                    _ => return Err(Failure::new(format!("HBase responded with {}", answer.summary()))),
+                    status => {
+                        let failure = Failure::new(format!("HBase responded with {}", answer.summary()));
+                        // A coprocessor or a firewall may fail for one row.
+                        return Err(if matches!(status.as_u16(), 403 | 500) {
+                            failure.suspecting(0..batch.len())
+                        } else {
+                            failure
+                        });
+                    }
                 }
             }
             Ok(Delivered::except(refused))

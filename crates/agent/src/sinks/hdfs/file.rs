@@ -185,6 +185,8 @@ impl Files {
             let file = &mut self.closed[0];
             // One that is missing was removed by somebody, or the answer to its renaming was lost.
             let trouble = file.finish(&mut self.file_system).await.err();
+            // In a forbidden directory, the file was never created.
+            let trouble = trouble.filter(|trouble| file.events > 0 || trouble.cause != Cause::Denied);
             let Some(trouble) = trouble.filter(|trouble| !matches!(trouble.cause, Cause::Missing | Cause::BadName)) else {
                 self.closed.pop_front();
                 continue;

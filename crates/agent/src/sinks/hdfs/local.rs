@@ -66,6 +66,7 @@ impl LocalDisk {
             cause: match error.kind() {
                 io::ErrorKind::NotFound => Cause::Missing,
                 io::ErrorKind::InvalidFilename => Cause::BadName,
+                io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => Cause::Denied,
                 _ => Cause::Refused,
             },
             failure: Failure::new(format!("{path}: {error}")),

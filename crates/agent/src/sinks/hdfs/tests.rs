@@ -314,7 +314,7 @@ async fn a_file_uri_is_written_to_the_local_disk() {
     let refused = sink.deliver(&events).await.unwrap().refused;
     assert!(refused.iter().map(|(place, _)| *place).eq([3]), "{refused:?}");
     let files = || {
-        let paths: BTreeSet<_> = std::fs::read_dir(folder.path().join("a:b"))
+        let paths: std::collections::BTreeSet<_> = std::fs::read_dir(folder.path().join("a:b"))
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .collect();

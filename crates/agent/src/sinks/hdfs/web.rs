@@ -23,6 +23,9 @@ const BAD_NAMES: [&str; 4] = [
     "Pathname too long",
 ];
 
+/// Parts of the messages that say that a directory takes no files.
+const DENIALS: [&str; 4] = ["Permission denied", "Space quota", "is not a directory", "The directory item limit"];
+
 /// Exceptions while a file belongs to a writer, who may have died.
 const LEASED: [&str; 2] = ["AlreadyBeingCreatedException", "RecoveryInProgressException"];
 
@@ -44,6 +47,8 @@ pub(super) enum Cause {
     /// There is no such file.
     Missing,
     BadName,
+    /// This directory takes no files, but others may.
+    Denied,
     /// Something keeps this one file as it is, for now.
     Busy,
     /// Another name node may be the active one.
@@ -290,7 +295,8 @@ impl WebHdfs {
                     } => format!("{}: {failure}", name_node.origin()),
                     trouble => {
                         // A gateway may refuse what another one allows.
-                        self.name_nodes.rotate_left(usize::from(trouble.cause == Cause::Refused));
+                        self.name_nodes
+                            .rotate_left(usize::from(matches!(trouble.cause, Cause::Refused | Cause::Denied)));
                         return Err(trouble);
                     }
                 },
@@ -314,6 +320,7 @@ fn refusal(answer: &Answer) -> Trouble {
         class if LEASED.contains(&class) => Cause::Busy,
         class if INACTIVE.contains(&class) || message.contains("is not supported in state standby") => Cause::Standby,
         _ if BAD_NAMES.iter().any(|words| message.contains(words)) => Cause::BadName,
+        _ if DENIALS.iter().any(|words| message.contains(words)) => Cause::Denied,
         _ => Cause::Refused,
     };
     let failure = Failure::new(format!("Hadoop responded with {}: {message:.500}", answer.status));

@@ -391,3 +391,18 @@ async fn a_probe_needs_authentication_and_the_privilege_to_write() {
     assert_eq!(sink.probe().await.unwrap(), "may write to flume");
     assert!(sink.probe().await.unwrap().contains("permissions are not checked"));
 }
+
+#[tokio::test]
+async fn an_event_that_a_pipeline_reroutes_to_a_forbidden_index_is_deferred() {
+    let answers: Answers = |_, request| {
+        judged(request, |_, document| {
+            (document["@message"] == "audit").then_some((403, "security_exception", "unauthorized"))
+        })
+    };
+    let (mut sink, _) = sink(answers, &[("indexNameBuilder", "simple")]).await;
+    assert_eq!(sink.deliver(&batch(&["audit"])).await.unwrap_err().suspects(), [0]);
+    assert!(matches!(
+        sink.deliver(&batch(&["a", "audit"])).await.unwrap().deferred[..],
+        [(1, _)]
+    ));
+}

@@ -13,8 +13,10 @@ pub(super) const ANSWER_FILTER: &str = "errors,items.*.status,items.*.failure_st
 /// Why a document was not written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// A missing shard or pipeline.
+    /// A missing shard or node.
     ClusterUnavailable,
+    /// The ingest pipeline of the sink, or of its index, does not exist.
+    NoPipeline,
     /// A queue or the memory of a node is full.
     Overloaded,
     /// Its index is read-only because a node that holds it has a full disk.
@@ -169,7 +171,7 @@ fn judge_bad_request(kind: &str, reason: &str) -> Verdict {
     // What follows quotes the document, which may contain any of the words.
     let reason = reason.split("Preview of field's value").next().unwrap_or(reason);
     if reason.starts_with("pipeline with id [") {
-        Verdict::ClusterUnavailable
+        Verdict::NoPipeline
     } else if mentions(reason, &ID_REASONS) {
         Verdict::IdForbidden
     } else if kind == "routing_missing_exception" {
@@ -273,7 +275,7 @@ mod tests {
                 ClusterUnavailable,
             ),
             ("503 unavailable_shards: primary shard is not active", ClusterUnavailable),
-            ("400 illegal_argument: pipeline with id [p] does not exist", ClusterUnavailable),
+            ("400 illegal_argument: pipeline with id [p] does not exist", NoPipeline),
             (
                 "403 cluster_block: index [i] blocked by: [FORBIDDEN/8/index write (api)];",
                 IndexUnavailable,

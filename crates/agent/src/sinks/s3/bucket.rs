@@ -49,6 +49,8 @@ pub(super) struct Bucket {
 
 pub(super) enum Stored {
     Yes,
+    /// A policy forbids it, perhaps only for this prefix.
+    Denied(String),
     /// Not under this name, for this reason.
     Never(String),
 }
@@ -180,6 +182,7 @@ impl Bucket {
         }
         match error.reason().split(": ").nth(1) {
             Some(code) if BAD_NAMES.contains(&code) => Ok(Stored::Never(reason)),
+            Some("AccessDenied") => Ok(Stored::Denied(reason)),
             _ => Err(Failure::new(reason)),
         }
     }
@@ -208,7 +211,7 @@ impl Bucket {
         match bucket.put(key, Bytes::from_static(b"\n")).await {
             Err(failure) if failure.to_string().contains(": BadDigest") => Ok(format!("may write to {}", self.url)),
             Err(failure) => Err(failure),
-            Ok(Stored::Never(reason)) => Err(Failure::new(reason)),
+            Ok(Stored::Never(reason) | Stored::Denied(reason)) => Err(Failure::new(reason)),
             Ok(Stored::Yes) => Ok(format!(
                 "may write to {}, which ignores checksums and has kept the blank object {key}",
                 self.url
