@@ -28,6 +28,21 @@ def test_topics_need_their_acls_and_are_not_created(make_node: Callable[..., Nod
     letters = {"type": "null", "deadLetters.topic": "events", "deadLetters.kafka.bootstrap.servers": node.address}
     expect_check(1, f"dead letters of sink k1: {denied}", letters)
     expect_check(1, f"channel c1: {denied}", {"type": "null"}, channel)
+    dohle("acls", *server, "--add", "--group", "closed", "--allow-principal", "User:*", "--operation", "Describe")
+    source, nowhere = {"type": "kafka", "kafka.bootstrap.servers": node.address, "kafka.topics": "events"}, {"type": "null"}
+    expect_check(0, "source r1: READ on topic events is allowed; READ on group flume is allowed", nowhere, source=source)
+    closed = {"kafka.consumer.group.id": "closed"}
+    expect_check(1, "source r1: READ on group closed is denied", nowhere, source=source | closed)
+    expect_check(1, "channel c1: READ on group closed is denied", nowhere, channel | closed)
+
+
+def test_a_program_must_acknowledge_an_empty_batch() -> None:
+    for command, status, words in [
+        ('sed -u s/events":../ok":true/', 0, "acknowledges an empty batch"),
+        ("cat", 1, "invalid response"),
+        ("/no/such/program", 1, "cannot be started"),
+    ]:
+        expect_check(status, words, {"type": "exec", "command": command})
 
 
 def test_hbase_needs_the_permission_to_write(hbase: ScriptedHBase) -> None:

@@ -26,11 +26,13 @@ def pipeline(source, channel, sink):
     return lists + [f"{kind}.{name}.{key}={value}" for kind, name, settings in parts for key, value in settings.items()]
 
 
-def expect_check(status: int, words: str, sink: dict, channel: dict | None = None, environment: dict[str, str] | None = None) -> None:
+def expect_check(
+    status: int, words: str, sink: dict, channel: dict | None = None, environment: dict[str, str] | None = None, source: dict | None = None
+) -> None:
     """Runs `agent check --connect`, which must exit with `status` and print `words`."""
     with tempfile.TemporaryDirectory() as folder:
         config = pathlib.Path(folder, "flume.conf")
-        config.write_text("".join(f"a1.{line}\n" for line in pipeline({"type": "seq"}, channel or {"type": "memory"}, sink)))
+        config.write_text("".join(f"a1.{line}\n" for line in pipeline(source or {"type": "seq"}, channel or {"type": "memory"}, sink)))
         environment = Collector(folder, environment={"HOME": folder, **(environment or {})}).environment
         done = subprocess.run([BINARY, "agent", "check", "--connect", config], env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == status and words in done.stdout, done.stdout + done.stderr

@@ -15,7 +15,7 @@ mod unread;
 mod watch;
 mod writer;
 
-pub(crate) use access::check_access;
+pub(crate) use access::{check_access, check_reading};
 pub(crate) use topic_check::{TopicCheck, until_unusable};
 pub(crate) use topic_file::TopicFile;
 pub(crate) use watch::{Watch, Watched};

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::limits::PROBE_MAX;
 use crate::plan::Plan;
 
-/// Probes the sinks, the named channels, and the topics for their dead letters. Fails if any probe does.
+/// Probes the sources, the sinks, the named channels, and the topics for their dead letters. Fails if any probe does.
 pub(crate) async fn run(mut plan: Plan, channels: &[String], out: &mut dyn Write) -> Result<(), String> {
     let mut opened = Vec::new();
     for channel in plan.channels.iter().filter(|channel| channels.contains(&channel.name)) {
@@ -17,7 +17,16 @@ pub(crate) async fn run(mut plan: Plan, channels: &[String], out: &mut dyn Write
         let channel = (channel.open)(Arc::default()).await.map_err(|failure| failure.to_string())?;
         opened.push((channel.replay_target().filter(|_| has_source), channel));
     }
-    let mut probes = Vec::new();
+    let sources = Vec::from_iter(
+        plan.sources
+            .iter()
+            .filter_map(|source| Some((&source.name, (source.make)(&mut source.settings.clone())?))),
+    );
+    let mut probes = Vec::from_iter(
+        sources
+            .iter()
+            .filter_map(|(name, source)| Some((format!("source {name}"), source.probe()?))),
+    );
     for (target, channel) in &mut opened {
         let title = format!("channel {}", channel.name());
         if let Some(target) = target {

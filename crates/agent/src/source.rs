@@ -20,6 +20,11 @@ use crate::settings::Settings;
 pub(crate) trait Source: Send {
     /// Runs until `stop`, or until there is nothing more to collect. After a failure, or a panic, another one is made of the same settings, and runs.
     fn run(self: Box<Self>, collector: Collector, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>>;
+
+    /// Tries the cluster that it reads from, without taking an event; `None` if it has none.
+    fn probe(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
+        None
+    }
 }
 
 /// Reads the settings of a source; `None` if it cannot be had with them. Opens nothing: that is for [`Source::run`].

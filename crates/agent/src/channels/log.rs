@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dohle_client::{ConsumerConfig, ProducerRecord};
-use dohle_protocol::acl::Operation;
 use dohle_protocol::record::Header;
 use dohle_service::clock::now_ms;
 use futures_util::future::BoxFuture;
@@ -229,7 +228,7 @@ impl Channel for LogChannel {
 
     fn probe_reading(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
         let Shared { consumer, topic, .. } = &*self.shared;
-        Some(Box::pin(kafka::check_access(&consumer.client, Some(topic), Operation::Read)))
+        Some(Box::pin(kafka::check_reading(consumer, vec![topic.to_string()])))
     }
 
     fn taker(&self) -> Box<dyn Taker> {

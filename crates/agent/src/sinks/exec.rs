@@ -17,7 +17,11 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
 
 impl Sink for Exec {
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
-        Box::pin(async { Ok("is not checked, because that would run its command".to_owned()) })
+        Box::pin(async move {
+            let outcome = self.0.store(&[]).await;
+            self.0.close().await;
+            outcome.map(|_| "its command acknowledges an empty batch".to_owned())
+        })
     }
 
     fn deliver<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<Delivered, Failure>> {

@@ -107,6 +107,14 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
 }
 
 impl Source for Kafka {
+    fn probe(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
+        let topics = match &self.topics {
+            Topics::Named(names) => names.clone(),
+            Topics::Matching(_) => Vec::new(),
+        };
+        Some(Box::pin(kafka::check_reading(&self.config, topics)))
+    }
+
     fn run(self: Box<Self>, collector: Collector, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
             let Some(connected) = stop.run_until_cancelled(Consumer::connect(self.config.clone())).await else {

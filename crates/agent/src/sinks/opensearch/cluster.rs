@@ -12,7 +12,7 @@ use super::verdict::{self, Verdict};
 use crate::failure::Failure;
 use crate::limits::BULK_LARGE_BYTES;
 use crate::settings::Settings;
-use crate::sinks::http_client::{Answer, HttpClient};
+use crate::sinks::http_client::{Answer, HttpClient, encode_path};
 
 const PORT: u16 = 9200;
 
@@ -110,10 +110,39 @@ impl Cluster {
         let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let granted = &response["index"][&index];
         match granted["create_doc"].as_bool() {
+            None if self.has_security_plugin().await? => self.try_invalid_document(&index).await,
             None => unchecked("the cluster does not report them"),
             Some(false) => Err(Failure::new(format!("the user lacks the privilege create_doc on {index}"))),
             Some(true) if granted["auto_configure"] == true || granted["create_index"] == true => Ok(format!("may write to {index}")),
             Some(true) => Ok(format!("may write to {index} if that exists, but may not create it")),
+        }
+    }
+
+    async fn has_security_plugin(&mut self) -> Result<bool, Failure> {
+        let response = self
+            .client
+            .send(&Method::GET, "/_plugins/_security/authinfo", "application/json", Bytes::new())
+            .await?;
+        Ok(serde_json::from_slice::<Value>(&response.body).is_ok_and(|user| user["user_name"].is_string()))
+    }
+
+    /// OpenSearch has no API for a user's privileges, but authorizes a write before it rejects it. An array is never a document, and
+    /// `require_alias` keeps the index from being created.
+    async fn try_invalid_document(&mut self, index: &str) -> Result<String, Failure> {
+        let path = format!("/{}/_doc?require_alias=true", encode_path(index));
+        let response = self
+            .client
+            .send(&Method::POST, &path, "application/json", Bytes::from_static(b"[]"))
+            .await?;
+        match verdict::request_error(&response.body).unwrap_or_default().0.as_str() {
+            "index_not_found_exception" | "mapper_parsing_exception" => {
+                Ok(format!("may write to {index}; permission to create it is not checked"))
+            }
+            _ if response.status == StatusCode::FORBIDDEN => Err(unexpected(&response)),
+            _ => Ok(format!(
+                "reaches the bulk API; permissions are not checked, because {}",
+                unexpected(&response)
+            )),
         }
     }
 
