@@ -159,6 +159,10 @@ impl Answer {
         self.status.is_success() && !self.body.trim_ascii_start().starts_with(b"<")
     }
 
+    pub(super) fn mentions(&self, text: &str) -> bool {
+        memchr::memmem::find(&self.body, text.as_bytes()).is_some()
+    }
+
     /// The status and the beginning of what the server says, for messages.
     pub(super) fn summary(&self) -> String {
         let text: String = String::from_utf8_lossy(&self.body[..self.body.len().min(2000)])
@@ -179,6 +183,8 @@ pub(super) struct HttpClient {
     spnego: Option<Spnego>,
     /// Recognises a response of the right service. Only a client that can do so tries a server's other address.
     pub(super) is_service: Option<fn(&Answer) -> bool>,
+    /// A path that must identify the service at the other address first, if its ordinary responses are empty.
+    pub(super) identity_path: Option<&'static str>,
     /// Of every request.
     pub(super) headers: HeaderMap,
     pub(super) connect_timeout: Duration,
@@ -194,6 +200,7 @@ impl HttpClient {
             encryption: Encryption::default(),
             spnego: None,
             is_service: None,
+            identity_path: None,
             headers: HeaderMap::new(),
             connect_timeout,
             answer_timeout,
@@ -268,6 +275,7 @@ impl HttpClient {
         let client = |server: &Server| HttpClient {
             spnego: self.spnego.clone(),
             is_service: self.is_service,
+            identity_path: self.identity_path,
             headers: self.headers.clone(),
             encryption: self.encryption.clone(),
             ..HttpClient::new(vec![server.clone()], self.connect_timeout, self.answer_timeout)
@@ -334,19 +342,41 @@ impl HttpClient {
     /// Tries the server's other address if the first does not respond, and keeps the one that works.
     async fn attempt_addresses(&mut self, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
         let mut server = self.server().clone();
-        let mut outcome = self.attempt(&server, method, path, content_type, body.clone()).await;
+        let outcome = self.attempt(&server, method, path, content_type, body.clone()).await;
         let Some((other, is_service)) = server.other_address.take().zip(self.is_service) else {
             return outcome;
         };
-        if let Err(first) = outcome {
-            server.address = other;
-            let second = self.attempt(&server, method, path, content_type, body).await;
-            outcome = second.map_err(|second| Failure::new(format!("{first}; {second}")));
+        let Err(first) = &outcome else {
+            if outcome
+                .as_ref()
+                .is_ok_and(|response| is_service(response) || response.is_api_success())
+            {
+                self.servers[self.current] = server;
+            }
+            return outcome;
+        };
+        server.address = other;
+        let second = match self.identity_path {
+            Some(identity) => self.attempt(&server, &Method::GET, identity, content_type, Bytes::new()).await,
+            None => self.attempt(&server, method, path, content_type, body.clone()).await,
+        };
+        let response = second.map_err(|second| Failure::new(format!("{first}; {second}")))?;
+        if response.status == StatusCode::UNAUTHORIZED {
+            return Ok(response);
         }
-        if outcome.as_ref().is_ok_and(is_service) {
-            self.servers[self.current] = server;
+        // Any web site may be there, and its response says nothing about the events.
+        if !is_service(&response) {
+            return Err(Failure::new(format!(
+                "{first}; {} responded with {}",
+                server.address,
+                response.summary()
+            )));
         }
-        outcome
+        self.servers[self.current] = server.clone();
+        match self.identity_path {
+            Some(_) => self.attempt(&server, method, path, content_type, body).await,
+            None => Ok(response),
+        }
     }
 
     async fn attempt(&mut self, server: &Server, method: &Method, path: &str, content_type: &str, body: Bytes) -> Result<Answer, Failure> {
@@ -475,14 +505,21 @@ mod tests {
         );
         let closed = tokio::net::TcpSocket::new_v4().unwrap();
         closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let (open, _) = serve(|number, _| (200, ["<html>", "{}"][number].to_owned())).await;
-        let mut server = Server::parse(&closed.local_addr().unwrap().to_string(), 80).unwrap();
-        server.other_address = Some(open.clone());
-        let mut client = HttpClient::new(vec![server], Duration::from_secs(60), Duration::from_secs(60));
-        client.is_service = Some(Answer::is_api_success);
-        for stays in [false, true] {
-            client.send(&Method::POST, "/", "text/plain", Bytes::new()).await.unwrap();
-            assert_eq!(client.server().address == open, stays);
+        for (identity_path, expected) in [
+            (None, &["POST /", "POST /"][..]),
+            (Some("/version"), &["GET /version", "GET /version", "POST /"][..]),
+        ] {
+            let (open, asked) = serve(|number, _| (200, ["", "service", ""][number].to_owned())).await;
+            let mut server = Server::parse(&closed.local_addr().unwrap().to_string(), 80).unwrap();
+            server.other_address = Some(open.clone());
+            let mut client = HttpClient::new(vec![server], Duration::from_secs(60), Duration::from_secs(60));
+            client.is_service = Some(|response| response.mentions("service"));
+            client.identity_path = identity_path;
+            for stays in [false, true] {
+                assert_eq!(client.send(&Method::POST, "/", "text/plain", Bytes::new()).await.is_ok(), stays);
+                assert_eq!(client.server().address == open, stays);
+            }
+            assert_eq!(Vec::from_iter(asked.lock().iter().map(|(line, _)| line.clone())), expected);
         }
     }
 }

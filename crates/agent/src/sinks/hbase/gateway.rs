@@ -27,7 +27,9 @@ struct GatewaySink {
 const GATEWAY_PORT: u16 = 8080;
 
 pub(super) fn make(settings: &mut Settings, table: &str, batch_size: usize) -> Option<Box<dyn Sink>> {
-    let client = HttpClient::read(settings, GATEWAY_KEY, GATEWAY_PORT, 60_000).with_spnego(Spnego::read(settings, ""), settings);
+    let mut client = HttpClient::read(settings, GATEWAY_KEY, GATEWAY_PORT, 60_000).with_spnego(Spnego::read(settings, ""), settings);
+    client.identity_path = Some("/version/rest");
+    client.is_service = Some(|response| response.mentions("JVM") && response.mentions("Jersey"));
     // The gateway has its own settings for reaching HBase.
     for key in ["zookeeperQuorum", "znodeParent", "enableWal", "timeout", "serializer.incrementRow"] {
         settings.optional(key);

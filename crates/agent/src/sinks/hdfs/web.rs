@@ -163,6 +163,11 @@ fn redirect(response: &Answer) -> Option<&str> {
     response.location.as_deref().filter(|_| repeats)
 }
 
+fn is_from_webhdfs(response: &Answer) -> bool {
+    let fields = ["\"Location\"", "\"RemoteException\"", "\"boolean\""];
+    redirect(response).is_some_and(|location| location.contains("/webhdfs/")) || fields.iter().any(|field| response.mentions(field))
+}
+
 /// Depending on its version, Hadoop responds to an invalid token with 401, or with 403 and one of several exceptions.
 fn rejects_token(response: &Answer) -> bool {
     let mentions_token = || response.summary().to_ascii_lowercase().contains("token");
@@ -187,10 +192,13 @@ impl WebHdfs {
             settings.refuse(key, "it must name at least one server, such as http://namenode:9870");
         }
         let spnego = Spnego::read(settings, "hdfs.");
-        let endpoint = |server: &String| Endpoint {
-            client: HttpClient::of_names(settings, key, std::slice::from_ref(server), HTTP_PORTS[0], 30_000)
-                .with_spnego(spnego.clone(), settings),
-            is_encrypted: server.starts_with("https://"),
+        let endpoint = |server: &String| {
+            let mut client = HttpClient::of_names(settings, key, std::slice::from_ref(server), HTTP_PORTS[0], 30_000);
+            client.is_service = Some(is_from_webhdfs);
+            Endpoint {
+                client: client.with_spnego(spnego.clone(), settings),
+                is_encrypted: server.starts_with("https://"),
+            }
         };
         WebHdfs {
             name_nodes: servers.iter().map(endpoint).collect(),

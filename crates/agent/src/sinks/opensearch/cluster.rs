@@ -50,7 +50,7 @@ impl Cluster {
                 Err(_) => settings.refuse("apiKey", "it must be ID:KEY, or its encoded form"),
             }
         }
-        client.is_service = Some(|response| memchr::memmem::find(&response.body, b"\"errors\"").is_some());
+        client.is_service = Some(|response| response.mentions("\"errors\"") || verdict::request_error(&response.body).is_some());
         let pipeline = settings.optional("pipeline").map_or_else(String::new, |name| {
             let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
             format!("&pipeline={name}")
@@ -91,6 +91,8 @@ impl Cluster {
                 .write_nothing()
                 .await
                 .map_err(|failure| Failure::new(format!("{url}: {failure}")))?;
+            // It knows which of its ports works.
+            self.client = server.client;
         }
         let unchecked = |reason| Ok(format!("reaches the bulk API; permissions are not checked, because {reason}"));
         let Some(index) = index else {
