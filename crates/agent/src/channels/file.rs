@@ -74,6 +74,8 @@ struct Config {
     capacity: Capacity,
     segment_bytes: u32,
     room_left_bytes: u64,
+    /// Whether events of 0.4.0 and earlier keep their untagged ids, which clones of that time share.
+    keeps_old_ids: bool,
     losses: Losses,
 }
 
@@ -133,6 +135,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<OpenChannel> {
         },
         segment_bytes: settings.number("maxFileSize", SEGMENT_BYTES, 1024 * 1024..=i32::MAX as u32),
         room_left_bytes: settings.number("minimumRequiredSpace", ROOM_LEFT_BYTES, 0..=u64::MAX / 2),
+        keeps_old_ids: settings.flag("keepOldIds", true),
         losses: Losses::default(),
     };
     Some(Arc::new(move |counters| {

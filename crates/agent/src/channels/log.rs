@@ -65,6 +65,8 @@ struct Shared {
     written: Arc<Written>,
     topic_file: TopicFile,
     opened_ms: i64,
+    /// Whether the backlog of 0.4.0 and earlier keeps its untagged ids.
+    keeps_old_ids: bool,
     /// Loaded by the first taker. A tool that opens the channel beside a running agent must not write their file.
     tags: OnceLock<Arc<Tags>>,
     consumer: ConsumerConfig,
@@ -151,6 +153,7 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
     let defaults = [CONSUMER, &[("group.id", group), ("auto.offset.reset", reset)]].concat();
     let consumer = kafka::consumer(settings, &defaults);
     let (producer, consumer, name) = (producer?, consumer?, settings.name().to_owned());
+    let keeps_old_ids = settings.flag("keepOldIds", true);
     let topic_file = TopicFile::of("channel", settings);
     Some(Arc::new(move |counters| {
         let written = Arc::new(Written::default());
@@ -167,6 +170,7 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
             written,
             topic_file: topic_file.clone(),
             opened_ms: now_ms(),
+            keeps_old_ids,
             tags: OnceLock::new(),
             consumer: consumer.clone(),
             format: format.clone(),
@@ -239,7 +243,11 @@ impl Channel for LogChannel {
         lags.push(Arc::downgrade(&lag));
         let tags = shared.tags.get_or_init(|| {
             let upgraded_ms = shared.topic_file.predates_tags().then_some(shared.opened_ms);
-            Arc::new(Tags::load(shared.topic_file.sibling("backlog"), upgraded_ms))
+            let tags = Tags::load(shared.topic_file.sibling("backlog"), upgraded_ms);
+            if !shared.keeps_old_ids {
+                tags.forget_backlog();
+            }
+            Arc::new(tags)
         });
         Box::new(LogTaker::new(Reader {
             tags: Arc::clone(tags),

@@ -2,6 +2,7 @@
 //!
 //! The token is stored with the file's position, so clones of a machine share it while they append different lines. The tag is a digest of
 //! the line and a salt. Each run draws a new salt for the text that no earlier run can have sent, so even equal lines get different ids.
+//! `TAILDIR` also does so while it runs, because an image may include the running process.
 
 use std::fmt::Write;
 
@@ -52,6 +53,11 @@ impl LineIds {
     /// Ends the current salt at the file's length: when a run stops, or after a crash when the next one starts.
     pub(super) fn seal(&mut self, length: u64) {
         self.sealed_at.get_or_insert(length);
+    }
+
+    /// Ends the current salt while no line is in flight. Lines that an earlier run may have sent keep their ids.
+    pub(super) fn expire(&mut self, committed: u64) {
+        self.seal(self.salts.last().map_or(committed, |(from, _)| committed.max(*from)));
     }
 
     pub(super) fn is_sealed(&self) -> bool {

@@ -39,6 +39,9 @@ const COPY_WAIT: Duration = Duration::from_secs(10);
 const GZIP_WAIT: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Each new salt costs a write of the positions.
+const SALT_LIFETIME: Duration = Duration::from_secs(1);
+
 struct Taildir {
     choices: Choices,
     groups: Vec<Group>,
@@ -64,6 +67,7 @@ fn read(settings: &mut Settings) -> Taildir {
         save_interval: settings.millis("writePosInterval", 3_000),
         copy_wait: COPY_WAIT,
         gzip_wait: GZIP_WAIT,
+        salt_lifetime: SALT_LIFETIME,
         look_interval: LOOK_INTERVAL,
     };
     // A batch is what there is to read.

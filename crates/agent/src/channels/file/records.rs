@@ -35,7 +35,7 @@ pub(super) fn encode(events: &[Event], now_ms: i64, bytes_enough: usize) -> Vec<
 }
 
 /// The events of whole batches, from the offset `next` on.
-pub(super) fn decode(batches: Bytes, id: &Arc<str>, next: i64) -> Result<Vec<Taken>, Failure> {
+pub(super) fn decode(batches: Bytes, id: &Arc<str>, next: i64, keeps_old_ids: bool) -> Result<Vec<Taken>, Failure> {
     let mut events = Vec::new();
     for batch in batch::batches(batches) {
         let mut tag = None;
@@ -45,11 +45,24 @@ pub(super) fn decode(batches: Bytes, id: &Arc<str>, next: i64) -> Result<Vec<Tak
                 tag = key.first_chunk().copied().map(u64::from_be_bytes);
             }
             if record.offset.0 >= next {
+                let tag = tag.or_else(|| (!keeps_old_ids).then(|| digest(&record)));
                 events.push(taken(record, id, tag));
             }
         }
     }
     Ok(events)
+}
+
+/// A tag for a record that was stored without one.
+fn digest(record: &Record) -> u64 {
+    let mut digest = id_tag::Digest::default();
+    digest
+        .number(record.timestamp as u64)
+        .bytes(record.value.as_deref().unwrap_or_default());
+    for header in &record.headers {
+        digest.bytes(&header.key).bytes(header.value.as_deref().unwrap_or_default());
+    }
+    digest.finish()
 }
 
 fn taken(record: Record, id: &Arc<str>, tag: Option<u64>) -> Taken {

@@ -78,7 +78,7 @@ impl Shared {
         };
         match view.read(request) {
             Ok(read) => {
-                let events = records::decode(read.records, &self.id, next)?;
+                let events = records::decode(read.records, &self.id, next, self.config.keeps_old_ids)?;
                 cursor.undelivered.take_up_to(read.next_offset.0);
                 cursor.ready.extend(events);
                 Ok(())

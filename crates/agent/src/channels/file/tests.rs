@@ -17,6 +17,7 @@ fn config(dir: &Path) -> Config {
         },
         segment_bytes: 64 * 1024,
         room_left_bytes: 0,
+        keeps_old_ids: true,
         losses: Losses::default(),
     }
 }
@@ -215,6 +216,11 @@ fn events_that_an_earlier_release_has_stored_keep_their_ids() {
     let mut batch = dohle_protocol::builder::RecordBatchBuilder::new().base_offset(Offset(1));
     batch.append(0, None, Some(b"old"), &[]);
     let batches = [records::encode(&[Event::new("new")], 0, 100).remove(0), batch.build()].concat();
-    let events = records::decode(batches.into(), &"c1-9f".into(), 1).unwrap();
-    assert_eq!(events[0].id.to_string(), "c1-9f-0-1");
+    let id = |keeps_old_ids| {
+        records::decode(batches.clone().into(), &"c1-9f".into(), 1, keeps_old_ids).unwrap()[0]
+            .id
+            .to_string()
+    };
+    assert_eq!(id(true), "c1-9f-0-1");
+    assert!(id(false).starts_with("c1-9f-0-1.") && id(false) == id(false));
 }

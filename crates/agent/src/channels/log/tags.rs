@@ -54,6 +54,11 @@ impl Tags {
         tags
     }
 
+    /// Tags all records from now on.
+    pub(super) fn forget_backlog(&self) {
+        *self.backlog.lock() = None;
+    }
+
     /// Notes partitions that have been fetched, each with its end offset, or with 0 if it has no unread records.
     pub(super) fn note_ends(&self, fetched: impl Iterator<Item = (i32, i64)>) {
         self.update(|ends| {

@@ -51,6 +51,8 @@ pub(super) struct Choices {
     pub(super) copy_wait: Duration,
     /// A gzip file that was written to within this time is probably incomplete.
     pub(super) gzip_wait: Duration,
+    /// How long a salt of the line ids is used for new text.
+    pub(super) salt_lifetime: Duration,
     /// The longest time between two looks while there is something to read, or a batch waits for the channels.
     pub(super) look_interval: Duration,
 }
@@ -79,6 +81,8 @@ pub(super) struct Tail {
     /// When the next look is due at the latest. `None` before the first.
     look_due: Option<Instant>,
     saved_at: Instant,
+    /// When the current salts were drawn; `None` once they have expired.
+    salted_at: Option<Instant>,
     has_news: bool,
     /// Files have appeared, disappeared or been truncated since the positions were saved.
     has_new_files: bool,
@@ -164,6 +168,7 @@ impl Tail {
             start,
             look_due: None,
             saved_at: Instant::now(),
+            salted_at: None,
             has_news: true,
             has_new_files: true,
             troubles: HashMap::new(),
@@ -174,7 +179,9 @@ impl Tail {
     ///
     /// A batch is returned again unless [`Tail::commit`] was called for it.
     pub(super) fn next_after_look(&mut self) -> Option<Batch> {
-        self.in_flight = None;
+        if self.in_flight.take().is_none() {
+            self.expire_salts();
+        }
         self.save_if_due();
         if self.look_due.is_some_and(|due| Instant::now() < due) {
             let next = self.next();
@@ -294,6 +301,7 @@ impl Tail {
         let needs_ids = self.choices.id_header.is_some() && file.position.ids.as_ref().is_none_or(LineIds::is_sealed);
         self.has_news = true;
         if needs_ids {
+            self.salted_at.get_or_insert_with(Instant::now);
             file.position.ids.get_or_insert_with(LineIds::random);
             // All files at once, so that a start costs one write of the positions.
             for Tailed { position, .. } in self.files.values_mut() {
@@ -326,6 +334,19 @@ impl Tail {
             missing.position.offset = end;
         }
         self.has_news = true;
+    }
+
+    /// Makes the next lines get a new salt. Clones of a running machine share the old one, and may write equal lines at equal offsets.
+    fn expire_salts(&mut self) {
+        if self.salted_at.take_if(|at| at.elapsed() >= self.choices.salt_lifetime).is_none() {
+            return;
+        }
+        for Tailed { position, .. } in self.files.values_mut().filter(|file| file.format == Format::Text) {
+            if let Some(ids) = &mut position.ids {
+                ids.expire(position.offset);
+                self.has_news = true;
+            }
+        }
     }
 
     fn save_if_due(&mut self) {

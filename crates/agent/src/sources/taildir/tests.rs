@@ -32,6 +32,7 @@ fn source(folder: &Path, pattern: &str, pairs: &[(&str, &str)]) -> Taildir {
     assert_eq!(settings.finish(), []);
     (source.choices.copy_wait, source.choices.gzip_wait) = (Duration::MAX, Duration::ZERO);
     source.choices.look_interval = Duration::from_secs(3600);
+    source.choices.salt_lifetime = Duration::MAX;
     source
 }
 
@@ -271,4 +272,21 @@ fn clones_of_a_machine_give_their_own_lines_different_ids() {
         }
         assert_eq!(ids.len(), 1 + 2 + 2, "{ids:?}");
     }
+}
+
+#[test]
+fn an_image_of_a_running_agent_does_not_decide_the_ids_of_later_lines() {
+    let folder = tempfile::tempdir().unwrap();
+    let [log, positions] = ["a.log", "positions.json"].map(|name| folder.path().join(name));
+    let start = || tail(folder.path(), |choices| choices.salt_lifetime = Duration::ZERO);
+    let next_id = |mut tail: Tail| tail.next_after_look().unwrap().events()[0].headers["id"].clone();
+    append(&log, "image\n");
+    let mut original = start();
+    assert_eq!(read(&mut original), ["image"]);
+    let image = fs::read(&positions).unwrap();
+    append(&log, "the same on both\n");
+    let id = next_id(original);
+    assert_eq!(next_id(start()), id, "a retry after a crash");
+    fs::write(&positions, image).unwrap();
+    assert_ne!(next_id(start()), id, "a clone");
 }
