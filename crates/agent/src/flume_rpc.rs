@@ -1,8 +1,8 @@
 //! Flume's `AvroSourceProtocol`: `append` and `appendBatch`, in the frames of Avro's Netty transport.
 //!
 //! A frame is a serial number, a count, and so many buffers, each behind its length; the buffers together are a message. The first message in each
-//! direction begins with a handshake, in which both sides name their protocols. There is but one that Flume ever had: each side takes the other's
-//! as its own.
+//! direction begins with a handshake, in which both sides name their protocols. Those of Flume 1 and 2 differ only in their namespace, so we take the
+//! peer's as our own.
 
 use bytes::{Buf, Bytes, BytesMut};
 

@@ -32,7 +32,11 @@ pub(crate) fn find<Make: Copy>(
     replace: impl FnOnce(&Class) -> Option<Replacement>,
 ) -> Option<Make> {
     let wanted = settings.text("type");
-    let is_meant = |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(&wanted));
+    let is_meant = |names: &[&str]| {
+        names
+            .iter()
+            .any(|name| name.eq_ignore_ascii_case(&wanted) || is_moved(name, &wanted))
+    };
     if let Some(found) = known.iter().find(|known| is_meant(known.names)) {
         return Some(found.make);
     }
@@ -59,6 +63,12 @@ pub(crate) fn find<Make: Copy>(
     };
     settings.refuse("type", reason);
     None
+}
+
+/// Whether both name the same class of Flume's. Version 2 has moved many to other packages.
+fn is_moved(known: &str, wanted: &str) -> bool {
+    let [known, wanted] = [known, wanted].map(|name| name.strip_prefix("org.apache.flume.")?.rsplit('.').next());
+    known.is_some() && known == wanted
 }
 
 fn refuse_class(settings: &mut Settings, guess: Option<Replacement>, has_exec: bool) {
