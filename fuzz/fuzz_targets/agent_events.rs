@@ -12,6 +12,8 @@ mod json_path;
 mod line;
 #[path = "../../crates/agent/src/coprocess/protocol.rs"]
 mod protocol;
+#[path = "../../crates/agent/src/surrogates.rs"]
+mod surrogates;
 
 use json_path::JsonPath;
 use libfuzzer_sys::fuzz_target;
@@ -29,6 +31,9 @@ fuzz_target!(|bytes: &[u8]| {
         letter.encode(&mut encoded);
         assert_eq!(line::Line::parse(&encoded), Ok(letter));
     }
+    let repaired = surrogates::repair(bytes);
+    assert!(str::from_utf8(&repaired).is_ok() && surrogates::repair(&repaired) == repaired);
+    assert!(repaired == bytes || serde_json::from_slice::<serde_json::Value>(bytes).is_err());
     let text = String::from_utf8_lossy(bytes);
     if let Some((path, body)) = text.split_once('\n')
         && let (Some(path), Some(document)) = (JsonPath::parse(path), json_path::document(body))
