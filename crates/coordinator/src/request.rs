@@ -33,7 +33,7 @@ pub enum GroupRequest {
     /// The same within a transaction of the producer: they count once that is committed. The response is that of `CommitOffsets`.
     CommitInTransaction(Producer, OffsetCommitRequest),
     /// From a mirror that was created at `since_ms`: the group's offsets at the source. The response is that of `CommitOffsets`, for the
-    /// offsets that differ. Those of a group that reads here fail with UNKNOWN_MEMBER_ID.
+    /// offsets that differ. Those of a group that has committed here since then fail with UNKNOWN_MEMBER_ID.
     CopyOffsets {
         request: OffsetCommitRequest,
         since_ms: i64,

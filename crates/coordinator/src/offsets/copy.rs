@@ -19,14 +19,7 @@ fn is_copy(offset: &CommittedOffset) -> bool {
 }
 
 impl Turn<'_> {
-    fn has_reader_of(&self, id: &str, topic: &str) -> bool {
-        if let Some(group) = self.modern(id) {
-            return group.is_subscribed(id, self.soft, topic);
-        }
-        let group = self.soft.groups.get(id).filter(|group| !group.members.is_empty());
-        group.is_some_and(|group| !group.is_of_consumers() || group.may_be_subscribed(topic))
-    }
-
+    /// Members alone do not stop the copy: after a failback the group still lists those that died with this cluster.
     pub(crate) fn copy_offsets(&mut self, token: ReplyToken, mut request: OffsetCommitRequest, since_ms: i64) {
         let (topics, hard) = (std::mem::take(&mut request.topics), self.hard);
         let group = hard.groups.get(&request.group_id);
@@ -37,7 +30,6 @@ impl Turn<'_> {
             let is_local = |offset: &CommittedOffset| !is_copy(offset) && offset.commit_timestamp_ms >= since_ms;
             let is_pending = |index| hard.pending.contains(&request.group_id, &topic.name, index);
             let has_moved = stored.is_some_and(|stored| stored.values().any(is_local))
-                || self.has_reader_of(&request.group_id, &topic.name)
                 || topic.partitions.iter().any(|partition| is_pending(partition.partition_index));
             topic.partitions.retain(|new| {
                 stored.and_then(|stored| stored.get(&new.partition_index)).is_none_or(|old| {
@@ -52,7 +44,7 @@ impl Turn<'_> {
         // This format has no leader epoch, so no consumer waits for an epoch that only the source has reached.
         request.retention_time_ms = COPY_RETENTION_MS;
         let refused = match self.may_commit(&request, ErrorCode::GroupIdNotFound, CommitKind::Plain { api_version: 9 }) {
-            // The group's members read other topics.
+            // The group's members have not committed for these topics.
             Err(ErrorCode::UnknownMemberId) => self.fits_in_a_batch(&request).err(),
             allowed => allowed.err(),
         };
