@@ -128,15 +128,7 @@ impl ClusterImage {
     /// The shortest list of records that makes this image.
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
-        records.extend(self.cluster_id().map(|id| {
-            ClusterRecord {
-                cluster_id: id.to_owned(),
-                heals_by_default: self.balancer.heals_by_default,
-                schema_id_floor: self.schema_id_floor,
-                ..Default::default()
-            }
-            .into()
-        }));
+        records.extend(self.cluster_record().map(MetadataRecord::from));
         self.features.write(&mut records);
         self.brokers.write(&mut records);
         self.topics.write(&mut records);
@@ -155,6 +147,15 @@ impl ClusterImage {
 
     pub fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.as_deref()
+    }
+
+    pub(crate) fn cluster_record(&self) -> Option<ClusterRecord> {
+        Some(ClusterRecord {
+            cluster_id: self.cluster_id()?.to_owned(),
+            heals_by_default: self.balancer.heals_by_default,
+            schema_id_floor: self.schema_id_floor,
+            ..Default::default()
+        })
     }
 
     pub fn schema_id_floor(&self) -> i32 {

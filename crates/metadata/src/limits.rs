@@ -55,6 +55,8 @@ pub const MIRRORS_MAX: usize = 100;
 pub const MIRROR_PARTITIONS_MAX: usize = 50_000;
 /// Most ACLs that one mirror copies.
 pub const MIRROR_ACLS_MAX: usize = 20_000;
+/// Most group settings and quotas that one mirror copies.
+pub const MIRROR_CLIENT_SETTINGS_MAX: usize = 20_000;
 
 /// Most delegation tokens in a cluster, and most that one principal may have requested.
 pub const DELEGATION_TOKENS_MAX: usize = 100_000;

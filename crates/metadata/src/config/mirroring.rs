@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use dohle_protocol::messages::alter_mirror::ClientSetting;
 use dohle_protocol::messages::describe_configs::DescribeConfigsResourceResult;
+use dohle_protocol::quota::QuotaKey;
 
 use super::described::DescribedConfig;
 use super::topic_config::TopicConfig;
+use crate::image::ClusterImage;
 
 /// Keys that begin with these depend on a cluster's brokers, disks and store.
 const LOCAL_PREFIXES: [&str; 9] = [
@@ -76,4 +79,13 @@ pub fn select(source: &[DescribeConfigsResourceResult], defaults: &[DescribedCon
         }
     }
     (selected, skipped)
+}
+
+/// The value that this cluster has for a group setting or a quota of the source.
+pub fn local_value(image: &ClusterImage, setting: &ClientSetting) -> Option<String> {
+    if !setting.group.is_empty() {
+        return image.configs().group(&setting.group).get(&setting.name).cloned();
+    }
+    let quota = image.quotas().get(&setting.quota_entity()?, QuotaKey::from_name(&setting.name)?)?;
+    Some(quota.to_string())
 }

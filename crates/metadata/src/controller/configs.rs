@@ -172,6 +172,12 @@ impl Controller {
         resources.iter().map(&mut outcome_of).collect()
     }
 
+    /// Sets or deletes one setting of a group, with the checks of a client's request.
+    pub(super) fn set_group_config(&self, draft: &mut Draft, group: &str, name: &str, value: Option<&str>) -> Result<(), Refusal> {
+        let operation = if value.is_some() { SET } else { DELETE };
+        self.alter(draft, (ConfigResource::GROUP, group), &[Change { name, operation, value }], false)
+    }
+
     /// All changes of one resource, or none of them.
     fn alter(&self, draft: &mut Draft, (kind, name): ResourceName, changes: &[Change], replace: bool) -> Result<(), Refusal> {
         check_changes(changes)?;

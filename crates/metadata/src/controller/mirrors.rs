@@ -1,5 +1,7 @@
 //! Creates, changes and deletes mirrors. A request is applied as a whole or not at all, and can be repeated.
 
+mod client_settings;
+mod drills;
 mod states;
 mod topics;
 
@@ -20,7 +22,7 @@ use crate::config::mirroring::follows_source;
 use crate::config::topic_config::TopicConfig;
 use crate::image::ClusterImage;
 use crate::limits::{MIRROR_ACLS_MAX, MIRRORS_MAX};
-use crate::record::{AclRecord, MirrorRecord, ProducerIdsRecord, RemoveMirrorRecord};
+use crate::record::{AclRecord, ClusterRecord, MirrorRecord, ProducerIdsRecord, RemoveMirrorRecord};
 use crate::topic_name;
 
 fn invalid(message: impl Into<String>) -> Refusal {
@@ -36,6 +38,7 @@ impl Controller {
     ) -> Result<AlterMirrorResponse, Refusal> {
         require_level(draft.image(), MIRROR_LEVEL, "mirrors")?;
         let skipped = atomically(draft, |draft| self.change_mirror(draft, random, request))?;
+        raise_schema_id_floor(draft, request.schema_id_floor);
         Ok(AlterMirrorResponse {
             skipped,
             ..Default::default()
@@ -54,7 +57,11 @@ impl Controller {
             (alter_mirror::CREATE, None) => self.create_mirror(draft, random, request)?,
             (alter_mirror::CREATE, Some(_)) | (alter_mirror::DELETE, None) => {}
             (_, None) => return Err(invalid(format!("There is no mirror {}.", link.name))),
-            (alter_mirror::SYNC, Some(mirror)) if mirror.link.is_stopped => {}
+            // A sync with outdated filters could bring back a topic that was just removed.
+            (alter_mirror::SYNC, Some(mirror)) if mirror.link.is_stopped || mirror.link.settings != link.settings => {}
+            (alter_mirror::SYNC, Some(mirror)) if request.has_client_settings => {
+                skipped = self.follow_client_settings(draft, &mirror, &request.client_settings)?;
+            }
             (alter_mirror::SYNC, Some(mirror)) => {
                 skipped = self.follow_topics(draft, random, &mirror.link, request);
                 follow_acls(draft, &mirror, request.acls.as_deref())?;
@@ -67,7 +74,13 @@ impl Controller {
                 changed.link.client_config.clone_from(&link.client_config);
                 changed.link.sealed_config = link.sealed_config.clone();
                 draft.push(changed);
+                let mut names = request.topic_names.clone();
+                names.retain(|name| draft.image().mirrors().owner(name) == Some(&link.name));
+                self.delete_copies(draft, names)?;
             }
+            (alter_mirror::START_DRILL, Some(_)) => drills::start(draft, request)?,
+            (alter_mirror::UNDO_DRILL, Some(_)) => drills::undo(draft, request)?,
+            (alter_mirror::END_DRILL, Some(_)) => drills::end(draft, request),
             (alter_mirror::DELETE, Some(mirror)) => self.delete_mirror(draft, &mirror, request)?,
             (unknown, _) => return Err(invalid(format!("Unknown mirror operation {unknown}."))),
         }
@@ -115,6 +128,19 @@ impl Controller {
         follow_acls(draft, &mirror, request.acls.as_deref())
     }
 
+    fn delete_copies(&self, draft: &mut Draft, topic_names: Vec<String>) -> Result<(), Refusal> {
+        let deleted = super::topics::delete_topics(
+            self,
+            draft,
+            DeleteTopicsRequest {
+                topic_names,
+                ..Default::default()
+            },
+        );
+        let error = deleted.responses.into_iter().find_map(|result| result.error_message);
+        error.map_or(Ok(()), |message| Err(invalid(message)))
+    }
+
     fn delete_mirror(&self, draft: &mut Draft, mirror: &MirrorRecord, request: &AlterMirrorRequest) -> Result<(), Refusal> {
         let name = &request.link.name;
         let read_only = draft.image().mirrors().topics_of(name).filter(|topic| !topic.state().is_stopped());
@@ -125,16 +151,9 @@ impl Controller {
                 topic_names.join(", ")
             )));
         }
-        let deleted = super::topics::delete_topics(
-            self,
-            draft,
-            DeleteTopicsRequest {
-                topic_names,
-                ..Default::default()
-            },
-        );
-        if let Some(message) = deleted.responses.into_iter().find_map(|result| result.error_message) {
-            return Err(invalid(message));
+        self.delete_copies(draft, topic_names)?;
+        if request.accepts_loss {
+            self.follow_client_settings(draft, mirror, &[])?;
         }
         let image = draft.image().clone();
         if request.accepts_loss && image.mirrors().iter().count() == 1 {
@@ -148,6 +167,15 @@ impl Controller {
             ..Default::default()
         });
         Ok(())
+    }
+}
+
+fn raise_schema_id_floor(draft: &mut Draft, schema_id_floor: i32) {
+    if let Some(cluster) = draft.image().cluster_record().filter(|it| it.schema_id_floor < schema_id_floor) {
+        draft.push(ClusterRecord {
+            schema_id_floor,
+            ..cluster
+        });
     }
 }
 
@@ -196,12 +224,10 @@ fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[Mirror
     let is_local = |acl: &Acl| {
         let name = &acl.resource_name;
         let names_topic = acl.resource_type == ResourceType::Topic && acl.pattern_type == PatternType::Literal;
-        names_topic && image.topic(name).is_some() && image.mirrors().owner(name) != Some(&mirror.link.name)
+        let copy = image.mirrors().topic(name).filter(|it| it.mirror == mirror.link.name);
+        names_topic && image.topic(name).is_some() && copy.is_none_or(|it| it.state().is_stopped() && !it.is_drill)
     };
-    let stopped = image
-        .mirrors()
-        .topics_of(&mirror.link.name)
-        .filter(|topic| !topic.state().follows());
+    let stopped = image.mirrors().topics_of(&mirror.link.name).filter(|topic| topic.has_moved());
     let stopped = BTreeSet::from_iter(stopped.map(|topic| topic.name.as_str()));
     let followed = |stored: &MirrorAcl| stored.to_acl().filter(|acl| !is_local(acl));
     let mut obsolete = BTreeSet::from_iter(mirror.acls.iter().filter_map(followed));
@@ -212,6 +238,7 @@ fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[Mirror
             acls.push(stored.clone());
         }
         if is_missing {
+            super::check_acl(&image, &acl)?;
             draft.push(AclRecord::new(acl, true));
         }
     }
@@ -219,11 +246,7 @@ fn follow_acls(draft: &mut Draft, mirror: &MirrorRecord, wanted: Option<&[Mirror
     obsolete.retain(|acl| !needed.contains(acl));
     draft.extend(obsolete.into_iter().map(|acl| AclRecord::new(acl, false).into()));
     if acls != mirror.acls {
-        draft.push(MirrorRecord {
-            link: mirror.link.clone(),
-            acls,
-            ..Default::default()
-        });
+        draft.push(MirrorRecord { acls, ..mirror.clone() });
     }
     Ok(())
 }

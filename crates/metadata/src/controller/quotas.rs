@@ -52,7 +52,7 @@ pub(super) fn alter(draft: &mut Draft, request: AlterClientQuotasRequest) -> Alt
     }
 }
 
-fn alter_entity(draft: &mut Draft, entity: &QuotaEntity, ops: &[OpData]) -> Result<(), Refusal> {
+pub(super) fn alter_entity(draft: &mut Draft, entity: &QuotaEntity, ops: &[OpData]) -> Result<(), Refusal> {
     if entity
         .parts()
         .any(|(_, name)| name.is_some_and(|name| name.len() > USER_NAME_BYTES_MAX))

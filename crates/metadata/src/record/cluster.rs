@@ -11,7 +11,7 @@ pub struct ClusterRecord {
     /// The cluster was formed with a balancer, whose mode therefore defaults to `heal`.
     #[field(versions = "0+", tag = 0)]
     pub heals_by_default: bool,
-    /// The schema registry issues only higher ids. A restore raises it, since the lost cluster may have issued ids after its backup.
+    /// The schema registry issues only higher ids. A restore or a failover raises it, since the lost cluster may have issued more.
     #[field(tag = 1)]
     pub schema_id_floor: i32,
     pub unknown_tagged_fields: TaggedFields,

@@ -1,7 +1,7 @@
 //! Records of mirrors.
 
 use dohle_protocol::Message;
-use dohle_protocol::messages::alter_mirror::{MirrorAcl, MirrorLink, MirrorPartition};
+use dohle_protocol::messages::alter_mirror::{ClientSetting, MirrorAcl, MirrorLink, MirrorPartition};
 use dohle_protocol::messages::mirror::TopicState;
 use dohle_protocol::wire::TaggedFields;
 use uuid::Uuid;
@@ -13,6 +13,9 @@ pub struct MirrorRecord {
     pub link: MirrorLink,
     /// The ACLs that the mirror has created, and deletes when the source does.
     pub acls: Vec<MirrorAcl>,
+    /// The group settings and quotas that the mirror has set, and changes when the source does.
+    #[field(tag = 0)]
+    pub client_settings: Vec<ClientSetting>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -24,7 +27,7 @@ pub struct RemoveMirrorRecord {
     pub unknown_tagged_fields: TaggedFields,
 }
 
-/// A topic belongs to a mirror. After a stop this outlasts the topic, so that it is not copied again.
+/// A topic belongs to a mirror. After a stop this outlasts the topic, so that it is not copied again unasked.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
 pub struct MirrorTopicRecord {
@@ -36,12 +39,28 @@ pub struct MirrorTopicRecord {
     pub created_ms: i64,
     /// A [`TopicState`].
     pub state: i8,
+    /// The failover can be undone. The state is paused while that happens.
+    #[field(tag = 0)]
+    pub is_drill: bool,
+    /// When the last drill was undone. The source's offsets replace those that groups have committed before.
+    #[field(tag = 1)]
+    pub undone_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 
 impl MirrorTopicRecord {
     pub fn state(&self) -> TopicState {
         TopicState::from_code(self.state)
+    }
+
+    /// Whether the source's topic with this id may be the one that was copied. A source without topic ids reports nil.
+    pub fn is_copy_of(&self, source_id: Uuid) -> bool {
+        self.source_id.is_nil() || source_id.is_nil() || self.source_id == source_id
+    }
+
+    /// Whether a promote or a failover has begun that cannot be undone.
+    pub fn has_moved(&self) -> bool {
+        !self.state().follows() && !self.is_drill
     }
 }
 

@@ -6,20 +6,27 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use crate::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use crate::quota::QuotaEntity;
 use crate::wire::TaggedFields;
 use crate::{ApiKey, Message, Request};
 
 /// Creates `link` with `topics` and `acls`.
 pub const CREATE: i8 = 0;
-/// Creates or updates `topics`, and replaces the copied ACLs if `acls` is given.
+/// Creates or updates `topics`, and replaces the copied ACLs if `acls` is given. With `client_settings` it replaces only those.
 pub const SYNC: i8 = 1;
 /// Stores the `reports` of partition leaders.
 pub const REPORT: i8 = 2;
 /// Moves `topic_names` to `state`. With `is_whole` it applies to the link too.
 pub const SET_STATE: i8 = 3;
-/// Replaces the source's address, its client settings and the throttle.
+/// Replaces the settings and credentials of the link, and deletes the read-only copies in `topic_names`.
 pub const RECONFIGURE: i8 = 4;
 pub const DELETE: i8 = 5;
+/// Fails `topic_names` over in a way that can be undone.
+pub const START_DRILL: i8 = 6;
+/// Makes `topic_names` read-only again, so that their leaders truncate what the drill has written.
+pub const UNDO_DRILL: i8 = 7;
+/// Resumes copying `topic_names` after [`UNDO_DRILL`].
+pub const END_DRILL: i8 = 8;
 
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(versions = "0", flexible = "0+")]
@@ -37,6 +44,14 @@ pub struct AlterMirrorRequest {
     /// Resuming accepts the holes at which partitions have failed; deleting also deletes the topics that are still mirrored.
     pub accepts_loss: bool,
     pub now_ms: i64,
+    /// Whether `client_settings` is given.
+    #[field(tag = 0)]
+    pub has_client_settings: bool,
+    #[field(tag = 1)]
+    pub client_settings: Vec<ClientSetting>,
+    /// With any operation: the schema registry issues only higher ids from now on.
+    #[field(tag = 2)]
+    pub schema_id_floor: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -49,7 +64,7 @@ impl Request for AlterMirrorRequest {
 #[message(versions = "0", flexible = "0+")]
 pub struct AlterMirrorResponse {
     pub error_code: i16,
-    /// Why topics of a sync were left out.
+    /// Why topics or client settings of a sync were left out.
     pub skipped: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
@@ -95,6 +110,8 @@ pub struct MirrorSettings {
     /// How often topics, configurations, ACLs and group offsets are copied.
     #[field(default = 5000)]
     pub sync_interval_ms: i32,
+    #[field(tag = 0)]
+    pub copies_quotas: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -116,6 +133,42 @@ impl Setting {
     }
 }
 
+/// A setting of a group, or a client quota.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ClientSetting {
+    /// The group's id; empty for a quota.
+    pub group: String,
+    /// The types and names of a quota's entity. An empty name is the default of its type.
+    pub entity: Vec<Setting>,
+    pub name: String,
+    pub value: String,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl ClientSetting {
+    /// `None` for the setting of a group, and for an entity that Dohle does not support.
+    pub fn quota_entity(&self) -> Option<QuotaEntity> {
+        let parts = self
+            .entity
+            .iter()
+            .map(|part| (part.name.as_str(), Some(part.value.as_str()).filter(|name| !name.is_empty())));
+        QuotaEntity::parse(parts).ok()
+    }
+
+    /// Identifies the setting in messages, as in `producer_byte_rate of user 'alice'`.
+    pub fn label(&self) -> String {
+        let parts = self.entity.iter().map(|part| match part.value.as_str() {
+            "" => format!("the default {}", part.name),
+            name => format!("{} '{}'", part.name, name.escape_debug()),
+        });
+        match self.group.as_str() {
+            "" => format!("{} of {}", self.name, Vec::from_iter(parts).join(", ")),
+            group => format!("{} of group {}", self.name, group.escape_debug()),
+        }
+    }
+}
+
 /// A topic as the source has it.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(flexible = "0+")]
@@ -132,6 +185,9 @@ pub struct SourceTopic {
     pub configs: Vec<Setting>,
     /// The initial state of partitions that have a start offset or fail back.
     pub partitions: Vec<MirrorPartition>,
+    /// Copies the topic even if an earlier copy was made writable and then deleted.
+    #[field(tag = 0)]
+    pub is_copied_again: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -177,6 +233,18 @@ pub struct MirrorPartition {
     pub restart_offset: i64,
     /// The source had deleted some of those while the mirror existed.
     pub has_skipped: bool,
+    /// The log start offset when the last drill began.
+    #[field(tag = 0)]
+    pub drill_log_start: i64,
+    /// The first offset that the last undone drill has written.
+    #[field(tag = 1, default = -1)]
+    pub drill_offset: i64,
+    /// The first leader epoch of the last undone drill.
+    #[field(tag = 2)]
+    pub drill_epoch: i32,
+    /// The first leader epoch after the last undone drill.
+    #[field(tag = 3)]
+    pub undo_epoch: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 

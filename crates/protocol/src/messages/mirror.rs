@@ -24,6 +24,16 @@ pub const FAILOVER: i8 = 6;
 pub const DELETE: i8 = 7;
 /// Between brokers: copies the offsets of the groups that the receiver coordinates.
 pub const COPY_OFFSETS: i8 = 8;
+/// The dry run of [`PROMOTE`]. It is not a tagged field of that operation, because 0.4.0 would ignore the field and promote.
+pub const CHECK_PROMOTE: i8 = 9;
+/// Adds the `topics` and `groups` of the request's settings to the mirror's filters.
+pub const ADD: i8 = 10;
+/// Excludes the `excluded_topics` and `excluded_groups` of the request's settings.
+pub const REMOVE: i8 = 11;
+pub const START_DRILL: i8 = 12;
+pub const UNDO_DRILL: i8 = 13;
+/// Between brokers: takes back what the groups that the receiver coordinates have committed in a drill.
+pub const RESET_GROUPS: i8 = 14;
 
 /// The state of a topic in its mirror. The numbers are stored in the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,6 +105,12 @@ pub struct MirrorRequest {
     pub quiet_ms: i32,
     /// See [`super::alter_mirror::AlterMirrorRequest::accepts_loss`].
     pub accepts_loss: bool,
+    /// The kinds of [`MirrorRisk`] despite which a promote goes on.
+    #[field(tag = 0)]
+    pub accepted_risks: Vec<String>,
+    /// The sender of [`COPY_OFFSETS`] reads the errors and risks of a status, which 0.4.0 does not.
+    #[field(tag = 1)]
+    pub reads_risks: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -126,6 +142,15 @@ pub struct MirrorStatus {
     /// What is not copied.
     pub warnings: Vec<String>,
     pub topics: Vec<TopicStatus>,
+    /// What a promote would lose, skip or repeat.
+    #[field(tag = 0)]
+    pub risks: Vec<MirrorRisk>,
+    /// False from a broker of 0.4.0, which does not look for risks.
+    #[field(tag = 1)]
+    pub reports_risks: bool,
+    /// The cluster's schema registry issues only higher ids. A failback takes this over.
+    #[field(tag = 2)]
+    pub schema_id_floor: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -138,6 +163,9 @@ pub struct TopicStatus {
     /// A [`TopicState`].
     pub state: i8,
     pub partitions: Vec<PartitionStatus>,
+    /// The topic is in a drill: writable, or paused while the drill is undone.
+    #[field(tag = 0)]
+    pub is_drill: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -168,5 +196,19 @@ pub struct PartitionStatus {
     pub checksum: i32,
     /// After a verify: the first difference.
     pub difference: Option<String>,
+    #[field(tag = 0)]
+    pub is_deleted_at_source: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A difference between the source and the copy that matters after a switch.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct MirrorRisk {
+    /// The name by which it is accepted, such as `groups`.
+    pub kind: String,
+    /// Empty if it concerns all topics.
+    pub topic: String,
+    pub message: String,
     pub unknown_tagged_fields: TaggedFields,
 }

@@ -31,7 +31,7 @@ fn leader_epoch(draft: &Draft, id: TopicId, index: i32) -> Option<i32> {
     )
 }
 
-fn set_epoch(draft: &mut Draft, id: TopicId, partition_index: i32, leader_epoch: i32) {
+pub(super) fn set_epoch(draft: &mut Draft, id: TopicId, partition_index: i32, leader_epoch: i32) {
     draft.push(LeaderEpochRecord {
         topic_id: id.0,
         partition_index,
@@ -63,7 +63,18 @@ pub(super) fn set(draft: &mut Draft, mirror: &MirrorRecord, request: &AlterMirro
         return Err(invalid("A topic is stopped only by the reports of its leaders."));
     }
     let named = BTreeSet::from_iter(&request.topic_names);
-    for topic in image.mirrors().topics_of(&mirror.link.name).filter(|topic| topic.state().follows()) {
+    let mut drills = image.mirrors().topics_of(&mirror.link.name).filter(|topic| topic.is_drill);
+    if let Some(topic) = drills.find(|topic| request.is_whole && state.is_stopping() || named.contains(&topic.name)) {
+        return Err(invalid(format!(
+            "Topic {} is in a drill. Run dohle mirror drill --undo first.",
+            topic.name
+        )));
+    }
+    for topic in image
+        .mirrors()
+        .topics_of(&mirror.link.name)
+        .filter(|topic| topic.state().follows() && !topic.is_drill)
+    {
         let is_named = named.contains(&topic.name);
         if request.is_whole && !is_named && state == TopicState::Promoting {
             return Err(invalid(format!(
@@ -75,15 +86,20 @@ pub(super) fn set(draft: &mut Draft, mirror: &MirrorRecord, request: &AlterMirro
         }
     }
     let mut changed = mirror.clone();
-    changed.link.is_paused = state == TopicState::Paused;
-    changed.link.is_stopped |= state.is_stopping();
-    if request.is_whole && changed != *mirror {
+    if request.is_whole {
+        changed.link.is_paused = state == TopicState::Paused;
+        changed.link.is_stopped |= state.is_stopping();
+    } else if state == TopicState::Mirroring {
+        // New topics and ACLs follow as soon as any topic does.
+        changed.link.is_paused = false;
+    }
+    if changed != *mirror {
         draft.push(changed);
     }
     Ok(())
 }
 
-fn set_topic(draft: &mut Draft, topic: &MirrorTopicRecord, state: TopicState, skips_holes: bool) {
+pub(super) fn set_topic(draft: &mut Draft, topic: &MirrorTopicRecord, state: TopicState, skips_holes: bool) {
     let Some(local) = draft.image().topic(&topic.name).cloned() else {
         return;
     };

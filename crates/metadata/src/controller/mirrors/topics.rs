@@ -98,6 +98,7 @@ impl Controller {
             .mirrors()
             .topic(name)
             .filter(|topic| topic.mirror == link.name)
+            .filter(|topic| !source.is_copied_again || draft.image().topic_by_id(TopicId(topic.topic_id)).is_some())
             .cloned();
         let id = match (&known, draft.image().topic(name).cloned()) {
             (Some(known), _)
