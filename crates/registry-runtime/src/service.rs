@@ -163,6 +163,12 @@ impl SchemaRegistry {
         while Instant::now() < deadline {
             self.store.catch_up_by(deadline).await?;
             let position = self.store.position();
+            // A failover raises the floor before the topic becomes writable, so both are read from one image.
+            let image = self.node.quorum.image();
+            if let Some(message) = image.mirrors().read_only_message(SCHEMAS) {
+                return Err(ApiError::new(ApiError::NOT_PERMITTED, message));
+            }
+            position.registry.set_id_floor(image.schema_id_floor());
             let decision = self.execute(call, Arc::clone(&position.registry)).await?;
             if decision.records.is_empty() {
                 return Ok(decision.response);
