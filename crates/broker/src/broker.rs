@@ -554,7 +554,7 @@ fn named_addresses(bound: &BoundListener) -> impl Iterator<Item = (String, Socke
 
 fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: Option<Store>) -> Arc<BrokerState> {
     let me = BrokerId(config.node_id);
-    let metrics = Arc::new(ServerMetrics::new(config.kafka_metric_names() >= KafkaNames::Confluent));
+    let metrics = Arc::new(ServerMetrics::new(config.kafka_metric_names() == KafkaNames::Confluent));
     let (config, quorum) = (Arc::new(config), Arc::new(quorum));
     let authorizer = Arc::new(Authorizer::new(&config, &quorum, &metrics));
     let quotas = Arc::new(Quotas::new(&config, &metrics));
@@ -584,7 +584,7 @@ fn assemble(config: NodeConfig, quorum: Quorum, peers: NodeConnections, store: O
         quotas,
         suspects: Arc::clone(&node.suspects),
         producer_ids: Arc::new(ProducerIds::new(me, Arc::clone(&node.epoch), Arc::clone(&controller))),
-        mirrors: Mirrors::new(&node, &controller, &groups, &tier),
+        mirrors: Mirrors::new(&node, &controller, &groups, &share_state, &tier),
         groups,
         schema_registry: Arc::new(schema_registry),
         transaction_verifier: TransactionVerifier::new(Arc::clone(&node), Arc::clone(&transactions), peers.clone()),

@@ -3,37 +3,39 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Error, Result, bail, ensure};
 use dohle_client_core::cluster_metadata::ClusterMetadata;
-use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::topic_name;
-use dohle_mirror::Selection;
+use dohle_mirror::{Findings, Selection};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::Operation;
-use dohle_protocol::messages::alter_mirror::{
-    self, AlterMirrorRequest, MirrorAcl, MirrorLink, MirrorPartition, MirrorSettings, Setting, SourceTopic,
-};
-use dohle_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use dohle_protocol::messages::list_groups::ListGroupsRequest;
+use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorLink, MirrorPartition, MirrorSettings, Setting, SourceTopic};
 use dohle_protocol::messages::mirror::{MirrorRequest, MirrorStatus, TopicState};
 use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
 use dohle_service::{clock, system};
 
-use crate::limits::{GROUPS_IN_FLIGHT, MESSAGES_MAX, SYNC_INTERVAL_MS};
-use crate::link::Link;
-use crate::offsets::OFFSET_FETCH_VERSION;
+use crate::limits::{GROUPS_IN_FLIGHT, SYNC_INTERVAL_MS};
 use crate::service::Host;
-use crate::source::{Lookup, Source, SourceConnection};
-use crate::{credentials, failback, topics};
+use crate::source::{Lookup, OFFSET_FETCH_VERSION, Source, SourceConnection};
+use crate::sync::{acls, topics};
+use crate::{credentials, failback};
 
 /// Returns the warnings.
 pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<String>> {
-    let (name, settings, image) = (&request.name, &request.settings, host.node.quorum.image());
+    let MirrorRequest { name, settings, .. } = request;
+    let image = host.image();
     check_ranges(settings)?;
-    let selection = Selection::new(settings).map_err(anyhow::Error::msg)?;
-    if let Some(existing) = image.mirrors().get(name) {
+    let selection = Selection::new(settings).map_err(Error::msg)?;
+    if let Some(existing) = image.mirrors().get(name).map(|it| &it.link) {
+        // The same command has created a mirror without quotas in 0.4.0.
+        let copies_quotas = existing.settings.copies_quotas && settings.copies_quotas;
+        let is_same = existing.settings
+            == MirrorSettings {
+                copies_quotas,
+                ..settings.clone()
+            };
         ensure!(
-            existing.link.settings == *settings && !existing.link.is_stopped,
+            is_same && !existing.is_stopped,
             "Mirror {name} already exists, with other settings or stopped."
         );
         return Ok(vec![format!("Mirror {name} already exists, and is unchanged.")]);
@@ -47,115 +49,87 @@ pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<S
     let mut link = seal(host, link, request.source_config.clone().unwrap_or_default()).await?;
     let (source, metadata) = connect(host, &link).await?;
     link.source_cluster_id = source.cluster_id();
-    let own_id = image.cluster_id().unwrap_or_default();
-    ensure!(
-        link.source_cluster_id != own_id,
-        "A cluster cannot mirror itself: {} has this cluster's id, {own_id}.",
-        settings.source
-    );
-    let mut reverse = match source.any().await?.mirrors(&source.config).await {
-        // A cycle still shows as a topic that exists here.
-        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) && !request.is_failback => Vec::new(),
-        mirrors => mirrors.context("Cannot list the source's mirrors")?,
-    };
-    reverse.retain(|mirror| mirror.source_cluster_id == own_id);
-    refuse_cycle(&reverse, &link, &selection)?;
-    check_permissions(&source, &metadata, &selection).await?;
-    check_named_topics(&source, &metadata, &settings.topics).await?;
-    let mut described = topics::describe(host, &source, &topics::selected(&metadata, &selection)).await?;
-    topics::fail_with_first(&described.errors)?;
-    if request.is_failback {
-        failback::attach(&mut described.topics, &reverse)?;
-    } else if request.start_time_ms >= 0 {
-        set_start_offsets(&source, &metadata, &mut described.topics, request.start_time_ms).await?;
-    }
-    let mut warnings = Vec::from_iter(described.warnings.into_values().flatten());
-    let acls = match topics::read_acls(host, &source, &metadata, &selection).await {
-        Err(_) if !settings.copies_acls => {
-            check_unlisted_groups(&source, settings, &selection).await?;
-            warnings.push("The mirror may not describe the source's cluster, so it sees only the groups that it may describe.".to_owned());
-            None
-        }
-        acls => acls?.filter(|_| settings.copies_acls),
+    let reverse = check_selection(host, &source, &metadata, &link, request.is_failback).await?;
+
+    let mut warnings = Vec::new();
+    let mut change = AlterMirrorRequest {
+        topics: first_topics(host, &source, &metadata, &selection, request).await?,
+        ..Default::default()
     };
     if request.is_failback {
+        failback::attach(&mut change.topics, &reverse)?;
+        // The ids of the schemas that are set aside must stay unused here too.
+        change.schema_id_floor = reverse.first().map_or(0, |mirror| mirror.schema_id_floor);
         warnings.push("Reset the groups that only this cluster has: they may be beyond the records that are set aside.".to_owned());
     }
-    if described.topics.is_empty() {
+    if change.topics.is_empty() {
         warnings.push("No topic matches so far. The source lists only the topics that the mirror may describe.".to_owned());
     }
-    warnings.extend(acls.as_ref().and_then(|acls| acl_warning(host, acls, &selection, &metadata)));
-    let mut change = AlterMirrorRequest::default();
-    (change.topics, change.acls) = (described.topics, acls);
+    // The first sync reports these findings.
+    let findings = &mut Findings::default();
+    let theirs = acls::read(&source, findings).await;
+    if theirs.is_err() && !settings.copies_acls {
+        check_unlisted_groups(&source, settings, &selection).await?;
+        warnings.push("The mirror may not describe the source's cluster, so it sees only the groups that it may describe.".to_owned());
+    } else if let Some(mut theirs) = theirs?.filter(|_| settings.copies_acls) {
+        let connection = source.any().await?;
+        acls::keep_copyable(&mut theirs, host, &connection, &metadata, &selection, findings).map_err(Error::msg)?;
+        change.acls = Some(acls::to_wire(&theirs));
+    }
     host.alter(alter_mirror::CREATE, &link, change).await?;
     Ok(warnings)
 }
 
-fn acl_warning(host: &Host, theirs: &[MirrorAcl], selection: &Selection, metadata: &ClusterMetadata) -> Option<String> {
-    if host.node.config.values.optional("authorizer.class.name").is_none_or(str::is_empty) {
-        return Some("The source enforces ACLs, but this cluster has no authorizer: every client here can read the copies.".to_owned());
+/// The topics with which a new mirror begins.
+async fn first_topics(
+    host: &Host,
+    source: &Source,
+    metadata: &ClusterMetadata,
+    selection: &Selection,
+    request: &MirrorRequest,
+) -> Result<Vec<SourceTopic>> {
+    let mut described = topics::describe(host, source, &topics::selected(metadata, selection)).await?;
+    if let Some(error) = described.errors.first() {
+        bail!("{error}");
     }
-    let (theirs, image) = (
-        BTreeSet::from_iter(theirs.iter().filter_map(MirrorAcl::to_acl)),
-        host.node.quorum.image(),
-    );
-    let own = image
-        .acls()
-        .iter()
-        .filter(|acl| !theirs.contains(*acl) && selection.has_acl(acl, metadata.topics.keys().map(|name| &**name)));
-    let principals = Vec::from_iter(
-        BTreeSet::from_iter(own.map(|acl| acl.principal.as_str()))
-            .into_iter()
-            .take(MESSAGES_MAX),
-    );
-    (!principals.is_empty()).then(|| format!("ACLs that the source lacks stay in force here, for {}.", principals.join(", ")))
+    if request.start_time_ms >= 0 && !request.is_failback {
+        if let Some(topic) = described.topics.iter().find(|topic| described.hides_settings(&topic.name)) {
+            bail!(
+                "--start-time needs DescribeConfigs permission on topic {} at the source, to see whether it is compacted.",
+                topic.name
+            );
+        }
+        set_start_offsets(source, metadata, &mut described.topics, request.start_time_ms).await?;
+    }
+    Ok(described.topics)
 }
 
-/// Applies the address, the client settings, the exclusions and the throttle of a request to resume, if it has any.
-pub(crate) async fn reconfigure(link: &Link, request: &MirrorRequest) -> Result<()> {
-    let mut changed = link.config.clone();
-    if !request.settings.source.is_empty() {
-        // Otherwise an administrator could have the stored password sent to any server.
-        ensure!(
-            changed.sealed_config.is_empty() || request.source_config.is_some(),
-            "A new --source needs --source-config again."
-        );
-        changed.settings.source.clone_from(&request.settings.source);
-    }
-    if let Some(settings) = &request.source_config {
-        changed = seal(&link.host, changed, settings.clone()).await?;
-    }
-    if changed != link.config {
-        connect(&link.host, &changed).await?;
-    }
-    let (own, given) = (&mut changed.settings, &request.settings);
-    for (patterns, more) in [
-        (&mut own.excluded_topics, &given.excluded_topics),
-        (&mut own.excluded_groups, &given.excluded_groups),
-    ] {
-        patterns.retain(|pattern| !more.contains(pattern));
-        patterns.extend_from_slice(more);
-    }
-    let (selection, image) = (Selection::new(own).map_err(anyhow::Error::msg)?, link.host.node.quorum.image());
-    if let Some(topic) = image
-        .mirrors()
-        .topics_of(&changed.name)
-        .find(|it| it.state().follows() && !selection.has_topic(&it.name))
-    {
-        bail!(
-            "Topic {} is being mirrored. To exclude it, pause the mirror and delete the topic here first.",
-            topic.name
-        );
-    }
-    if request.throttle >= 0 {
-        changed.settings.throttle = request.throttle;
-    }
-    if changed != link.config {
-        link.host
-            .alter(alter_mirror::RECONFIGURE, &changed, AlterMirrorRequest::default())
-            .await?;
-    }
-    Ok(())
+/// Checks that the mirror may read what it selects, and that none of it comes from here. Returns the source's mirrors of this cluster.
+pub(crate) async fn check_selection(
+    host: &Host,
+    source: &Source,
+    metadata: &ClusterMetadata,
+    link: &MirrorLink,
+    is_failback: bool,
+) -> Result<Vec<MirrorStatus>> {
+    let selection = Selection::new(&link.settings).map_err(Error::msg)?;
+    let image = host.image();
+    let own_id = image.cluster_id().unwrap_or_default();
+    ensure!(
+        link.source_cluster_id != own_id,
+        "A cluster cannot mirror itself: {} has this cluster's id, {own_id}.",
+        link.settings.source
+    );
+    let mut reverse = match source.any().await?.mirrors(&source.config).await {
+        // A cycle still shows as a topic that exists here.
+        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) && !is_failback => Vec::new(),
+        mirrors => mirrors.context("Cannot list the source's mirrors")?,
+    };
+    reverse.retain(|mirror| mirror.source_cluster_id == own_id);
+    refuse_cycle(&reverse, link, &selection)?;
+    check_permissions(source, metadata, &selection).await?;
+    check_named_topics(source, metadata, &link.settings.topics).await?;
+    Ok(reverse)
 }
 
 fn check_ranges(settings: &MirrorSettings) -> Result<()> {
@@ -169,12 +143,12 @@ fn check_ranges(settings: &MirrorSettings) -> Result<()> {
     Ok(())
 }
 
-async fn seal(host: &Host, mut link: MirrorLink, settings: Vec<Setting>) -> Result<MirrorLink> {
+pub(crate) async fn seal(host: &Host, mut link: MirrorLink, settings: Vec<Setting>) -> Result<MirrorLink> {
     let node = Arc::clone(&host.node);
     system::spawn_blocking(move || credentials::seal(&node, &mut link, settings).map(|()| link)).await?
 }
 
-async fn connect(host: &Host, link: &MirrorLink) -> Result<(Source, ClusterMetadata)> {
+pub(crate) async fn connect(host: &Host, link: &MirrorLink) -> Result<(Source, ClusterMetadata)> {
     let source = host.open_source(link).await?;
     let metadata = source
         .metadata()
@@ -186,12 +160,13 @@ async fn connect(host: &Host, link: &MirrorLink) -> Result<(Source, ClusterMetad
 /// `reverse` are the source's mirrors of this cluster.
 fn refuse_cycle(reverse: &[MirrorStatus], link: &MirrorLink, selection: &Selection) -> Result<()> {
     for mirror in reverse {
-        let (theirs, ours) = (&mirror.settings, &link.settings);
+        let theirs = &mirror.settings;
+        let ours = &link.settings;
         let has_same_filter = !mirror.is_stopped && (&theirs.topics, &theirs.excluded_topics) == (&ours.topics, &ours.excluded_topics);
         let shares_topic = mirror
             .topics
             .iter()
-            .any(|it| !TopicState::from_code(it.state).is_stopped() && selection.has_topic(&it.name));
+            .any(|it| (it.is_drill || !TopicState::from_code(it.state).is_stopped()) && selection.has_topic(&it.name));
         ensure!(
             !has_same_filter && !shares_topic,
             "This would be a cycle: the source's mirror {} copies these topics from this cluster. Promote it first, or choose other topics.",
@@ -208,7 +183,8 @@ async fn check_permissions(source: &Source, metadata: &ClusterMetadata, selectio
             .broker(*id)
             .await
             .with_context(|| format!("Cannot connect to the address that broker {id} of the source advertises"))?;
-        let mut groups = broker.call(&ListGroupsRequest::default(), i16::MAX).await?.groups;
+        // A coordinator may be loading, which the status reports.
+        let mut groups = broker.groups().await.unwrap_or_default();
         groups.retain(|group| selection.has_group(&group.group_id));
         // A sample: the status reports any other group.
         for group in groups.into_iter().take(GROUPS_IN_FLIGHT) {
@@ -216,7 +192,8 @@ async fn check_permissions(source: &Source, metadata: &ClusterMetadata, selectio
         }
     }
     for topic in source.any().await?.all_topics(true).await?.topics {
-        let (name, operations) = (topic.name.unwrap_or_default(), topic.topic_authorized_operations);
+        let name = topic.name.unwrap_or_default();
+        let operations = topic.topic_authorized_operations;
         let is_denied = operations != i32::MIN && operations & (1 << Operation::Read.code()) == 0;
         ensure!(
             !is_denied || topic.is_internal || !selection.has_topic(&name),
@@ -259,21 +236,15 @@ async fn check_named_topics(source: &Source, metadata: &ClusterMetadata, pattern
     let unlisted = patterns
         .iter()
         .filter(|name| topic_name::validate(name).is_ok() && metadata.topic(name).is_none());
-    let resources = Vec::from_iter(unlisted.map(|name| DescribeConfigsResource {
-        resource_type: ConfigResource::TOPIC,
-        resource_name: name.clone(),
-        ..Default::default()
-    }));
-    let request = DescribeConfigsRequest {
-        resources,
-        ..Default::default()
-    };
-    for result in source.any().await?.call(&request, i16::MAX).await?.results {
-        ensure!(
-            result.error_code != ErrorCode::TopicAuthorizationFailed.code(),
-            "The mirror needs Read and DescribeConfigs permission on topic {} at the source.",
-            result.resource_name
-        );
+    let unlisted = BTreeSet::from_iter(unlisted.cloned());
+    if let Some(name) = source
+        .any()
+        .await?
+        .topics_failing_with(&unlisted, ErrorCode::TopicAuthorizationFailed)
+        .await?
+        .first()
+    {
+        bail!("The mirror needs Read and DescribeConfigs permission on topic {name} at the source.");
     }
     Ok(())
 }

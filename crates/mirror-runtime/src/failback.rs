@@ -16,14 +16,14 @@ use dohle_storage::{Disk, ReadRequest};
 
 use crate::limits::READ_BYTES;
 use crate::link::Link;
-use crate::partition::{Partition, local_error};
+use crate::partition::Partition;
 
 /// Ties the source's topics to the local ones from which its `reverse` mirrors have copied them.
 pub(crate) fn attach(topics: &mut [SourceTopic], reverse: &[MirrorStatus]) -> Result<()> {
     let stopped = reverse
         .iter()
         .flat_map(|mirror| &mirror.topics)
-        .filter(|it| TopicState::from_code(it.state).is_stopped());
+        .filter(|it| TopicState::from_code(it.state).is_stopped() && !it.is_drill);
     let stopped = BTreeMap::from_iter(stopped.map(|topic| (topic.topic_id, topic)));
     ensure!(
         !stopped.is_empty(),
@@ -48,13 +48,13 @@ pub(crate) fn attach(topics: &mut [SourceTopic], reverse: &[MirrorStatus]) -> Re
 
 /// The first call saves the records. Once the metadata name the file, the next one truncates the log.
 pub(crate) async fn rewind(link: &Link, partition: &Arc<Partition>) -> Result<()> {
-    let (node, partition) = (Arc::clone(&link.host.node), Arc::clone(partition));
+    let node = Arc::clone(&link.host.node);
+    let partition = Arc::clone(partition);
     system::spawn_blocking(move || {
-        let (replica, stored) = (&partition.replica, partition.state.lock().stored.clone());
-        let (offset, end) = (Offset(stored.rewind_offset), partition.position()?.end);
-        // Compaction may have dropped common records in favour of the ones that go now.
-        let is_changed = replica.inspect(|log| log.log_start_offset() > offset || log.cleaned_to() > Some(offset));
-        if is_changed || replica.tier_pointer().is_some_and(|pointer| pointer.end_offset > offset.0) {
+        let stored = partition.state.lock().stored.clone();
+        let offset = Offset(stored.rewind_offset);
+        let end = partition.position()?.end;
+        if !partition.can_truncate_to(offset) {
             partition.fail(&mut partition.state.lock(), &Failure::CannotRewind(offset));
             return Ok(());
         }
@@ -70,17 +70,17 @@ pub(crate) async fn rewind(link: &Link, partition: &Arc<Partition>) -> Result<()
             return Ok(());
         }
         tracing::warn!("mirror {}: {partition} is truncated for a failback; {note}", partition.topic.mirror);
-        let rewound = replica.rewind_mirror(partition.epoch, offset).map_err(local_error);
-        node.replicas.correct_checkpoints();
-        rewound
+        partition.truncate_to(&node, offset)
     })
     .await?
 }
 
 /// Copies `from..to` into a durable segment file, unless that exists. Blocks.
 fn save(partition: &Partition, from: Offset, to: Offset, epoch: i32) -> Result<PathBuf> {
-    let (directory, log) = (partition.replica.directory(), partition.replica.inspect(|log| log.read_view()));
-    let (disk, mut dir) = (directory.disk(), directory.path().to_owned());
+    let directory = partition.replica.directory();
+    let log = partition.replica.inspect(|log| log.read_view());
+    let disk = directory.disk();
+    let mut dir = directory.path().to_owned();
     for name in [
         SET_ASIDE_DIR.to_owned(),
         partition.to_string(),
@@ -90,10 +90,13 @@ fn save(partition: &Partition, from: Offset, to: Offset, epoch: i32) -> Result<P
         disk.sync_dir(&dir)?;
         dir.push(name);
     }
-    let (path, partial) = (dir.join(format!("{:020}.log", from.0)), dir.join("partial"));
+    let path = dir.join(format!("{:020}.log", from.0));
+    let partial = dir.join("partial");
     if disk.len(&path)?.is_none() {
         disk.write(&partial, &[])?;
-        let (file, mut offset, mut position) = (disk.file(partial), from, 0);
+        let file = disk.file(partial);
+        let mut offset = from;
+        let mut position = 0;
         while offset < to {
             let read = log.read(ReadRequest {
                 offset,
@@ -103,7 +106,8 @@ fn save(partition: &Partition, from: Offset, to: Offset, epoch: i32) -> Result<P
             })?;
             ensure!(read.next_offset > offset, "the log has no batch at offset {offset}");
             file.write_at(position, &read.records)?;
-            (offset, position) = (read.next_offset, position + read.records.len() as u64);
+            offset = read.next_offset;
+            position += read.records.len() as u64;
         }
         file.sync_data()?;
         file.rename(&path)?;

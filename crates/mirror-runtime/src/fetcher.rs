@@ -3,6 +3,7 @@
 //! A partition's first fetch is for its last batch, which must still be the source's. After any error the fetcher drops the partition's lease.
 
 mod fetched;
+mod throttle;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,8 +12,8 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use dohle_mirror::copy::{self, Rejection};
-use dohle_mirror::{FetchSession, PartitionKey};
-use dohle_protocol::id::Offset;
+use dohle_mirror::{FetchSession, PartitionKey, is_purged_by_streams};
+use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchRequest, FetchResponse};
 use dohle_replica::ProduceWait;
 use dohle_service::{clock, system};
@@ -21,11 +22,13 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::limits;
 use crate::link::Link;
+use crate::operations::millis;
 use crate::partition::Lease;
 use crate::source::{FETCH_BY_NAME, Lookup, SourceConnection};
-use fetched::{Fetched, prepare, reject, retry};
+use crate::{limits, old_format};
+use fetched::{Fetched, Phase, prepare, reject, retry};
+pub(crate) use throttle::Throttle;
 
 struct Fetcher {
     link: Arc<Link>,
@@ -83,8 +86,14 @@ pub(crate) async fn run(link: Arc<Link>, broker: i32, version_max: i16, mut leas
     }
 }
 
-async fn exchange(connection: &SourceConnection, request: FetchRequest, version_max: i16) -> Result<Exchange> {
-    let (asked_at, asked_ms) = (Instant::now(), clock::now_ms());
+async fn exchange(connection: &SourceConnection, mut request: FetchRequest, version_max: i16) -> Result<Exchange> {
+    if connection.fetch_version() < FETCH_BY_NAME {
+        for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.last_fetched_epoch = LeaderEpoch::NONE.0;
+        }
+    }
+    let asked_at = Instant::now();
+    let asked_ms = clock::now_ms();
     Ok(Exchange {
         response: connection.call(&request, version_max).await?,
         asked_at,
@@ -109,13 +118,13 @@ impl Fetcher {
         }
         for (prepared, lease) in prepared {
             match prepared {
-                Ok((position, unconfirmed)) => {
+                Ok((position, last_batch)) => {
+                    lease.update(|state| state.is_confirmed = last_batch.is_none());
                     self.session.remove(&lease.partition.key);
                     self.keep(Fetched {
                         lease,
                         position,
-                        unconfirmed,
-                        is_ahead: false,
+                        phase: last_batch.map_or(Phase::Copying, Phase::Confirming),
                         source_end: None,
                         prefetch_offset: None,
                     });
@@ -135,7 +144,9 @@ impl Fetcher {
         for fetched in std::mem::take(&mut self.partitions).into_values() {
             fetched.lease.update(|state| state.error = error.cloned());
         }
-        (self.session, self.connection, self.prefetched) = (FetchSession::default(), None, None);
+        self.session = FetchSession::default();
+        self.connection = None;
+        self.prefetched = None;
     }
 
     /// Whether a fetch by name may reach another topic than the last one did.
@@ -145,8 +156,7 @@ impl Fetcher {
         } else if self.version_max == FETCH_BY_NAME {
             return true;
         }
-        self.link.needs_snapshot.notify_one();
-        let Ok(snapshot) = timeout(limits::PEER_TIMEOUT, self.link.snapshot_since(Some(Instant::now()))).await else {
+        let Some(snapshot) = self.link.fresh_snapshot().await else {
             return true;
         };
         let id_of = |name: &str| snapshot.metadata.topic(name).map(|topic| topic.id);
@@ -167,48 +177,84 @@ impl Fetcher {
                 open
             }
         };
-        let throttle = usize::try_from(self.link.config.settings.throttle).ok().filter(|rate| *rate > 0);
-        let version_max = self.version_max;
+        let exchanged = match self.prefetched.take() {
+            Some(prefetched) => prefetched,
+            None => exchange(&connection, self.next_request(), self.version_max).await?,
+        };
+        self.responded_at = exchanged.responded_at;
+        let throttle_time_ms = exchanged.response.throttle_time_ms;
+        let is_over_quota = throttle_time_ms > 0;
+        if is_over_quota {
+            self.link
+                .throttle
+                .lock()
+                .note_quota(Instant::now() + millis(throttle_time_ms).min(limits::SOURCE_THROTTLE_MAX));
+        }
+        if self
+            .session
+            .accept(&exchanged.response)
+            .map_err(|error| anyhow!("the source responds with {error}"))?
+        {
+            self.process(&connection, exchanged, may_prefetch && !is_over_quota).await?;
+        }
+        if is_over_quota {
+            // Small responses make short pauses, in which the other partitions wait too.
+            self.fetch_bytes = *limits::FETCH_BYTES.start();
+            sleep(connection.pause_after_fetch(throttle_time_ms)).await;
+        }
+        self.connection = Some(connection);
+        Ok(())
+    }
+
+    /// Appends a response, fetches the next one meanwhile if the source has more, and waits for the mirror's own throttle.
+    async fn process(&mut self, connection: &SourceConnection, exchanged: Exchange, may_prefetch: bool) -> Result<()> {
         let Exchange {
-            response,
+            mut response,
             asked_at,
             asked_ms,
             responded_at,
-        } = match self.prefetched.take() {
-            Some(prefetched) => prefetched,
-            None => exchange(&connection, self.next_request(throttle), version_max).await?,
-        };
-        self.responded_at = responded_at;
-        let pause = Duration::from_millis(response.throttle_time_ms.max(0).unsigned_abs().into()).min(limits::SOURCE_THROTTLE_MAX);
-        if self
-            .session
-            .accept(&response)
-            .map_err(|error| anyhow!("the source responds with {error}"))?
-        {
-            let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-            let size: usize = partitions.flat_map(|it| &it.records).map(Bytes::len).sum();
-            self.resize(size, responded_at - asked_at);
-            let may_prefetch = may_prefetch && throttle.is_none() && pause.is_zero() && size >= limits::PREFETCH_BYTES_MIN;
-            let request = may_prefetch.then(|| self.request_after(&response)).flatten();
-            let next = OptionFuture::from(request.map(|request| exchange(&connection, request, version_max)));
-            let (next, bytes) = join(next, self.apply(&connection, response, asked_ms)).await;
-            let bytes = bytes?;
-            self.prefetched = next.transpose()?;
-            self.responded_at = self.prefetched.as_ref().map_or(responded_at, |it| it.responded_at);
-            self.confirm_idle(asked_ms);
-            if let Some(rate) = throttle.filter(|_| bytes > 0) {
-                sleep_until(self.charge(Duration::from_secs_f64(bytes as f64 / rate as f64), asked_at)).await;
-            }
-        }
-        self.connection = Some(connection);
-        if !pause.is_zero() {
-            sleep(pause).await;
+        } = exchanged;
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let size: usize = partitions.flat_map(|it| &it.records).map(Bytes::len).sum();
+        self.resize(size, responded_at - asked_at);
+        self.upgrade_old_formats(&mut response).await?;
+
+        let may_prefetch = may_prefetch && self.rate().is_none() && size >= limits::PREFETCH_BYTES_MIN;
+        let request = may_prefetch.then(|| self.request_after(&response)).flatten();
+        let next = OptionFuture::from(request.map(|request| exchange(connection, request, self.version_max)));
+        let (next, appended) = join(next, self.apply(connection, response, asked_ms)).await;
+        let bytes = appended?;
+        self.prefetched = next.transpose()?;
+        self.responded_at = self.prefetched.as_ref().map_or(responded_at, |it| it.responded_at);
+        self.confirm_idle(asked_ms);
+        if let Some(rate) = self.rate().filter(|_| bytes > 0) {
+            let until = self.link.throttle.lock().charge(bytes, rate, asked_at);
+            sleep_until(until).await;
         }
         Ok(())
     }
 
-    fn next_request(&mut self, throttle: Option<usize>) -> FetchRequest {
-        let max_bytes = self.fetch_bytes.min(throttle.map_or(usize::MAX, |rate| rate.div_ceil(8)));
+    async fn upgrade_old_formats(&self, response: &mut FetchResponse) -> Result<()> {
+        for topic in &mut response.responses {
+            let Some(name) = self.session.name_of(topic) else { continue };
+            for data in &mut topic.partitions {
+                let fetched = self.partitions.get(&(Arc::clone(&name), data.partition_index));
+                let last_epoch = fetched.filter(|it| it.phase == Phase::Copying).map(|it| it.position.last_epoch);
+                if let Some(records) = data.records.take() {
+                    data.records = Some(old_format::upgrade(records, last_epoch).await?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The mirror's own throttle, in bytes per second.
+    fn rate(&self) -> Option<usize> {
+        usize::try_from(self.link.config.settings.throttle).ok().filter(|rate| *rate > 0)
+    }
+
+    fn next_request(&mut self) -> FetchRequest {
+        let max_bytes = self.fetch_bytes.min(self.rate().map_or(usize::MAX, |rate| rate.div_ceil(8)));
         let request = self.session.next_request();
         // A new partition should show its lag at once, even if it is idle.
         let has_new = request.session_id == 0 && self.partitions.values().any(|it| it.source_end.is_none());
@@ -223,12 +269,13 @@ impl Fetcher {
     /// The request that follows `response` once that is appended, so that the link is not idle meanwhile. `None` unless the source has more,
     /// and every partition simply continues.
     fn request_after(&mut self, response: &FetchResponse) -> Option<FetchRequest> {
-        let (mut positions, mut has_more) = (Vec::new(), false);
+        let mut positions = Vec::new();
+        let mut has_more = false;
         for topic in &response.responses {
             let name = self.session.name_of(topic)?;
             for data in &topic.partitions {
                 let key = (Arc::clone(&name), data.partition_index);
-                let fetched = self.partitions.get(&key).filter(|it| it.unconfirmed.is_none())?;
+                let fetched = self.partitions.get(&key).filter(|it| it.phase == Phase::Copying)?;
                 let position = copy::position_after(fetched.position, data).ok()?;
                 has_more |= position.end.0 < data.high_watermark;
                 positions.push((key, position));
@@ -242,14 +289,7 @@ impl Fetcher {
             fetched.prefetch_offset = Some(position.end);
             fetched.ask(&mut self.session, position);
         }
-        Some(self.next_request(None))
-    }
-
-    /// Returns when the link's throttle allows the next fetch.
-    fn charge(&self, cost: Duration, since: Instant) -> Instant {
-        let mut until = self.link.throttled_until.lock();
-        *until = since.max(*until) + cost;
-        *until
+        Some(self.next_request())
     }
 
     /// Large fetches hide a long round trip, but must not time out on a narrow link.
@@ -289,7 +329,8 @@ impl Fetcher {
     async fn apply(&mut self, connection: &SourceConnection, response: FetchResponse, asked_ms: i64) -> Result<usize> {
         // A first copy must not push the followers out of the ISR.
         let _ = timeout(limits::REPLICATION_WAIT_MAX, std::mem::take(&mut self.replication).all_completed()).await;
-        let (mut bytes, mut out_of_range) = (0, Vec::new());
+        let mut bytes = 0;
+        let mut out_of_range = Vec::new();
         for topic in response.responses {
             let Some(name) = self.session.name_of(&topic) else { continue };
             for data in topic.partitions {
@@ -320,11 +361,12 @@ impl Fetcher {
         let routes = Vec::from_iter(partitions.iter().map(|it| (it.lease.partition.key.clone(), it.lease.route)));
         let starts = connection.offsets(&routes, Lookup::LogStart).await?;
         let ends = connection.offsets(&routes, Lookup::HighWatermark).await?;
-        let (image, mut restarted) = (self.link.host.node.quorum.image(), Vec::new());
+        let image = self.link.host.image();
+        let mut restarted = Vec::new();
         for fetched in partitions {
-            let (partition, topic) = (&fetched.lease.partition, &fetched.lease.partition.key.0);
-            // Kafka Streams deletes the records of a repartition topic as soon as it has processed them.
-            let is_purged = topic.ends_with("-repartition") && image.topic_config(topic).get("retention.ms").is_some_and(|ms| ms == "-1");
+            let partition = &fetched.lease.partition;
+            let topic = &fetched.lease.partition.key.0;
+            let is_purged = is_purged_by_streams(topic) && image.topic_config(topic).get("retention.ms").is_some_and(|ms| ms == "-1");
             let range = starts
                 .get(&partition.key)
                 .zip(ends.get(&partition.key))

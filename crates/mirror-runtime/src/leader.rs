@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::record::MirrorTopicRecord;
+use dohle_mirror::Findings;
 use dohle_mirror::copy::Failure;
 use dohle_protocol::id::{LeaderEpoch, TopicId};
 use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorPartition, PartitionReport};
@@ -17,10 +18,11 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::link::{Job, Link, Snapshot};
-use crate::partition::{Lease, Partition, State, local_error};
+use crate::link::{Job, Link};
+use crate::partition::{Lease, Partition, Rewind, State, local_error};
 use crate::source::Route;
-use crate::{fetcher, limits};
+use crate::watch::Snapshot;
+use crate::{drill, fetcher, limits, schema_ids};
 
 struct Leader {
     link: Arc<Link>,
@@ -47,21 +49,9 @@ pub(crate) async fn run(link: Arc<Link>) {
     };
     loop {
         leader.apply(link.host.applied_image().await);
-        let (reports, mut outcome) = (leader.pass(), Ok(Vec::new()));
-        if !reports.is_empty() {
-            outcome = link
-                .host
-                .alter(
-                    alter_mirror::REPORT,
-                    &link.config,
-                    AlterMirrorRequest {
-                        reports,
-                        ..Default::default()
-                    },
-                )
-                .await;
-        }
-        link.note(Job::Reports, outcome.context("cannot store the state of partitions"));
+        let skipped = schema_ids::skip_before_seal(&link).await.context("cannot skip schema ids");
+        let reported = report(&link, leader.pass()).await.context("cannot store the state of partitions");
+        link.note(Job::Reports, skipped.and(reported).map(|()| Findings::default()));
         sleep(limits::POLL).await;
         tokio::select! {
             Ok(()) = versions.changed() => {}
@@ -71,13 +61,28 @@ pub(crate) async fn run(link: Arc<Link>) {
     }
 }
 
+async fn report(link: &Link, reports: Vec<PartitionReport>) -> Result<()> {
+    if !reports.is_empty() {
+        link.alter(
+            alter_mirror::REPORT,
+            AlterMirrorRequest {
+                reports,
+                ..Default::default()
+            },
+        )
+        .await?;
+    }
+    Ok(())
+}
+
 impl Leader {
     /// Updates the link's partitions from the metadata.
     fn apply(&mut self, image: Arc<ClusterImage>) {
         if Arc::ptr_eq(&image, &self.image) {
             return;
         }
-        let (node, mut before) = (&self.link.host.node, BTreeMap::clone(&self.link.partitions()));
+        let node = &self.link.host.node;
+        let mut before = BTreeMap::clone(&self.link.partitions());
         let mut partitions = BTreeMap::new();
         for topic in image.mirrors().topics_of(&self.link.config.name) {
             let id = TopicId(topic.topic_id);
@@ -86,7 +91,8 @@ impl Leader {
             };
             for (index, assigned) in local.partitions.iter().filter(|(_, it)| it.leader == node.services.me) {
                 let Ok(replica) = replicas.replica(index.0) else { continue };
-                let (key, stored) = ((Arc::clone(&local.name), index.0), image.mirrors().partition(id, index.0));
+                let key = (Arc::clone(&local.name), index.0);
+                let stored = image.mirrors().partition(id, index.0);
                 let partition = renew(before.remove(&key), replica, assigned.leader_epoch, topic, stored);
                 partitions.insert(key, partition);
             }
@@ -99,7 +105,8 @@ impl Leader {
     /// Moves every partition on, and returns what the controller has to store.
     fn pass(&mut self) -> Vec<PartitionReport> {
         self.next_pass = Instant::now() + limits::TICK;
-        let (snapshot, mut reports) = (self.link.snapshot.borrow().clone(), Vec::new());
+        let snapshot = self.link.snapshot.borrow().clone();
+        let mut reports = Vec::new();
         let mut routed = BTreeMap::<i32, usize>::new();
         for partition in self.link.partitions().values().filter(|it| !it.topic.state().is_stopped()) {
             let mut state = partition.state.lock();
@@ -136,7 +143,8 @@ impl Leader {
     }
 
     fn hand_over(&mut self, lease: Lease, lane: usize) {
-        let (broker, version_max) = (lease.route.broker, lease.route.fetch_version_max());
+        let broker = lease.route.broker;
+        let version_max = lease.route.fetch_version_max();
         let queue = self.fetchers.entry((broker, lane, version_max)).or_insert_with(|| {
             let (queue, leases) = mpsc::unbounded_channel();
             self.link.spawn(|link| fetcher::run(link, broker, version_max, leases));
@@ -151,18 +159,31 @@ impl Leader {
             Err(_) if partition.replica.has_resigned(partition.epoch) => return Ok(Step::ExceedEpoch(partition.epoch.0)),
             log => log.map_err(local_error)?,
         };
+        let is_undoing_drill = partition.topic.is_drill && partition.topic.state() == TopicState::Paused;
+        if is_undoing_drill && state.wanted.failure.is_none() && !drill::can_be_undone(&state.stored, log.start.0) {
+            partition.fail(state, &Failure::CannotUndoDrill);
+        }
+        match partition.pending_rewind(state) {
+            Some(Rewind::Drill) => bail!("the records of the drill are being truncated"),
+            Some(Rewind::Failback) => bail!("the records that the source never got are being set aside"),
+            None => {}
+        }
         if partition.topic.state().is_stopping() {
             return self.seal(partition, state).map(|()| Step::Wait);
         }
         state.progress.advance(log.high_watermark.0);
         store_progress_if_due(partition, state);
-        ensure!(
-            !partition.has_own_records(state),
-            "the records that the source never got are being set aside"
-        );
-        let Some(snapshot) = snapshot.filter(|_| partition.is_copying(state)) else {
+        match snapshot {
+            Some(snapshot) if partition.is_copying(state) => self.route(partition, state, snapshot, log.last_epoch),
+            _ => Ok(Step::Wait),
+        }
+    }
+
+    /// Decides whether the partition gets a new lease, and for which broker of the source.
+    fn route(&mut self, partition: &Partition, state: &mut State, snapshot: &Snapshot, last_epoch: LeaderEpoch) -> Result<Step> {
+        if state.route.is_none() && snapshot.deleted.contains(&partition.topic.name) {
             return Ok(Step::Wait);
-        };
+        }
         let found = Route::find(&snapshot.metadata, &partition.key);
         if let Some(current) = state.route {
             // A broker's metadata may be stale, and the fetch itself fails if the leader or the topic is gone.
@@ -177,17 +198,20 @@ impl Leader {
             return Ok(Step::Wait);
         }
         // Unless a lease follows, the next attempt waits for newer metadata.
-        (state.changed_at, state.retries) = (Some(Instant::now()), state.retries.saturating_add(1));
+        state.changed_at = Some(Instant::now());
+        state.retries = state.retries.saturating_add(1);
         let route = found?;
         if !partition.is_same_topic(route) {
             partition.fail(state, &Failure::Recreated);
             return Ok(Step::Wait);
         }
-        let (theirs, ours) = (route.leader_epoch, log.last_epoch.0);
+        let theirs = route.leader_epoch;
+        let ours = last_epoch.0;
         ensure!(
-            theirs >= ours,
+            theirs >= ours || LeaderEpoch(theirs).is_none(),
             "the source is in leader epoch {theirs}, but copied records have {ours}: the topic may have been recreated"
         );
+        let theirs = state.fetched_epoch.map_or(theirs, |epoch| epoch.0.max(theirs));
         Ok(if theirs >= partition.epoch.0 {
             Step::ExceedEpoch(theirs)
         } else {
@@ -212,10 +236,11 @@ impl Leader {
     /// Stores where the copied records end and which transactions are open; then aborts those; then reports that the markers are committed.
     /// A new leader can begin again at any point.
     fn seal(&mut self, partition: &Partition, state: &mut State) -> Result<()> {
-        if state.wanted.is_sealed {
+        if state.wanted.is_sealed || schema_ids::must_skip(partition) && !state.has_skipped_schema_ids {
             return Ok(());
         }
-        let (replica, last_epoch) = (&partition.replica, LeaderEpoch(state.stored.stop_epoch - 1));
+        let replica = &partition.replica;
+        let last_epoch = LeaderEpoch(state.stored.stop_epoch - 1);
         let end = replica
             .end_offset_for_epoch(partition.epoch, last_epoch)
             .map_err(local_error)?
@@ -223,6 +248,9 @@ impl Leader {
         state.progress.advance(end.0);
         state.note_progress();
         state.wanted.end_offset = end.0;
+        if partition.topic.is_drill {
+            state.wanted.drill_log_start = partition.position()?.start.0;
+        }
         let aborted = &mut state.wanted.aborted_producers;
         replica.inspect(|log| aborted.extend(log.producers().open_transactions().map(|txn| txn.producer_id.0)));
         aborted.sort_unstable();
@@ -230,12 +258,13 @@ impl Leader {
         if state.wanted.aborted_producers != state.stored.aborted_producers {
             return Ok(());
         }
-        // Only before a failover can a follower have copied more than this leader.
+        // A follower may have copied more than this leader before a failover, or still hold the records of a drill.
+        let may_be_longer = partition.topic.state() == TopicState::FailingOver || state.stored.drill_offset == end.0;
         let is_replicated = self
             .image
             .partition(&replica.topic, replica.partition)
             .is_some_and(|it| it.replicas.len() > 1);
-        let needs_record = is_replicated && partition.topic.state() == TopicState::FailingOver && partition.position()?.end == end;
+        let needs_record = is_replicated && may_be_longer && partition.position()?.end == end;
         replica.seal_mirror(partition.epoch, needs_record).map_err(local_error)?;
         state.wanted.is_sealed = partition.log().is_ok_and(|log| log.high_watermark == log.end);
         state.error = None;
@@ -270,18 +299,21 @@ fn renew(
     let mut state = State::default();
     state.behind_since_ms = stored.synced_ms.max(topic.created_ms);
     if let Some(old) = old {
-        let (is_same_log, mut before) = (Arc::ptr_eq(&old.replica, replica), old.state.lock());
+        let is_same_log = Arc::ptr_eq(&old.replica, replica);
+        let mut before = old.state.lock();
         if is_same_log && old.epoch == epoch && old.topic == *topic {
             before.stored = stored;
             return Arc::clone(&old);
         }
         before.revoke();
         if is_same_log {
-            (state.progress, state.behind_since_ms) = (before.progress.clone(), before.behind_since_ms);
+            state.progress = before.progress.clone();
+            state.behind_since_ms = before.behind_since_ms;
         }
     }
     state.revoke();
-    (state.wanted, state.stored) = (stored.clone(), stored);
+    state.wanted = stored.clone();
+    state.stored = stored;
     Arc::new(Partition {
         key: (Arc::clone(&replica.topic), replica.partition.0),
         replica: Arc::clone(replica),

@@ -1,25 +1,39 @@
-//! Runs mirrors in a broker.
+//! Runs mirrors in a broker. The decisions are in `dohle-mirror`; docs/internals/mirrors.md has the design.
 //!
-//! Each broker has one [`link::Link`] for each mirror. It fetches the partitions that the broker leads (`leader.rs`, `fetcher.rs`), and copies
-//! the offsets of the groups that it coordinates (`offsets.rs`). The active broker with the lowest id also copies topics, configurations and
-//! ACLs (`topics.rs`). `operations.rs` serves `dohle mirror`. All requests to the source pass `source.rs`, which admits only those that read.
+//! Each broker has one [`link::Link`] for each mirror, which runs these jobs:
+//!
+//! | module | job | on which broker |
+//! |---|---|---|
+//! | `watch` | reads the source's metadata, and the offsets that no fetch reports | all |
+//! | `leader`, `fetcher` | copies records, and seals the log at a switch | the partition's leader |
+//! | `groups` | copies and compares offsets | the group's coordinator |
+//! | `sync` | copies and compares topics, ACLs, group settings and quotas | the active one with the lowest id |
+//!
+//! `operations` serves `dohle mirror`, through `create`, `reconfigure`, `verify`, `promote`, `switch` and `drill`. `status` collects what the
+//! jobs of all brokers have found. All requests to the source pass `source`, which admits only those that read.
 
 mod create;
 mod credentials;
+mod drill;
 mod failback;
 mod fetcher;
+mod groups;
 mod leader;
 mod limits;
 mod link;
 mod metrics;
-mod offsets;
+mod old_format;
 mod operations;
 mod partition;
+mod promote;
+mod reconfigure;
+mod schema_ids;
 mod service;
 mod source;
 mod status;
 mod switch;
-mod topics;
+mod sync;
 mod verify;
+mod watch;
 
 pub use service::Mirrors;

@@ -20,7 +20,11 @@ pub(crate) const REPLICATION_WAIT_MAX: Duration = Duration::from_secs(1);
 /// After a longer pause between two fetches by name, the topic may be another one.
 pub(crate) const FETCH_BY_NAME_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The longest pause that a source's quota gets.
-pub(crate) const SOURCE_THROTTLE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const SOURCE_THROTTLE_MAX: Duration = Duration::from_secs(300);
+/// After a throttle has ended, the next response has this long to arrive.
+pub(crate) const THROTTLE_GRACE: Duration = Duration::from_secs(5);
+/// The size of a compressed message of an old format, or of a batch of `_schemas`, once it is decompressed.
+pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// For how long a response of the source shows that there is no lag.
 pub(crate) const CONTACT_VALID_MS: i64 = 5000;
@@ -40,11 +44,15 @@ pub(crate) const REPAIR_RETRY: Duration = Duration::from_secs(10);
 pub(crate) const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a broker waits for the status of another.
 pub(crate) const PEER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long an operation waits for a source that it can do without.
+pub(crate) const OPTIONAL_SOURCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a dry run waits for a lag to end, beyond the quiet time.
+pub(crate) const DRY_RUN_WAIT: Duration = Duration::from_secs(5);
 /// The next address of the source is tried beside one that has not responded for this long.
 pub(crate) const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
-/// Topics in one DescribeConfigs request. So many known topics are checked in each sync, in turn.
-pub(crate) const TOPICS_PER_REQUEST: usize = 200;
+/// Topics or groups in one DescribeConfigs request. So many known topics are checked in each sync, in turn.
+pub(crate) const RESOURCES_PER_REQUEST: usize = 200;
 pub(crate) const REPORTS_PER_REQUEST: usize = 5000;
 pub(crate) const OFFSETS_PER_COMMIT: usize = 200;
 /// Groups whose offsets are read or written at the same time.
@@ -52,7 +60,5 @@ pub(crate) const GROUPS_IN_FLIGHT: usize = 32;
 /// Partitions that a broker compares at the same time, and the size of each read.
 pub(crate) const COMPARISONS_IN_FLIGHT: usize = 4;
 pub(crate) const READ_BYTES: usize = 4 << 20;
-/// The errors, and the warnings, that a status lists.
-pub(crate) const MESSAGES_MAX: usize = 100;
 /// The client settings of a source, with inline certificates.
 pub(crate) const CLIENT_CONFIG_BYTES_MAX: usize = 1 << 20;

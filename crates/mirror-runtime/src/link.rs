@@ -1,41 +1,41 @@
 //! One mirror on one broker. Its jobs run as separate tasks, so that a source that hangs cannot hold up a failover.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use dohle_client_core::cluster_metadata::ClusterMetadata;
-use dohle_mirror::{PartitionKey, Selection};
-use dohle_protocol::messages::alter_mirror::MirrorLink;
-use dohle_protocol::messages::mirror::TopicState;
-use dohle_service::clock;
+use dohle_metadata::record::MirrorTopicRecord;
+use dohle_mirror::{Findings, PartitionKey, Selection};
+use dohle_protocol::messages::alter_mirror::{AlterMirrorRequest, MirrorLink};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::partition::Partition;
+use crate::fetcher::Throttle;
+use crate::partition::{Partition, Rewind};
 use crate::service::Host;
-use crate::source::{Lookup, Route, Source};
-use crate::{failback, leader, limits, offsets, topics, verify};
+use crate::source::Source;
+use crate::sync::MetadataSync;
+use crate::watch::Snapshot;
+use crate::{drill, failback, groups, leader, limits, sync, verify};
 
-/// The jobs whose errors and warnings a status shows.
+/// The jobs whose findings a status shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Job {
+    /// Reads the source's metadata. The jobs that copy wait for it.
     Metadata,
-    Topics,
-    Offsets,
+    /// Copies topics, ACLs and settings.
+    Sync,
+    /// Copies the offsets of groups.
+    Groups,
+    /// Stores the state of partitions in the metadata.
     Reports,
-    Repairs,
-    /// After a stop: looks for topics and partitions that only the source has.
-    LeftOut,
-}
-
-/// The source's metadata.
-pub(crate) struct Snapshot {
-    pub(crate) asked_at: Instant,
-    pub(crate) metadata: ClusterMetadata,
+    /// Truncates logs after a failback or a drill.
+    Rewinds,
+    /// Looks for tombstones that expired before they were copied.
+    Tombstones,
 }
 
 pub(crate) struct Link {
@@ -50,14 +50,15 @@ pub(crate) struct Link {
     pub(crate) needs_snapshot: Notify,
     /// Wakes the task of `leader.rs`.
     pub(crate) changed: Arc<Notify>,
-    /// Those that this broker leads.
+    /// The partitions that this broker leads.
     pub(crate) partitions: Mutex<Arc<BTreeMap<PartitionKey, Arc<Partition>>>>,
-    /// The last outcome of each job: its warnings, or its error.
-    pub(crate) outcomes: Mutex<BTreeMap<Job, Result<Vec<String>, String>>>,
+    /// What each job has found in its last round.
+    pub(crate) findings: Mutex<BTreeMap<Job, Findings>>,
+    /// Held while topics, ACLs and settings are copied.
+    pub(crate) sync: tokio::sync::Mutex<MetadataSync>,
     /// Held while offsets are copied, so that an earlier reading cannot overwrite the last one of a promote.
     pub(crate) offsets_lock: tokio::sync::Mutex<()>,
-    /// When the throttle has paid for all bytes so far.
-    pub(crate) throttled_until: Mutex<Instant>,
+    pub(crate) throttle: Mutex<Throttle>,
 }
 
 impl Link {
@@ -72,17 +73,19 @@ impl Link {
             needs_snapshot: Notify::new(),
             changed: Arc::default(),
             partitions: Mutex::default(),
-            outcomes: Mutex::default(),
+            findings: Mutex::default(),
+            sync: tokio::sync::Mutex::default(),
             offsets_lock: tokio::sync::Mutex::default(),
-            throttled_until: Mutex::new(Instant::now()),
+            throttle: Mutex::default(),
         });
         link.spawn(leader::run);
-        link.spawn(topics::run);
-        link.spawn(offsets::run);
-        link.spawn(Link::watch_metadata);
-        link.spawn(Link::watch_ends);
+        link.spawn(sync::run);
+        link.spawn(groups::run);
+        link.spawn(crate::watch::watch_metadata);
+        link.spawn(crate::watch::watch_ends);
         link.spawn(Link::follow_log_starts);
-        link.spawn(Link::repair);
+        link.spawn(Link::rewind_logs);
+        link.spawn(Link::check_tombstones);
         link
     }
 
@@ -114,7 +117,43 @@ impl Link {
         Arc::clone(&self.partitions.lock())
     }
 
-    fn interval(&self) -> Duration {
+    /// Whether the whole mirror was promoted, failed over or deleted.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.host
+            .image()
+            .mirrors()
+            .get(&self.config.name)
+            .is_none_or(|it| it.link.is_stopped)
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.host
+            .image()
+            .mirrors()
+            .get(&self.config.name)
+            .is_some_and(|it| it.link.is_paused)
+    }
+
+    /// The names of the mirror's topics that are in `scope`, if there is one, and satisfy `is_wanted`.
+    pub(crate) fn topic_names(&self, scope: Option<&[String]>, is_wanted: impl Fn(&MirrorTopicRecord) -> bool) -> Vec<String> {
+        let image = self.host.image();
+        let scope = scope.map(BTreeSet::from_iter);
+        let topics = image.mirrors().topics_of(&self.config.name);
+        let in_scope = topics.filter(|topic| scope.as_ref().is_none_or(|scope| scope.contains(&topic.name)));
+        in_scope.filter(|topic| is_wanted(topic)).map(|topic| topic.name.clone()).collect()
+    }
+
+    /// See [`Host::alter`].
+    pub(crate) async fn alter(&self, operation: i8, change: AlterMirrorRequest) -> Result<Vec<String>> {
+        self.host.alter(operation, &self.config, change).await
+    }
+
+    /// Why the source's metadata cannot be read at present.
+    pub(crate) fn source_error(&self) -> Option<String> {
+        self.findings.lock().get(&Job::Metadata)?.errors.first().cloned()
+    }
+
+    pub(crate) fn interval(&self) -> Duration {
         Duration::from_millis(self.config.settings.sync_interval_ms.unsigned_abs().into())
     }
 
@@ -125,7 +164,14 @@ impl Link {
         snapshot
     }
 
-    pub(crate) async fn snapshot_since(&self, due: Option<Instant>) -> Arc<Snapshot> {
+    /// A snapshot that is requested after this call, unless the source is too slow.
+    pub(crate) async fn fresh_snapshot(&self) -> Option<Arc<Snapshot>> {
+        let now = Instant::now();
+        self.needs_snapshot.notify_one();
+        timeout(limits::PEER_TIMEOUT, self.snapshot_since(Some(now))).await.ok()
+    }
+
+    async fn snapshot_since(&self, due: Option<Instant>) -> Arc<Snapshot> {
         let mut snapshots = self.snapshot.subscribe();
         let found = snapshots
             .wait_for(|it| it.as_ref().is_some_and(|it| Some(it.asked_at) >= due))
@@ -133,66 +179,16 @@ impl Link {
         found.ok().and_then(|it| it.clone()).expect("the link owns the sender")
     }
 
-    /// Keeps a job's outcome for the status, and logs when it begins or ceases to fail.
-    pub(crate) fn note(&self, job: Job, outcome: Result<Vec<String>>) {
-        let (name, mut outcome) = (&self.config.name, outcome.map_err(|error| format!("{error:#}")));
-        outcome.iter_mut().for_each(|warnings| warnings.truncate(limits::MESSAGES_MAX));
-        let before = self.outcomes.lock().insert(job, outcome.clone());
-        match (before.and_then(Result::err), outcome) {
-            (None, Err(error)) => tracing::warn!("mirror {name}: {error}; retrying"),
-            (Some(error), Ok(_)) => tracing::info!("mirror {name}: recovered from: {error}"),
+    /// Keeps a job's findings for the status, and logs when it begins or ceases to fail.
+    pub(crate) fn note(&self, job: Job, outcome: Result<Findings>) {
+        let name = &self.config.name;
+        let findings = outcome.unwrap_or_else(Findings::from_error);
+        let now = findings.check();
+        let before = self.findings.lock().insert(job, findings).unwrap_or_default().check();
+        match (before, now) {
+            (Ok(()), Err(error)) => tracing::warn!("mirror {name}: {error}; retrying"),
+            (Err(error), Ok(())) => tracing::info!("mirror {name}: recovered from: {error}"),
             _ => {}
-        }
-    }
-
-    async fn watch_metadata(self: Arc<Link>) {
-        let mut backoff = limits::RETRY;
-        loop {
-            let asked_at = Instant::now();
-            match async { self.source().await?.metadata().await }.await {
-                Ok(metadata) => {
-                    self.snapshot.send_replace(Some(Arc::new(Snapshot { asked_at, metadata })));
-                    self.note(Job::Metadata, Ok(Vec::new()));
-                    self.changed.notify_one();
-                    backoff.reset();
-                    let pause = limits::METADATA_PAUSE.min(self.interval());
-                    sleep(pause).await;
-                    let _ = timeout(self.interval() - pause, self.needs_snapshot.notified()).await;
-                }
-                Err(error) => {
-                    self.note(Job::Metadata, Err(error));
-                    sleep(backoff.next_delay()).await;
-                }
-            }
-        }
-    }
-
-    /// Reads the source's ends of the partitions that are not fetched: for the lag of paused ones, and to notice writes after a stop.
-    async fn watch_ends(self: Arc<Link>) {
-        let mut last = None;
-        loop {
-            let snapshot = self.next_round(&mut last).await;
-            let (partitions, asked_ms, mut keys) = (self.partitions(), clock::now_ms(), Vec::new());
-            for (key, partition) in partitions.iter().filter(|(_, it)| it.topic.state() != TopicState::Mirroring) {
-                let mut state = partition.state.lock();
-                let (stop_epoch, end) = (state.stored.stop_epoch, state.stored.end_offset);
-                match Route::find(&snapshot.metadata, key) {
-                    // After a failback the source mirrors this cluster.
-                    Ok(route) if state.stored.is_sealed && route.leader_epoch >= stop_epoch => state.progress.observe(end, asked_ms, 0),
-                    Ok(route) if partition.is_same_topic(route) => keys.push(key.clone()),
-                    _ => state.progress.lose_contact(),
-                }
-            }
-            let Ok(source) = self.source().await else { continue };
-            let (ends, _) = source.some_offsets(&snapshot.metadata, &keys, Lookup::HighWatermark).await;
-            let valid_ms = limits::CONTACT_VALID_MS + i64::from(self.config.settings.sync_interval_ms);
-            for key in &keys {
-                let progress = &mut partitions[key].state.lock().progress;
-                match ends.get(key) {
-                    Some(end) => progress.observe(*end, asked_ms, valid_ms),
-                    None => progress.lose_contact(),
-                }
-            }
         }
     }
 
@@ -213,29 +209,48 @@ impl Link {
         }
     }
 
-    /// Does the work that reads whole logs, one partition at a time.
-    async fn repair(self: Arc<Link>) {
+    /// Removes local records from the end of mirrored logs. It does not need the source.
+    async fn rewind_logs(self: Arc<Link>) {
         loop {
-            sleep(limits::TICK).await;
-            let mut outcome = Ok(Vec::new());
+            let mut errors = Vec::new();
             for partition in self.partitions().values() {
-                let repaired = if partition.needs_rewind() {
-                    failback::rewind(&self, partition).await
-                } else if partition.is_due_for_comparison() {
-                    verify::look_for_lost_tombstones(&self, partition).await
-                } else {
-                    continue;
+                let rewind = partition.pending_rewind(&partition.state.lock());
+                let outcome = match rewind {
+                    Some(Rewind::Drill) => drill::rewind(&self, partition).await,
+                    Some(Rewind::Failback) => failback::rewind(&self, partition).await,
+                    None => continue,
                 };
+                errors.extend(outcome.err().map(|error| format!("{partition}: {error:#}")));
                 self.changed.notify_one();
-                if let Err(error) = repaired {
-                    outcome = Err(error.context(partition.to_string()));
+            }
+            self.end_repair_round(Job::Rewinds, errors).await;
+        }
+    }
+
+    /// Compares whole logs with the source's, one partition at a time.
+    async fn check_tombstones(self: Arc<Link>) {
+        loop {
+            let mut errors = Vec::new();
+            for partition in self.partitions().values() {
+                if partition.is_due_for_comparison() {
+                    let outcome = verify::look_for_lost_tombstones(&self, partition).await;
+                    errors.extend(outcome.err().map(|error| format!("{partition}: {error:#}")));
+                    self.changed.notify_one();
                 }
             }
-            let has_failed = outcome.is_err();
-            self.note(Job::Repairs, outcome);
-            if has_failed {
-                sleep(limits::REPAIR_RETRY).await;
-            }
+            self.end_repair_round(Job::Tombstones, errors).await;
         }
+    }
+
+    async fn end_repair_round(&self, job: Job, errors: Vec<String>) {
+        let pause = if errors.is_empty() { limits::TICK } else { limits::REPAIR_RETRY };
+        self.note(
+            job,
+            Ok(Findings {
+                errors,
+                ..Findings::default()
+            }),
+        );
+        sleep(pause).await;
     }
 }

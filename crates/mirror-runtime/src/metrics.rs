@@ -72,8 +72,9 @@ impl Mirrors {
         metrics.lag_seconds.clear();
         metrics.stray_records.clear();
         for link in self.links() {
-            let (status, mirror) = (status::local(&link, None), || ("mirror", link.config.name.clone()));
-            metrics.errors.get_or_create(&[mirror()]).set(status.errors.len() as i64);
+            let status = status::local(&link, None);
+            let mirror = || ("mirror", link.config.name.clone());
+            metrics.errors.get_or_create(&[mirror()]).set(status::failing_jobs(&link) as i64);
             for condition in Condition::ALL {
                 let count = summary::partitions(&status)
                     .filter(|(topic, it)| Condition::of(topic, it) == condition)
@@ -84,7 +85,8 @@ impl Mirrors {
                     .set(count as i64);
             }
             for topic in &status.topics {
-                let (sum, labels) = (Summary::of_topic(topic), [mirror(), ("topic", topic.name.clone())]);
+                let sum = Summary::of_topic(topic);
+                let labels = [mirror(), ("topic", topic.name.clone())];
                 if sum.follows {
                     metrics
                         .lag_records

@@ -3,16 +3,20 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Error, Result, anyhow, bail, ensure};
 use dohle_metadata::controller::Refusal;
+use dohle_metadata::topic_name::CONSUMER_OFFSETS;
+use dohle_mirror::{Findings, Risk, completeness};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest};
 use dohle_protocol::messages::mirror::{self, MirrorRequest, MirrorResponse, MirrorStatus, TopicState};
 use futures_util::future::{BoxFuture, join_all};
 
+use crate::groups::{self, Purpose};
 use crate::link::Link;
-use crate::{Mirrors, create, limits, offsets, status, switch, verify};
+use crate::sync::{self, Depth};
+use crate::{Mirrors, create, drill, limits, promote, reconfigure, status, switch, verify};
 
 pub(crate) fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or_default())
@@ -60,53 +64,104 @@ impl Mirrors {
             }
             mirror::CREATE => {
                 let warnings = Box::pin(create::create(&self.host, request)).await?;
-                Ok(vec![MirrorStatus {
-                    warnings,
-                    ..status::describe(&*self.link(&request.name)?, None).await
-                }])
+                Ok(vec![
+                    self.compare_now(
+                        &request.name,
+                        Findings {
+                            warnings,
+                            ..Findings::default()
+                        },
+                    )
+                    .await?,
+                ])
             }
             mirror::DELETE => {
                 let change = AlterMirrorRequest {
                     accepts_loss: request.accepts_loss,
                     ..Default::default()
                 };
-                self.host
-                    .alter(alter_mirror::DELETE, &self.link(&request.name)?.config, change)
-                    .await?;
+                self.link(&request.name)?.alter(alter_mirror::DELETE, change).await?;
                 Ok(Vec::new())
             }
-            _ => Ok(vec![self.on_topics(&*self.link(&request.name)?, request).await?]),
+            _ => Ok(vec![self.on_mirror(&*self.link(&request.name)?, request).await?]),
         }
     }
 
-    async fn on_topics(&self, link: &Link, request: &MirrorRequest) -> Result<MirrorStatus> {
-        let (image, name) = (self.host.node.quorum.image(), &request.name);
-        let changes_flow = matches!(request.operation, mirror::PAUSE | mirror::RESUME);
-        ensure!(
-            !changes_flow || image.mirrors().get(name).is_some_and(|it| !it.link.is_stopped),
-            "Mirror {name} was promoted or failed over, which is final."
-        );
-        for topic in request.topics.iter().flatten() {
-            ensure!(
-                image.mirrors().topic(topic).is_some_and(|it| it.mirror == *name),
-                "Mirror {name} has no topic {topic}."
-            );
-        }
+    /// Runs an operation that returns the status of an existing mirror. A change of its settings replaces `link`.
+    async fn on_mirror(&self, link: &Link, request: &MirrorRequest) -> Result<MirrorStatus> {
+        check_request(link, request)?;
+        let topics = request.topics.as_deref();
         let names = request.topics.clone().unwrap_or_default();
         match request.operation {
             mirror::DESCRIBE => {}
             mirror::PAUSE => set_state(link, request, names, TopicState::Paused).await?,
             mirror::RESUME => {
-                Box::pin(create::reconfigure(link, request)).await?;
+                Box::pin(reconfigure::resume(link, request)).await?;
                 set_state(link, request, names, TopicState::Mirroring).await?;
             }
-            mirror::VERIFY => return Ok(status::merge(link, request.topics.as_deref(), on_all_brokers(link, request).await)),
-            mirror::PROMOTE => return Box::pin(switch::promote(link, request)).await,
+            mirror::ADD => {
+                let findings = Box::pin(reconfigure::add(self, link, &request.settings)).await?;
+                return self.compare_now(&request.name, findings).await;
+            }
+            mirror::REMOVE => Box::pin(reconfigure::remove(link, request)).await?,
+            mirror::VERIFY => {
+                let parts = on_all_brokers(link, request).await;
+                let status = status::merge(link, status::with_schemas(topics).as_deref(), parts);
+                return Ok(completeness::assess(status, Findings::default(), topics));
+            }
+            mirror::CHECK_PROMOTE => return Box::pin(promote::dry_run(link, request)).await,
+            mirror::PROMOTE => return Box::pin(promote::promote(link, request)).await,
             mirror::FAILOVER => return Box::pin(switch::fail_over(link, request)).await,
+            mirror::START_DRILL => return Box::pin(drill::start(link, request)).await,
+            mirror::UNDO_DRILL => return Box::pin(drill::undo(link, request)).await,
             unknown => bail!("Unknown mirror operation {unknown}."),
         }
-        Ok(status::describe(&*self.link(name)?, request.topics.clone()).await)
+        Ok(status::describe(&*self.link(&request.name)?, topics).await)
     }
+
+    /// The status of a mirror whose jobs have only just started.
+    async fn compare_now(&self, name: &str, mut findings: Findings) -> Result<MirrorStatus> {
+        let link = self.link(name)?;
+        let compared = async {
+            let metadata = link.source().await?.metadata().await?;
+            Box::pin(sync::round(&link, &metadata, Depth::Full(None))).await
+        };
+        // The change is stored, so a slow source must not make it look failed.
+        if let Ok(compared) = tokio::time::timeout(limits::OPTIONAL_SOURCE_TIMEOUT, compared).await {
+            findings.merge(compared.unwrap_or_else(Findings::from_error));
+        }
+        let mut status = status::without_findings(&link, None).await;
+        findings.add_to(&mut status);
+        Ok(status)
+    }
+}
+
+fn check_request(link: &Link, request: &MirrorRequest) -> Result<()> {
+    let name = &request.name;
+    let needs_running = matches!(
+        request.operation,
+        mirror::PAUSE | mirror::RESUME | mirror::ADD | mirror::START_DRILL
+    );
+    ensure!(
+        !needs_running || !link.is_stopped(),
+        "Mirror {name} was promoted or failed over, which is final."
+    );
+    let image = link.host.image();
+    for topic in request.topics.iter().flatten() {
+        ensure!(
+            image.mirrors().topic(topic).is_some_and(|it| it.mirror == *name),
+            "Mirror {name} has no topic {topic}."
+        );
+    }
+    let risks = Risk::ALL.map(Risk::name);
+    for risk in &request.accepted_risks {
+        ensure!(
+            risks.contains(&risk.as_str()),
+            "There is no risk '{risk}'. The risks are {}.",
+            risks.join(", ")
+        );
+    }
+    Ok(())
 }
 
 pub(crate) async fn set_state(link: &Link, request: &MirrorRequest, topic_names: Vec<String>, state: TopicState) -> Result<()> {
@@ -117,30 +172,98 @@ pub(crate) async fn set_state(link: &Link, request: &MirrorRequest, topic_names:
         accepts_loss: request.accepts_loss,
         ..Default::default()
     };
-    link.host.alter(alter_mirror::SET_STATE, &link.config, change).await.map(drop)
+    link.alter(alter_mirror::SET_STATE, change).await.map(drop)
 }
 
-pub(crate) async fn on_all_brokers(link: &Link, request: &MirrorRequest) -> Vec<Result<MirrorStatus>> {
-    let (mut parts, own) = tokio::join!(
-        status::ask_peers(&link.host, request, millis(request.timeout_ms)),
-        local_part(link, request)
-    );
+async fn on_all_brokers(link: &Link, request: &MirrorRequest) -> Vec<Result<MirrorStatus>> {
+    let peers = status::ask_peers(&link.host, request, millis(request.timeout_ms));
+    let (mut parts, own) = tokio::join!(peers, local_part(link, request));
     parts.push(own);
     parts
 }
 
+/// Has every broker run an operation on the groups that it coordinates.
+pub(crate) async fn on_all_coordinators(link: &Link, request: &MirrorRequest, operation: i8, topics: &[String]) -> Findings {
+    let request = MirrorRequest {
+        operation,
+        topics: Some(topics.to_vec()),
+        reads_risks: true,
+        ..request.clone()
+    };
+    let epochs = || {
+        let image = link.host.image();
+        image
+            .topic(CONSUMER_OFFSETS)
+            .map(|topic| Vec::from_iter(topic.partitions.values().map(|it| it.leader_epoch)))
+    };
+    let before = epochs();
+    let mut findings = Findings::default();
+    for part in Box::pin(on_all_brokers(link, &request)).await {
+        findings.merge(part.map_or_else(Findings::from_error, group_findings));
+    }
+    if epochs() != before {
+        // Two brokers may each have left a group to the other.
+        findings.errors.push("group coordinators are moving".to_owned());
+    }
+    findings
+}
+
+/// A broker of 0.4.0 reports the groups that it could not copy as warnings.
+fn group_findings(mut part: MirrorStatus) -> Findings {
+    let mut findings = Findings::take_from(&mut part);
+    if !part.reports_risks {
+        for warning in std::mem::take(&mut findings.warnings) {
+            findings.add_general_risk(Risk::Groups, warning);
+        }
+    }
+    findings
+}
+
+/// The response with a coordinator's findings. A broker of 0.4.0 reads only its error code and its warnings.
+fn group_response(mut findings: Findings, reads_risks: bool) -> Result<MirrorStatus> {
+    if !reads_risks {
+        findings.check().map_err(Error::msg)?;
+        findings.warnings.extend(findings.risks.drain(..).map(|risk| risk.message));
+    }
+    let mut status = MirrorStatus::default();
+    findings.add_to(&mut status);
+    Ok(status)
+}
+
 async fn local_part(link: &Link, request: &MirrorRequest) -> Result<MirrorStatus> {
     let topics = request.topics.as_deref();
-    match request.operation {
-        mirror::DESCRIBE => Ok(status::local(link, topics)),
-        mirror::VERIFY => Box::pin(verify::verify(link, topics)).await,
+    let findings = match request.operation {
+        mirror::DESCRIBE => return Ok(status::local(link, topics)),
+        mirror::VERIFY => return Box::pin(verify::verify(link, topics)).await,
         mirror::COPY_OFFSETS => {
             let metadata = link.source().await?.metadata().await?;
-            Ok(MirrorStatus {
-                warnings: Box::pin(offsets::copy(link, &metadata, topics)).await?,
-                ..Default::default()
-            })
+            Box::pin(groups::copy(link, &metadata, topics.unwrap_or_default(), Purpose::Promote)).await?
         }
+        mirror::RESET_GROUPS => Box::pin(groups::reset_after_drill(link, topics.unwrap_or_default())).await?,
         unknown => bail!("Unknown mirror operation {unknown} between brokers."),
+    };
+    group_response(findings, request.reads_risks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_finding_is_lost_between_this_release_and_0_4_0() {
+        let mut findings = Findings::default();
+        findings.add_general_risk(Risk::Groups, "Group g has consumed here.".to_owned());
+        let warnings = group_response(findings.clone(), false).unwrap().warnings;
+        assert_eq!(
+            group_findings(MirrorStatus {
+                warnings,
+                ..Default::default()
+            }),
+            findings
+        );
+
+        findings.errors.push("no coordinator".to_owned());
+        assert!(group_response(findings.clone(), false).is_err());
+        assert_eq!(group_findings(group_response(findings.clone(), true).unwrap()), findings);
     }
 }

@@ -1,6 +1,7 @@
 //! A mirrored partition while this broker leads it in one epoch.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
@@ -11,7 +12,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::alter_mirror::MirrorPartition;
 use dohle_protocol::messages::mirror::{PartitionStatus, TopicState};
-use dohle_replica::{LocalReplica, MirrorLog, ProduceError};
+use dohle_replica::{LocalReplica, MirrorLog, ProduceError, ReplicaNode};
 use dohle_service::clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -33,7 +34,7 @@ pub(crate) struct Partition {
 pub(crate) struct State {
     /// What the metadata hold.
     pub(crate) stored: MirrorPartition,
-    /// What they are to hold. It is reported until they do.
+    /// What the metadata are to hold. It is reported until they do.
     pub(crate) wanted: MirrorPartition,
     pub(crate) progress: Progress,
     /// An estimate of when the partition fell behind, until `progress` knows.
@@ -53,6 +54,32 @@ pub(crate) struct State {
     pub(crate) late_gaps: u64,
     /// When this leader first appended a batch.
     pub(crate) appends_since_ms: Option<i64>,
+    /// The source has shown the log's last batch since the lease was granted, or the log is empty.
+    pub(crate) is_confirmed: bool,
+    /// The epoch of a batch that waits for a higher local one. Old sources show their epochs nowhere else.
+    pub(crate) fetched_epoch: Option<LeaderEpoch>,
+    /// The source does not know the log's last epoch, because the mirror has given it to batches that had none.
+    pub(crate) unknown_epoch: Option<LeaderEpoch>,
+    /// For `_schemas`: the failover has raised the floor of schema ids.
+    pub(crate) has_skipped_schema_ids: bool,
+}
+
+/// Why a mirrored log ends with records that are not the source's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rewind {
+    Drill,
+    Failback,
+}
+
+/// What the link knows about the source, for the status of a topic's partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SourceHealth<'a> {
+    Responding,
+    /// Fetches wait for a quota or for the mirror's own throttle, so silence is no error.
+    Throttled,
+    TopicDeleted,
+    /// The source's metadata cannot be read, for this reason.
+    Failing(&'a str),
 }
 
 impl State {
@@ -62,9 +89,42 @@ impl State {
         self.wanted.synced_ms = self.progress.synced_ms().unwrap_or(self.wanted.synced_ms);
     }
 
+    /// Fills in the lag, or says why it is unknown.
+    fn report_lag(&self, status: &mut PartitionStatus, source: SourceHealth<'_>, is_copying: bool, now_ms: i64) {
+        let lag = match source {
+            _ if self.wanted.failure.is_some() => None,
+            SourceHealth::Failing(_) if self.route.is_none() => None,
+            SourceHealth::TopicDeleted => {
+                status.is_deleted_at_source = true;
+                status.error = None;
+                Some(0)
+            }
+            _ => self.progress.lag(status.high_watermark, now_ms),
+        };
+        let behind_since_ms = self.progress.synced_ms().unwrap_or(self.behind_since_ms);
+        status.lag = lag.unwrap_or(-1);
+        status.lag_ms = if lag == Some(0) { 0 } else { (now_ms - behind_since_ms).max(1) };
+        if lag.is_some() || !is_copying {
+            return;
+        }
+        let is_late = self
+            .changed_at
+            .is_some_and(|at| at.elapsed().as_millis() as i64 >= limits::CONTACT_VALID_MS);
+        match source {
+            SourceHealth::Failing(error) => status.error = Some(error.to_owned()),
+            _ if status.error.is_some() => {}
+            SourceHealth::Responding if is_late => status.error = Some("the source does not respond".to_owned()),
+            // A new leader learns it in a moment.
+            _ if !is_late && self.progress.synced_ms().is_none() => status.lag_ms = -1,
+            _ => {}
+        }
+    }
+
     pub(crate) fn revoke(&mut self) {
-        (self.route, self.changed_at) = (None, Some(Instant::now()));
+        self.route = None;
+        self.changed_at = Some(Instant::now());
         self.leases += 1;
+        self.is_confirmed = false;
         self.progress.lose_contact();
     }
 }
@@ -98,7 +158,7 @@ impl Partition {
     }
 
     pub(crate) fn is_same_topic(&self, route: Route) -> bool {
-        self.topic.source_id.is_nil() || route.topic_id.is_nil() || self.topic.source_id == route.topic_id
+        self.topic.is_copy_of(route.topic_id)
     }
 
     pub(crate) fn is_copying(&self, state: &State) -> bool {
@@ -110,7 +170,9 @@ impl Partition {
         state.note_progress();
         state.wanted.failure = Some(failure.to_string());
         state.wanted.end_offset = self.log().map_or(-1, |log| log.end.0);
-        (state.wanted.skips_hole, state.error, state.source_start) = (false, None, None);
+        state.wanted.skips_hole = false;
+        state.error = None;
+        state.source_start = None;
         state.revoke();
     }
 
@@ -120,7 +182,8 @@ impl Partition {
             let open = log.producers().open_transactions().map(|txn| txn.last_seen_ms);
             (log.config().delete_retention_ms, open.min())
         });
-        let (mut state, now_ms) = (self.state.lock(), clock::now_ms());
+        let mut state = self.state.lock();
+        let now_ms = clock::now_ms();
         // The retention of a marker begins only when the source has removed the batches of its transaction.
         let is_marker_at_risk = oldest_open_ms.is_some_and(|seen_ms| {
             state.appends_since_ms.is_none_or(|since_ms| seen_ms < since_ms)
@@ -147,20 +210,48 @@ impl Partition {
         state.wanted.needs_comparison && self.is_copying(&state) && state.progress.synced_ms().is_some_and(is_recent)
     }
 
-    pub(crate) fn needs_rewind(&self) -> bool {
-        self.has_own_records(&self.state.lock())
+    /// Whether the log has to be truncated before it can go on. Any replica may become the leader with such records.
+    pub(crate) fn pending_rewind(&self, state: &State) -> Option<Rewind> {
+        let stored = &state.stored;
+        if stored.drill_offset < 0 && stored.rewind_offset < 0 || state.wanted.failure.is_some() || self.topic.state().is_stopped() {
+            return None;
+        }
+        let log = self.log().ok()?;
+        // The source may reach the epochs of a drill one day, but not at the same offset.
+        let begins_at_drill = || {
+            let before = self.replica.end_offset_for_epoch(self.epoch, LeaderEpoch(stored.drill_epoch - 1));
+            before.is_ok_and(|it| it.end_offset.0 <= stored.drill_offset)
+        };
+        let ends_with = |offset: i64, epochs: Range<i32>| (0..log.end.0).contains(&offset) && epochs.contains(&log.last_epoch.0);
+        if ends_with(stored.drill_offset, stored.drill_epoch..stored.undo_epoch) && begins_at_drill() {
+            Some(Rewind::Drill)
+        } else if ends_with(stored.rewind_offset, 0..stored.rewind_epoch) && self.is_copying(state) {
+            Some(Rewind::Failback)
+        } else {
+            None
+        }
     }
 
-    /// After a failback: whether the log still ends with records that the source never got.
-    pub(crate) fn has_own_records(&self, state: &State) -> bool {
-        let is_own = |log: MirrorLog| log.end.0 > state.stored.rewind_offset && (0..state.stored.rewind_epoch).contains(&log.last_epoch.0);
-        state.stored.rewind_offset >= 0 && self.is_copying(state) && self.log().is_ok_and(is_own)
+    /// Compaction may have dropped earlier records in favour of the ones that would go, and objects in the store never change.
+    pub(crate) fn can_truncate_to(&self, offset: Offset) -> bool {
+        let is_intact = self
+            .replica
+            .inspect(|log| log.log_start_offset() <= offset && log.cleaned_to() <= Some(offset));
+        is_intact && self.replica.tier_pointer().is_none_or(|pointer| pointer.end_offset <= offset.0)
+    }
+
+    /// The replica resigns, and leads again in the next epoch. Blocks.
+    pub(crate) fn truncate_to(&self, node: &ReplicaNode, offset: Offset) -> Result<()> {
+        let truncated = self.replica.rewind_mirror(self.epoch, offset).map_err(local_error);
+        node.replicas.correct_checkpoints();
+        truncated
     }
 
     /// Moves the log start offset towards the source's. Returns the offset instead if tiered storage has to do that.
     pub(crate) fn follow_log_start(&self) -> Option<Offset> {
         let mut state = self.state.lock();
-        let (wanted, log) = (state.source_start?, self.log().ok()?);
+        let wanted = state.source_start?;
+        let log = self.log().ok()?;
         state.source_start.take_if(|_| wanted <= log.start);
         let start = Some(wanted.min(log.high_watermark)).filter(|start| *start > log.start)?;
         if self.replica.is_tiered() {
@@ -171,9 +262,8 @@ impl Partition {
         None
     }
 
-    /// `source_error` is why the source's metadata cannot be read, if so.
-    pub(crate) fn status(&self, source_error: Option<&String>) -> PartitionStatus {
-        let (mut state, now_ms) = (self.state.lock(), clock::now_ms());
+    pub(crate) fn status(&self, source: SourceHealth<'_>) -> PartitionStatus {
+        let mut state = self.state.lock();
         let mut status = PartitionStatus {
             stored: state.stored.clone(),
             source_end: state.progress.source_end().unwrap_or(state.stored.source_end),
@@ -188,30 +278,12 @@ impl Partition {
                 };
             }
         };
-        (status.log_start, status.high_watermark, status.error) = (log.start.0, log.high_watermark.0, state.error.clone());
-        if !self.topic.state().follows() {
-            return status;
-        }
-        state.progress.advance(log.high_watermark.0);
-        let is_known = state.wanted.failure.is_none() && (source_error.is_none() || state.route.is_some());
-        status.lag = state.progress.lag(log.high_watermark.0, now_ms).filter(|_| is_known).unwrap_or(-1);
-        status.lag_ms = if status.lag == 0 {
-            0
-        } else {
-            (now_ms - state.progress.synced_ms().unwrap_or(state.behind_since_ms)).max(1)
-        };
-        if status.lag < 0 && self.is_copying(&state) {
-            let is_late = state
-                .changed_at
-                .is_some_and(|at| at.elapsed().as_millis() as i64 >= limits::CONTACT_VALID_MS);
-            status.error = source_error
-                .cloned()
-                .or(status.error)
-                .or_else(|| is_late.then(|| "the source does not respond".to_owned()));
-            if status.error.is_none() && state.progress.synced_ms().is_none() {
-                // A new leader learns it in a moment.
-                status.lag_ms = -1;
-            }
+        status.log_start = log.start.0;
+        status.high_watermark = log.high_watermark.0;
+        status.error = state.error.clone();
+        if self.topic.state().follows() {
+            state.progress.advance(log.high_watermark.0);
+            state.report_lag(&mut status, source, self.is_copying(&state), clock::now_ms());
         }
         status
     }
@@ -251,5 +323,31 @@ impl Drop for Lease {
             state.retries = state.retries.saturating_add(1);
         });
         self.released.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn silence_is_an_error_unless_a_throttle_or_a_deletion_explains_it() {
+        let state = State {
+            changed_at: Some(Instant::now() - Duration::from_secs(6)),
+            ..State::default()
+        };
+        let cases = [
+            (SourceHealth::Responding, -1, Some("the source does not respond")),
+            (SourceHealth::Failing("refused"), -1, Some("refused")),
+            (SourceHealth::Throttled, -1, None),
+            (SourceHealth::TopicDeleted, 0, None),
+        ];
+        for (source, lag, error) in cases {
+            let mut status = PartitionStatus::default();
+            state.report_lag(&mut status, source, true, 1000);
+            assert_eq!((status.lag, status.error.as_deref()), (lag, error), "{source:?}");
+        }
     }
 }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use dohle_controller_client::{ControllerClient, NodeConnections};
-use dohle_coordinator_runtime::GroupCoordinator;
+use dohle_coordinator_runtime::{GroupCoordinator, ShareStateClient};
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::messages::alter_mirror::{AlterMirrorRequest, MirrorLink};
 use dohle_replica::ReplicaNode;
 use dohle_service::{clock, system};
 use dohle_tier_runtime::TieredStorage;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -18,13 +19,14 @@ use tokio_util::task::TaskTracker;
 use crate::link::Link;
 use crate::metrics::Metrics;
 use crate::source::Source;
-use crate::{credentials, limits};
+use crate::{credentials, limits, watch};
 
 /// The parts of the broker that mirrors use.
 pub(crate) struct Host {
     pub(crate) node: Arc<ReplicaNode>,
     pub(crate) controller: Arc<ControllerClient>,
     pub(crate) groups: Arc<GroupCoordinator>,
+    pub(crate) share_state: Arc<ShareStateClient>,
     pub(crate) tier: Arc<TieredStorage>,
     pub(crate) peers: NodeConnections,
     pub(crate) metrics: Metrics,
@@ -32,6 +34,10 @@ pub(crate) struct Host {
 }
 
 impl Host {
+    pub(crate) fn image(&self) -> Arc<ClusterImage> {
+        self.node.quorum.image()
+    }
+
     /// The current metadata, once the replicas have applied them.
     pub(crate) async fn applied_image(&self) -> Arc<ClusterImage> {
         let version = self.node.quorum.version();
@@ -51,7 +57,8 @@ impl Host {
     }
 
     pub(crate) async fn open_source(&self, link: &MirrorLink) -> Result<Source> {
-        let (node, link) = (Arc::clone(&self.node), link.clone());
+        let node = Arc::clone(&self.node);
+        let link = link.clone();
         system::spawn_blocking(move || Ok(Source::new(credentials::open(&node, &link)?, link.source_cluster_id))).await?
     }
 }
@@ -68,12 +75,14 @@ impl Mirrors {
         node: &Arc<ReplicaNode>,
         controller: &Arc<ControllerClient>,
         groups: &Arc<GroupCoordinator>,
+        share_state: &Arc<ShareStateClient>,
         tier: &Arc<TieredStorage>,
     ) -> Arc<Mirrors> {
         let host = Host {
             node: Arc::clone(node),
             controller: Arc::clone(controller),
             groups: Arc::clone(groups),
+            share_state: Arc::clone(share_state),
             tier: Arc::clone(tier),
             peers: NodeConnections::new(node.config.node_id, node.config.outgoing.to_brokers.clone()),
             metrics: Metrics::default(),
@@ -100,9 +109,19 @@ impl Mirrors {
         self.host.tasks.wait().await;
     }
 
+    /// The topics among `names` that a client may create automatically. An empty, writable topic must not take the place of a copy.
+    pub fn without_source_topics<'a, 'n: 'a>(&'a self, mut names: Vec<&'n str>) -> BoxFuture<'a, Vec<&'n str>> {
+        Box::pin(async move {
+            for link in self.links() {
+                watch::drop_source_topics(&link, &mut names).await;
+            }
+            names
+        })
+    }
+
     pub(crate) fn update_links(&self) {
         let mut links = self.links.lock();
-        let image = self.host.node.quorum.image();
+        let image = self.host.image();
         links.retain(|name, link| {
             let is_current = image.mirrors().get(name).is_some_and(|mirror| link.has_config(&mirror.link));
             if !is_current {

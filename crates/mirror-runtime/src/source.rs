@@ -2,8 +2,9 @@
 //!
 //! FindCoordinator and Metadata for named topics are not used, because both can create topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_client_core::cluster_metadata::ClusterMetadata;
@@ -12,37 +13,70 @@ use dohle_client_core::connection::{Connection, ExpectedNode};
 use dohle_client_core::error::ClientError;
 use dohle_mirror::PartitionKey;
 use dohle_mirror::promotion::Offsets;
+use dohle_protocol::messages::alter_mirror::MirrorPartition;
 use dohle_protocol::messages::describe_acls::DescribeAclsRequest;
-use dohle_protocol::messages::describe_configs::DescribeConfigsRequest;
+use dohle_protocol::messages::describe_client_quotas::DescribeClientQuotasRequest;
+use dohle_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
+use dohle_protocol::messages::describe_groups::DescribeGroupsRequest;
+use dohle_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsRequest;
 use dohle_protocol::messages::fetch::FetchRequest;
-use dohle_protocol::messages::list_groups::ListGroupsRequest;
+use dohle_protocol::messages::list_config_resources::ListConfigResourcesRequest;
+use dohle_protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use dohle_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 use dohle_protocol::messages::mirror::{MirrorRequest, MirrorStatus, is_supported};
 use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
-use dohle_protocol::{ApiKey, Request};
+use dohle_protocol::{ApiKey, ErrorCode, Request};
 use futures_util::FutureExt;
 use futures_util::future::{join_all, select_ok};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use crate::limits::NEXT_ADDRESS_AFTER;
+use crate::limits::{NEXT_ADDRESS_AFTER, SOURCE_THROTTLE_MAX};
 
 /// The first version of Fetch that reports a divergence, and the last that names topics.
 pub(crate) const FETCH_BY_NAME: i16 = 12;
+/// The versions of Kafka 0.11, which introduced record batches and transactions.
+const OLDEST_VERSIONS: [(ApiKey, i16); 3] = [(ApiKey::Fetch, 4), (ApiKey::ListOffsets, 2), (ApiKey::Metadata, 4)];
+/// The last version of OffsetFetch for a single group, and the first with `require_stable`.
+pub(crate) const OFFSET_FETCH_VERSION: i16 = 7;
+/// Later versions only add other lookups, and a timeout for them.
+const LIST_OFFSETS_VERSION: i16 = 7;
+const CONSUMER_REPLICA_ID: i32 = -1;
+/// With this replica id, ListOffsets is not limited by the high watermark. It needs no further permission.
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// A request that changes nothing at the source.
 pub(crate) trait ReadOnly: Request {}
 impl ReadOnly for DescribeAclsRequest {}
-impl ReadOnly for DescribeConfigsRequest {}
+impl ReadOnly for DescribeClientQuotasRequest {}
+impl ReadOnly for DescribeGroupsRequest {}
+impl ReadOnly for DescribeShareGroupOffsetsRequest {}
+impl ReadOnly for ListConfigResourcesRequest {}
 impl ReadOnly for FetchRequest {}
-impl ReadOnly for ListGroupsRequest {}
 impl ReadOnly for OffsetFetchRequest {}
+
+/// Whether the source will never serve this request to the mirror, as hosted services do for some administrative ones.
+pub(crate) fn is_denied(error_code: i16) -> bool {
+    use ErrorCode::{
+        ClusterAuthorizationFailed, GroupAuthorizationFailed, InvalidRequest, PolicyViolation, TopicAuthorizationFailed, UnsupportedVersion,
+    };
+    matches!(
+        ErrorCode::from_code(error_code),
+        ClusterAuthorizationFailed
+            | GroupAuthorizationFailed
+            | InvalidRequest
+            | PolicyViolation
+            | TopicAuthorizationFailed
+            | UnsupportedVersion
+    )
+}
 
 /// Where a partition is fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) broker: i32,
+    /// -1 if the source's metadata have no epochs.
     pub(crate) leader_epoch: i32,
     pub(crate) topic_id: Uuid,
 }
@@ -51,7 +85,7 @@ impl Route {
     pub(crate) fn find(metadata: &ClusterMetadata, (name, index): &PartitionKey) -> Result<Route> {
         let topic = metadata
             .topic(name)
-            .context("the source does not list the topic: it was deleted, or the mirror may not describe it")?;
+            .context("the source does not list the topic: if it was deleted, delete the copy; if not, allow the mirror to describe it")?;
         let partition = topic
             .partitions
             .get(*index as usize)
@@ -62,6 +96,11 @@ impl Route {
             leader_epoch: partition.leader_epoch,
             topic_id: topic.id,
         })
+    }
+
+    /// Whether the source now mirrors this cluster, so that its later records are our own.
+    pub(crate) fn has_failed_back(self, stored: &MirrorPartition) -> bool {
+        stored.is_sealed && self.leader_epoch >= stored.stop_epoch
     }
 
     pub(crate) fn fetch_version_max(self) -> i16 {
@@ -75,6 +114,8 @@ pub(crate) enum Lookup {
     LogStart,
     HighWatermark,
     LastStable,
+    /// The end of the leader's log, with the records that are not committed yet.
+    LogEnd,
     /// The result is -1 if no record is that late.
     Time(i64),
 }
@@ -94,11 +135,82 @@ impl SourceConnection {
         self.0.version_of(ApiKey::Fetch).unwrap_or_default()
     }
 
-    pub(crate) async fn all_topics(&self, include_topic_authorized_operations: bool) -> Result<MetadataResponse> {
+    pub(crate) fn supports(&self, api: ApiKey, version: i16) -> bool {
+        self.0.version_of(api).is_ok_and(|newest| newest >= version)
+    }
+
+    /// Only the new kinds of groups have settings. An older Kafka does not know that type of resource.
+    pub(crate) fn has_group_settings(&self) -> bool {
+        let features = &self.0.versions().features;
+        self.supports(ApiKey::DescribeConfigs, 1)
+            && ["group.version", "share.version", "streams.version"]
+                .iter()
+                .any(|name| features.get(*name).is_some_and(|level| *level > 0))
+    }
+
+    /// How long to wait after a throttled fetch. Before version 8 the source has delayed the response instead (KIP-219).
+    pub(crate) fn pause_after_fetch(&self, throttle_time_ms: i32) -> Duration {
+        let ms = u64::try_from(throttle_time_ms).ok().filter(|_| self.supports(ApiKey::Fetch, 8));
+        Duration::from_millis(ms.unwrap_or_default()).min(SOURCE_THROTTLE_MAX)
+    }
+
+    /// The settings of topics or groups, by name.
+    pub(crate) async fn configs(&self, resource_type: i8, names: &[String]) -> Result<BTreeMap<String, DescribeConfigsResult>> {
+        let resources = Vec::from_iter(names.iter().map(|name| DescribeConfigsResource {
+            resource_type,
+            resource_name: name.clone(),
+            configuration_keys: None,
+            ..Default::default()
+        }));
+        let response = self
+            .0
+            .call(&DescribeConfigsRequest {
+                resources,
+                ..Default::default()
+            })
+            .await?;
+        Ok(response
+            .results
+            .into_iter()
+            .map(|result| (result.resource_name.clone(), result))
+            .collect())
+    }
+
+    /// The groups that this broker coordinates.
+    pub(crate) async fn groups(&self) -> Result<Vec<ListedGroup>> {
+        let response = self.0.call(&ListGroupsRequest::default()).await?;
+        ClientError::check(response.error_code, None)?;
+        Ok(response.groups)
+    }
+
+    /// The topics among `names` for which a lookup fails with `error`. That tells a deleted topic from one that the mirror may not describe.
+    pub(crate) async fn topics_failing_with(&self, names: &BTreeSet<String>, error: ErrorCode) -> Result<BTreeSet<String>> {
+        if names.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let topics = Vec::from_iter(names.iter().map(|name| ListOffsetsTopic {
+            name: name.clone(),
+            partitions: vec![ListOffsetsPartition {
+                timestamp: -1,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }));
+        let request = ListOffsetsRequest {
+            replica_id: CONSUMER_REPLICA_ID,
+            topics,
+            ..Default::default()
+        };
+        let mut topics = self.0.call_up_to(&request, LIST_OFFSETS_VERSION).await?.topics;
+        topics.retain(|topic| topic.partitions.iter().any(|it| it.error_code == error.code()));
+        Ok(topics.into_iter().map(|topic| topic.name).collect())
+    }
+
+    pub(crate) async fn all_topics(&self, with_permissions: bool) -> Result<MetadataResponse> {
         let request = MetadataRequest {
             topics: None,
             allow_auto_topic_creation: false,
-            include_topic_authorized_operations,
+            include_topic_authorized_operations: with_permissions && self.supports(ApiKey::Metadata, 8),
             ..Default::default()
         };
         Ok(self.0.call(&request).await?)
@@ -123,7 +235,7 @@ impl SourceConnection {
     pub(crate) async fn offsets(&self, partitions: &[(PartitionKey, Route)], lookup: Lookup) -> Result<Offsets> {
         let timestamp = match lookup {
             Lookup::LogStart => -2,
-            Lookup::HighWatermark | Lookup::LastStable => -1,
+            Lookup::HighWatermark | Lookup::LastStable | Lookup::LogEnd => -1,
             Lookup::Time(time_ms) => time_ms,
         };
         let mut topics = BTreeMap::<&str, Vec<_>>::new();
@@ -136,7 +248,11 @@ impl SourceConnection {
             });
         }
         let request = ListOffsetsRequest {
-            replica_id: -1,
+            replica_id: if matches!(lookup, Lookup::LogEnd) {
+                DEBUGGING_REPLICA_ID
+            } else {
+                CONSUMER_REPLICA_ID
+            },
             isolation_level: matches!(lookup, Lookup::LastStable).into(),
             topics: topics
                 .into_iter()
@@ -149,8 +265,7 @@ impl SourceConnection {
             ..Default::default()
         };
         let mut offsets = Offsets::new();
-        // Later versions only add other lookups, and a timeout for them.
-        for topic in self.0.call_up_to(&request, 7).await?.topics {
+        for topic in self.0.call_up_to(&request, LIST_OFFSETS_VERSION).await?.topics {
             let name = Arc::<str>::from(topic.name);
             let found = topic
                 .partitions
@@ -198,10 +313,12 @@ impl Source {
             node_id,
         });
         let connection = SourceConnection(Box::pin(Connection::open_to(address, node, (&self.config).into())).await?);
-        ensure!(
-            connection.fetch_version() >= FETCH_BY_NAME,
-            "{address} is too old: a source needs Kafka 2.8 or later"
-        );
+        for (api, version) in OLDEST_VERSIONS {
+            ensure!(
+                connection.supports(api, version),
+                "{address} is too old: a source needs version {version} of {api}, as in Kafka 0.11"
+            );
+        }
         let request = MetadataRequest {
             topics: Some(Vec::new()),
             allow_auto_topic_creation: false,
@@ -291,7 +408,8 @@ impl Source {
         let requests = by_broker
             .into_iter()
             .map(|(broker, led)| async move { self.broker(broker).await?.offsets(&led, lookup).await });
-        let (mut offsets, mut result) = (Offsets::new(), Ok(()));
+        let mut offsets = Offsets::new();
+        let mut result = Ok(());
         for response in join_all(Vec::from_iter(requests)).await {
             result = result.and(response.map(|found| offsets.extend(found)));
         }

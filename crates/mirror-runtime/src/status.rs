@@ -7,13 +7,17 @@ use anyhow::{Context, Result};
 use dohle_client_core::error::ClientError;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::record::MirrorTopicRecord;
+use dohle_metadata::topic_name::SCHEMAS;
+use dohle_mirror::{Findings, completeness};
 use dohle_node::{expected_node, inter_broker_address};
 use dohle_protocol::id::{BrokerId, TopicId};
 use dohle_protocol::messages::mirror::{self, MirrorRequest, MirrorStatus, PartitionStatus, TopicStatus};
 use futures_util::future::join_all;
+use tokio::time::Instant;
 
 use crate::limits;
 use crate::link::{Job, Link};
+use crate::partition::SourceHealth;
 use crate::service::Host;
 
 fn topic_status(topic: &MirrorTopicRecord, partitions: Vec<PartitionStatus>) -> TopicStatus {
@@ -22,52 +26,94 @@ fn topic_status(topic: &MirrorTopicRecord, partitions: Vec<PartitionStatus>) -> 
         topic_id: topic.topic_id,
         source_id: topic.source_id,
         state: topic.state,
+        is_drill: topic.is_drill,
         partitions,
         ..Default::default()
     }
 }
 
-/// This broker's part: the partitions that it leads, and the outcomes of its jobs.
-pub(crate) fn local(link: &Link, topics: Option<&[String]>) -> MirrorStatus {
-    let (mut outcomes, mut status) = (link.outcomes.lock().clone(), MirrorStatus::default());
-    let source_error = outcomes.get(&Job::Metadata).cloned().and_then(Result::err);
-    if link
-        .host
-        .node
-        .quorum
-        .image()
-        .mirrors()
-        .get(&link.config.name)
-        .is_none_or(|it| it.link.is_stopped)
-    {
-        // The source may be gone for good.
-        outcomes.retain(|job, _| matches!(job, Job::Reports | Job::LeftOut));
-    }
-    for (job, outcome) in outcomes {
-        match outcome {
-            Ok(warnings) => status.warnings.extend(warnings),
-            // These jobs wait for the source now.
-            Err(error) if source_error.is_some() && !matches!(job, Job::Metadata | Job::Reports) => status.warnings.push(error),
-            Err(error) => status.errors.push(error),
+/// What this broker's jobs have found, as far as it still matters.
+fn job_findings(link: &Link) -> Vec<Findings> {
+    let is_source_down = link.source_error().is_some();
+    let is_stopped = link.is_stopped();
+    let mut all = Vec::new();
+    let by_job = link.findings.lock().clone();
+    for (job, mut findings) in by_job {
+        match job {
+            Job::Reports | Job::Rewinds => {}
+            // After a switch the source may be gone for good.
+            Job::Sync if is_stopped => findings.errors.clear(),
+            _ if is_stopped => continue,
+            // These jobs wait for the source now, and one error says so.
+            Job::Sync | Job::Groups | Job::Tombstones if is_source_down => findings.warnings.append(&mut findings.errors),
+            _ => {}
         }
+        all.push(findings);
     }
-    let (names, partitions) = (topics.map(BTreeSet::from_iter), link.partitions());
+    all
+}
+
+pub(crate) fn failing_jobs(link: &Link) -> usize {
+    job_findings(link).iter().filter(|findings| !findings.errors.is_empty()).count()
+}
+
+/// This broker's part: the partitions that it leads, and the findings of its jobs.
+pub(crate) fn local(link: &Link, topics: Option<&[String]>) -> MirrorStatus {
+    let source_error = link.source_error();
+    let snapshot = link.snapshot.borrow().clone();
+    let throttle = *link.throttle.lock();
+    let mut status = MirrorStatus::default();
+    let mut findings = Findings::default();
+    job_findings(link).into_iter().for_each(|of_job| findings.merge(of_job));
+    if throttle.is_over_quota(Instant::now()) {
+        findings
+            .warnings
+            .push("The source throttles the mirror. Raise its quota there to copy faster.".to_owned());
+    }
+    findings.narrow(topics);
+    findings.add_to(&mut status);
+
+    let names = topics.map(BTreeSet::from_iter);
+    let partitions = link.partitions();
     let wanted = Vec::from_iter(
         partitions
             .values()
             .filter(|it| names.as_ref().is_none_or(|names| names.contains(&it.topic.name))),
     );
     for led in wanted.chunk_by(|one, other| one.key.0 == other.key.0) {
-        status.topics.push(topic_status(
-            &led[0].topic,
-            led.iter().map(|it| it.status(source_error.as_ref())).collect(),
-        ));
+        let topic = &led[0].topic;
+        let health = match &source_error {
+            Some(error) => SourceHealth::Failing(error),
+            None if snapshot.as_ref().is_some_and(|it| it.deleted.contains(&topic.name)) => SourceHealth::TopicDeleted,
+            None if throttle.is_waiting(Instant::now()) => SourceHealth::Throttled,
+            None => SourceHealth::Responding,
+        };
+        status
+            .topics
+            .push(topic_status(topic, led.iter().map(|it| it.status(health)).collect()));
     }
     status
 }
 
-/// The status of these topics, or of all. What a broker does not report is unknown.
-pub(crate) async fn describe(link: &Link, topics: Option<Vec<String>>) -> MirrorStatus {
+/// The topics that an assessment of `topics` needs: their records may depend on schemas.
+pub(crate) fn with_schemas(topics: Option<&[String]>) -> Option<Vec<String>> {
+    topics.map(|topics| [topics, &[SCHEMAS.to_owned()]].concat())
+}
+
+/// The status for a client, with what the jobs have found in their last rounds.
+pub(crate) async fn describe(link: &Link, topics: Option<&[String]>) -> MirrorStatus {
+    completeness::assess(collect(link, with_schemas(topics)).await, Findings::default(), topics)
+}
+
+/// Like [`collect`], for a caller that has newer findings than the jobs.
+pub(crate) async fn without_findings(link: &Link, topics: Option<&[String]>) -> MirrorStatus {
+    let mut status = collect(link, with_schemas(topics)).await;
+    Findings::take_from(&mut status);
+    status
+}
+
+/// The parts of all brokers for these topics, or for all. What a broker does not report is unknown.
+pub(crate) async fn collect(link: &Link, topics: Option<Vec<String>>) -> MirrorStatus {
     let request = MirrorRequest {
         name: link.config.name.clone(),
         topics,
@@ -117,16 +163,17 @@ async fn ask_peer(host: &Host, image: &ClusterImage, id: BrokerId, request: &Mir
 }
 
 pub(crate) fn merge(link: &Link, topics: Option<&[String]>, parts: Vec<Result<MirrorStatus>>) -> MirrorStatus {
-    let (image, names) = (link.host.node.quorum.image(), topics.map(BTreeSet::from_iter));
+    let image = link.host.image();
+    let names = topics.map(BTreeSet::from_iter);
     let config = image.mirrors().get(&link.config.name).map_or(&link.config, |mirror| &mirror.link);
-    let (mut errors, mut warnings, mut reported) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+    let mut findings = Findings::default();
+    let mut reported = BTreeMap::new();
     for part in parts {
-        let part = part.unwrap_or_else(|error| MirrorStatus {
+        let mut part = part.unwrap_or_else(|error| MirrorStatus {
             errors: vec![format!("{error:#}")],
             ..Default::default()
         });
-        errors.extend(part.errors);
-        warnings.extend(part.warnings);
+        findings.merge(Findings::take_from(&mut part));
         for topic in part.topics {
             reported.extend(topic.partitions.into_iter().map(|it| ((topic.topic_id, it.stored.index), it)));
         }
@@ -149,15 +196,16 @@ pub(crate) fn merge(link: &Link, topics: Option<&[String]>, parts: Vec<Result<Mi
         });
         Some(topic_status(topic, partitions.collect()))
     });
-    MirrorStatus {
+    let mut status = MirrorStatus {
         name: config.name.clone(),
         source_cluster_id: config.source_cluster_id.clone(),
         settings: config.settings.clone(),
         is_paused: config.is_paused,
         is_stopped: config.is_stopped,
-        errors: errors.into_iter().take(limits::MESSAGES_MAX).collect(),
-        warnings: warnings.into_iter().take(limits::MESSAGES_MAX).collect(),
+        schema_id_floor: image.schema_id_floor(),
         topics: topics.collect(),
         ..Default::default()
-    }
+    };
+    findings.add_to(&mut status);
+    status
 }

@@ -1,6 +1,6 @@
 //! Reads a partition here and at the source, and feeds both to a [`Comparison`].
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
@@ -18,23 +18,31 @@ use dohle_storage::ReadRequest;
 use futures_util::{FutureExt, StreamExt, stream};
 
 use crate::link::Link;
-use crate::operations::millis;
 use crate::partition::{Partition, local_error};
 use crate::source::{Lookup, Route, Source};
-use crate::{limits, status};
+use crate::sync::{self, Depth};
+use crate::{groups, limits, old_format, status};
 
 /// Fetches in a row that may return nothing below the high watermark, as while a tiered segment is downloaded.
 const EMPTY_FETCHES_MAX: usize = 120;
 
-/// This broker's status, with the results for the partitions that it leads.
+/// This broker's status, with fresh findings of its jobs, and the results for the partitions that it leads.
 pub(crate) async fn verify(link: &Link, topics: Option<&[String]>) -> Result<MirrorStatus> {
     let source = link.source().await?;
     let metadata = source.metadata().await?;
-    let (mut status, partitions, mut comparisons) = (status::local(link, topics), link.partitions(), Vec::new());
-    for topic in &mut status.topics {
+    sync::refresh(link, &metadata, Depth::Full(topics)).await;
+    groups::refresh(link, &metadata).await;
+    let mut status = status::local(link, status::with_schemas(topics).as_deref());
+    let led = Vec::from_iter(status.topics.iter().filter_map(|topic| metadata.topic(&topic.name)));
+    let described = sync::topics::describe(&link.host, source, &led).await?;
+    let names = BTreeSet::from_iter(link.topic_names(topics, |_| true));
+    let partitions = link.partitions();
+    let mut comparisons = Vec::new();
+    for topic in status.topics.iter_mut().filter(|topic| names.contains(&topic.name)) {
+        let may_be_compacted = described.hides_settings(&topic.name);
         for result in &mut topic.partitions {
             if let Some(partition) = partitions.get(&(Arc::from(&*topic.name), result.stored.index)) {
-                comparisons.push(verify_partition(source, &metadata, partition, result).boxed());
+                comparisons.push(verify_partition(source, &metadata, partition, may_be_compacted, result).boxed());
             }
         }
     }
@@ -45,24 +53,27 @@ pub(crate) async fn verify(link: &Link, topics: Option<&[String]>) -> Result<Mir
     Ok(status)
 }
 
-async fn verify_partition(source: &Source, metadata: &ClusterMetadata, partition: &Partition, result: &mut PartitionStatus) {
+async fn verify_partition(
+    source: &Source,
+    metadata: &ClusterMetadata,
+    partition: &Partition,
+    may_be_compacted: bool,
+    result: &mut PartitionStatus,
+) {
+    if result.is_deleted_at_source {
+        return;
+    }
     if let Some(failure) = &result.stored.failure {
         // After a hole the two sides may have no offset in common, which is not equality.
         result.difference = Some(failure.clone());
         return;
     }
-    if partition.needs_rewind() {
-        result.error = Some("the failback has not set records aside yet".to_owned());
+    if partition.pending_rewind(&partition.state.lock()).is_some() {
+        result.error = Some("the log still ends with local records".to_owned());
         return;
     }
-    match compare(
-        source,
-        metadata,
-        partition,
-        partition.replica.inspect(|log| log.config().compact || log.cleaned_to().is_some()),
-    )
-    .await
-    {
+    let is_compacted = may_be_compacted || partition.replica.inspect(|log| log.config().compact || log.cleaned_to().is_some());
+    match compare(source, metadata, partition, is_compacted).await {
         Ok(equal) => (result.verified_records, result.checksum) = (equal.records, equal.checksum.cast_signed()),
         Err(error) if error.downcast_ref().is_some_and(|it: &Difference| *it != Difference::TooManyKeys) || error.is::<Failure>() => {
             result.difference = Some(error.to_string())
@@ -73,7 +84,8 @@ async fn verify_partition(source: &Source, metadata: &ClusterMetadata, partition
 
 /// Fails the partition if it holds a key that the source has deleted.
 pub(crate) async fn look_for_lost_tombstones(link: &Link, partition: &Partition) -> Result<()> {
-    let (source, late_gaps) = (link.source().await?, partition.state.lock().late_gaps);
+    let source = link.source().await?;
+    let late_gaps = partition.state.lock().late_gaps;
     let compared = compare(source, &source.metadata().await?, partition, true).await;
     let mut state = partition.state.lock();
     match compared.as_ref().map_err(|error| error.downcast_ref::<Difference>()) {
@@ -87,7 +99,8 @@ pub(crate) async fn look_for_lost_tombstones(link: &Link, partition: &Partition)
 
 /// Compares the offsets that both sides hold. A [`Difference`] is among the errors.
 async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partition, is_compacted: bool) -> Result<Comparison> {
-    let (log, route) = (partition.log().map_err(local_error)?, Route::find(metadata, &partition.key)?);
+    let log = partition.log().map_err(local_error)?;
+    let route = Route::find(metadata, &partition.key)?;
     ensure!(partition.is_same_topic(route), Failure::Recreated);
     let stored = partition.state.lock().stored.clone();
     let end = if stored.is_sealed {
@@ -105,10 +118,8 @@ async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partit
         end,
         batches: VecDeque::new(),
     };
-    let (mut ours, mut theirs) = (
-        reader(None, end),
-        reader(Some((source, route)), lookup(Lookup::HighWatermark).await?),
-    );
+    let mut ours = reader(None, end);
+    let mut theirs = reader(Some((source, route)), lookup(Lookup::HighWatermark).await?);
     let mut comparison = Comparison::new(is_compacted);
     while let Some(last) = [ours.peek().await?, theirs.peek().await?]
         .into_iter()
@@ -121,10 +132,8 @@ async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partit
     }
     if comparison.has_unmatched() {
         // A successor may have been written since the comparison began, or here after a stop.
-        (ours.end, theirs.end) = (
-            partition.log().map_err(local_error)?.high_watermark,
-            lookup(Lookup::HighWatermark).await?,
-        );
+        ours.end = partition.log().map_err(local_error)?.high_watermark;
+        theirs.end = lookup(Lookup::HighWatermark).await?;
         ours.skip_rest(&mut comparison).await?;
         theirs.skip_rest(&mut comparison).await?;
     }
@@ -185,10 +194,8 @@ impl Reader<'_> {
             max_bytes: limits::READ_BYTES,
             min_one_batch: true,
         };
-        let (replica, view) = (
-            &self.partition.replica,
-            self.partition.replica.view(self.partition.epoch).map_err(local_error)?,
-        );
+        let replica = &self.partition.replica;
+        let view = self.partition.replica.view(self.partition.epoch).map_err(local_error)?;
         let (records, next) = if (view.log_start_offset..view.log.log_start_offset()).contains(&self.next) {
             let read = replica.read_tiered(request).await.map_err(local_error)?;
             read.map_or((Bytes::new(), self.next), |read| (read.records, read.next_offset))
@@ -202,7 +209,8 @@ impl Reader<'_> {
     }
 
     async fn fetch(&self, source: &Source, route: Route) -> Result<Bytes> {
-        let ((topic, index), max_bytes) = (&self.partition.key, limits::READ_BYTES as i32);
+        let (topic, index) = &self.partition.key;
+        let max_bytes = limits::READ_BYTES as i32;
         let partitions = vec![FetchPartition {
             partition: *index,
             current_leader_epoch: route.leader_epoch,
@@ -223,15 +231,16 @@ impl Reader<'_> {
             topics,
             ..Default::default()
         };
-        let mut response = source.broker(route.broker).await?.call(&request, route.fetch_version_max()).await?;
+        let connection = source.broker(route.broker).await?;
+        let mut response = connection.call(&request, route.fetch_version_max()).await?;
         ClientError::check(response.error_code, None)?;
-        tokio::time::sleep(millis(response.throttle_time_ms).min(limits::SOURCE_THROTTLE_MAX)).await;
+        tokio::time::sleep(connection.pause_after_fetch(response.throttle_time_ms)).await;
         let data = response
             .responses
             .pop()
             .and_then(|mut topic| topic.partitions.pop())
             .unwrap_or_default();
         ClientError::check(data.error_code, None)?;
-        Ok(data.records.unwrap_or_default())
+        old_format::upgrade(data.records.unwrap_or_default(), None).await
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 
-use dohle_protocol::batch::{RecordBatch, crc32c_append};
+use dohle_protocol::batch::{BatchHeader, RecordBatch, crc32c_append};
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::id::{Offset, ProducerId};
 use dohle_protocol::record::{DecodeLimits, Record};
@@ -54,7 +54,7 @@ impl Comparison {
         let offset = any.header.base_offset;
         any.verify_crc().map_err(|_| Difference::Corrupt(offset))?;
         match (ours, theirs) {
-            (Some(ours), Some(theirs)) if ours.bytes == theirs.bytes => {
+            (Some(ours), Some(theirs)) if is_copy_of(ours, theirs) => {
                 self.records += if ours.header.is_control() {
                     0
                 } else {
@@ -135,6 +135,19 @@ impl Comparison {
             Ok(())
         }
     }
+}
+
+/// A batch without a leader epoch gets one when it is copied. No other byte may differ.
+fn is_copy_of(ours: &RecordBatch, theirs: &RecordBatch) -> bool {
+    let partition_leader_epoch = theirs.header.partition_leader_epoch;
+    if !partition_leader_epoch.is_none() {
+        return ours.bytes == theirs.bytes;
+    }
+    BatchHeader {
+        partition_leader_epoch,
+        ..ours.header
+    } == theirs.header
+        && ours.payload() == theirs.payload()
 }
 
 fn records(batch: Option<&RecordBatch>) -> Result<BTreeMap<Offset, Record>, Difference> {

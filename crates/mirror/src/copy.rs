@@ -22,10 +22,12 @@ pub enum Failure {
     MarkerExpired(Offset),
     #[error("hole: the source has deleted the record at offset {0}, and its tombstone expired (delete.retention.ms) before it was copied")]
     TombstoneExpired(Offset),
-    #[error("the source has message format {magic} at offset {offset}, and only format 2 can be mirrored")]
+    #[error("the source has a damaged message of format {magic} at offset {offset}, which cannot be converted")]
     OldFormat { magic: i8, offset: Offset },
     #[error("the records from offset {0} on cannot be set aside, because they were compacted, tiered or deleted")]
     CannotRewind(Offset),
+    #[error("the drill cannot be undone in place, because it has added partitions, or records were tiered or deleted during it")]
+    CannotUndoDrill,
 }
 
 /// Why a response is not applied.
@@ -36,6 +38,8 @@ pub enum Rejection {
     Fail(Failure),
     /// The caller looks up the source's offsets, and calls [`on_out_of_range`].
     OutOfRange,
+    /// The local leader epoch has to be raised above this one of the source first.
+    EpochTooLow(LeaderEpoch),
 }
 
 /// The local log when the fetch was sent.
@@ -142,7 +146,7 @@ fn next_batch(log: Position, bytes: &[u8]) -> Result<Option<BatchHeader>, Reject
         // Only an empty log may start within a batch.
         Err(Rejection::Fail(Failure::Diverged(offset - 1)))
     } else if epoch >= log.leader_epoch {
-        Err(Rejection::Retry(format!("waiting for a leader epoch above the source's {epoch}")))
+        Err(Rejection::EpochTooLow(epoch))
     } else {
         Ok(Some(header))
     }
@@ -174,10 +178,17 @@ pub fn on_last_batch(position: Position, ours: &BatchHeader, data: &PartitionDat
             )));
         }
     };
-    let identity = |it: &BatchHeader| (it.base_offset, it.last_offset_delta, it.partition_leader_epoch, it.producer_id);
+    let identity = |it: &BatchHeader| (it.base_offset, it.last_offset_delta, it.producer_id);
     let is_original = |it: &BatchHeader| is_complete(it) && it.delete_horizon().is_none();
+    // A batch without an epoch has got one when it was copied.
+    let lacks_epoch = theirs.partition_leader_epoch.is_none();
+    let is_same = identity(ours) == identity(&theirs)
+        && (lacks_epoch || ours.partition_leader_epoch == theirs.partition_leader_epoch)
+        && (ours.crc == theirs.crc || !is_original(ours) || !is_original(&theirs));
+    // In the old formats, compaction moves the first offset of a compressed message.
+    let has_shrunk = lacks_epoch && theirs.base_offset > ours.base_offset && theirs.last_offset() == ours.last_offset();
     let is_compacted_away = theirs.base_offset > ours.last_offset();
-    if is_compacted_away || identity(ours) == identity(&theirs) && (ours.crc == theirs.crc || !is_original(ours) || !is_original(&theirs)) {
+    if is_same || has_shrunk || is_compacted_away {
         Ok(true)
     } else {
         Err(Rejection::Fail(Failure::Diverged(ours.base_offset)))

@@ -1,10 +1,13 @@
 //! The decisions of a mirror, which copies topics from a source cluster with the same bytes and offsets.
 //!
-//! [`copy`] decides on each fetch response, [`Comparison`] whether two logs hold the same records, and [`promotion`] whether a switch loses
-//! nothing. The states of topics are in the metadata; `dohle-mirror-runtime` does the I/O.
+//! [`copy`] decides on each fetch response, and [`Comparison`] whether two logs hold the same records. [`completeness`] compares everything
+//! else, and names each [`Risk`] of a switch. [`promotion`] says when a promote may go on. The states of topics are in the metadata;
+//! `dohle-mirror-runtime` does the I/O.
 
 mod comparison;
+pub mod completeness;
 pub mod copy;
+mod findings;
 mod limits;
 mod progress;
 pub mod promotion;
@@ -13,8 +16,9 @@ mod session;
 pub mod summary;
 
 pub use comparison::{Comparison, Difference};
+pub use findings::{Findings, Risk};
 pub use progress::Progress;
-pub use selection::{Filter, Selection};
+pub use selection::{Filter, Selection, is_purged_by_streams};
 pub use session::FetchSession;
 
 /// A topic's name and a partition index.

@@ -6,6 +6,35 @@ use dohle_regex::{Limits, Pattern};
 
 use crate::limits::PATTERNS_MAX;
 
+/// Topics that a provider or a monitor of the source writes all the time, and that mean nothing on another cluster.
+const MONITORING_TOPICS: [&str; 9] = [
+    "__CruiseControlMetrics",
+    "__amazon_msk_canary",
+    "__amazon_msk_canary_state",
+    "__redpanda.cloud.sla_verification",
+    "__strimzi_canary",
+    "_confluent-metrics",
+    "_confluent-telemetry-metrics",
+    "_redpanda_e2e_probe",
+    "strimzi.cruisecontrol.metrics",
+];
+
+/// Whether this is the name of a repartition topic, whose records Kafka Streams deletes as soon as it has processed them. A foreign-key join
+/// has two, which are numbered unless the join has a name.
+pub fn is_purged_by_streams(topic: &str) -> bool {
+    const SUFFIXES: [&str; 4] = [
+        "-subscription-registration",
+        "-subscription-response",
+        "-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-",
+        "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-",
+    ];
+    let stem = topic
+        .strip_suffix("-topic")
+        .unwrap_or_default()
+        .trim_end_matches(|it: char| it.is_ascii_digit());
+    topic.ends_with("-repartition") || SUFFIXES.iter().any(|suffix| stem.ends_with(suffix))
+}
+
 /// Java regular expressions that match whole names.
 #[derive(Debug)]
 pub struct Filter {
@@ -39,6 +68,8 @@ impl Filter {
 pub struct Selection {
     topics: Filter,
     groups: Filter,
+    /// The [`MONITORING_TOPICS`] that the filter does not name exactly.
+    left_out: Vec<&'static str>,
 }
 
 impl Selection {
@@ -46,13 +77,17 @@ impl Selection {
         Ok(Selection {
             topics: Filter::new(&settings.topics, &settings.excluded_topics)?,
             groups: Filter::new(&settings.groups, &settings.excluded_groups)?,
+            left_out: MONITORING_TOPICS
+                .into_iter()
+                .filter(|name| !settings.topics.iter().any(|it| it == name))
+                .collect(),
         })
     }
 
     /// The caller leaves out the topics that the source marks as internal.
     pub fn has_topic(&self, name: &str) -> bool {
         // Kafka's index of its tiered segments is not marked.
-        name != "__remote_log_metadata" && self.topics.matches(name)
+        name != "__remote_log_metadata" && !self.left_out.contains(&name) && self.topics.matches(name)
     }
 
     pub fn has_group(&self, id: &str) -> bool {

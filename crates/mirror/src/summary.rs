@@ -1,6 +1,6 @@
 //! Sums up the status of mirrors, in the same terms for the tools, the console and the metrics.
 
-use dohle_protocol::messages::mirror::{MirrorStatus, PartitionStatus, TopicState, TopicStatus};
+use dohle_protocol::messages::mirror::{MirrorRisk, MirrorStatus, PartitionStatus, TopicState, TopicStatus};
 use serde_json::{Value, json};
 
 /// What a partition is doing. A topic or a mirror shows the last one in this order that any of its partitions has.
@@ -8,8 +8,11 @@ use serde_json::{Value, json};
 pub enum Condition {
     Promoted,
     FailedOver,
+    /// The source has deleted the topic, so there is nothing more to copy.
+    SourceDeleted,
     Paused,
     Mirroring,
+    Drill,
     Stopping,
     /// An error that is retried.
     Stalled,
@@ -18,11 +21,13 @@ pub enum Condition {
 }
 
 impl Condition {
-    pub const ALL: [Condition; 7] = [
+    pub const ALL: [Condition; 9] = [
         Self::Promoted,
         Self::FailedOver,
+        Self::SourceDeleted,
         Self::Paused,
         Self::Mirroring,
+        Self::Drill,
         Self::Stopping,
         Self::Stalled,
         Self::Failed,
@@ -30,10 +35,12 @@ impl Condition {
 
     pub fn of(topic: &TopicStatus, partition: &PartitionStatus) -> Condition {
         match TopicState::from_code(topic.state) {
+            TopicState::FailedOver | TopicState::Paused if topic.is_drill => Condition::Drill,
             TopicState::Promoted => Condition::Promoted,
             TopicState::FailedOver => Condition::FailedOver,
             TopicState::Promoting | TopicState::FailingOver => Condition::Stopping,
             _ if partition.stored.failure.is_some() => Condition::Failed,
+            _ if partition.is_deleted_at_source => Condition::SourceDeleted,
             TopicState::Paused => Condition::Paused,
             TopicState::Mirroring if partition.error.is_some() => Condition::Stalled,
             TopicState::Mirroring => Condition::Mirroring,
@@ -44,6 +51,8 @@ impl Condition {
         match self {
             Condition::Promoted => "promoted",
             Condition::FailedOver => "failed-over",
+            Condition::SourceDeleted => "source-deleted",
+            Condition::Drill => "drill",
             Condition::Paused => "paused",
             Condition::Mirroring => "mirroring",
             Condition::Stopping => "stopping",
@@ -196,9 +205,14 @@ pub fn to_json(mirror: &MirrorStatus, with_partitions: bool) -> Value {
         },
         "throttle": (settings.throttle > 0).then_some(settings.throttle),
         "problems": problems(mirror),
+        "risks": Vec::from_iter(mirror.risks.iter().map(risk_json)),
         "warnings": mirror.warnings,
         "topics": Vec::from_iter(topics),
     }))
+}
+
+fn risk_json(risk: &MirrorRisk) -> Value {
+    json!({"risk": risk.kind, "topic": Some(&risk.topic).filter(|name| !name.is_empty()), "message": risk.message})
 }
 
 fn partition_json(topic: &TopicStatus, it: &PartitionStatus) -> Value {

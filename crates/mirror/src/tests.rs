@@ -11,9 +11,9 @@ use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
 use uuid::Uuid;
 
 use crate::copy::{Failure, Position, Rejection, on_gap, on_last_batch, on_out_of_range, on_records, position_after};
-use crate::promotion::{Offsets, check_source, pending};
+use crate::promotion::{Obstacles, Offsets};
 use crate::summary::Summary;
-use crate::{Comparison, Difference, FetchSession, Progress};
+use crate::{Comparison, Difference, FetchSession, Progress, is_purged_by_streams};
 
 const AT_10: Position = Position {
     start: Offset(0),
@@ -97,12 +97,12 @@ fn a_replaced_last_batch_is_noticed_without_a_new_epoch() {
 fn a_batch_waits_for_a_local_epoch_above_its_own() {
     assert!(matches!(
         on_records(AT_10, &response(&[&in_epoch(13, 10, "a=1").bytes])),
-        Err(Rejection::Retry(_))
+        Err(Rejection::EpochTooLow(LeaderEpoch(13)))
     ));
 }
 
 #[test]
-fn old_message_formats_fail_the_partition_after_the_batches_before_them() {
+fn unconverted_old_messages_fail_the_partition_after_the_batches_before_them() {
     for magic in [0, 1] {
         let mut old = [0; 30];
         old[16] = magic as u8;
@@ -212,13 +212,44 @@ fn topic(lags: &[i64]) -> TopicStatus {
 #[test]
 fn a_promote_needs_a_still_source_and_every_record() {
     let ends = |ends: &[i64]| Offsets::from_iter((0..).zip(ends).map(|(index, end)| (("t".into(), index), *end)));
-    assert_eq!(check_source(&ends(&[5]), &ends(&[5]), &ends(&[5])), Ok(()));
-    for (now, stable) in [(ends(&[6]), ends(&[6])), (ends(&[5]), ends(&[4])), (ends(&[5, 0]), ends(&[5, 0]))] {
-        assert!(check_source(&ends(&[5]), &now, &stable).is_err());
+    let check = |now: &[i64], stable: &[i64]| {
+        let mut obstacles = Obstacles::of_copy(&[topic(&[0])], &ends(&[5]));
+        obstacles.check_source(&ends(&[5]), &ends(now), &ends(stable));
+        obstacles
+    };
+    assert!(check(&[5], &[5]).is_empty());
+    for obstacles in [check(&[6], &[6]), check(&[5], &[4]), check(&[5, 0], &[5, 0])] {
+        assert_eq!(obstacles.blocking.len(), 1);
     }
-    assert_eq!(pending(&[topic(&[0])], &ends(&[5])), Ok(None));
     for (lag, source) in [(-1, ends(&[5])), (0, ends(&[6])), (0, ends(&[5, 0]))] {
-        assert!(pending(&[topic(&[lag])], &source).unwrap().is_some());
+        assert_eq!(Obstacles::of_copy(&[topic(&[lag])], &source).pending.len(), 1);
+    }
+}
+
+#[test]
+fn the_topics_of_foreign_key_joins_count_as_repartition_topics() {
+    for name in [
+        "a-x-repartition",
+        "a-x-subscription-response-topic",
+        "a-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic",
+    ] {
+        assert!(is_purged_by_streams(name), "{name}");
+    }
+    for name in ["orders-topic", "a-x-subscription-store-changelog", "a-subscription-response"] {
+        assert!(!is_purged_by_streams(name), "{name}");
+    }
+}
+
+#[test]
+fn a_batch_without_an_epoch_equals_its_copy_that_has_one() {
+    let ours = at(9, "a=1");
+    for (theirs, is_equal) in [
+        (in_epoch(-1, 9, "a=1"), true),
+        (in_epoch(-1, 9, "a=2"), false),
+        (in_epoch(2, 9, "a=1"), false),
+    ] {
+        assert_eq!(compare(false, &[&ours], &[&theirs]).is_ok(), is_equal);
+        assert_eq!(on_last_batch(AT_10, &ours.header, &response(&[&theirs.bytes])).is_ok(), is_equal);
     }
 }
 

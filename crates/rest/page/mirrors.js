@@ -1,4 +1,4 @@
-// Mirrored topics with their lag, and the errors of their mirrors.
+// Mirrored topics with their lag, and the errors and risks of their mirrors.
 
 import { call, liveTable } from "./api.js";
 import { badge, h, heading, notice, replace, topicLink } from "./dom.js";
@@ -6,7 +6,8 @@ import { count, duration, visible } from "./format.js";
 import { numbers, table } from "./table.js";
 
 /** @typedef {{topic: string, state: string, partition_count: number, lag: number | null, lag_ms: number | null, percent: number | null}} Topic */
-/** @typedef {{name: string, source: string, problems: string[], warnings: string[], topics: Topic[]}} Mirror */
+/** @typedef {{risk: string, message: string}} Risk */
+/** @typedef {{name: string, source: string, problems: string[], risks: Risk[], warnings: string[], topics: Topic[]}} Mirror */
 /** @typedef {Topic & {mirror: Mirror}} Row */
 
 /** @type {Record<string, string>} */
@@ -17,11 +18,12 @@ const span = (ms) => (ms === null ? "–" : duration(ms));
 /** @param {number | null} share */
 const percent = (share) => (share === null ? "–" : `${share}%`);
 /** @param {Row} row */
-const lag = (row) => (row.lag === null && !["promoted", "failed-over"].includes(row.state) ? "unknown" : count(row.lag));
+const lag = (row) => (row.lag === null && !["promoted", "failed-over", "drill"].includes(row.state) ? "unknown" : count(row.lag));
 
 /** @param {Mirror} mirror */
 const messages = (mirror) => [
   ...mirror.problems.map((text) => notice("bad", `${mirror.name}: ${visible(text)}`)),
+  ...mirror.risks.map((it) => notice("", `${mirror.name}: Risk (${it.risk}): ${visible(it.message)}`)),
   ...mirror.warnings.map((text) => notice("", `${mirror.name}: ${visible(text)}`)),
 ];
 

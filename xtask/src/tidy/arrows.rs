@@ -37,6 +37,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-mirror-runtime",
         &[
+            "dohle-adopt-logs",
             "dohle-backup",
             "dohle-client-core",
             "dohle-controller-client",

@@ -41,7 +41,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             .filter(|topic| topic.topic_id.is_nil())
             .filter_map(|topic| topic.name.as_deref());
         let missing = by_name.filter(|name| image.topic(name).is_none());
-        let (missing, refused): (Vec<&str>, Vec<&str>) = missing.partition(|name| may_create(broker, ctx, name));
+        let (mut missing, refused): (Vec<&str>, Vec<&str>) = missing.partition(|name| may_create(broker, ctx, name));
+        if !missing.is_empty() {
+            missing = broker.mirrors.without_source_topics(missing).await;
+        }
         create_errors = auto_create::create(&broker.controller, ctx, &missing).await;
         create_errors.extend(
             refused

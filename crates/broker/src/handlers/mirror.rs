@@ -18,11 +18,20 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         mirror::PROMOTE => Some("promote"),
         mirror::FAILOVER => Some("failover"),
         mirror::DELETE => Some("delete"),
+        mirror::ADD => Some("add"),
+        mirror::REMOVE => Some("remove"),
+        mirror::START_DRILL => Some("drill"),
+        mirror::UNDO_DRILL => Some("undo of the drill"),
         _ => None,
     };
     if let Some(verb) = verb {
         // Beforehand, because a switch goes on even if its request times out.
-        let topics = request.topics.as_ref().map_or("all topics".to_owned(), |topics| topics.join(", "));
+        let settings = &request.settings;
+        let topics = match request.operation {
+            mirror::ADD => format!("topics {:?} and groups {:?}", settings.topics, settings.groups),
+            mirror::REMOVE => format!("topics {:?} and groups {:?}", settings.excluded_topics, settings.excluded_groups),
+            _ => request.topics.as_ref().map_or("all topics".to_owned(), |topics| topics.join(", ")),
+        };
         audit::done(
             ctx,
             0,
@@ -40,6 +49,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
                 .retain(|topic| authorizer.sees_listed(Operation::Describe, ResourceType::Topic, &topic.name));
             // They name topics and groups.
             mirror.warnings.clear();
+            mirror.risks.dedup_by(|one, other| one.kind == other.kind);
+            for risk in &mut mirror.risks {
+                risk.topic.clear();
+                risk.message = "The details need Alter permission on the cluster.".to_owned();
+            }
             mirror.errors.truncate(1);
             mirror
                 .errors

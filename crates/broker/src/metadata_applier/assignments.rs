@@ -111,6 +111,15 @@ impl<'a> Assignments<'a> {
             (log.mirrored, log.delete, log.retention_ms, log.retention_bytes) = (true, true, -1, -1);
             return settings;
         }
+        if self.image.mirrors().topic(topic).is_some_and(|it| it.is_drill) {
+            const CENTURY_MS: i64 = 100 * 365 * 24 * 60 * 60 * 1000;
+            let mut settings = self.resolve(topic);
+            // Truncation undoes a drill only if no copied record was deleted or compacted away meanwhile.
+            let log = Arc::make_mut(&mut settings.log);
+            (log.retention_ms, log.retention_bytes) = (-1, -1);
+            (log.min_compaction_lag_ms, log.max_compaction_lag_ms) = (CENTURY_MS, i64::MAX);
+            return settings;
+        }
         if topic == CONSUMER_OFFSETS {
             let mut settings = self.resolve(topic);
             let lag_ms = offsets_compaction::lag_ms(self.config, &TopicConfig::resolve(overrides, self.view));

@@ -15,7 +15,7 @@ use dohle_protocol::messages::mirror::{self, MirrorRequest};
 
 use crate::arguments::run_tool;
 use crate::connect::block_on;
-use args::{Action, Create, MirrorArgs};
+use args::{Action, Create, Filters, MirrorArgs, Resume};
 pub(crate) use report::headline;
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -31,12 +31,15 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     })
 }
 
-fn request(action: &Action) -> Result<MirrorRequest> {
-    let of = |operation, name: &str| MirrorRequest {
+fn of(operation: i8, name: &str) -> MirrorRequest {
+    MirrorRequest {
         operation,
         name: name.to_owned(),
         ..Default::default()
-    };
+    }
+}
+
+fn request(action: &Action) -> Result<MirrorRequest> {
     Ok(match action {
         Action::Create(create) => MirrorRequest {
             settings: settings(create),
@@ -49,31 +52,43 @@ fn request(action: &Action) -> Result<MirrorRequest> {
         Action::List(_) => MirrorRequest::default(),
         Action::Describe { name, .. } => of(mirror::DESCRIBE, name.as_deref().unwrap_or_default()),
         Action::Pause(target) => of(mirror::PAUSE, &target.name),
-        Action::Resume(resume) => MirrorRequest {
-            settings: MirrorSettings {
-                source: resume.source.clone().unwrap_or_default(),
-                excluded_topics: resume.exclude_topics.iter().flat_map(|list| split_patterns(list)).collect(),
-                excluded_groups: resume.exclude_groups.iter().flat_map(|list| split_patterns(list)).collect(),
-                ..Default::default()
-            },
-            source_config: resume.source_config.as_deref().map(read_source_config).transpose()?,
-            throttle: resume.throttle.unwrap_or(-1),
-            accepts_loss: resume.skip_holes,
-            ..of(mirror::RESUME, &resume.target.name)
+        Action::Resume(resume) => resume_request(resume)?,
+        Action::Add(filters) => add_request(filters),
+        Action::Remove { filters, delete_topics } => MirrorRequest {
+            settings: exclusions(&filters.topics, &filters.groups),
+            accepts_loss: *delete_topics,
+            ..of(mirror::REMOVE, &filters.name)
         },
         // It takes as long as reading the topics does.
-        Action::Verify(target) => MirrorRequest {
+        Action::Verify { target, .. } => MirrorRequest {
             timeout_ms: i32::MAX,
             ..of(mirror::VERIFY, &target.name)
         },
-        Action::Promote { target, quiet_ms, timeout } => MirrorRequest {
+        Action::Promote {
+            target,
+            dry_run,
+            risks,
+            quiet_ms,
+            timeout,
+        } => MirrorRequest {
+            accepted_risks: risks.accept.clone(),
             quiet_ms: *quiet_ms,
             timeout_ms: timeout.timeout_ms.saturating_add(*quiet_ms),
-            ..of(mirror::PROMOTE, &target.name)
+            ..of(if *dry_run { mirror::CHECK_PROMOTE } else { mirror::PROMOTE }, &target.name)
         },
         Action::Failover { target, timeout } => MirrorRequest {
             timeout_ms: timeout.timeout_ms,
             ..of(mirror::FAILOVER, &target.name)
+        },
+        Action::Drill {
+            target,
+            undo,
+            allow_tiered,
+            timeout,
+        } => MirrorRequest {
+            accepts_loss: *allow_tiered,
+            timeout_ms: timeout.timeout_ms,
+            ..of(if *undo { mirror::UNDO_DRILL } else { mirror::START_DRILL }, &target.name)
         },
         Action::Delete { name, delete_topics, .. } => MirrorRequest {
             accepts_loss: *delete_topics,
@@ -82,20 +97,57 @@ fn request(action: &Action) -> Result<MirrorRequest> {
     })
 }
 
+fn resume_request(resume: &Resume) -> Result<MirrorRequest> {
+    Ok(MirrorRequest {
+        settings: MirrorSettings {
+            source: resume.source.clone().unwrap_or_default(),
+            ..exclusions(&resume.exclude_topics, &resume.exclude_groups)
+        },
+        source_config: resume.source_config.as_deref().map(read_source_config).transpose()?,
+        throttle: resume.throttle.unwrap_or(-1),
+        accepts_loss: resume.skip_holes,
+        ..of(mirror::RESUME, &resume.target.name)
+    })
+}
+
+fn add_request(filters: &Filters) -> MirrorRequest {
+    MirrorRequest {
+        settings: MirrorSettings {
+            topics: patterns(&filters.topics),
+            groups: patterns(&filters.groups),
+            ..Default::default()
+        },
+        ..of(mirror::ADD, &filters.name)
+    }
+}
+
+fn exclusions(topics: &[String], groups: &[String]) -> MirrorSettings {
+    MirrorSettings {
+        excluded_topics: patterns(topics),
+        excluded_groups: patterns(groups),
+        ..Default::default()
+    }
+}
+
 fn settings(create: &Create) -> MirrorSettings {
     MirrorSettings {
         source: create.source.clone(),
-        topics: create.topics.iter().flat_map(|list| split_patterns(list)).collect(),
-        excluded_topics: create.exclude_topics.iter().flat_map(|list| split_patterns(list)).collect(),
-        groups: create.groups.iter().flat_map(|list| split_patterns(list)).collect(),
-        excluded_groups: create.exclude_groups.iter().flat_map(|list| split_patterns(list)).collect(),
+        topics: patterns(&create.topics),
+        excluded_topics: patterns(&create.exclude_topics),
+        groups: patterns(&create.groups),
+        excluded_groups: patterns(&create.exclude_groups),
         copies_acls: !create.no_acls,
+        copies_quotas: !create.no_quotas,
         replication_factor: create.replication_factor.unwrap_or(-1),
         topic_config: create.topic_config.clone(),
         throttle: create.throttle,
         sync_interval_ms: create.sync_interval_ms,
         ..Default::default()
     }
+}
+
+fn patterns(lists: &[String]) -> Vec<String> {
+    lists.iter().flat_map(|list| split_patterns(list)).collect()
 }
 
 /// Splits at the commas that are not within brackets, as the one in `a{1,2}` is.

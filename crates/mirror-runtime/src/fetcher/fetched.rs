@@ -6,7 +6,7 @@ use anyhow::Result;
 use dohle_mirror::FetchSession;
 use dohle_mirror::copy::{self, Position, Rejection};
 use dohle_protocol::batch::BatchHeader;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchPartition, PartitionData};
 use dohle_replica::ProduceWait;
 use dohle_service::clock;
@@ -15,14 +15,21 @@ use dohle_storage::ReadRequest;
 use crate::limits;
 use crate::partition::{Lease, Partition, local_error};
 
+/// What the next fetch of a partition is for.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Phase {
+    /// The source has to show the same batch as the last one of the log.
+    Confirming(BatchHeader),
+    /// The source's high watermark is below the last batch. Only a fetch from the end shows whether its log is that short too.
+    AheadOfSource,
+    Copying,
+}
+
 pub(super) struct Fetched {
     pub(super) lease: Lease,
     pub(super) position: Position,
-    /// The last batch of the log, until the source has shown the same.
-    pub(super) unconfirmed: Option<BatchHeader>,
-    /// The source's high watermark is below that batch. Only a fetch from the end shows whether its log is that short too.
-    pub(super) is_ahead: bool,
-    /// In the latest response that had this partition.
+    pub(super) phase: Phase,
+    /// The source's high watermark in the latest response that had this partition.
     pub(super) source_end: Option<i64>,
     /// The offset in the prefetch, at which the log must end after the current append.
     pub(super) prefetch_offset: Option<Offset>,
@@ -36,13 +43,18 @@ pub(super) fn reject(lease: &Lease, rejection: Rejection) {
     lease.update(|state| match rejection {
         Rejection::Fail(failure) => lease.partition.fail(state, &failure),
         Rejection::Retry(reason) => state.error = Some(reason),
+        Rejection::EpochTooLow(epoch) => {
+            state.fetched_epoch = Some(epoch);
+            state.error = Some(format!("waiting for a leader epoch above the source's {epoch}"));
+        }
         Rejection::OutOfRange => {}
     });
 }
 
 /// Restarts the log at `start` if it ends before, and reads its last batch if that is on the local disk. Blocks.
 pub(super) fn prepare(partition: &Partition, start: Offset) -> Result<(Position, Option<BatchHeader>)> {
-    let (end, replica) = (partition.position()?.end, &partition.replica);
+    let end = partition.position()?.end;
+    let replica = &partition.replica;
     let stored = partition.state.lock().stored.clone();
     let start = start.max(Offset(stored.start_offset.max(stored.restart_offset)));
     if start > end {
@@ -50,7 +62,8 @@ pub(super) fn prepare(partition: &Partition, start: Offset) -> Result<(Position,
         // Tiered records are still there.
         partition.state.lock().source_start = Some(start).filter(|_| replica.is_tiered());
     }
-    let (position, log) = (partition.position()?, replica.inspect(|log| log.read_view()));
+    let position = partition.position()?;
+    let log = replica.inspect(|log| log.read_view());
     if position.end <= log.log_start_offset() {
         return Ok((position, None));
     }
@@ -70,16 +83,19 @@ pub(super) fn prepare(partition: &Partition, start: Offset) -> Result<(Position,
 
 impl Fetched {
     pub(super) fn ask(&self, session: &mut FetchSession, position: Position) {
-        let (key, route) = (&self.lease.partition.key, self.lease.route);
-        let (offset, bytes) = match &self.unconfirmed {
-            Some(last) if !self.is_ahead => (last.last_offset(), last.size_in_bytes()),
+        let key = &self.lease.partition.key;
+        let route = self.lease.route;
+        let (offset, bytes) = match self.phase {
+            Phase::Confirming(last) => (last.last_offset(), last.size_in_bytes()),
             _ => (position.end, *limits::FETCH_BYTES.end()),
         };
+        let is_unknown = self.lease.partition.state.lock().unknown_epoch == Some(position.last_epoch);
+        let last_epoch = if is_unknown { LeaderEpoch::NONE } else { position.last_epoch };
         let wanted = FetchPartition {
             partition: key.1,
             current_leader_epoch: route.leader_epoch,
             fetch_offset: offset.0,
-            last_fetched_epoch: position.last_epoch.0,
+            last_fetched_epoch: last_epoch.0,
             partition_max_bytes: i32::try_from(bytes).unwrap_or(i32::MAX),
             ..Default::default()
         };
@@ -88,7 +104,8 @@ impl Fetched {
 
     /// The source holds `start..end`, and has refused the fetch offset.
     pub(super) fn restart_offset(&self, start: Offset, end: Offset, is_purged: bool) -> Result<Offset, Rejection> {
-        let (partition, position) = (&self.lease.partition, self.position);
+        let partition = &self.lease.partition;
+        let position = self.position;
         let mut state = partition.state.lock();
         state.progress.advance(partition.log().map_or(-1, |log| log.high_watermark.0));
         let is_first_copy = state.wanted.synced_ms < 0 && state.progress.synced_ms().is_none();
@@ -96,9 +113,14 @@ impl Fetched {
         // A first copy begins in the segment that the source deletes next.
         let is_overtaken = is_first_copy && self.source_end.is_some() && state.stored.rewind_offset < 0;
         let is_accepted = state.stored.skips_hole && state.stored.end_offset == position.end.0;
+        if position.last_epoch == LeaderEpoch(0) && (start..=end).contains(&position.end) {
+            // Kafka keeps no epochs for a topic in an old format, and refuses a fetch that names one.
+            state.unknown_epoch = Some(position.last_epoch);
+        }
         let start = copy::on_out_of_range(position, start, end, is_new || is_purged || is_overtaken || is_accepted)?;
         if !is_new && !is_purged {
-            let (mirror, from) = (&partition.topic.mirror, position.end);
+            let mirror = &partition.topic.mirror;
+            let from = position.end;
             tracing::warn!("mirror {mirror}: {partition} drops its records, and skips from offset {from} to {start}");
             state.wanted.has_skipped = true;
         }
@@ -108,26 +130,31 @@ impl Fetched {
 
     /// Returns whether the response shows that the partition has everything. One that is behind is healthy only after a fetch from its end.
     fn confirm(&mut self, data: &PartitionData) -> Result<bool, Rejection> {
-        let Some(last) = self.unconfirmed.as_ref().filter(|_| !self.is_ahead) else {
+        let Phase::Confirming(last) = self.phase else {
             copy::on_records(self.position, data)?;
             return Err(retry("the source's high watermark was behind this copy"));
         };
-        match copy::on_last_batch(self.position, last, data) {
-            Ok(is_confirmed) => self.unconfirmed.take_if(|_| is_confirmed),
-            Err(behind @ Rejection::Retry(_)) if data.error_code == 0 && data.high_watermark < self.position.end.0 => {
-                self.is_ahead = true;
+        let has_offsets = data.error_code == 0;
+        match copy::on_last_batch(self.position, &last, data) {
+            Ok(false) => {}
+            Ok(true) => {
+                self.phase = Phase::Copying;
+                self.lease.update(|state| state.is_confirmed = has_offsets);
+            }
+            Err(behind @ Rejection::Retry(_)) if has_offsets && data.high_watermark < self.position.end.0 => {
+                self.phase = Phase::AheadOfSource;
                 reject(&self.lease, behind);
-                return Ok(false);
             }
             Err(rejection) => return Err(rejection),
-        };
-        Ok(self.unconfirmed.is_none() && data.error_code == 0 && data.high_watermark == self.position.end.0)
+        }
+        Ok(self.phase == Phase::Copying && has_offsets && data.high_watermark == self.position.end.0)
     }
 
     /// Returns the bytes that were appended.
     pub(super) async fn apply(&mut self, data: &PartitionData, asked_ms: i64, replication: &Arc<ProduceWait>) -> Result<usize, Rejection> {
-        let (partition, mut append) = (Arc::clone(&self.lease.partition), copy::Append::default());
-        if self.unconfirmed.is_some() {
+        let partition = Arc::clone(&self.lease.partition);
+        let mut append = copy::Append::default();
+        if self.phase != Phase::Copying {
             if !self.confirm(data)? {
                 return Ok(0);
             }
@@ -171,7 +198,9 @@ impl Fetched {
         self.lease.update(|state| {
             let floor = self.position.start.max(Offset(state.stored.keeps_below));
             state.source_start = Some(Offset(data.log_start_offset)).filter(|start| *start > floor);
-            (state.error, state.retries) = (None, 0);
+            state.is_confirmed = true;
+            state.error = None;
+            state.retries = 0;
         });
         partition.follow_log_start();
         Ok(bytes)

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand, value_parser};
+use dohle_mirror::Risk;
 use dohle_protocol::messages::alter_mirror::Setting;
 
 use crate::connect::ServerArgs;
@@ -24,7 +26,7 @@ pub(super) enum Action {
     Create(Box<Create>),
     /// List the mirrors with their lag
     List(Common),
-    /// Show the state, lag and errors of each partition
+    /// Show the state, lag and errors of each partition, and the risks of a switch
     Describe {
         /// The mirror; all by default
         name: Option<String>,
@@ -34,16 +36,36 @@ pub(super) enum Action {
         #[command(flatten)]
         common: Common,
     },
+    /// Copy more topics or groups, or copy a topic again that was promoted and then deleted here
+    Add(Filters),
+    /// Leave topics or groups out from now on
+    Remove {
+        #[command(flatten)]
+        filters: Filters,
+        /// Also delete the read-only copies of these topics
+        #[arg(long)]
+        delete_topics: bool,
+    },
     /// Stop copying for now; the topics stay read-only
     Pause(Target),
     /// Continue copying, retry failed partitions, or change the connection
     Resume(Resume),
     /// Read both sides and compare them; exit status 1 unless they are equal
-    Verify(Target),
+    Verify {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        risks: Risks,
+    },
     /// Make topics writable without losing a record; their producers must have stopped
     Promote {
         #[command(flatten)]
         target: Target,
+        /// Only list what would be left behind; exit status 1 if the promote would be refused
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        risks: Risks,
         /// Refuse if the source is written within this time
         #[arg(long, value_name = "MS", default_value_t = 5000, value_parser = value_parser!(i32).range(0..))]
         quiet_ms: i32,
@@ -54,6 +76,19 @@ pub(super) enum Action {
     Failover {
         #[command(flatten)]
         target: Target,
+        #[command(flatten)]
+        timeout: Timeout,
+    },
+    /// Rehearse a failover: make topics writable until --undo
+    Drill {
+        #[command(flatten)]
+        target: Target,
+        /// Discard what was written and committed since the drill began, and resume copying
+        #[arg(long)]
+        undo: bool,
+        /// Include tiered topics, which --undo may have to copy anew
+        #[arg(long, conflicts_with = "undo")]
+        allow_tiered: bool,
         #[command(flatten)]
         timeout: Timeout,
     },
@@ -75,9 +110,11 @@ impl Action {
         match self {
             Action::Create(create) => (&create.common, &[]),
             Action::List(common) | Action::Delete { common, .. } => (common, &[]),
+            Action::Add(filters) | Action::Remove { filters, .. } => (&filters.common, &[]),
             Action::Describe { common, topics, .. } => (common, topics),
             Action::Pause(target)
-            | Action::Verify(target)
+            | Action::Verify { target, .. }
+            | Action::Drill { target, .. }
             | Action::Resume(Resume { target, .. })
             | Action::Promote { target, .. }
             | Action::Failover { target, .. } => (&target.common, &target.topics),
@@ -103,6 +140,27 @@ pub(super) struct Target {
     topics: Vec<String>,
     #[command(flatten)]
     common: Common,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Filters {
+    /// The mirror
+    pub(super) name: String,
+    /// Regular expressions for topics
+    #[arg(long, visible_alias = "topic", value_name = "PATTERN,...", required_unless_present = "groups")]
+    pub(super) topics: Vec<String>,
+    /// Regular expressions for groups
+    #[arg(long, value_name = "PATTERN,...")]
+    pub(super) groups: Vec<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Risks {
+    /// Succeed despite these kinds of risks
+    #[arg(long, value_name = "RISK,...", value_delimiter = ',', value_parser = PossibleValuesParser::new(Risk::ALL.map(Risk::name)))]
+    pub(super) accept: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -137,6 +195,9 @@ pub(super) struct Create {
     /// Do not copy ACLs
     #[arg(long)]
     pub(super) no_acls: bool,
+    /// Do not copy client quotas
+    #[arg(long)]
+    pub(super) no_quotas: bool,
     /// Leave out older records, except in compacted topics
     #[arg(long, value_name = "YYYY-MM-DDThh:mm:ss.sss", value_parser = parse_datetime_ms, conflicts_with = "failback")]
     pub(super) start_time: Option<i64>,

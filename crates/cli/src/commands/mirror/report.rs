@@ -4,6 +4,8 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use dohle_mirror::Risk;
+use dohle_mirror::completeness::unaccepted;
 use dohle_mirror::summary::{self, Condition, Summary};
 use dohle_protocol::messages::mirror::{MirrorStatus, PartitionStatus, TopicStatus};
 use serde_json::Value;
@@ -16,10 +18,7 @@ use crate::time_text::span_text;
 type Partitions<'a> = [(&'a TopicStatus, &'a PartitionStatus)];
 
 pub(super) fn print(action: &Action, mirrors: &[MirrorStatus]) -> Result<ExitCode> {
-    let (format, partitions) = (
-        action.common().0.format,
-        Vec::from_iter(mirrors.iter().flat_map(summary::partitions)),
-    );
+    let format = action.common().0.format;
     match action {
         Action::List(_) => list(mirrors, format)?,
         _ if format == Format::Json => line(&Value::from_iter(mirrors.iter().map(|it| summary::to_json(it, true))).to_string())?,
@@ -27,14 +26,25 @@ pub(super) fn print(action: &Action, mirrors: &[MirrorStatus]) -> Result<ExitCod
         Action::Describe { .. } if mirrors.is_empty() => progress(&[])?,
         _ => mirrors.iter().try_for_each(|mirror| text(action, mirror))?,
     }
-    let has_failed = match action {
-        Action::Verify(_) => partitions.iter().any(|(_, it)| it.verified_records < 0),
-        Action::Promote { .. } => partitions
-            .iter()
-            .any(|(topic, it)| Condition::of(topic, it) == Condition::Promoted && has_loss(it)),
-        _ => false,
-    };
+    let has_failed = mirrors.iter().any(|mirror| has_failed(action, mirror));
     Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn has_failed(action: &Action, mirror: &MirrorStatus) -> bool {
+    let is_refused = |accepted: &[String]| !mirror.errors.is_empty() || !unaccepted(&mirror.risks, accepted).is_empty();
+    let mut partitions = summary::partitions(mirror);
+    match action {
+        Action::Verify { risks, .. } => {
+            is_refused(&risks.accept) || partitions.any(|(_, it)| it.verified_records < 0 && !it.is_deleted_at_source)
+        }
+        Action::Promote { dry_run: true, risks, .. } => is_refused(&risks.accept),
+        Action::Promote { risks, .. } => {
+            let is_accepted = risks.accept.iter().any(|kind| kind == Risk::Records.name());
+            !is_accepted && partitions.any(|(topic, it)| Condition::of(topic, it) == Condition::Promoted && has_loss(it))
+        }
+        Action::Add(_) | Action::Drill { undo: true, .. } => !mirror.errors.is_empty(),
+        _ => false,
+    }
 }
 
 fn line(text: &str) -> Result<()> {
@@ -64,6 +74,9 @@ pub(crate) fn headline(mirror: &MirrorStatus) -> String {
         let time = sum.lag_ms.filter(|ms| *ms >= 1000).map(|ms| format!(", {} behind", span_text(ms)));
         text = format!("{text}; lag: {lag}{}", time.unwrap_or_default());
     }
+    if !mirror.risks.is_empty() {
+        text = format!("{text}; risks: {}", unaccepted(&mirror.risks, &[]).join(", "));
+    }
     text
 }
 
@@ -72,13 +85,22 @@ fn text(action: &Action, mirror: &MirrorStatus) -> Result<()> {
     let scope = format!("topics: {}, partitions: {}", mirror.topics.len(), partitions.len());
     let mut problems = mirror.errors.clone();
     match action {
-        Action::Create(_) => line(&format!(
+        Action::Create(_) | Action::Add(_) => line(&format!(
             "Mirror {name} is copying ({scope}). dohle mirror describe shows its progress."
         ))?,
         Action::Pause(_) => line(&format!("Paused mirror {name} ({scope})."))?,
         Action::Resume(_) => line(&format!("Resumed mirror {name} ({scope})."))?,
-        Action::Verify(_) => verified(&partitions)?,
-        Action::Promote { .. } | Action::Failover { .. } => switched(&partitions, &scope)?,
+        Action::Remove { .. } => line(&format!("Changed the filters of mirror {name} ({scope})."))?,
+        Action::Verify { .. } => verified(&partitions)?,
+        Action::Promote { dry_run: true, .. } => line(&headline(mirror))?,
+        Action::Promote { .. } | Action::Failover { .. } => switched(mirror, &partitions, &scope)?,
+        Action::Drill { undo: false, .. } => line(&format!(
+            "The drill has begun, and the topics accept writes ({scope}). dohle mirror drill --undo discards those writes."
+        ))?,
+        Action::Drill { .. } if problems.is_empty() => {
+            line(&format!("The drill is undone, and mirror {name} is copying again ({scope})."))?
+        }
+        Action::Drill { .. } => line("The drill is undone only in part.")?,
         _ => {
             line(&headline(mirror))?;
             progress(&partitions)?;
@@ -89,8 +111,28 @@ fn text(action: &Action, mirror: &MirrorStatus) -> Result<()> {
     let messages = problems
         .iter()
         .map(|it| format!("Error: {it}"))
+        .chain(mirror.risks.iter().map(|it| format!("Risk ({}): {}", it.kind, it.message)))
         .chain(mirror.warnings.iter().map(|it| format!("Warning: {it}")));
-    messages.chain(notes).try_for_each(|message| line(&plain(&message)))
+    messages.chain(notes).try_for_each(|message| line(&plain(&message)))?;
+    match action {
+        Action::Promote { dry_run: true, risks, .. } => dry_run_outcome(mirror, &risks.accept),
+        _ => Ok(()),
+    }
+}
+
+fn dry_run_outcome(mirror: &MirrorStatus, accepted: &[String]) -> Result<()> {
+    line("Users, their passwords and transactional ids are never copied.")?;
+    let open = unaccepted(&mirror.risks, accepted);
+    if !mirror.errors.is_empty() {
+        line("A promote would be refused because of the errors above.")
+    } else if !open.is_empty() {
+        line(&format!(
+            "A promote would be refused. Remove the causes of the risks, or add --accept {}.",
+            open.join(",")
+        ))
+    } else {
+        line("A promote would succeed.")
+    }
 }
 
 fn notes(topic: &TopicStatus, PartitionStatus { stored, .. }: &PartitionStatus) -> Vec<String> {
@@ -160,6 +202,7 @@ fn verified(partitions: &Partitions<'_>) -> Result<()> {
         let result = match (&it.difference, records) {
             (Some(difference), _) => format!("DIFFERENT: {difference}"),
             (None, Some(_)) => "equal".to_owned(),
+            (None, None) if it.is_deleted_at_source => "deleted at the source".to_owned(),
             (None, None) => format!("NOT COMPARED: {error}"),
         };
         row![
@@ -179,12 +222,21 @@ fn verified(partitions: &Partitions<'_>) -> Result<()> {
     ))
 }
 
-fn switched(partitions: &Partitions<'_>, scope: &str) -> Result<()> {
+fn switched(mirror: &MirrorStatus, partitions: &Partitions<'_>, scope: &str) -> Result<()> {
     if partitions
         .iter()
         .all(|(topic, it)| Condition::of(topic, it) == Condition::Promoted && !has_loss(it))
     {
-        return line(&format!("Promoted with all records ({scope}). Start the clients on this cluster."));
+        let is_incomplete = mirror
+            .risks
+            .iter()
+            .any(|it| [Risk::Topics.name(), Risk::Records.name()].contains(&it.kind.as_str()));
+        let outcome = if is_incomplete {
+            "Promoted, but records may be missing"
+        } else {
+            "Promoted with all records"
+        };
+        return line(&format!("{outcome} ({scope}). Start the clients on this cluster."));
     }
     let rows = partitions.iter().map(|(topic, it)| {
         let (stored, lost) = (&it.stored, known(it.source_end).map(|end| (end - it.stored.end_offset).max(0)));

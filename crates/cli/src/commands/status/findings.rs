@@ -192,6 +192,11 @@ pub(super) static MIRROR_ERRORS: Kind = trouble(
     "Errors of mirrors",
     "dohle mirror describe {server}; see docs/operating/mirroring.md",
 );
+pub(super) static MIRROR_RISKS: Kind = notice(
+    "mirror_risks",
+    "What a switch to this cluster would lose, skip or repeat",
+    "dohle mirror describe {server}; see \"Risks\" in docs/operating/mirroring.md",
+);
 pub(super) static MIRROR_LAGS: Kind = notice(
     "mirror_lags",
     "Mirrored topics that are more than a minute behind",

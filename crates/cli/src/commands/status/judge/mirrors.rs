@@ -1,9 +1,9 @@
-//! Checks mirrors: errors, writes at the source after a promote, and lag.
+//! Checks mirrors: errors, writes at the source after a promote, risks, and lag.
 
 use dohle_mirror::summary::{self, Summary};
 use dohle_protocol::messages::mirror::MirrorStatus;
 
-use crate::commands::status::findings::{Findings, MIRROR_ERRORS, MIRROR_LAGS};
+use crate::commands::status::findings::{Findings, MIRROR_ERRORS, MIRROR_LAGS, MIRROR_RISKS};
 use crate::time_text::span_text;
 
 const LAG_NOTICED_MS: i64 = 60_000;
@@ -12,6 +12,9 @@ pub(super) fn judge(mirrors: &[MirrorStatus], findings: &mut Findings) {
     for mirror in mirrors {
         for problem in summary::problems(mirror) {
             findings.add(&MIRROR_ERRORS, || (mirror.name.clone(), problem));
+        }
+        for risk in &mirror.risks {
+            findings.add(&MIRROR_RISKS, || (mirror.name.clone(), format!("{}: {}", risk.kind, risk.message)));
         }
         for topic in &mirror.topics {
             let sum = Summary::of_topic(topic);

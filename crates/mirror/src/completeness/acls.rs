@@ -1,0 +1,64 @@
+//! Decides which of the source's ACLs can be copied, and compares them with those of this cluster.
+
+use std::collections::BTreeSet;
+
+use dohle_protocol::acl::{Acl, Permission};
+
+use super::some_names;
+use crate::{Findings, Risk};
+
+/// Removes the source's ACLs that `check` refuses, because they would not have the same effect here.
+///
+/// Fails if the rest could grant more than the source does: after a refused Deny, or after any refusal on a cluster that `is_open` for
+/// resources without ACLs. What remains in `source` then grants nothing beyond the `local` ACLs, and no new topic may be copied.
+pub fn keep_enforceable(
+    source: &mut BTreeSet<Acl>,
+    local: &BTreeSet<Acl>,
+    is_open: bool,
+    check: impl Fn(&Acl) -> Result<(), String>,
+    findings: &mut Findings,
+) -> Result<(), String> {
+    let mut outcome = Ok(());
+    source.retain(|acl| {
+        let Err(reason) = check(acl) else { return true };
+        let mut message = format!("The source's ACL {acl} cannot be copied: {reason}");
+        if is_open || acl.permission == Permission::Deny {
+            message.push_str(" No further topic or permission is copied until you replace it there.");
+            outcome = Err(message.clone());
+        }
+        findings.add_general_risk(Risk::Acls, message);
+        false
+    });
+    if outcome.is_err() {
+        source.retain(|acl| acl.permission == Permission::Deny || local.contains(acl));
+        if is_open {
+            // Without its last ACL, a resource would be open to everybody.
+            source.extend(local.iter().cloned());
+        }
+    }
+    outcome
+}
+
+/// `local` has this cluster's ACLs on the selected resources, or is `None` if it has no authorizer.
+pub fn compare(source: &BTreeSet<Acl>, local: Option<&BTreeSet<Acl>>, findings: &mut Findings) {
+    let Some(local) = local else {
+        let message = "The source enforces ACLs, but this cluster has no authorizer: every client here can use the copies.";
+        return findings.add_general_risk(Risk::Acls, message.to_owned());
+    };
+    if let Some(principals) = principals(source.difference(local)) {
+        findings.add_general_risk(
+            Risk::Acls,
+            format!("Some ACLs of the source are not in force here, for {principals}."),
+        );
+    }
+    if let Some(principals) = principals(local.difference(source)) {
+        findings
+            .warnings
+            .push(format!("ACLs that the source lacks stay in force here, for {principals}."));
+    }
+}
+
+fn principals<'a>(acls: impl Iterator<Item = &'a Acl>) -> Option<String> {
+    let names = Vec::from_iter(BTreeSet::from_iter(acls.map(|acl| acl.principal.as_str())));
+    (!names.is_empty()).then(|| some_names(&names))
+}
