@@ -552,6 +552,8 @@ def assert_resumes(site: Site, host: str, value: str) -> None:
 def mirroring(page: Page, site: Site) -> None:
     start_two_sites(site)
     site["two"].run(page["mirror create"], expect="lag: 0 records")
+    site["two"].run(page["mirror add"], expect="Changed the filters")
+    site["two"].run(page["--dry-run"], expect="A promote would succeed")
     site["two"].run(page["mirror verify"], expect="Promoted with all records")
     assert_resumes(site, "two", "second")
     site["two"].run(page["mirror delete"], expect="Deleted mirror")
@@ -563,6 +565,9 @@ def disaster_recovery(page: Page, site: Site) -> None:
     main, two = start_two_sites(site), site["two"]
     two.run(page["export MAIN"], expect="mirroring")
     two.run("dohle consumer-groups --bootstrap-server $STANDBY --describe --group g", expect=r"orders +0 +1 ")
+    two.run(page["mirror drill"], expect="The drill has begun")
+    assert_resumes(site, "two", "rehearsed")
+    two.run(page["--undo"], expect="The drill is undone, and")
     two.run("dohle mirror pause standby --bootstrap-server $STANDBY")
     assert_resumes(site, "one", "lost")
     main.stop(signal.SIGKILL)

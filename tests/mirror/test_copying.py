@@ -139,7 +139,8 @@ def test_the_offsets_of_a_group_that_has_moved_do_not_go_back(source: Node, targ
         member.commit(offsets=[TopicPartition("t", 0, 4)], asynchronous=False)
     target.restart_after_kill()
     commit(source.address, "staying", "t", 2)
-    assert "Group moved has consumed here" in mirror.text("promote")
+    assert "Group moved has consumed here" in mirror.text("promote", status=1)
+    mirror.text("promote", "--accept=groups")
     assert [committed_offsets(target.address, group, "t", 1) for group in ("moved", "staying")] == [{0: 4}, {0: 2}]
 
 
@@ -158,6 +159,12 @@ def test_a_tiered_backlog_is_copied_into_a_tiered_mirror(start: Callable[..., No
     assert mirror.partitions("verify")["t-0"]["verified_records"] == 25
     topic.delete_records(5)
     mirror.wait_for("t-0", start_offset=5)
+
+    assert "--allow-tiered" in mirror.text("drill", status=1)
+    mirror.text("drill", "--allow-tiered")
+    copy.write(range(100, 125))
+    copy.wait_until_tiered(30)
+    assert "Topic t is copied anew" in mirror.text("drill", "--undo")
     mirror.text("promote")
     copy.write([25])
     assert copy.read() == list(range(5, 26))
@@ -173,6 +180,22 @@ def test_schemas_follow_and_the_registry_is_read_only_until_a_promote(start: Cal
     assert "read-only while mirror m" in ours.call("POST", "/subjects/other/versions", numbered(2)).text
     mirror.text("promote")
     assert ours.register("other", numbered(2)) > first
+
+
+def test_the_id_of_a_lost_schema_is_not_issued_again_after_a_failover_or_a_failback(start: Callable[..., Node]) -> None:
+    urls = {name: f"http://127.0.0.1:{free_port()}" for name in "ab"}
+    source, target = (start(name, schema_registry_listeners=url) for name, url in urls.items())
+    main, standby = map(Registry, urls.values())
+    mirror, back = Mirror(source.address, target.address), Mirror(target.address, source.address, "back")
+    mirror.wait("a registry", lambda: main.json("PUT", "/mode/imported", {"mode": "IMPORT"}))
+    main.register("imported", numbered(1) | {"id": 700_000, "version": 1})
+    mirror.create().wait("the schema", lambda: standby.json("GET", "/subjects/imported/versions/1"))
+    mirror.text("pause")
+    lost = main.register("lost", numbered(2))
+    assert "Risk (schemas)" in mirror.text("failover")
+    back.create("--failback").text("promote")
+    assert main.register("new", numbered(3)) > lost
+    assert standby.register("new", numbered(3)) > lost
 
 
 def test_a_backlog_of_many_fetches_arrives_byte_for_byte(source: Node, target: Node, mirror: Mirror) -> None:

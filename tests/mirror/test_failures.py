@@ -54,7 +54,7 @@ def test_a_source_that_loses_and_rewrites_records_is_never_mixed_in(source: Node
 
 def test_a_deleted_or_recreated_topic_keeps_its_copy_until_that_is_deleted(source: Node, target: Node, mirror: Mirror) -> None:
     copy_two_topics(mirror).delete()
-    mirror.wait_for_problem("it was deleted")
+    mirror.wait_for("t-0", state="source-deleted")
     create_topic(source.address, "t", 2)
     send(source.address, "t", "x y z")
     assert_fails_alone(mirror, "recreated")

@@ -110,7 +110,7 @@ def test_all_replicas_have_the_same_bytes_after_leaders_are_killed_on_both_sides
         done.set()
         assert sender.flush(TIMEOUT_S) == 0
         if version < "3":
-            assert_old_formats_fail_alone(mirror)
+            assert_old_formats_are_converted(mirror)
         # One folder for the logs, which Kafka spreads over two.
         (survivor := tmp_path / "survivor").mkdir()
         for index in range(3):
@@ -118,10 +118,12 @@ def test_all_replicas_have_the_same_bytes_after_leaders_are_killed_on_both_sides
         assert_promotes(mirror, survivor, [member.data for member in cluster.running])
 
 
-def assert_old_formats_fail_alone(mirror: Mirror) -> None:
+def assert_old_formats_are_converted(mirror: Mirror) -> None:
     flags = ("--create", "--topic=old", "--replication-factor=2", "--config=message.format.version=0.10.2")
     dohle("topics", "--bootstrap-server", mirror.source, *flags)
-    send(mirror.source, "old", "a")
-    assert "message format 1" in mirror.wait_for("old-0", state="failed")["error"]
-    mirror.text("failover", "--topics=old")
-    dohle("topics", "--bootstrap-server", mirror.destination, "--delete", "--topic=old")
+    for count, codec in enumerate(("none", "gzip", "lz4"), 1):
+        send(producer(mirror.source, compression_type=codec), "old", f"{'a' * 200} b")
+        mirror.wait_for("old-0", end_offset=2 * count, lag=0)
+    assert read(mirror.destination, "old") == read(mirror.source, "old")
+    mirror.wait("equal records", lambda: mirror.text("verify", "--topics=old", "--accept=settings"))
+    mirror.text("remove", "--topics=old", "--delete-topics")

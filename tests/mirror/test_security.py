@@ -43,7 +43,7 @@ def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_tex
     assert "permission on topic t" in mirror.text("create", config, "--topics=t", "--no-acls", status=1)
     assert "permission on group *" in mirror.text("create", config, "--no-acls", status=1)
     guarded.allow("mirror", "--operation=Describe", "--topic=t", "--group=*")
-    for operation, resource in (("Read", "--topic=t"), ("DescribeConfigs", "--topic=t"), ("Describe", "--cluster")):
+    for operation, resource in (("Read", "--topic=t"), ("Describe", "--cluster")):
         assert f"needs {operation} permission" in mirror.text("create", config, status=1)
         guarded.allow("mirror", f"--operation={operation}", resource)
     guarded.allow("reader", "--operation=Read", "--topic=t")
@@ -54,7 +54,11 @@ def test_read_permissions_suffice_acls_follow_and_no_secret_is_kept_in_clear_tex
     def principals() -> set[str]:
         return set(re.findall(r"User:(\w+)", dohle(*acls, "--list").stdout))
 
-    mirror.create(config).text("delete", "--delete-topics")
+    assert "needs DescribeConfigs permission" in mirror.text("create", config, "--start-time=2100-01-01T00:00:00.000", status=1)
+    assert "needs DescribeConfigs permission" in mirror.create(config).text("promote", status=1)
+    guarded.allow("mirror", "--operation=DescribeConfigs", "--topic=t")
+    assert "Quotas are not copied" in mirror.text("promote", "--dry-run")
+    mirror.text("delete", "--delete-topics")
     assert principals() == {"local"}
     mirror.create(config)
     assert principals() == {"local", "mirror", "reader"}

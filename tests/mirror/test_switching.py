@@ -103,7 +103,8 @@ def test_a_failback_keeps_the_records_before_the_start_time(source: Node, target
     create_topic(source.address, "t")
     send(source.address, "t", "a b")
     commit(source.address, "g", "t", 1)
-    assert "Group g is behind --start-time" in mirror.create("--start-time=2100-01-01T00:00:00.000").text("promote")
+    assert "Group g is behind --start-time" in mirror.create("--start-time=2100-01-01T00:00:00.000").text("promote", status=1)
+    mirror.text("promote", "--accept=groups")
     assert committed_offsets(target.address, "g", "t", 1) == {0: 2}
     send(target.address, "t", "c")
     Mirror(target.address, source.address, "back").create("--failback").text("promote")

@@ -1,12 +1,17 @@
 //! A mirror named `m` between two clusters.
 
+mod completeness;
+mod drills;
+mod obstacles;
+
 use anyhow::ensure;
+use dohle_client::consumer::OffsetAndMetadata;
 use dohle_sim_nodes::Action::{Cut, Isolate, Leader, Node, Operate, ResetConnections, SlowNetwork, SwapAddresses};
 use dohle_sim_nodes::Client::{ClassicMember, Copier, OffsetCommitter, Producer, Replayer, Transactor};
 use dohle_sim_nodes::NodeFault::{Crash, Shutdown};
 use dohle_sim_nodes::Operation::{AddPartition, ElectLeaders, InstructBalancer};
 use dohle_sim_nodes::{
-    Cluster, MachineId, Simulation, Workload, WorkloadOptions, block_on, millis, secs, simulate, sleep, wait_for, wait_until,
+    Cluster, MachineId, Partition, Simulation, Workload, WorkloadOptions, block_on, millis, secs, simulate, sleep, wait_for, wait_until,
 };
 use dohle_storage::Disk;
 use serde_json::{Value, json};
@@ -40,6 +45,43 @@ fn wait_for_copy(target: &Cluster, topic: &str, fields: &Value) {
         );
         Ok(())
     });
+}
+
+const PROMOTE: &str = "mirror promote m --quiet-ms 0";
+const ALL_RECORDS: &str = "Promoted with all records";
+
+/// Two single nodes. The first has ten records in topic `t`, which the second has copied.
+fn mirrored_pair() -> (Cluster, Cluster, Partition) {
+    let source = Cluster::start(1);
+    let target = Cluster::start(1);
+    let original = source.topic("t").create();
+    original.write(0..10);
+    create_mirror(&source, &target, "");
+    wait_for_copy(&target, "t", &json!({"end_offset": 10, "lag": 0}));
+    (source, target, original)
+}
+
+/// Commits an offset in `t-0`.
+#[track_caller]
+fn commit(cluster: &Cluster, group: &str, offset: i64) {
+    let offsets = [(cluster.partition("t", 0).name(), OffsetAndMetadata::new(offset))].into();
+    let results = block_on(cluster.admin().alter_group_offsets(group, &offsets)).unwrap();
+    assert!(results.values().all(Result::is_ok), "{results:?}");
+}
+
+/// Sets the start offset of the share group `workers` in `t-0`.
+#[track_caller]
+fn set_share_offset(cluster: &Cluster, offset: i64) {
+    cluster
+        .dohle(&format!(
+            "share-groups --reset-offsets --group workers --topic t --to-offset {offset} --execute"
+        ))
+        .success();
+}
+
+fn share_offset(cluster: &Cluster) -> Option<i64> {
+    let groups = block_on(cluster.admin().list_share_group_offsets(&["workers".to_owned()])).ok()?;
+    groups.into_values().next()?.ok()?.into_values().next()?.ok()?.start_offset
 }
 
 /// The segments of a replica of `t-0`.

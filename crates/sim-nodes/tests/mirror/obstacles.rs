@@ -1,0 +1,127 @@
+//! Ordinary events at the source that must not block a move.
+
+use super::*;
+
+#[test]
+fn new_topics_follow_after_a_mirror_is_resumed_topic_by_topic() {
+    simulate(|| {
+        let (source, target, _) = mirrored_pair();
+        target.dohle("mirror pause m").success();
+        source.topic("new").create();
+        wait_until("the new topic is a risk", || {
+            target.dohle("mirror describe m").stdout.contains("topic new that are not here")
+        });
+        target.dohle("mirror resume m --topics t").success();
+        wait_for_copy(&target, "new", &json!({"lag": 0}));
+    });
+}
+
+#[test]
+fn a_topic_that_the_source_has_deleted_keeps_its_copy_and_blocks_nothing() {
+    simulate(|| {
+        let (source, target, _) = mirrored_pair();
+        source.dohle("topics --delete --topic t").success();
+        wait_for_copy(&target, "t", &json!({"state": "source-deleted", "lag": 0}));
+        assert_contains(&target.dohle("mirror verify m").success(), "deleted at the source");
+        assert_contains(&target.dohle(PROMOTE).success(), ALL_RECORDS);
+        assert_eq!(target.partition("t", 0).read().len(), 10);
+    });
+}
+
+#[test]
+fn a_topic_that_the_mirror_may_no_longer_describe_does_not_count_as_deleted() {
+    simulate(|| {
+        let source = Cluster::builder(1)
+            .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+            .set("allow.everyone.if.no.acl.found", "true")
+            .start();
+        let target = Cluster::start(1);
+        source.topic("t").create();
+        create_mirror(&source, &target, "--no-acls");
+        source
+            .dohle("acls --add --allow-principal User:other --operation Read --topic t")
+            .success();
+        wait_for_copy(&target, "t", &json!({"state": "stalled", "lag": null}));
+        assert_contains(&target.dohle(PROMOTE).failure(), "does not list topic t");
+    });
+}
+
+#[test]
+fn a_known_canary_is_left_out_and_any_other_topic_can_be_removed() {
+    simulate(|| {
+        let (source, target, _) = mirrored_pair();
+        source.topic("__amazon_msk_canary").create();
+        let producer = source.producer(&[("transactional.id", "probe")]);
+        producer.begin_transaction().unwrap();
+        source.topic("probe").create().write_with(&producer, ["ping"]).unwrap();
+        assert_contains(
+            &target.dohle(&format!("{PROMOTE} --dry-run")).failure(),
+            "probe-0 has an open transaction",
+        );
+
+        assert_contains(&target.dohle("mirror remove m --topics probe").failure(), "--delete-topics");
+        target.dohle("mirror remove m --topics pro.* --delete-topics").success();
+        assert_contains(&target.dohle("mirror add m --topics probe").failure(), "still excluded");
+        assert_contains(&target.dohle(PROMOTE).success(), "not selected: __amazon_msk_canary, probe");
+        assert_eq!(target.dohle("topics --list --exclude-internal").success().trim(), "t");
+    });
+}
+
+#[test]
+fn a_quota_is_no_outage_and_an_idle_topic_can_be_promoted_under_it() {
+    simulate(|| {
+        let (source, target, _) = mirrored_pair();
+        source
+            .dohle("configs --alter --entity-type clients --entity-name dohle-mirror-m --add-config consumer_byte_rate=1000")
+            .success();
+        source.topic("backlog").partitions(4).create();
+        for index in 0..8 {
+            source.partition("backlog", index % 4).write(["x".repeat(30_000)]);
+        }
+        for _ in 0..4 {
+            sleep(secs(4));
+            let mirror = &target.dohle("mirror describe m --format json").json()[0];
+            assert_eq!(mirror["problems"], json!([]));
+            assert_contains(&mirror["warnings"].to_string(), "The source throttles the mirror");
+        }
+        assert_contains(
+            &target.dohle(&format!("{PROMOTE} --topics t --timeout-ms 3000")).success(),
+            ALL_RECORDS,
+        );
+    });
+}
+
+#[test]
+fn the_purged_records_of_a_foreign_key_join_are_no_hole() {
+    simulate(|| {
+        let (source, target, _) = mirrored_pair();
+        let name = "shop-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic";
+        let original = source.topic(name).set("retention.ms", "-1").create();
+        original.write(0..5);
+        wait_for_copy(&target, name, &json!({"end_offset": 5}));
+        target.dohle("mirror pause m").success();
+        original.write(5..10);
+        original.delete_records(8);
+        target.dohle("mirror resume m").success();
+        wait_for_copy(&target, name, &json!({"start_offset": 8, "lag": 0}));
+    });
+}
+
+#[test]
+fn a_reader_creates_only_the_topics_that_the_source_lacks() {
+    simulate(|| {
+        let source = Cluster::start(1);
+        let target = Cluster::builder(1).set("auto.create.topics.enable", "true").start();
+        create_mirror(&source, &target, "");
+        target.dohle("mirror pause m").success();
+        source.topic("t").create().write(["copied"]);
+        let mut reader = target.consumer(&[("group.id", "reports")]);
+        reader.subscribe(["t", "local"]).unwrap();
+        wait_until("the reader has created a topic", || {
+            let _ = block_on(reader.poll(secs(1)));
+            target.dohle("topics --list").success().contains("local")
+        });
+        target.dohle("mirror resume m").success();
+        wait_for_copy(&target, "t", &json!({"end_offset": 1}));
+    });
+}
