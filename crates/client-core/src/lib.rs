@@ -5,6 +5,8 @@
 
 mod address;
 pub mod assignors;
+#[doc(hidden)]
+pub mod aws;
 pub mod cluster;
 pub mod cluster_metadata;
 pub mod config;

@@ -61,3 +61,20 @@ pub const NEXT_ATTEMPT_AFTER: Duration = Duration::from_millis(250);
 
 /// A connection for requests that take their time is closed when nobody has used it for so long.
 pub const SPARE_CONNECTION_IDLE_MAX: Duration = Duration::from_secs(5);
+
+pub(crate) const CREDENTIALS_FILE_BYTES_MAX: usize = 1024 * 1024;
+
+/// Temporary AWS keys are renewed this long before they expire.
+pub(crate) const AWS_RENEWAL_MARGIN_MS: i64 = 5 * 60_000;
+
+/// The least time between two reads of AWS keys from their source.
+pub(crate) const AWS_RENEWAL_INTERVAL_MS_MIN: i64 = 1_000;
+
+/// After a failed renewal, AWS keys that are still valid are used for this long before the next attempt.
+pub(crate) const AWS_RENEWAL_BACKOFF_MS: i64 = 30_000;
+
+/// The pauses between the attempts of one request for AWS keys.
+pub(crate) const AWS_RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(500)];
+
+/// Outside EC2 the metadata service does not respond. All attempts must fail before a connection's setup times out.
+pub(crate) const AWS_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,8 +6,13 @@ use dohle_kerberos::LOGIN_MODULE;
 
 const SETTING: &str = "sasl.jaas.config";
 
-/// The classes of Kafka that there are mechanisms for.
-const CLASSES: [&str; 3] = ["PlainLoginModule", "ScramLoginModule", "OAuthBearerLoginModule"];
+/// The classes that there are mechanisms for.
+const CLASSES: [&str; 4] = [
+    crate::aws::msk::LOGIN_MODULE,
+    "PlainLoginModule",
+    "ScramLoginModule",
+    "OAuthBearerLoginModule",
+];
 
 /// The login modules of a client or a listener; there may be none.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use dohle_auth::{ClientLogin, Mechanism};
 use dohle_tls::{ClientTls, TlsError, TlsSettings};
 
+use crate::aws::msk::{self, IamLogin};
 use crate::error::ClientError;
 use crate::http::Provider;
 use crate::kerberos::{KerberosLogin, SERVICE_NAME};
@@ -79,7 +80,7 @@ pub struct Security {
 #[derive(Debug, Clone)]
 pub enum LoginSource {
     Password(Arc<ClientLogin>),
-    /// OAUTHBEARER or GSSAPI.
+    /// OAUTHBEARER, GSSAPI or AWS_MSK_IAM.
     Token(Arc<TokenSource>),
 }
 
@@ -88,7 +89,7 @@ pub enum LoginSource {
 pub enum SecurityError {
     #[error(transparent)]
     Tls(#[from] TlsError),
-    #[error("sasl.mechanism must be one of {}, not {name}", Mechanism::ALL.map(Mechanism::name).join(", "))]
+    #[error("sasl.mechanism must be one of {}, AWS_MSK_IAM, not {name}", Mechanism::ALL.map(Mechanism::name).join(", "))]
     Mechanism { name: String },
     /// The message names the setting, or the file and its line.
     #[error("{0}")]
@@ -119,6 +120,9 @@ impl LoginSource {
     pub fn read(setting: &mut dyn FnMut(&str) -> Option<String>, sections: &[&str]) -> Result<LoginSource, SecurityError> {
         let configured = setting("sasl.mechanism");
         let name = configured.as_deref().unwrap_or("GSSAPI").to_owned();
+        if let Some(login) = read_iam(name.trim(), setting, sections).map_err(SecurityError::Login)? {
+            return Ok(LoginSource::Token(Arc::new(TokenSource::iam(login))));
+        }
         let mechanism = Mechanism::named(name.trim()).ok_or(SecurityError::Mechanism { name })?;
         let modules = LoginModules::find(setting("sasl.jaas.config").as_deref(), sections).map_err(SecurityError::Login)?;
         if configured.is_none() && !modules.has_kerberos() {
@@ -162,6 +166,15 @@ impl LoginSource {
     }
 
     pub(crate) async fn login(&self, address: &str) -> Result<Arc<ClientLogin>, ClientError> {
+        if let LoginSource::Token(source) = self
+            && let Some(iam) = source.as_iam()
+        {
+            return Ok(Arc::new(ClientLogin::new(
+                Mechanism::OAuthBearer,
+                msk::IDENTITY,
+                &iam.sign(address).await?,
+            )));
+        }
         match self {
             LoginSource::Password(login) => Ok(Arc::clone(login)),
             LoginSource::Token(source) => match source.token().await {
@@ -173,4 +186,21 @@ impl LoginSource {
             },
         }
     }
+}
+
+/// `None` unless the settings are those for Amazon MSK with IAM.
+fn read_iam(mechanism: &str, setting: &mut dyn FnMut(&str) -> Option<String>, sections: &[&str]) -> Result<Option<IamLogin>, String> {
+    let is_bearer = mechanism == Mechanism::OAuthBearer.name()
+        && setting("sasl.oauthbearer.token.endpoint.url").is_none()
+        && setting("sasl.login.callback.handler.class").is_some_and(|class| class.trim().ends_with(msk::BEARER_HANDLER));
+    if !is_bearer && mechanism != msk::MECHANISM {
+        return Ok(None);
+    }
+    // Amazon's handler is built in, so it is not reported as an ignored setting.
+    setting("sasl.client.callback.handler.class");
+    let modules = LoginModules::find(setting("sasl.jaas.config").as_deref(), sections)?;
+    let module = modules
+        .of_class(if is_bearer { "OAuthBearerLoginModule" } else { msk::LOGIN_MODULE })
+        .next();
+    IamLogin::read(module, is_bearer).map(Some)
 }

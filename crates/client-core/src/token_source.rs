@@ -1,5 +1,5 @@
 //! Gets OAUTHBEARER tokens: from a file, or from an identity provider with a client id and secret. With GSSAPI, the tokens are made from
-//! Kerberos tickets.
+//! Kerberos tickets, and for Amazon MSK from AWS credentials.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use crate::aws::msk::IamLogin;
 use crate::http::Provider;
 use crate::kerberos::KerberosLogin;
 use crate::limits::{HTTP_TIMEOUT, SESSION_USED};
@@ -26,6 +27,7 @@ enum Place {
     File(PathBuf),
     /// Not a variant of `LoginSource`, because a new one would break programs that match on all of them.
     Kerberos(KerberosLogin),
+    Iam(Box<IamLogin>),
     Provider {
         provider: Provider,
         id: String,
@@ -58,9 +60,23 @@ impl TokenSource {
         Some(login)
     }
 
-    /// Whether it is for OAUTHBEARER, and not for GSSAPI.
+    pub(crate) fn iam(login: IamLogin) -> TokenSource {
+        TokenSource::at(Place::Iam(Box::new(login)))
+    }
+
+    pub(crate) fn as_iam(&self) -> Option<&IamLogin> {
+        let Place::Iam(login) = &self.place else { return None };
+        Some(login)
+    }
+
+    /// Whether it signs with AWS credentials, for Amazon MSK.
+    pub fn is_iam(&self) -> bool {
+        self.as_iam().is_some()
+    }
+
+    /// Whether [`TokenSource::token`] has a token. Those of GSSAPI and IAM are made for one broker.
     pub fn is_bearer(&self) -> bool {
-        self.as_kerberos().is_none()
+        matches!(self.place, Place::File(_) | Place::Provider { .. })
     }
 
     fn at(place: Place) -> TokenSource {
@@ -72,6 +88,7 @@ impl TokenSource {
     pub async fn token(&self) -> Result<String, String> {
         let (provider, id, secret, scope) = match &self.place {
             Place::Kerberos(_) => return Err("GSSAPI has no bearer token".to_owned()),
+            Place::Iam(_) => return Err("an IAM token is only for Amazon MSK".to_owned()),
             Place::File(path) => {
                 let read = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()));
                 return read.map(|token| token.trim().to_owned());

@@ -6,9 +6,9 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use anyhow::{Context, Result, bail, ensure};
 use dohle_backup::Encryption;
-use dohle_client_core::LoginModules;
 use dohle_client_core::config::ClientConfig;
 use dohle_client_core::properties::Properties;
+use dohle_client_core::{LoginModules, LoginSource};
 use dohle_protocol::messages::alter_mirror::{MirrorLink, Setting};
 use dohle_replica::ReplicaNode;
 use parking_lot::Mutex;
@@ -20,6 +20,7 @@ const KEY_SETTING: &str = "mirror.secret.key";
 /// In the first log directory.
 const KEY_FILE: &str = "mirror.key";
 const KEYTABS_SETTING: &str = "mirror.kerberos.keytabs";
+const IAM_SETTING: &str = "mirror.aws.iam.enable";
 const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// Settings with these endings are not secret. All other `ssl.*` and `sasl.*` ones count as secrets.
@@ -99,7 +100,29 @@ pub(crate) fn open(node: &ReplicaNode, link: &MirrorLink) -> Result<ClientConfig
     if value("security.protocol").starts_with("sasl") {
         check_keytab(node, properties.get("sasl.jaas.config").unwrap_or_default())?;
     }
-    ClientConfig::from_properties(&properties).with_context(|| format!("Broker {} cannot use the source's settings", node.services.me))
+    let config = ClientConfig::from_properties(&properties)
+        .with_context(|| format!("Broker {} cannot use the source's settings", node.services.me))?;
+    check_iam(node, &config)?;
+    Ok(config)
+}
+
+pub(crate) fn uses_iam(config: &ClientConfig) -> bool {
+    matches!(&config.security.login, Some(LoginSource::Token(source)) if source.is_iam())
+}
+
+/// With the broker's AWS credentials, the caller could read every MSK cluster that they give access to.
+fn check_iam(node: &ReplicaNode, config: &ClientConfig) -> Result<()> {
+    let is_allowed = node
+        .config
+        .values
+        .optional(IAM_SETTING)
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    ensure!(
+        !uses_iam(config) || is_allowed,
+        "A mirror with IAM uses the AWS credentials of broker {}. To allow that, set {IAM_SETTING}=true on all brokers.",
+        node.services.me
+    );
+    Ok(())
 }
 
 /// With the broker's own keytab or ticket cache, the caller could read any cluster as this broker.

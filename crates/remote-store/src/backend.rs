@@ -3,10 +3,11 @@
 //! Options count before environment variables. The library's last resort, the machine's metadata service, is used only with
 //! `instance.role`: a forgotten key must be an error, not a request to an address that nobody has configured.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+pub use dohle_client_core::aws::Environment;
+use dohle_client_core::aws::{Profile, Provider, Source};
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::{AzureConfigKey, AzureCredential, MicrosoftAzureBuilder, split_sas};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
@@ -17,60 +18,9 @@ use crate::credentials::Renewing;
 use crate::google_federation::Federation;
 use crate::limits::{LONG_RETRIES_MAX, LONG_RETRY_TIME_MAX, RETRIES_MAX, RETRY_TIME_MAX};
 use crate::s3_crypto::S3Crypto;
-use crate::s3_profile::Profile;
 use crate::s3_uploads::S3Uploads;
 use crate::settings::{Cloud, Location, StoreSettings, is_endpoint, is_name};
 use crate::transport::Transport;
-
-/// Gives the value of a variable, unless that is empty.
-pub type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
-
-/// The library's keys, and our names for them.
-type Names = &'static [(AmazonS3ConfigKey, &'static str)];
-
-const S3_KEY_OPTIONS: Names = &[
-    (AmazonS3ConfigKey::AccessKeyId, "access.key.id"),
-    (AmazonS3ConfigKey::SecretAccessKey, "secret.access.key"),
-    (AmazonS3ConfigKey::Token, "session.token"),
-];
-
-/// The sources of credentials in the environment, each with the number of its first variables that are required.
-const S3_VARIABLES: [(usize, Names); 4] = [
-    (
-        2,
-        &[
-            (AmazonS3ConfigKey::AccessKeyId, "AWS_ACCESS_KEY_ID"),
-            (AmazonS3ConfigKey::SecretAccessKey, "AWS_SECRET_ACCESS_KEY"),
-            (AmazonS3ConfigKey::Token, "AWS_SESSION_TOKEN"),
-        ],
-    ),
-    (
-        2,
-        &[
-            (AmazonS3ConfigKey::WebIdentityTokenFile, "AWS_WEB_IDENTITY_TOKEN_FILE"),
-            (AmazonS3ConfigKey::RoleArn, "AWS_ROLE_ARN"),
-            (AmazonS3ConfigKey::RoleSessionName, "AWS_ROLE_SESSION_NAME"),
-            (AmazonS3ConfigKey::StsEndpoint, "AWS_ENDPOINT_URL_STS"),
-        ],
-    ),
-    (
-        1,
-        &[(
-            AmazonS3ConfigKey::ContainerCredentialsRelativeUri,
-            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-        )],
-    ),
-    (
-        2,
-        &[
-            (AmazonS3ConfigKey::ContainerCredentialsFullUri, "AWS_CONTAINER_CREDENTIALS_FULL_URI"),
-            (
-                AmazonS3ConfigKey::ContainerAuthorizationTokenFile,
-                "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
-            ),
-        ],
-    ),
-];
 
 type Built = Result<Box<dyn ObjectStore>, Box<dyn std::error::Error>>;
 
@@ -157,7 +107,7 @@ impl Inputs<'_> {
         let endpoint = endpoint.or_else(|| region.starts_with("cn-").then(|| format!("https://s3.{region}.amazonaws.com.cn")));
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(self.bucket)
-            .with_region(region)
+            .with_region(&region)
             .with_virtual_hosted_style_request(is_in_host)
             .with_crypto_provider(Arc::new(S3Crypto))
             .with_disable_bulk_delete(true)
@@ -173,25 +123,12 @@ impl Inputs<'_> {
         if self.uploads.is_none_or(|uploads| uploads.has_checksum) {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
-        builder = self.with_s3_credentials(builder)?;
+        let provider = Provider::new(self.s3_source(&region)?, self.transport.client.clone());
+        builder = builder.with_credentials(Arc::new(Renewing::new(provider)));
         if let Some(uploads) = self.uploads {
-            builder = uploads.apply(builder)?;
+            builder = uploads.apply(builder);
         }
         Ok(Box::new(builder.build()?))
-    }
-
-    fn with_s3_credentials(&self, builder: AmazonS3Builder) -> Result<AmazonS3Builder, String> {
-        if let Some(profile) = self.s3_profile()? {
-            profile.read()?;
-            return Ok(builder.with_credentials(Arc::new(Renewing::new(profile))));
-        }
-        let credentials = self.s3_credentials()?.ok_or_else(|| match self.uploads {
-            Some(uploads) => uploads.no_credentials.clone(),
-            None => no_credentials("access.key.id and secret.access.key, credentials.file, or a web identity"),
-        })?;
-        Ok(credentials
-            .into_iter()
-            .fold(builder, |builder, (key, value)| builder.with_config(key, value)))
     }
 
     fn virtual_host(&self, endpoint: &str) -> Result<String, &'static str> {
@@ -204,51 +141,28 @@ impl Inputs<'_> {
     }
 
     /// A file that no option names is the last resort, so that it does not displace a role.
-    fn s3_profile(&self) -> Result<Option<Profile>, String> {
-        let is_named = ["credentials.file", "profile"]
-            .iter()
-            .any(|option| self.settings.option(option).is_some());
-        if is_named && self.settings.option("access.key.id").is_some() {
-            return Err("set either access.key.id, or credentials.file and profile".to_owned());
-        }
-        let file = self.value("credentials.file", &["AWS_SHARED_CREDENTIALS_FILE"]);
-        let file = file.as_deref().unwrap_or("~/.aws/credentials");
-        let path = match (file.strip_prefix("~/"), (self.environment)("HOME")) {
-            (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
-            _ => PathBuf::from(file),
-        };
-        let name = self.value("profile", &["AWS_PROFILE"]).unwrap_or_else(|| "default".to_owned());
-        Ok((is_named || self.s3_credentials()?.is_none() && path.exists()).then_some(Profile { path, name }))
-    }
-
-    /// The first source that is present counts, in the order of Amazon's own clients.
-    fn s3_credentials(&self) -> Result<Option<Vec<(AmazonS3ConfigKey, String)>>, String> {
-        use AmazonS3ConfigKey::{AccessKeyId, MetadataEndpoint, Token};
+    fn s3_source(&self, region: &str) -> Result<Source, String> {
         let option = |name: &str| self.settings.option(name).map(str::to_owned);
-        let mut sources: Vec<(Environment<'_>, usize, Names)> = vec![(&option, 2, S3_KEY_OPTIONS)];
-        for (required, names) in S3_VARIABLES {
-            sources.push((self.environment, required, names));
+        let (file, name) = (self.settings.option("credentials.file"), self.settings.option("profile"));
+        let profile = Profile::locate(file, name, self.environment);
+        if file.or(name).is_some() {
+            return match option("access.key.id") {
+                Some(_) => Err("set either access.key.id, or credentials.file and profile".to_owned()),
+                None => Source::profile(profile),
+            };
         }
-        for (read, required, names) in sources {
-            let (present, missing): (Vec<_>, Vec<_>) = names[..required].iter().partition(|(_, name)| read(name).is_some());
-            match (present.first(), missing.first()) {
-                (None, _) => {}
-                (Some((_, present)), Some((_, missing))) => return Err(format!("{present} is set, and {missing} is not")),
-                (Some(_), None) => {
-                    let values: Vec<_> = names.iter().filter_map(|(key, name)| Some((*key, read(name)?))).collect();
-                    let is_header = |key: &AmazonS3ConfigKey| matches!(key, AccessKeyId | Token);
-                    if values
-                        .iter()
-                        .any(|(key, value)| is_header(key) && !value.bytes().all(|byte| byte.is_ascii_graphic()))
-                    {
-                        return Err("an access key or a session token must be ASCII without spaces".to_owned());
-                    }
-                    return Ok(Some(values));
-                }
-            }
+        if let Some(source) = Source::keys(&option, ["access.key.id", "secret.access.key", "session.token"])? {
+            return Ok(source);
         }
-        let endpoint = option("metadata.endpoint").map(|url| (MetadataEndpoint, url));
-        Ok(self.may_use_instance_role().then(|| Vec::from_iter(endpoint)))
+        match Source::from_environment(self.environment, Some(region))? {
+            Some(source) => Ok(source),
+            None if self.may_use_instance_role() => Ok(Source::instance(option("metadata.endpoint"), self.environment)),
+            None if profile.path.exists() => Source::profile(profile),
+            None => Err(match self.uploads {
+                Some(uploads) => uploads.no_credentials.clone(),
+                None => no_credentials("access.key.id and secret.access.key, credentials.file, or a web identity"),
+            }),
+        }
     }
 
     fn google(&self) -> Built {

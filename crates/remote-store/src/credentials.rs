@@ -1,18 +1,15 @@
 //! Caches and renews the kinds of credentials that `object_store` does not know.
 
 use std::fmt::Debug;
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_client_core::aws;
 use futures_util::future::BoxFuture;
 use object_store::CredentialProvider;
+use object_store::aws::AwsCredential;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-
-use crate::limits::CREDENTIALS_BYTES_MAX;
 
 pub(crate) trait Source: Send + Sync + 'static {
     type Credential: Send + Sync;
@@ -68,12 +65,19 @@ impl<S: Source> CredentialProvider for Renewing<S> {
     }
 }
 
-/// Blocks. The error is a message for the user.
-pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    match File::open(path).and_then(|file| file.take(CREDENTIALS_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)) {
-        Ok(0..=CREDENTIALS_BYTES_MAX) => Ok(bytes),
-        Ok(_) => Err(format!("{} is larger than {CREDENTIALS_BYTES_MAX} bytes", path.display())),
-        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+impl Source for aws::Provider {
+    type Credential = AwsCredential;
+
+    /// The provider has a cache of its own.
+    async fn load(&self) -> Result<(AwsCredential, Duration), String> {
+        let keys = self.keys().await?;
+        Ok((
+            AwsCredential {
+                key_id: keys.id,
+                secret_key: keys.secret,
+                token: keys.token,
+            },
+            Duration::ZERO,
+        ))
     }
 }

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use dohle_client_core::aws::read_file;
 use http_body_util::{BodyExt, Limited};
 use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -12,7 +13,7 @@ use object_store::gcp::GcpCredential;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use crate::credentials::{Source, read_file};
+use crate::credentials::Source;
 use crate::limits::CREDENTIALS_BYTES_MAX;
 use crate::settings::is_endpoint;
 use crate::transport::Transport;

@@ -11,7 +11,6 @@ mod google_federation;
 mod limits;
 mod probe;
 mod s3_crypto;
-mod s3_profile;
 mod s3_uploads;
 mod settings;
 mod store;
@@ -21,8 +20,8 @@ mod transport;
 mod yielder;
 
 pub use backend::Environment;
+pub use dohle_client_core::aws::Keys as S3Keys;
 pub use error::{ErrorKind, StoreError};
-pub use s3_profile::S3Keys;
 pub use s3_uploads::S3Uploads;
 pub use settings::{OPTIONS, StoreSettings};
 pub use store::{Fetched, Listed, Range, Store, Version};

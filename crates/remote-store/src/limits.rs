@@ -41,11 +41,8 @@ pub(crate) const DOWNLOAD_RESERVED_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Names that are listed to find out whether an object that cannot be read exists.
 pub(crate) const NEIGHBOURS_LISTED_MAX: usize = 64;
 
-/// The size of a file or a response with credentials.
+/// The size of a response with credentials.
 pub(crate) const CREDENTIALS_BYTES_MAX: usize = 1024 * 1024;
-
-/// How long the keys from a file are used before it is read again.
-pub(crate) const FILE_KEYS_VALIDITY: Duration = Duration::from_secs(1);
 
 pub(crate) const ERROR_RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 

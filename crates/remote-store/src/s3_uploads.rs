@@ -1,6 +1,5 @@
 //! The options of a store that only uploads to S3, as the agent's sink does.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_client_core::http;
@@ -29,19 +28,17 @@ pub struct S3Uploads {
 }
 
 impl S3Uploads {
-    pub(crate) fn apply(&self, builder: AmazonS3Builder) -> object_store::Result<AmazonS3Builder> {
-        let credentials = Arc::clone(builder.clone().build()?.credentials());
+    pub(crate) fn apply(&self, builder: AmazonS3Builder) -> AmazonS3Builder {
         let options = ClientOptions::new()
             .with_default_content_type("application/octet-stream")
             .with_default_headers(self.headers.clone());
-        Ok(builder
-            .with_credentials(credentials)
+        builder
             .with_client_options(options)
             .with_retry(RetryConfig {
                 max_retries: 0,
                 ..RetryConfig::default()
             })
-            .with_http_connector(self.clone()))
+            .with_http_connector(self.clone())
     }
 
     /// The library takes any 2xx for success, but nothing is read back here: a page from a store's web console must be an error.

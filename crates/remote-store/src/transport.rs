@@ -15,7 +15,7 @@ use crate::limits::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT, THROTTLED_PAUSE};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Transport {
-    client: http::HttpClient,
+    pub(crate) client: http::HttpClient,
     /// A machine without certificate authorities can still use `http`.
     tls_error: Option<String>,
 }

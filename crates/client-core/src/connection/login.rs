@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::handshake::{self, malformed};
 use super::{ConnectionConfig, encode_request};
+use crate::aws::msk;
 use crate::error::ClientError;
 use crate::security::LoginSource;
 use crate::server_versions::ServerVersions;
@@ -40,19 +41,27 @@ pub(super) async fn log_in(
                 .transpose()
         };
         let session = caller
-            .authenticate(Mechanism::Gssapi, &kerberos.login.principal().to_string(), first, &mut step)
+            .authenticate(Mechanism::Gssapi.name(), &kerberos.login.principal().to_string(), first, &mut step)
             .await;
         if matches!(session, Err(ClientError::Refused { .. })) {
             kerberos.login.forget_tickets();
         }
         return session;
     }
+    if let LoginSource::Token(source) = source
+        && let Some(iam) = source.as_iam()
+        && !iam.is_bearer
+    {
+        let first = iam.sign(address).await?.into_bytes();
+        let mut step = |response: &[u8]| msk::check_response(response).map(|()| None);
+        return caller.authenticate(msk::MECHANISM, msk::IDENTITY, first, &mut step).await;
+    }
     let login = source.login(address).await?;
     // Two random ids hold 244 bits that nobody can guess.
     let nonce = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
     let (mut exchange, first) = ClientExchange::begin(&login, &nonce);
     let mut step = |token: &[u8]| exchange.take(token).map_err(|error| error.to_string());
-    caller.authenticate(login.mechanism, &login.user, first, &mut step).await
+    caller.authenticate(login.mechanism.name(), &login.user, first, &mut step).await
 }
 
 /// Takes the server's token, and returns the client's next one unless the exchange is complete.
@@ -69,7 +78,7 @@ struct Caller<'a> {
 impl Caller<'_> {
     async fn authenticate(
         &mut self,
-        mechanism: Mechanism,
+        mechanism: &str,
         user: &str,
         mut token: Vec<u8>,
         step: Step<'_>,
@@ -80,7 +89,7 @@ impl Caller<'_> {
             message: format!("{address} rejected the authentication of {user}: {reason}"),
         };
         let handshake = SaslHandshakeRequest {
-            mechanism: mechanism.to_string(),
+            mechanism: mechanism.to_owned(),
         };
         let chosen = self.call(&handshake).await?;
         match ErrorCode::from_code(chosen.error_code) {

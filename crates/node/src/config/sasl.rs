@@ -172,6 +172,16 @@ impl Listeners {
 
 /// This node's credentials for that listener on other nodes. `mechanism_key` is the setting that names the mechanism.
 pub(super) fn of_node(values: &StaticValues, listener: &str, mechanism_key: &str) -> Result<LoginSource, String> {
+    // Clients also know AWS_MSK_IAM, which no listener accepts.
+    if let Some(name) = values
+        .optional(mechanism_key)
+        .filter(|name| Mechanism::named(name.trim()).is_none())
+    {
+        return Err(format!(
+            "sasl.mechanism must be one of {}, not {name}",
+            Mechanism::ALL.map(Mechanism::name).join(", ")
+        ));
+    }
     let mut setting = |key: &str| {
         let configured = values.optional(mechanism_key);
         let mechanism = configured.unwrap_or(Mechanism::Gssapi.name());

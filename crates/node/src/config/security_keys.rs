@@ -2,7 +2,7 @@
 //!
 //! A value is validated only if a listener uses it, as in earlier versions. [`super::altered`] handles dynamic changes.
 
-use dohle_metadata::config::key::ConfigKind::{List, Password, String as Text};
+use dohle_metadata::config::key::ConfigKind::{Boolean, List, Password, String as Text};
 use dohle_metadata::config::key::{ConfigKey, ConfigKind, Dynamic};
 
 const fn key(name: &'static str, kind: ConfigKind, default: Option<&'static str>, doc: &'static str) -> ConfigKey {
@@ -28,6 +28,12 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         Some("0"),
         "SASL clients must re-authenticate within this time, or their connection is closed; 0: never. It can be prefixed with a listener \
          and a mechanism.",
+    ),
+    fixed(
+        "mirror.aws.iam.enable",
+        Boolean,
+        Some("false"),
+        "Whether mirrors may authenticate to Amazon MSK with the AWS credentials of this broker. It takes no listener prefix.",
     ),
     fixed(
         "mirror.kerberos.keytabs",

@@ -1,26 +1,31 @@
-//! S3 keys from a profile in a file such as `~/.aws/credentials`, which another program may renew.
+//! Access keys, and their profiles in a file such as `~/.aws/credentials`, which another program may renew.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
 
-use object_store::aws::AwsCredential;
+use super::Environment;
+use crate::limits::CREDENTIALS_FILE_BYTES_MAX;
 
-use crate::credentials::{Source, read_file};
-use crate::limits::FILE_KEYS_VALIDITY;
-
-/// Without `Debug`: it is not for logs.
 #[derive(Clone)]
-pub struct S3Keys {
+pub struct Keys {
     pub id: String,
     pub secret: String,
     /// Of temporary keys.
     pub token: Option<String>,
 }
 
-impl S3Keys {
+/// Omits the secrets.
+impl std::fmt::Debug for Keys {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Keys").finish_non_exhaustive()
+    }
+}
+
+impl Keys {
     /// The error is a message for the user.
-    pub fn new(id: &str, secret: &str, token: Option<&str>) -> Result<S3Keys, String> {
+    pub fn new(id: &str, secret: &str, token: Option<&str>) -> Result<Keys, String> {
         let token = token.map(str::trim).filter(|token| !token.is_empty());
         let (id, secret) = (id.trim(), secret.trim());
         if id.is_empty() || secret.is_empty() {
@@ -33,7 +38,7 @@ impl S3Keys {
         {
             return Err("an access key or a session token must be ASCII without spaces".to_owned());
         }
-        Ok(S3Keys {
+        Ok(Keys {
             id: id.to_owned(),
             secret: secret.to_owned(),
             token: token.map(str::to_owned),
@@ -41,12 +46,12 @@ impl S3Keys {
     }
 
     /// Parses a credentials file.
-    fn of_profile(bytes: &[u8], profile: &str) -> Result<S3Keys, String> {
+    fn of_profile(bytes: &[u8], profile: &str) -> Result<Keys, String> {
         let text = dohle_text::decode(bytes).map_err(|error| error.to_string())?;
         let (mut is_within, mut values) = (false, BTreeMap::new());
         for line in text.split(['\n', '\r']).map(str::trim) {
-            if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-                is_within = name.trim().trim_start_matches("profile ").trim() == profile;
+            if let Some(name) = section_name(line) {
+                is_within = name == profile;
             } else if let (true, Some((key, value))) = (is_within, line.split_once(['=', ':'])) {
                 // A comment may follow.
                 let value = value.split_whitespace().next().unwrap_or_default();
@@ -65,7 +70,7 @@ impl S3Keys {
         if let (Some(key), Err(reason)) = (indirect, value("aws_access_key_id")) {
             return Err(format!("{reason}, and {key} is not supported"));
         }
-        S3Keys::new(
+        Keys::new(
             value("aws_access_key_id")?,
             value("aws_secret_access_key")?,
             value("aws_session_token").or(value("aws_security_token")).ok(),
@@ -73,35 +78,52 @@ impl S3Keys {
     }
 }
 
+fn section_name(line: &str) -> Option<&str> {
+    let (name, _) = line.trim().strip_prefix('[')?.split_once(']')?;
+    Some(name.trim().trim_start_matches("profile ").trim())
+}
+
 #[derive(Debug, Clone)]
-pub(crate) struct Profile {
-    pub(crate) path: PathBuf,
-    pub(crate) name: String,
+pub struct Profile {
+    pub path: PathBuf,
+    pub name: String,
 }
 
 impl Profile {
+    /// The variables of Amazon's tools stand in for a `file` or a `name` that is not given.
+    pub fn locate(file: Option<&str>, name: Option<&str>, environment: Environment<'_>) -> Profile {
+        let file = file.map(str::to_owned).or_else(|| environment("AWS_SHARED_CREDENTIALS_FILE"));
+        let file = file.as_deref().unwrap_or("~/.aws/credentials");
+        let path = match (file.strip_prefix("~/"), environment("HOME")) {
+            (Some(rest), Some(home)) => PathBuf::from(home).join(rest),
+            _ => PathBuf::from(file),
+        };
+        let name = name.map(str::to_owned).or_else(|| environment("AWS_PROFILE"));
+        Profile {
+            path,
+            name: name.unwrap_or_else(|| "default".to_owned()),
+        }
+    }
+
+    /// Whether the file has a section for this profile, with or without keys. Blocks.
+    pub(super) fn exists(&self) -> bool {
+        let bytes = read_file(&self.path).unwrap_or_default();
+        dohle_text::decode(&bytes).is_ok_and(|text| text.split(['\n', '\r']).any(|line| section_name(line) == Some(self.name.as_str())))
+    }
+
     /// Blocks.
-    pub(crate) fn read(&self) -> Result<S3Keys, String> {
-        S3Keys::of_profile(&read_file(&self.path)?, &self.name).map_err(|reason| format!("{}: {reason}", self.path.display()))
+    pub fn read(&self) -> Result<Keys, String> {
+        Keys::of_profile(&read_file(&self.path)?, &self.name).map_err(|reason| format!("{}: {reason}", self.path.display()))
     }
 }
 
-impl Source for Profile {
-    type Credential = AwsCredential;
-
-    async fn load(&self) -> Result<(AwsCredential, Duration), String> {
-        let profile = self.clone();
-        let keys = dohle_service::system::spawn_blocking(move || profile.read())
-            .await
-            .map_err(|error| error.to_string())??;
-        Ok((
-            AwsCredential {
-                key_id: keys.id,
-                secret_key: keys.secret,
-                token: keys.token,
-            },
-            FILE_KEYS_VALIDITY,
-        ))
+/// Blocks. The error is a message for the user.
+pub fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| file.take(CREDENTIALS_FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)) {
+        Ok(0..=CREDENTIALS_FILE_BYTES_MAX) => Ok(bytes),
+        Ok(_) => Err(format!("{} is larger than {CREDENTIALS_FILE_BYTES_MAX} bytes", path.display())),
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
     }
 }
 
@@ -115,13 +137,8 @@ mod tests {
     #[test]
     fn a_token_may_have_its_old_name_and_a_role_is_refused_by_name() {
         let text = b"[old]\naws_access_key_id=a\naws_secret_access_key=b\naws_security_token=c\n[role]\nrole_arn=arn:aws:iam::1:role/r";
-        assert_eq!(S3Keys::of_profile(text, "old").unwrap().token.unwrap(), "c");
-        assert!(
-            S3Keys::of_profile(text, "role")
-                .err()
-                .unwrap()
-                .ends_with("role_arn is not supported")
-        );
+        assert_eq!(Keys::of_profile(text, "old").unwrap().token.unwrap(), "c");
+        assert!(Keys::of_profile(text, "role").err().unwrap().ends_with("role_arn is not supported"));
     }
 
     proptest! {
@@ -132,9 +149,9 @@ mod tests {
                 "\u{feff}[profile p]{end}AWS_ACCESS_KEY_ID=\"id\" # mine{end}{blank}aws_secret_access_key{blank}={blank}{secret}{blank}{end}\
                  #aws_session_token=old{end}[q]{end}aws_session_token=q{end}{other}"
             );
-            let found = S3Keys::of_profile(text.as_bytes(), "p").unwrap();
+            let found = Keys::of_profile(text.as_bytes(), "p").unwrap();
             prop_assert_eq!((found.id, found.secret, found.token), ("id".to_owned(), secret, None));
-            prop_assert_eq!(S3Keys::of_profile(text.as_bytes(), "q").err().unwrap(), "there is no aws_access_key_id in profile [q]");
+            prop_assert_eq!(Keys::of_profile(text.as_bytes(), "q").err().unwrap(), "there is no aws_access_key_id in profile [q]");
         }
     }
 }
