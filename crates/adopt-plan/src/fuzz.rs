@@ -12,6 +12,7 @@ use crate::{KafkaCluster, Plan, Properties, ReadError, kraft, settings, undo, zo
 /// # Panics
 /// If what was read gives a plan that does not survive its file, or a way back that cannot be read.
 pub fn read_anything(bytes: &[u8]) {
+    crate::old_clients::RequestLog::default().push(&format!("Completed request:{}", String::from_utf8_lossy(bytes)));
     let file = Bytes::copy_from_slice(bytes);
     let _ = Plan::decode(bytes);
     let _ = kraft::Reader::new("c").snapshot("1-1.checkpoint", &file);

@@ -9,18 +9,19 @@ use dohle_metadata::config::topic::broker_keys;
 
 use crate::cluster::describe;
 use crate::configs::belongs_in_file;
-use crate::release::{KAFKA_2_8, KAFKA_3_0, KAFKA_3_6, KAFKA_4_0};
+use crate::release::{KAFKA_2_8, KAFKA_3_0, KAFKA_3_6, KAFKA_4_0, KAFKA_4_4};
 use crate::{Finding, Plan, Properties, Report};
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const LISTENER_PREFIX: &str = "listener.name.";
 
 /// The releases that do not know each of these keys.
-const UNKNOWN: [(Range<i16>, &str); 4] = [
+const UNKNOWN: [(Range<i16>, &str); 5] = [
+    (KAFKA_2_8..KAFKA_4_4, "errors.deadletterqueue. log.remote.copy.lag."),
     (
         KAFKA_2_8..i16::MAX,
-        "agent. console. controller.quorum.form.with.majority dynamic.connection.limits.enable errors.deadletterqueue. kafka.differences. \
-         log.direct.write. log.flush.policy log.remote.copy.lag. log.scrub. log.strict.validation metrics.kafka. metrics.listener \
+        "agent. console. controller.quorum.form.with.majority dynamic.connection.limits.enable kafka.differences. \
+         log.direct.write. log.flush.policy log.scrub. log.strict.validation metrics.kafka. metrics.listener \
          metrics.security.listener.name remote.log.backup. remote.log.roll.ms remote.log.storage.url rest. schema.registry. \
          log.background.io. log.journal. ssl.rekey.bytes transaction.connection.fencing.enable transactional.id.max.per.partition",
     ),
@@ -43,7 +44,8 @@ const ONLY_WITH_KRAFT: &str =
     "broker.heartbeat.interval.ms broker.session.timeout.ms controller.quorum. sasl.mechanism.controller.protocol";
 
 /// What Kafka applies from a broker's dynamic configuration, besides the defaults of topics and the settings of listeners.
-const DYNAMIC: &str = "background.threads config.providers config.providers. cordoned.log.dirs follower. group.consumer.assignment. \
+const DYNAMIC: &str = "background.threads config.providers config.providers. cordoned.log.dirs errors.deadletterqueue. \
+    follower. group.consumer.assignment. \
     group.consumer.assignor. group.coordinator.cached. group.share.assignment. group.share.assignor. group.streams.assignment. \
     group.streams.assignor. leader.replication. listener.name. log.cleaner.backoff.ms log.cleaner.dedupe. log.cleaner.io. \
     log.cleaner.threads log.message.timestamp. max.connection. max.connections max.connections. metric.reporters num.io.threads \

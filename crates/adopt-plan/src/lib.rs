@@ -5,12 +5,14 @@
 //! [`kraft`] and [`zookeeper`] read Kafka's metadata into a [`KafkaCluster`]. A [`Plan`] holds the records that Dohle starts with, and a
 //! [`Report`] of what differs. [`settings`] judges one node's `server.properties`. [`undo`] gives Kafka what has changed since.
 
+mod acls;
 mod cluster;
 mod configs;
 mod digest;
 mod ignored;
 pub mod kraft;
 pub mod limits;
+pub mod old_clients;
 mod plan;
 mod release;
 mod report;

@@ -1,7 +1,7 @@
 //! The bounds of what is read from Kafka, and of what is printed.
 
-/// The newest `metadata.version` whose records are known: 4.3-IV0.
-pub const METADATA_VERSION_MAX: i16 = 30;
+/// The newest `metadata.version` whose records are known: 4.4-IV2.
+pub const METADATA_VERSION_MAX: i16 = 33;
 
 /// Most bytes of one batch of the metadata log. Kafka writes at most 8 MiB.
 pub const BATCH_BYTES_MAX: usize = 64 << 20;
@@ -23,3 +23,6 @@ pub const FINDING_CHARS_MAX: usize = 2000;
 
 /// Most findings of one name that a report prints.
 pub const PRINTED_PER_NAME_MAX: usize = 20;
+
+/// Most old clients that are named. Some libraries make up a client id for each connection.
+pub const OLD_CLIENTS_MAX: usize = 10_000;

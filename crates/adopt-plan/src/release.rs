@@ -10,3 +10,4 @@ pub(crate) const KAFKA_4_0: i16 = 22;
 pub(crate) const KAFKA_4_1: i16 = 26;
 pub(crate) const KAFKA_4_2: i16 = 28;
 pub(crate) const KAFKA_4_3: i16 = 30;
+pub(crate) const KAFKA_4_4: i16 = 31;

@@ -27,13 +27,16 @@ const IDENTITY_PLUG_INS: [&str; 3] = [
     "sasl.oauthbearer.jwt.validator.class",
 ];
 
-const OTHER_PLUG_INS: [&str; 15] = [
+const OTHER_PLUG_INS: [&str; 18] = [
     "alter.config.policy.class.name",
     "client.quota.callback.class",
     "create.topic.policy.class.name",
     "group.consumer.assignors",
     "group.share.assignors",
+    "group.share.dlq.manager.class.name",
     "group.share.persister.class.name",
+    "group.streams.assignors",
+    "group.streams.topology.description.plugin.class",
     "kafka.metrics.reporters",
     "metric.reporters",
     "replica.selector.class",

@@ -2,6 +2,7 @@
 
 mod kraft;
 mod plan;
+mod releases;
 mod settings;
 mod undo;
 mod zookeeper;

@@ -41,6 +41,7 @@ impl<'a> Changes<'a> {
         changes.check_cluster();
         changes.check_topics();
         changes.check_share_groups();
+        changes.check_acls();
         changes
     }
 
@@ -61,6 +62,13 @@ impl<'a> Changes<'a> {
                 );
                 self.report.push(Finding::lost("raised-features", text));
             }
+        }
+    }
+
+    fn check_acls(&mut self) {
+        for acl in self.image.acls().iter() {
+            self.report
+                .extend(crate::acls::for_kafka(acl, self.plan.release, self.adopted.acls().contains(acl)));
         }
     }
 

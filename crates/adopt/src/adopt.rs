@@ -18,7 +18,7 @@ use crate::configuration::Configuration;
 use crate::kafka_node::KafkaNode;
 use crate::output::{self, say};
 use crate::state::{self, State};
-use crate::{checks, files, limits, metadata_source};
+use crate::{checks, files, limits, metadata_source, request_logs};
 
 pub(crate) async fn run(node: &mut KafkaNode, arguments: &Arguments) -> Result<()> {
     let depth = if arguments.scan_all_segments { Depth::Full } else { Depth::Quick };
@@ -83,6 +83,7 @@ async fn begin(node: &mut KafkaNode, arguments: &Arguments, depth: Depth) -> Res
     let mut report = plan.report.clone();
     report.extend(stale.into_iter().chain(std::mem::take(&mut config.findings)));
     report.extend(checks::logs(&surveys, &plan.image(), node_id));
+    report.extend(request_logs::findings(&arguments.request_log, &plan)?);
     if node.is_running {
         // No marker of a clean shutdown exists yet, and the last batch may be half written.
         report

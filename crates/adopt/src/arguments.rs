@@ -29,6 +29,7 @@ Options:
   --write-config FILE       where Dohle's configuration goes, or is with --undo; by default dohle.properties beside Kafka's
   --set KEY=VALUE           adds a setting to Dohle's configuration
   --scan-all-segments       reads every batch header to find message formats 0 and 1; also on an adopted node
+  --request-log FILE        names the clients in this request log of Kafka that would stop working; can be repeated
   --verbose                 does not shorten long lists
   -h, --help                prints this text
 ";
@@ -63,6 +64,8 @@ pub(crate) struct Arguments {
     pub(crate) set: Vec<(String, String)>,
     #[arg(long)]
     pub(crate) scan_all_segments: bool,
+    #[arg(long, value_name = "FILE", conflicts_with = "undo")]
+    pub(crate) request_log: Vec<PathBuf>,
     #[arg(long)]
     pub(crate) verbose: bool,
 }

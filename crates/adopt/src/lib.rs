@@ -15,6 +15,7 @@ mod limits;
 mod log_starts;
 mod metadata_source;
 mod output;
+mod request_logs;
 mod state;
 mod undo;
 mod undo_plan;

@@ -21,3 +21,6 @@ pub(crate) const PLAN_NAME_CHARS: usize = 16;
 
 /// How often a preview starts again because a running Kafka has removed a file or a folder.
 pub(crate) const PREVIEW_RETRIES_MAX: usize = 10;
+
+/// Of a line of a request log. The rest of a longer one is skipped.
+pub(crate) const LOG_LINE_BYTES_MAX: u64 = 64 << 20;

@@ -82,7 +82,7 @@ impl Frame {
         let mut decoder = Decoder::new(value.clone());
         let mut varint = || decoder.unsigned_varint().map_err(|error| ReadError::new(error.to_string()));
         let (frame_version, id, version) = (varint()?, varint()?, varint()?);
-        let unknown = |what: String| ReadError::new(format!("{what} is unknown; the metadata of Apache Kafka 3.3 to 4.3 can be adopted"));
+        let unknown = |what: String| ReadError::new(format!("{what} is unknown; the metadata of Apache Kafka 3.3 to 4.4 can be adopted"));
         if frame_version != FRAME_VERSION {
             return Err(unknown(format!("frame version {frame_version}")));
         }

@@ -130,7 +130,7 @@ impl Replay {
     fn set_feature(&mut self, record: FeatureLevelRecord) -> Result<(), ReadError> {
         if record.name == METADATA_VERSION && !(1..=METADATA_VERSION_MAX).contains(&record.level) {
             return Err(ReadError::new(format!(
-                "{METADATA_VERSION} {} is unknown; the levels up to {METADATA_VERSION_MAX} (Apache Kafka 4.3) can be adopted",
+                "{METADATA_VERSION} {} is unknown; the levels up to {METADATA_VERSION_MAX} (Apache Kafka 4.4) can be adopted",
                 record.level
             )));
         }

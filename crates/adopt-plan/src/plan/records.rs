@@ -219,7 +219,9 @@ impl Translation<'_> {
 
     fn acls(&mut self) {
         let acls = &self.cluster.acls;
+        let release = self.cluster.release();
         for acl in acls {
+            self.report.extend(crate::acls::for_dohle(acl, release));
             self.push(AclRecord {
                 holds: true,
                 resource_type: acl.resource_type.code(),

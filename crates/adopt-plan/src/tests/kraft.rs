@@ -127,14 +127,14 @@ fn a_torn_tail_is_dropped_but_damage_is_refused() {
 fn what_is_missing_or_unknown_is_refused_with_the_reason() {
     let newer = FeatureLevelRecord {
         name: "metadata.version".to_owned(),
-        level: 31,
+        level: 34,
         ..Default::default()
     };
     let table = [
         (batch(5, 1, &[topic("a")]), "a segment or a snapshot is missing"),
         (
             continued(1, &[encode(RecordType::FeatureLevel, 0, &newer).unwrap()]),
-            "metadata.version 31 is unknown",
+            "metadata.version 34 is unknown",
         ),
         (continued(1, &[Bytes::from_static(&[1, 99, 0, 0])]), "record type 99 is unknown"),
         (

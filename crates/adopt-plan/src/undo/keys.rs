@@ -6,7 +6,7 @@ use dohle_metadata::config::group::group_keys;
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::topic::TOPIC_KEYS;
 
-use crate::release::{KAFKA_2_8, KAFKA_3_6, KAFKA_3_7, KAFKA_3_8, KAFKA_3_9, KAFKA_4_0, KAFKA_4_1, KAFKA_4_2, KAFKA_4_3};
+use crate::release::{KAFKA_2_8, KAFKA_3_6, KAFKA_3_7, KAFKA_3_8, KAFKA_3_9, KAFKA_4_0, KAFKA_4_1, KAFKA_4_2, KAFKA_4_3, KAFKA_4_4};
 
 /// The releases that know each of these keys, which are separated by spaces.
 type Keys = &'static [(Range<i16>, &'static str)];
@@ -30,6 +30,10 @@ const OF_TOPICS: Keys = &[
         "compression.gzip.level compression.lz4.level compression.zstd.level",
     ),
     (KAFKA_3_9..i16::MAX, "remote.log.copy.disable remote.log.delete.on.disable"),
+    (
+        KAFKA_4_4..i16::MAX,
+        "errors.deadletterqueue.group.enable max.decompressed.message.bytes remote.copy.lag.bytes remote.copy.lag.ms",
+    ),
 ];
 
 /// From Kafka's `GroupConfig`.
@@ -48,6 +52,11 @@ const OF_GROUPS: Keys = &[
         KAFKA_4_3..i16::MAX,
         "consumer.assignment.interval.ms share.assignment.interval.ms share.delivery.count.limit share.partition.max.record.locks \
          share.renew.acknowledge.enable streams.assignment.interval.ms",
+    ),
+    (
+        KAFKA_4_4..i16::MAX,
+        "errors.deadletterqueue.copy.record.enable errors.deadletterqueue.topic.name streams.acceptable.recovery.lag streams.assignor.name \
+         streams.num.warmup.replicas streams.rack.aware.assignment.tags streams.task.offset.interval.ms",
     ),
 ];
 
