@@ -30,20 +30,25 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, |args: &VersionsArgs| {
         block_on(async {
             let admin = args.server.admin().await?;
-            if let Some(format) = args.listing.format {
-                return list(&admin, format).await.map(|()| ExitCode::SUCCESS);
-            }
-            let mut out = stdout();
-            for (broker, versions) in admin.broker_versions().await?.into_values() {
-                match versions {
-                    Ok(versions) => writeln!(out, "{} -> {}", name(&broker), describe(&versions))?,
-                    Err(error) => writeln!(out, "{} -> ERROR: {error}", name(&broker))?,
-                }
-            }
-            out.flush()?;
+            print(&admin, args.listing.format).await?;
             Ok(ExitCode::SUCCESS)
         })
     })
+}
+
+pub(super) async fn print(admin: &Admin, format: Option<Format>) -> anyhow::Result<()> {
+    if let Some(format) = format {
+        return list(admin, format).await;
+    }
+    let mut out = stdout();
+    for (broker, versions) in admin.broker_versions().await?.into_values() {
+        match versions {
+            Ok(versions) => writeln!(out, "{} -> {}", name(&broker), describe(&versions))?,
+            Err(error) => writeln!(out, "{} -> ERROR: {error}", name(&broker))?,
+        }
+    }
+    out.flush()?;
+    Ok(())
 }
 
 async fn list(admin: &Admin, format: Format) -> anyhow::Result<()> {

@@ -55,6 +55,21 @@ enum Action {
         #[command(flatten)]
         listing: FormatFlag,
     },
+    /// Print the API versions of each broker or controller
+    ApiVersions {
+        #[command(flatten)]
+        server: Server,
+        #[command(flatten)]
+        listing: FormatFlag,
+    },
+    /// Unregister a controller that has been removed from the voters
+    UnregisterController {
+        #[command(flatten)]
+        server: Server,
+        /// The id of the controller
+        #[arg(long, short, value_name = "ID")]
+        id: i32,
+    },
     /// Unregister a broker that will not come back
     Unregister {
         #[command(flatten)]
@@ -154,9 +169,12 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     })
 }
 
-fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
+/// Fails if the action needs brokers and is given controllers.
+fn checked_server(args: &ClusterArgs) -> anyhow::Result<&Server> {
     let (Action::ClusterId { server, .. }
     | Action::ListEndpoints { server, .. }
+    | Action::ApiVersions { server, .. }
+    | Action::UnregisterController { server, .. }
     | Action::Unregister { server, .. }
     | Action::Decommission { server, .. }
     | Action::Drain(DrainArgs { server, .. })
@@ -174,6 +192,11 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
     if server.bootstrap_controller.is_some() && matches!(args.action, Action::Flush { .. }) {
         return usage("Only brokers upload records: use --bootstrap-server");
     }
+    Ok(server)
+}
+
+fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
+    let server = checked_server(args)?;
     block_on(async {
         let bootstrap = Bootstrap::of(&server.bootstrap_server, server.bootstrap_controller.as_deref());
         let admin = connect_admin(bootstrap, server.command_config.as_ref()).await?;
@@ -197,6 +220,11 @@ fn cluster(args: &ClusterArgs) -> anyhow::Result<ExitCode> {
                     Some(format) => Listing::new(["node", "host", "port", "rack", "fenced"], rows).print(format)?,
                     None => write_endpoints(&mut out, &described.brokers)?,
                 }
+            }
+            Action::ApiVersions { listing, .. } => super::broker_api_versions::print(&admin, listing.format).await?,
+            Action::UnregisterController { id, .. } => {
+                admin.unregister_controller(*id).await?;
+                writeln!(out, "Controller {id} is no longer registered.")?;
             }
             Action::Unregister { id, force, .. } => {
                 if !force && server.bootstrap_controller.is_none() {

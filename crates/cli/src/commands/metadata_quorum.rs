@@ -79,6 +79,9 @@ enum Action {
             allow_hyphen_values = true
         )]
         controller_directory_id: String,
+        /// Also unregister the controller
+        #[arg(long)]
+        unregister: bool,
         /// Only show what would be done
         #[arg(long)]
         dry_run: bool,
@@ -107,8 +110,9 @@ fn metadata_quorum(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
         Action::RemoveController {
             controller_id,
             controller_directory_id,
+            unregister,
             dry_run,
-        } => remove_controller(args, *controller_id, controller_directory_id, *dry_run),
+        } => remove_controller(args, *controller_id, controller_directory_id, *unregister, *dry_run),
     }
 }
 
@@ -173,16 +177,23 @@ fn add_controller(args: &QuorumArgs, dry_run: bool) -> anyhow::Result<ExitCode> 
     Ok(ExitCode::SUCCESS)
 }
 
-fn remove_controller(args: &QuorumArgs, id: i32, directory_id: &str, dry_run: bool) -> anyhow::Result<ExitCode> {
+fn remove_controller(args: &QuorumArgs, id: i32, directory_id: &str, unregister: bool, dry_run: bool) -> anyhow::Result<ExitCode> {
     anyhow::ensure!(id >= 0, "Invalid negative --controller-id: {id}");
     let directory: Uuid = uuid_from_base64(directory_id)
         .with_context(|| format!("Failed to parse --controller-directory-id: {directory_id} is not a 22-character base64 UUID"))?;
     if !dry_run {
         block_on(async { Ok(args.admin(args.command_config.as_ref()).await?.remove_voter(id, directory).await?) })?;
     }
-    // Two blanks, as in Kafka.
+    // Two blanks, as in Kafka before 4.4.
     let done = if dry_run { "DRY RUN of removing " } else { "Removed " };
     println!("{done} KRaft controller {id} with directory id {directory_id}");
+    if unregister && dry_run {
+        println!("DRY RUN of unregistering KRaft controller {id}");
+    } else if unregister {
+        block_on(async { Ok(args.admin(args.command_config.as_ref()).await?.unregister_controller(id).await?) })
+            .with_context(|| format!("Controller {id} is still registered. To try again: dohle cluster unregister-controller --id {id}"))?;
+        println!("Unregistered KRaft controller {id}");
+    }
     Ok(ExitCode::SUCCESS)
 }
 

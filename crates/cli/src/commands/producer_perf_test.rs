@@ -10,7 +10,8 @@ use bytes::Bytes;
 use clap::Parser;
 use dohle_client::producer::Delivery;
 use dohle_client::{Producer, ProducerConfig, ProducerRecord};
-use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use tokio::sync::mpsc;
 
 use crate::arguments::{run_tool, usage};
@@ -54,6 +55,15 @@ struct PerfArgs {
     /// Use an increasing integer as the payload
     #[arg(long)]
     payload_monotonic: bool,
+    /// The keys of the records: none, or integers below --record-key-range, in turn or at random
+    #[arg(long, value_enum, ignore_case = true, default_value = "none")]
+    key_distribution: KeyDistribution,
+    /// The number of distinct keys
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
+    record_key_range: Option<u64>,
+    /// Makes random keys and payloads repeatable
+    #[arg(long, value_name = "SEED", allow_negative_numbers = true)]
+    random_seed: Option<i64>,
     /// Records per second, approximately; -1 for as many as possible
     #[arg(long, value_name = "RATE", allow_negative_numbers = true)]
     throughput: f64,
@@ -74,6 +84,13 @@ struct PerfArgs {
     reporting_interval: u64,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum KeyDistribution {
+    None,
+    Range,
+    Random,
+}
+
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, perf)
 }
@@ -86,10 +103,14 @@ fn perf(args: &PerfArgs) -> anyhow::Result<ExitCode> {
     if args.num_records == 0 || args.record_size == Some(0) {
         return usage("--num-records and --record-size should be greater than zero");
     }
+    if args.record_key_range.is_some() == (args.key_distribution == KeyDistribution::None) {
+        return usage("--record-key-range and --key-distribution range or random must be given together");
+    }
+    let mut random = StdRng::seed_from_u64(args.random_seed.map_or_else(rand::random, i64::cast_unsigned));
     let config = producer_config(args)?;
     let payload = match (&args.payload_file, args.record_size) {
         (Some(file), _) => Payload::from_file(file, &args.payload_delimiter)?,
-        (None, Some(bytes)) => Payload::random(bytes),
+        (None, Some(bytes)) => Payload::random(bytes, &mut random),
         (None, None) => Payload::Monotonic,
     };
     let duration = Duration::from_millis(args.transaction_duration_ms.unwrap_or(TRANSACTION_MS));
@@ -103,7 +124,7 @@ fn perf(args: &PerfArgs) -> anyhow::Result<ExitCode> {
         };
         let (outcomes, queue) = mpsc::channel(DELIVERIES_PENDING_MAX);
         let collector = tokio::spawn(collect(queue, Stats::new(Duration::from_millis(args.reporting_interval))));
-        send(&producer, args, payload, transactions, outcomes).await?;
+        send(&producer, args, payload, &mut random, transactions, outcomes).await?;
         producer.close().await;
         let (stats, lost) = collector.await??;
         writeln!(std::io::stdout(), "{}", stats.total())?;
@@ -146,18 +167,24 @@ async fn send(
     producer: &Producer,
     args: &PerfArgs,
     mut payload: Payload,
+    random: &mut StdRng,
     mut transactions: Option<Transactions<'_>>,
     outcomes: mpsc::Sender<Sent>,
 ) -> anyhow::Result<()> {
     let topic: std::sync::Arc<str> = args.topic.as_str().into();
     let start = Instant::now();
     for index in 0..args.num_records {
-        let value: Bytes = payload.next(index);
+        let value: Bytes = payload.next(index, random);
+        let key = args.record_key_range.map(|range| match args.key_distribution {
+            KeyDistribution::Random => random.random_range(0..range),
+            _ => index % range,
+        });
+        let key = key.map(|key| Bytes::from(key.to_string()));
         if let Some(transactions) = &mut transactions {
             transactions.begin()?;
         }
         let (bytes, at) = (value.len(), Instant::now());
-        let sent = producer.send(ProducerRecord::new(topic.clone(), None, Some(value)));
+        let sent = producer.send(ProducerRecord::new(topic.clone(), key, Some(value)));
         let delivery = match index {
             0 => naming_missing(producer.cluster(), Some(&topic), sent).await?,
             _ => sent.await?,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
@@ -11,15 +12,17 @@ use dohle_client::Admin;
 use dohle_client::admin::any_groups::GroupType;
 use dohle_client::admin::group_offsets::GroupOffsets;
 use dohle_client::admin::groups::GroupListing;
+use dohle_client::consumer::OffsetAndMetadata;
 use dohle_protocol::ErrorCode;
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::block_on;
 use crate::group_tools::columns::write_columns;
 use crate::group_tools::partitions::named_partitions;
-use crate::group_tools::plan_file::Plan;
+use crate::group_tools::plan_file::{Plan, parse_plan};
 use crate::group_tools::reset::{self, Target};
 use crate::group_tools::{ActionArgs, check_conflicts, delete, list, write_error};
+use crate::input_file::read_text;
 use crate::output::{stderr, stdout};
 use crate::time_text::parse_datetime_ms;
 
@@ -54,11 +57,21 @@ struct ShareGroupsArgs {
     /// To an offset, such as the one behind a record that cannot be processed
     #[arg(long, value_name = "OFFSET", help_heading = "Reset offsets")]
     to_offset: Option<i64>,
+    /// To the current start offset
+    #[arg(long, help_heading = "Reset offsets")]
+    to_current: bool,
+    /// To the offsets in a CSV file: topic,partition,offset
+    #[arg(long, value_name = "FILE", help_heading = "Reset offsets")]
+    from_file: Option<PathBuf>,
+    /// Print the new offsets as CSV
+    #[arg(long, help_heading = "Reset offsets")]
+    export: bool,
     /// Only show what would be done
     #[arg(long, help_heading = "Reset offsets")]
     dry_run: bool,
     /// Set the new start offsets, and forget which records after them were acknowledged
-    #[arg(long, help_heading = "Reset offsets")]
+    // These were abbreviations before there was `--export`.
+    #[arg(long, aliases = ["e", "ex"], help_heading = "Reset offsets")]
     execute: bool,
 }
 
@@ -107,6 +120,9 @@ fn check(args: &ShareGroupsArgs) -> anyhow::Result<()> {
         ("topic", "list", has_topic && action.list),
         ("topic", "describe", has_topic && action.describe),
         ("topic", "delete", has_topic && action.delete),
+        ("topic", "from-file", has_topic && args.from_file.is_some()),
+        ("all-topics", "from-file", args.all_topics && args.from_file.is_some()),
+        ("export", "format", args.export && action.listing.format.is_some()),
     ])?;
     if action.delete_offsets && (action.group.len() != 1 || !has_topic) {
         return usage("Option [delete-offsets] takes the following options: [group], [topic]");
@@ -122,10 +138,12 @@ fn check(args: &ShareGroupsArgs) -> anyhow::Result<()> {
     if action.group.len() != 1 {
         return usage("Option [reset-offsets] takes exactly one [group]");
     }
-    if !has_topic && !args.all_topics {
-        return usage("Option [reset-offsets] takes one of these options: [all-topics], [topic]");
+    if !has_topic && !args.all_topics && args.from_file.is_none() {
+        return usage("Option [reset-offsets] takes one of these options: [all-topics], [from-file], [topic]");
     }
     reset::check_one_scenario(&[
+        ("from-file", args.from_file.is_some()),
+        ("to-current", args.to_current),
         ("to-datetime", args.to_datetime.is_some()),
         ("to-earliest", args.to_earliest),
         ("to-latest", args.to_latest),
@@ -136,29 +154,55 @@ fn check(args: &ShareGroupsArgs) -> anyhow::Result<()> {
 /// A group that does not exist yet is created by the reset.
 async fn reset_offsets(admin: &Admin, args: &ShareGroupsArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (ids, id) = (&args.action.group, &args.action.group[0]);
-    let target = match &args.to_datetime {
-        Some(text) => Target::Time(parse_datetime_ms(text)?),
-        None if args.to_earliest => Target::Earliest,
-        None => args.to_offset.map_or(Target::Latest, Target::Offset),
+    let target = match (&args.to_datetime, &args.from_file) {
+        (Some(text), _) => Target::Time(parse_datetime_ms(text)?),
+        (_, Some(file)) => Target::File(parse_plan(&read_text(file)?, Some(id))?),
+        _ if args.to_earliest => Target::Earliest,
+        _ if args.to_current => Target::Current,
+        _ => args.to_offset.map_or(Target::Latest, Target::Offset),
     };
     match admin.describe_share_groups(ids).await?.remove(id) {
         Some(Ok(group)) if !matches!(group.state.as_str(), "Empty" | "Dead") => bail!("Share group '{id}' is not empty."),
         Some(Err(error)) if error.code() != Some(ErrorCode::GroupIdNotFound) => return Err(error.into()),
         _ => {}
     }
-    let scope: BTreeSet<_> = if args.topic.is_empty() {
-        let known = admin.list_share_group_offsets(ids).await?.remove(id).transpose()?;
-        known.unwrap_or_default().into_keys().collect()
-    } else {
-        named_partitions(admin, &args.topic).await?
+    let known = match args.all_topics || args.to_current {
+        true => admin
+            .list_share_group_offsets(ids)
+            .await?
+            .remove(id)
+            .transpose()?
+            .unwrap_or_default(),
+        false => Default::default(),
     };
-    let offsets = reset::new_offsets(admin, id, &target, &scope, &GroupOffsets::new(), out).await?;
+    let scope: BTreeSet<_> = match &target {
+        Target::File(plan) => plan
+            .get(id)
+            .with_context(|| format!("No reset plan for group {id} found."))?
+            .keys()
+            .cloned()
+            .collect(),
+        _ if args.topic.is_empty() => known.keys().cloned().collect(),
+        _ => named_partitions(admin, &args.topic).await?,
+    };
+    let mut current = GroupOffsets::new();
+    for (tp, offset) in known.into_iter().filter(|(tp, _)| args.to_current && scope.contains(tp)) {
+        let offset = offset.with_context(|| format!("failed to get the start offset of {tp}"))?;
+        current.extend(offset.start_offset.map(|start| (tp, OffsetAndMetadata::new(start))));
+    }
+    let offsets = reset::new_offsets(admin, id, &target, &scope, &current, out).await?;
     if args.execute && !offsets.is_empty() {
         for (tp, result) in admin.alter_share_group_offsets(id, &offsets).await? {
             result.with_context(|| format!("failed to set the start offset of {tp}"))?;
         }
     }
-    reset::report(out, &Plan::from([(id.clone(), offsets)]), &args.action, false, &reset::COLUMNS)
+    reset::report(
+        out,
+        &Plan::from([(id.clone(), offsets)]),
+        &args.action,
+        args.export,
+        &reset::COLUMNS,
+    )
 }
 
 async fn delete_offsets(admin: &Admin, group: &str, topics: &[String], out: &mut impl Write) -> anyhow::Result<()> {
@@ -194,7 +238,10 @@ mod tests {
                 "--reset-offsets --all-groups --topic t --to-latest --execute",
                 "exactly one [group]",
             ),
-            ("--reset-offsets --group a --to-latest --execute", "[all-topics], [topic]"),
+            (
+                "--reset-offsets --group a --to-latest --execute",
+                "[all-topics], [from-file], [topic]",
+            ),
             (
                 "--reset-offsets --group a --topic t --execute",
                 "requires one of the following scenarios",

@@ -21,6 +21,7 @@ use crate::output::{stderr, stdout};
 
 mod describe;
 mod internal_topics;
+mod topology;
 
 const STATES: [&str; 6] = ["Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady"];
 const RESET_COLUMNS: [Column; 4] = [("GROUP", 30), ("TOPIC", 30), ("PARTITION", 10), ("NEW-OFFSET", 15)];
@@ -31,6 +32,9 @@ const RESET_COLUMNS: [Column; 4] = [("GROUP", 30), ("TOPIC", 30), ("PARTITION", 
 struct StreamsGroupsArgs {
     #[command(flatten)]
     action: ActionArgs,
+    /// With --describe: show the processor graph of the application
+    #[arg(long, conflicts_with_all = ["members", "offsets", "state", "format"])]
+    topology: bool,
     /// An input topic, or some of its partitions as in topic1:0,1,2 (repeatable)
     #[arg(long, value_name = "TOPIC")]
     input_topic: Vec<String>,
@@ -67,7 +71,9 @@ fn streams_groups(args: &StreamsGroupsArgs) -> anyhow::Result<ExitCode> {
         } else {
             let is_streams_group = |group: &GroupListing| group.group_type() == Some(GroupType::Streams);
             let groups = action.chosen_groups(&admin, is_streams_group).await?;
-            if action.describe {
+            if args.topology {
+                return topology::describe(&admin, &groups, action, &mut out).await;
+            } else if action.describe {
                 describe::describe(&admin, &groups, action, &mut out).await?;
             } else if action.delete {
                 delete_groups(&admin, &groups, args.delete_all_internal_topics, &mut out).await?;
@@ -89,6 +95,9 @@ fn check(args: &StreamsGroupsArgs) -> anyhow::Result<()> {
     let (action, reset) = (&args.action, &args.reset);
     action.check(None)?;
     reset.check_format(action)?;
+    if args.topology && !action.describe {
+        return usage("Option [topology] takes the option: [describe]");
+    }
     let has_topics = !args.input_topic.is_empty() || args.all_input_topics;
     if action.delete && has_topics {
         return usage("Kafka Streams does not support topic-specific offset deletion from a streams group.");

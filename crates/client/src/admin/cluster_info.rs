@@ -6,6 +6,7 @@ use dohle_protocol::ApiKey;
 use dohle_protocol::acl::Operation;
 use dohle_protocol::messages::describe_cluster::DescribeClusterRequest;
 use dohle_protocol::messages::unregister_broker::UnregisterBrokerRequest;
+use dohle_protocol::messages::unregister_controller::UnregisterControllerRequest;
 
 use super::Admin;
 use crate::cluster::{CONTROLLERS, Topics};
@@ -91,6 +92,16 @@ impl Admin {
     pub async fn unregister_broker(&self, broker_id: i32) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest {
             broker_id,
+            ..Default::default()
+        };
+        let asked = self.ask_controller(&request, |response| (response.error_code, response.error_message.clone()));
+        asked.await.map(drop)
+    }
+
+    /// Unregisters a controller that has been removed from the voters.
+    pub async fn unregister_controller(&self, controller_id: i32) -> Result<(), ClientError> {
+        let request = UnregisterControllerRequest {
+            controller_id,
             ..Default::default()
         };
         let asked = self.ask_controller(&request, |response| (response.error_code, response.error_message.clone()));

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::streams_group_describe::{self as wire, StreamsGroupDescribeRequest};
+pub use dohle_protocol::messages::streams_group_topology_description_update::TopologyDescription;
 use dohle_service::host_port;
 
 use super::Admin;
@@ -80,6 +82,36 @@ impl Admin {
         })
         .await
     }
+
+    /// The processor graph of each group (KIP-1331); `None` if the coordinator has none. It needs Kafka 4.4 or Dohle 0.5.
+    pub async fn describe_streams_topologies(&self, groups: &[String]) -> Result<PerGroup<Option<TopologyDescription>>, ClientError> {
+        self.ask_coordinators(Coordinated::Group, groups, |_, connection, group_ids| {
+            Box::pin(async move {
+                let request = StreamsGroupDescribeRequest {
+                    group_ids,
+                    include_topology_description: true,
+                    ..Default::default()
+                };
+                let described = connection.call(&request).await?.groups.into_iter();
+                Ok(described.map(|group| (group.group_id.clone(), read_description(group))).collect())
+            })
+        })
+        .await
+    }
+}
+
+fn read_description(group: wire::DescribedGroup) -> Result<Option<TopologyDescription>, ClientError> {
+    ClientError::check(group.error_code, group.error_message)?;
+    if group.topology_description_status == wire::DESCRIPTION_ERROR {
+        return Err(ClientError::Refused {
+            code: ErrorCode::UnknownServerError,
+            message: format!(
+                "the broker cannot read the topology description of group {:?}; see its log",
+                group.group_id
+            ),
+        });
+    }
+    Ok(group.topology_description)
 }
 
 fn read_group(group: wire::DescribedGroup, coordinator: i32) -> Result<StreamsGroupDescription, ClientError> {

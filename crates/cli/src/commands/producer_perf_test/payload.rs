@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::Context;
 use bytes::Bytes;
 use rand::RngExt;
+use rand::rngs::StdRng;
 
 /// Random letters that payloads are cut from: making each anew would measure the generator.
 const LETTERS: usize = 4 * 1024 * 1024;
@@ -16,9 +17,9 @@ pub(super) enum Payload {
 }
 
 impl Payload {
-    pub(super) fn random(bytes: usize) -> Payload {
+    pub(super) fn random(bytes: usize, random: &mut StdRng) -> Payload {
         let mut pool = vec![0; LETTERS.max(2 * bytes)];
-        rand::rng().fill(&mut pool[..]);
+        random.fill(&mut pool[..]);
         // Letter by letter it would take seconds on a busy machine.
         pool.iter_mut().for_each(|byte| *byte = b'A' + *byte % 26);
         Payload::Letters {
@@ -39,13 +40,13 @@ impl Payload {
         Ok(Payload::Listed(payloads))
     }
 
-    pub(super) fn next(&mut self, index: u64) -> Bytes {
+    pub(super) fn next(&mut self, index: u64, random: &mut StdRng) -> Bytes {
         match self {
             Payload::Letters { pool, bytes } => {
-                let start = rand::rng().random_range(0..=pool.len() - *bytes);
+                let start = random.random_range(0..=pool.len() - *bytes);
                 pool.slice(start..start + *bytes)
             }
-            Payload::Listed(payloads) => payloads[rand::rng().random_range(0..payloads.len())].clone(),
+            Payload::Listed(payloads) => payloads[random.random_range(0..payloads.len())].clone(),
             Payload::Monotonic => Bytes::from(index.to_string()),
         }
     }
@@ -74,14 +75,15 @@ mod tests {
 
     #[test]
     fn payloads_are_of_the_size_or_of_the_list_asked_for() {
-        let mut random = Payload::random(100);
-        assert!((0..10).all(|index| random.next(index).len() == 100));
-        assert_eq!(Payload::Monotonic.next(7), "7");
+        let rng = &mut <StdRng as rand::SeedableRng>::seed_from_u64(0);
+        let mut random = Payload::random(100, rng);
+        assert!((0..10).all(|index| random.next(index, rng).len() == 100));
+        assert_eq!(Payload::Monotonic.next(7, rng), "7");
         assert_eq!(split(&Bytes::from("a--b--"), b"--"), ["a", "b"]);
         assert_eq!(split(&Bytes::from("a\n\nb"), b"\n"), ["a", "", "b"]);
         let file = tempfile::NamedTempFile::new().unwrap();
         assert!(Payload::from_file(file.path(), "\\n").is_err(), "an empty file");
         std::fs::write(file.path(), "x\nx\n").unwrap();
-        assert_eq!(Payload::from_file(file.path(), "\\n").unwrap().next(0), "x");
+        assert_eq!(Payload::from_file(file.path(), "\\n").unwrap().next(0, rng), "x");
     }
 }

@@ -1,9 +1,8 @@
 //! Finds ACLs that never match or have no effect.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
-use dohle_protocol::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use dohle_protocol::acl::{Acl, CLUSTER_NAME, HostPattern, Operation, PatternType, Permission, ResourceType, WILDCARD};
 
 use super::node::Node;
 use super::report::Finding;
@@ -36,10 +35,8 @@ pub(super) fn judge(acls: &[Acl], nodes: &[Node], topics: &BTreeSet<String>) -> 
 
 fn why_never(acl: &Acl) -> Option<String> {
     let is_of_topics = |character: char| character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-');
-    let reason = if !acl.principal.starts_with("User:") {
-        "a principal must start with User: (case-sensitive)"
-    } else if acl.host != WILDCARD && address(acl).is_none() {
-        "a host must be one IP address, or *"
+    let reason = if let Err(reason) = acl.check_enforceable() {
+        return Some(reason);
     } else if acl.operation != Operation::All && !acl.resource_type.operations().contains(&acl.operation) {
         return Some(format!(
             "a {} does not support the operation {}",
@@ -62,7 +59,7 @@ fn covers(denial: &Acl, acl: &Acl) -> bool {
     denial.resource_type == acl.resource_type
         && [acl.principal.as_str(), "User:*"].contains(&denial.principal.as_str())
         && [acl.operation, Operation::All].contains(&denial.operation)
-        && (denial.host == WILDCARD || address(denial).is_some_and(|denied| Some(denied) == address(acl)))
+        && covers_host(denial, acl)
         && (is_for_all(denial) || !is_for_all(acl) && is_as_wide && matches(denial, &acl.resource_name))
 }
 
@@ -80,8 +77,15 @@ fn is_for_all(acl: &Acl) -> bool {
     acl.pattern_type == PatternType::Literal && acl.resource_name == WILDCARD
 }
 
-fn address(acl: &Acl) -> Option<IpAddr> {
-    acl.host.parse().ok().map(|address: IpAddr| address.to_canonical())
+fn covers_host(denial: &Acl, acl: &Acl) -> bool {
+    match (denial.host.parse::<HostPattern>(), acl.host.parse::<HostPattern>()) {
+        (Ok(HostPattern::Any), _) => true,
+        (Ok(denied), Ok(HostPattern::Address(address))) => denied.matches(address),
+        (Ok(denied @ HostPattern::Network { prefix_bits: outer, .. }), Ok(HostPattern::Network { address, prefix_bits })) => {
+            outer <= prefix_bits && denied.matches(address)
+        }
+        _ => false,
+    }
 }
 
 fn shown(acl: &Acl) -> String {
@@ -118,7 +122,10 @@ pub(super) mod tests {
     #[test]
     fn each_acl_without_effect_is_found_and_no_other() {
         let topics = ["orders", "secrets"].map(String::from).into();
-        let denials = ["Deny User:* * Write Topic Prefixed sec", "Deny User:b ::1 All Topic Literal orders"];
+        let denials = [
+            "Deny User:* * Write Topic Prefixed sec",
+            "Deny User:b ::/64 All Topic Literal orders",
+        ];
         for (text, expected) in [
             ("Allow User:a * Read Topic Prefixed ord", ""),
             ("Allow User:a * Write Topic Literal *", ""),
@@ -135,6 +142,8 @@ pub(super) mod tests {
             ("Allow User:a * Write Topic Prefixed se", ""),
             ("Allow User:a * All Topic Literal secrets", ""),
             ("Allow User:b 0::1 Read Topic Literal orders", "acl_overruled"),
+            ("Allow User:b ::/96 Read Topic Literal orders", "acl_overruled"),
+            ("Allow User:b ::/32 Read Topic Literal orders", ""),
             ("Allow User:b * Read Topic Literal orders", ""),
             ("Allow User:b ::1 Read Topic Prefixed orders", ""),
         ] {
