@@ -35,7 +35,7 @@ def stop_cleanly(cluster: Migration) -> None:
 
 @pytest.mark.timeout(900)
 def test_p10_adoption(page: Page, tmp_path: Path) -> None:
-    cluster = Migration(tmp_path, "4.3.1")
+    cluster = Migration(tmp_path, "4.4.0")
     try:
         cluster.create()
         dohle("topics", "--bootstrap-server", cluster.address, "--create", "--topic", "many", "--partitions", str(PARTITIONS))

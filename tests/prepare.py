@@ -19,8 +19,8 @@ APPLICATIONS = [
     ("flink-2.2.1", "KafkaSinkCopy"),
     ("flink-1.20.5", "FlinkKafkaProducerCopy"),
     ("kafka-streams-3.9.1", "StreamsCount"),
-    ("kafka-streams-4.3.1", "StreamsCount"),
-    ("kafka-streams-4.3.1", "StreamsJoin"),
+    ("kafka-streams-4.4.0", "StreamsCount"),
+    ("kafka-streams-4.4.0", "StreamsJoin"),
 ]
 
 

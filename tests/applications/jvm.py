@@ -31,6 +31,7 @@ RELEASES = {
     "kafka-streams-3.6.2": ["org.apache.kafka:kafka-streams:3.6.2", LOGGER],
     "kafka-streams-3.9.1": ["org.apache.kafka:kafka-streams:3.9.1", LOGGER],
     "kafka-streams-4.3.1": ["org.apache.kafka:kafka-streams:4.3.1", LOGGER],
+    "kafka-streams-4.4.0": ["org.apache.kafka:kafka-streams:4.4.0", LOGGER],
     "connect-4.3.1": [*(f"org.apache.kafka:connect-{part}:4.3.1" for part in ("runtime", "file", "json", "mirror")), LOGGER],
     "debezium-3.6.4.Final": ["io.debezium:debezium-connector-postgres:3.6.4.Final"],
 }

@@ -81,17 +81,17 @@ def assert_survives_timeouts(counter: Counter) -> None:
     counter.assert_counts("recovered", instance)
 
 
-@pytest.mark.parametrize("version", [pytest.param("3.6.2", marks=LONG), "3.9.1", pytest.param("4.3.1", marks=LONG)])
+@pytest.mark.parametrize("version", [pytest.param("3.6.2", marks=LONG), "3.9.1", pytest.param("4.4.0", marks=LONG)])
 def test_survives_transaction_timeouts(launch: Launch, server: Node, topic: str, version: str) -> None:
     assert_survives_timeouts(Counter(launch, server.address, topic, version))
 
 
 @LONG
 def test_survives_transaction_timeouts_at_transaction_version_1(launch: Launch, server_at_version_1: Node, topic: str) -> None:
-    assert_survives_timeouts(Counter(launch, server_at_version_1.address, topic, "4.3.1"))
+    assert_survives_timeouts(Counter(launch, server_at_version_1.address, topic, "4.4.0"))
 
 
-@pytest.mark.parametrize("version", [pytest.param("3.9.1", marks=LONG), "4.3.1"])
+@pytest.mark.parametrize("version", [pytest.param("3.9.1", marks=LONG), "4.4.0"])
 def test_a_replaced_instance_is_fenced_by_its_transactional_id(
     launch: Launch, server: Node, topic: str, tmp_path: pathlib.Path, version: str
 ) -> None:
@@ -114,7 +114,7 @@ def test_a_replaced_instance_is_fenced_by_its_transactional_id(
 
 
 @LONG
-@pytest.mark.parametrize("version", ["3.9.1", "4.3.1"])
+@pytest.mark.parametrize("version", ["3.9.1", "4.4.0"])
 def test_a_replaced_instance_is_fenced_by_its_group(launch: Launch, server: Node, topic: str, version: str) -> None:
     """With a transactional id of its own the old instance can still write, but the commit of its offsets is refused."""
     counter = Counter(launch, server.address, topic, version)
@@ -132,7 +132,7 @@ def test_a_replaced_instance_is_fenced_by_its_group(launch: Launch, server: Node
 
 @LONG
 def test_stops_on_kafka_and_resumes_on_a_promoted_mirror(launch: Launch, kafka: Kafka, make_node: Callable[[], Node], topic: str) -> None:
-    counter = Counter(launch, kafka.address, topic, "4.3.1")
+    counter = Counter(launch, kafka.address, topic, "4.4.0")
     mirror = Mirror(kafka.address, make_node().start().address).create()
     old = counter.start("old", SHORT_TIMEOUT)
     counter.assert_counts("first second", old)

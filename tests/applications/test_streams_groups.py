@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 from harness import kafka as apache
 from harness.cluster import DohleCluster, Member
-from harness.node import Node
+from harness.node import Node, dohle
 from harness.ports import free_port
 from harness.relay import Relay
 from harness.server import make_server
@@ -23,12 +23,13 @@ TASKS = {"0_0", "0_1", *STATEFUL}
 OFFSETS = "__consumer_offsets"
 INPUT_PARTITIONS = 2 + 3 + 3
 # The API key and version of StreamsGroupHeartbeat, as they stand behind the length of a request.
-HEARTBEAT = (88).to_bytes(2, "big") + bytes(2)
+HEARTBEAT = (88).to_bytes(2, "big") + (1).to_bytes(2, "big")
 SETTINGS = {
     "group.streams.num.standby.replicas": 1,
     "group.streams.initial.rebalance.delay.ms": 0,
     "group.streams.session.timeout.ms": 15000,
     "group.streams.min.session.timeout.ms": 15000,
+    "group.streams.topology.description.plugin.class": "org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin",
     "offsets.topic.num.partitions": 1,
 }
 
@@ -44,10 +45,10 @@ class Join:
         self.counts: collections.Counter[int] = collections.Counter()
         self.expected: list[Record] = []
 
-    def start(self, host: str, *settings: str, address: str | None = None) -> Application:
+    def start(self, host: str, *settings: str, address: str | None = None, version: str = "4.4.0") -> Application:
         # The endpoint is only announced: nothing listens there, and nothing connects to it.
         arguments = (address or self.address, self.name, f"application.server={host}.invalid:1", *settings)
-        return self._launch(host, "kafka-streams-4.3.1", "StreamsJoin", *arguments)
+        return self._launch(host, f"kafka-streams-{version}", "StreamsJoin", *arguments)
 
     def write(self) -> None:
         """Every key once through each input partition."""
@@ -92,10 +93,11 @@ def own_server(tmp_path: pathlib.Path) -> Iterator[Node]:
     own.kill()
 
 
-def test_an_application_joins_and_counts_and_finds_its_partitions(launch: Launch, server: Node, topic: str) -> None:
-    """On Kafka the last step fails: an instance with two threads knows the partitions of only one."""
+@pytest.mark.parametrize("version", [pytest.param("4.3.1", marks=LONG), "4.4.0"])
+def test_an_application_joins_and_counts_and_finds_its_partitions(launch: Launch, server: Node, topic: str, version: str) -> None:
+    """With Kafka and Streams 4.3 the last step fails: an instance with two threads knows the partitions of only one."""
     join = Join(launch, server.address, topic)
-    instance = join.start("a", "num.stream.threads=2", "producer.transaction.timeout.ms=600000")
+    instance = join.start("a", "num.stream.threads=2", "producer.transaction.timeout.ms=600000", version=version)
     join.assert_processes(instance)
 
     admin = AdminClient({"bootstrap.servers": server.address})
@@ -223,3 +225,19 @@ def test_an_application_changes_its_protocol_and_kafkas_tool_manages_its_group(l
     assert join.tool("--list").split() == []
     user_topics = {"app-in", "app-labels", "app-out"}
     wait_until("the internal topics are gone", lambda: {name for name in admin.list_topics().topics if "app" in name} == user_topics)
+
+
+@LONG
+def test_a_static_instance_is_replaced_and_both_tools_show_its_topology(launch: Launch, own_server: Node) -> None:
+    join = Join(launch, own_server.address, "app")
+    ours = ("streams-groups", "--bootstrap-server", join.address)
+    timeout = ("--alter", "--group", "app", "--add-config", "streams.session.timeout.ms=60000")
+    dohle("configs", "--bootstrap-server", join.address, *timeout)
+    first = join.start("a", "group.instance.id=only")
+    join.assert_processes(first)
+    describe = ("--describe", "--group", "app")
+    topology = dohle(*ours, *describe, "--topology").stdout
+    assert "(stores: [counts])" in topology and topology == join.tool(*describe, "--topology")
+    first.call("close")
+    assert "-2" in dohle(*ours, *describe, "--members", "--verbose").stdout.split()
+    join.assert_processes(join.start("b", "group.instance.id=only"))

@@ -18,7 +18,7 @@ from harness.streams_member import StreamsMember
 
 CLASSES = {
     "client-metrics": "org.apache.kafka.tools.ClientMetricsCommand",
-    "configs": "kafka.admin.ConfigCommand",
+    "configs": "org.apache.kafka.tools.ConfigCommand",
     "consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
     "dump-log": "org.apache.kafka.tools.DumpLogSegments",
     "groups": "org.apache.kafka.tools.GroupsCommand",

@@ -42,7 +42,11 @@ class Case(NamedTuple):
             yield AclBinding(self.kind, name, "LITERAL", "User:*", "*", "ALL", "ALLOW")
 
     def rights(self, principal):
-        fits = self.pattern != ("LITERAL", False) and self.host in ("*", "127.0.0.1") and self.principal in ("User:*", principal)
+        fits = (
+            self.pattern != ("LITERAL", False)
+            and self.host in ("*", "127.0.0.1", "127.0.0.0/8")
+            and self.principal in ("User:*", principal)
+        )
         named = {operation for operation in OPERATIONS[self.kind] if fits and self.operation in (operation, "ALL")}
         if self.permission == "DENY":
             return OPERATIONS[self.kind] - named
@@ -119,3 +123,16 @@ def test_so_does_each_acl_for_all_names(clients):
             for principal, client in others.items():
                 check(client, principal, cases)
             wait_for(admin.delete_acls([AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")]))
+
+
+def test_networks_are_matched_and_a_host_that_matches_nobody_is_refused(clients: tuple[AdminClient, dict[str, AdminClient]]) -> None:
+    admin, others = clients
+    rules = itertools.product(TRIED, ["READ"], PATTERNS[:1], ["127.0.0.0/8", "127.0.0.2/31", "::/0"], ["User:*"], ["ALLOW", "DENY"])
+    cases = {f"r{number}": Case(*rule) for number, rule in enumerate(rules)}
+    topics = admin.create_topics([NewTopic(name, 1, 1) for name, case in cases.items() if case.kind == "TOPIC"])
+    wait_for(topics, admin.create_acls([acl for name, case in cases.items() for acl in case.acls(name)]))
+    for principal, client in others.items():
+        check(client, principal, cases)
+    for host in ("localhost", "127.0.0.*", "127.0.0.0/33"):
+        with pytest.raises(KafkaException, match="would not be enforced"):
+            wait_for(admin.create_acls([AclBinding("TOPIC", "r0", "LITERAL", "User:*", host, "READ", "DENY")]))

@@ -250,6 +250,11 @@ def test_the_quorum_is_described_by_brokers_and_by_controllers(cluster, tools):
     assert len(ids) == 1 and next(iter(ids)).startswith("Cluster ID: ")
 
 
+def test_the_api_versions_of_every_broker_are_listed(cluster, tools):
+    listed = tools.tool(CLUSTER_TOOL, "api-versions", "--bootstrap-server", cluster.bootstrap).stdout
+    assert listed.count("UnregisterController(94): 0 [usable: 0]") == len(cluster.members)
+
+
 def test_a_controller_is_removed_and_added_again(own, tmp_path, tools):
     from harness.cluster import make_cluster
 
@@ -259,8 +264,11 @@ def test_a_controller_is_removed_and_added_again(own, tmp_path, tools):
     server = ("--bootstrap-server", cluster.bootstrap)
     removed = next(number for number in cluster.members if number != cluster.controller())
     nil = "AAAAAAAAAAAAAAAAAAAAAA"
-    done = tools.tool(QUORUM, *server, "remove-controller", "--controller-id", removed, "--controller-directory-id", nil).stdout
-    assert f"Removed  KRaft controller {removed} with directory id {nil}" in done
+    early = tools.tool(CLUSTER_TOOL, "unregister-controller", *server, "--id", removed, check=False)
+    assert early.returncode != 0 and "is a voter" in early.stdout + early.stderr
+    done = tools.tool(QUORUM, *server, "remove-controller", "--controller-id", removed, "--controller-directory-id", nil, "--unregister").stdout
+    assert f"Removed KRaft controller {removed} with directory id {nil} Unregistered KRaft controller {removed}" in " ".join(done.split())
+    assert "is no longer registered" in tools.tool(CLUSTER_TOOL, "unregister-controller", *server, "--id", removed).stdout
 
     def voters():
         status = dohle("metadata-quorum", *server, "describe", "--status").stdout

@@ -17,7 +17,7 @@ TOOLS = {
     "ConsoleProducer": "org.apache.kafka.tools.ConsoleProducer",
     "ConsoleConsumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
     "TopicCommand": "org.apache.kafka.tools.TopicCommand",
-    "ConfigCommand": "kafka.admin.ConfigCommand",
+    "ConfigCommand": "org.apache.kafka.tools.ConfigCommand",
     "GetOffsetShell": "org.apache.kafka.tools.GetOffsetShell",
     "DeleteRecordsCommand": "org.apache.kafka.tools.DeleteRecordsCommand",
     "ProducerPerformance": "org.apache.kafka.tools.ProducerPerformance",

@@ -17,7 +17,7 @@ SOURCE = pathlib.Path(__file__).with_name("ResidentTools.java")
 # its client, so each call would cost a new JVM.
 TOOLS = frozenset(
     {
-        "kafka.admin.ConfigCommand",
+        "org.apache.kafka.tools.ConfigCommand",
         "org.apache.kafka.tools.AclCommand",
         "org.apache.kafka.tools.ClusterTool",
         "org.apache.kafka.tools.ConsoleProducer",

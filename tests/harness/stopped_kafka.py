@@ -15,8 +15,8 @@ from harness.cluster_view import view
 from harness.migration import Migration
 
 FOLDER = Path(__file__).resolve().parents[1] / "migration/stopped"
-KRAFT, ZOOKEEPER = "4.3.1", "2.8.2"
-OPTIONS = {KRAFT: ("scram", "consumer-protocol"), ZOOKEEPER: ("scram", "old-formats")}
+KRAFT, ZOOKEEPER = "4.4.0", "2.8.2"
+OPTIONS = {KRAFT: ("scram", "consumer-protocol"), "4.3.1": ("scram", "consumer-protocol"), ZOOKEEPER: ("scram", "old-formats")}
 
 
 def unpack(cluster: Migration) -> dict[str, Any]:

@@ -117,7 +117,7 @@ def there_and_back(cluster: Migration, has_controller: bool, before: dict[str, A
 
 @pytest.mark.parametrize("has_controller", [False, True], ids=["quickstart", "dedicated-controller"])
 def test_a_dynamic_quorum_is_adopted_and_returned(make: Make, has_controller: bool) -> None:
-    cluster = make("4.3.1")
+    cluster = make("4.4.0")
     format_node(cluster, 1, "broker" if has_controller else "broker,controller")
     if has_controller:
         format_node(cluster, CONTROLLER, "controller")

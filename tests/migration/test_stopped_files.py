@@ -41,7 +41,7 @@ def keep_batches(partition: Path, count: Callable[[list[bytes]], int]) -> None:
         (partition.parent / name).unlink(missing_ok=True)
 
 
-@pytest.mark.parametrize("version", [KRAFT, ZOOKEEPER])
+@pytest.mark.parametrize("version", [KRAFT, "4.3.1", ZOOKEEPER])
 def test_reading_changes_nothing_and_the_adopted_node_shows_what_kafka_did(make: Make, version: str) -> None:
     cluster, expected = stopped(make, version)
     before = tree(cluster.folder)

@@ -97,7 +97,8 @@ def test_the_tests_use_every_block_of_the_page() -> None:
 @pytest.mark.parametrize(
     ("version", "options", "groups"),
     [
-        pytest.param("4.3.1", ("scram", "consumer-protocol"), {"billing", "modern"}, id="4.3"),
+        pytest.param("4.4.0", ("scram", "consumer-protocol"), {"billing", "modern"}, id="4.4"),
+        pytest.param("4.3.1", ("scram", "consumer-protocol"), {"billing", "modern"}, id="4.3", marks=pytest.mark.long),
         pytest.param("3.3.2", (), {"billing"}, id="3.3", marks=pytest.mark.long),
     ],
 )
@@ -131,7 +132,7 @@ def test_one_node_follows_the_manual_there_and_back(make: Make, version: str, op
         pytest.param("2.8.2", True, ("scram", "old-formats"), id="2.8-zookeeper"),
         pytest.param("3.9.1", True, ("scram",), id="3.9-zookeeper"),
         pytest.param("3.9.1", False, ("scram",), id="3.9-kraft"),
-        pytest.param("4.3.1", False, ("scram", "consumer-protocol"), id="4.3-kraft"),
+        pytest.param("4.4.0", False, ("scram", "consumer-protocol"), id="4.4-kraft"),
     ],
 )
 def test_three_nodes_switch_three_times_under_running_clients(

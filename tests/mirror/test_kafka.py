@@ -81,7 +81,7 @@ def test_kafka_is_mirrored_byte_for_byte_and_promoted(target: Node, tmp_path: Pa
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", ["2.8.2", "4.3.1"])
+@pytest.mark.parametrize("version", ["2.8.2", "4.4.0"])
 def test_all_replicas_have_the_same_bytes_after_leaders_are_killed_on_both_sides(tmp_path: Path, version: str) -> None:
     settings = {key: str(value) for key, value in NODE.items()} | {"default.replication.factor": "3", "min.insync.replicas": "2"}
     kafka = Migration(tmp_path / "kafka", version, nodes=3, zookeeper=version < "3", settings=settings)

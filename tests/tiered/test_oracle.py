@@ -51,7 +51,7 @@ def responses(address: str) -> dict[str, object]:
 @pytest.mark.long
 def test_responses_are_kafkas(tmp_path: pathlib.Path) -> None:
     jars = java.folder_from(
-        "maven-fetch", "jars", "kafka-tiered", *(f"org.apache.kafka:kafka-{it}:4.3.1:test" for it in ("storage", "clients"))
+        "maven-fetch", "jars", "kafka-tiered", *(f"org.apache.kafka:kafka-{it}:4.4.0:test" for it in ("storage", "clients"))
     )
     plugin = tmp_path / "plugin"
     for folder in (plugin, tmp_path / "store"):

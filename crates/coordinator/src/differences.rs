@@ -246,7 +246,7 @@ pub const ROWS: &[Row] = &[
         is_default: true,
         kafka: "A Streams group lists an endpoint once for each stream thread, and sends no new list when a member leaves.",
         dohle: "Each endpoint is listed once, with the partitions of all its threads. Members get a new list when one leaves.",
-        reason: "Kafka Streams keeps only the last entry of an endpoint, so interactive queries do not find the keys of its other threads.",
+        reason: "Kafka Streams before 4.4 keeps only the last entry of an endpoint, so interactive queries do not find the keys of its other threads.",
         test: (STREAMS_GROUPS, "test_an_application_joins_and_counts_and_finds_its_partitions"),
     },
     Row {

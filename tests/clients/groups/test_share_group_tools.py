@@ -130,3 +130,14 @@ def test_offsets_are_reset_survive_pruning_and_a_crash_and_are_deleted(queues: Q
     assert queues.offsets("jobs") == {}
     assert "successful" in queues.groups("--delete --group jobs")
     assert "jobs" not in queues.groups("--list").split()
+
+
+def test_offsets_are_exported_and_read_from_a_file_as_by_apaches_tool(queues: Queues, tmp_path: pathlib.Path) -> None:
+    topic = "planned"
+    create_topic(queues.server.address, topic, 1)
+    queues.produce(topic, 0, 10)
+    ours = ("share-groups", "--bootstrap-server", queues.server.address)
+    (tmp_path / "plan.csv").write_text(f"{topic},0,4\n")
+    dohle(*ours, "--reset-offsets", "--group", "planned", "--from-file", str(tmp_path / "plan.csv"), "--execute")
+    export = "--reset-offsets --group planned --all-topics --to-current --export --dry-run"
+    assert dohle(*ours, *export.split()).stdout.split() == queues.groups(export).split() == [f"{topic},0,4"]

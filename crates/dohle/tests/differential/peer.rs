@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::process::{Command, Stdio};
 
-const KAFKA_VERSION: &str = "4.3.1";
+const KAFKA_VERSION: &str = "4.4.0";
 
 /// Of both nodes. Sessions may be short, so that they can be waited for.
 const SETTINGS: &[&str] = &[
@@ -33,6 +33,7 @@ const SETTINGS: &[&str] = &[
     "group.streams.assignment.interval.ms=0",
     "group.streams.initial.rebalance.delay.ms=0",
     "group.streams.num.standby.replicas=1",
+    "group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin",
     // The records of the cases are years old. Kafka would begin to delete them after half a minute.
     "log.initial.task.delay.ms=3600000",
     "log.retention.check.interval.ms=3600000",

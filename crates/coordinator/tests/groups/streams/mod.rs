@@ -3,6 +3,8 @@
 mod limits;
 mod membership;
 mod offsets;
+mod reports;
 mod simulation;
+mod static_members;
 mod thread;
 mod topologies;

@@ -101,7 +101,7 @@ pub(super) fn set_cluster(world: &mut World, topics: &[(&str, i32)], settings: E
 
 pub(super) fn send(world: &mut World, request: StreamsGroupHeartbeatRequest) -> StreamsHeartbeatResult {
     let heartbeat = StreamsHeartbeat { request, connection: 1 };
-    let token = world.ask(0, GroupRequest::StreamsHeartbeat(Box::new(heartbeat)));
+    let token = world.ask(1, GroupRequest::StreamsHeartbeat(Box::new(heartbeat)));
     match world.answer(token) {
         Some(GroupResponse::StreamsHeartbeat(result)) => *result,
         other => panic!("{other:?}"),

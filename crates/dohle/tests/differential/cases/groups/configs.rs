@@ -19,6 +19,7 @@ const ALTER: ApiKey = ApiKey::IncrementalAlterConfigs;
 pub(super) const CASES: &[Definition] = &[
     ("configs-of-groups", ALTER, alter_group),
     ("configs-of-groups-described", ApiKey::DescribeConfigs, describe_group),
+    ("configs-of-kafka-4.4", ALTER, alter_newer_keys),
     ("configs-of-client-metrics", ALTER, alter_client_metrics),
     ("configs-replaced", ApiKey::AlterConfigs, replace),
 ];
@@ -50,6 +51,16 @@ const GROUP_VALUES: &[(&str, &[&str])] = &[
         ],
     ),
     ("no.such.key", &["1"]),
+];
+
+const NEWER_GROUP_VALUES: &[(&str, &[&str])] = &[
+    ("streams.acceptable.recovery.lag", &["5000000000", "-1"]),
+    ("streams.assignor.name", &["sticky", "other", ""]),
+    ("streams.num.warmup.replicas", &["20", "21", "-1"]),
+    ("streams.rack.aware.assignment.tags", &["", "zone,rack", "zone, zone", "zone,,rack"]),
+    ("streams.task.offset.interval.ms", &["15000", "14999"]),
+    ("errors.deadletterqueue.topic.name", &["", "dlq.jobs", "__jobs"]),
+    ("errors.deadletterqueue.copy.record.enable", &["true", "yes"]),
 ];
 
 const CLIENT_METRICS_VALUES: &[(&str, &[&str])] = &[
@@ -160,6 +171,13 @@ fn alter_group(peer: &mut Peer, version: i16) -> String {
     let group = script.group.clone();
     set_each(&mut script, (GROUP, &group), GROUP_VALUES);
     describe_and_delete(&mut script, (GROUP, &group), GROUP_VALUES);
+    script.end()
+}
+
+fn alter_newer_keys(peer: &mut Peer, version: i16) -> String {
+    let mut script = Script::new(peer, "configs-of-kafka-4.4", ALTER, version);
+    let group = script.group.clone();
+    set_each(&mut script, (GROUP, &group), NEWER_GROUP_VALUES);
     script.end()
 }
 

@@ -82,6 +82,7 @@ impl Script {
             ApiKey::Heartbeat | ApiKey::FindCoordinator => 4,
             ApiKey::DeleteGroups | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => 2,
             ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe | ApiKey::DescribeShareGroupOffsets => 1,
+            ApiKey::StreamsGroupDescribe => self.version.min(1),
             key => *key.valid_versions().start(),
         }
     }

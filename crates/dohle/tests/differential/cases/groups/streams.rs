@@ -1,5 +1,6 @@
 //! Streams groups (KIP-1071): topologies, tasks and offsets.
 
+use super::configs::configure_group;
 use super::script::{Script, TOPIC};
 use crate::differential::cases::Definition;
 use crate::differential::cases::admin::create_topic;
@@ -10,7 +11,10 @@ use dohle_protocol::messages::offset_commit::OffsetCommitRequest;
 use dohle_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use dohle_protocol::messages::streams_group_describe::StreamsGroupDescribeRequest;
 use dohle_protocol::messages::streams_group_heartbeat::{
-    CopartitionGroup, Endpoint, KeyValue, StreamsGroupHeartbeatRequest, Subtopology, TaskIds, TopicInfo, Topology,
+    CopartitionGroup, Endpoint, KeyValue, StreamsGroupHeartbeatRequest, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
+};
+use dohle_protocol::messages::streams_group_topology_description_update::{
+    SOURCE, StreamsGroupTopologyDescriptionUpdateRequest, TopologyDescriptionNode, TopologyDescriptionSubtopology,
 };
 
 const HEARTBEAT: ApiKey = ApiKey::StreamsGroupHeartbeat;
@@ -25,6 +29,9 @@ pub(super) const CASES: &[Definition] = &[
     ("streams-internal-topics", HEARTBEAT, internal_topics),
     ("streams-reconciliation", HEARTBEAT, reconciliation),
     ("streams-offsets", HEARTBEAT, offsets),
+    ("streams-static", HEARTBEAT, static_members),
+    ("streams-reports", HEARTBEAT, reports),
+    ("streams-description", HEARTBEAT, description),
 ];
 
 fn script(peer: &Peer, name: &str, version: i16) -> Script {
@@ -161,16 +168,15 @@ type Change = fn(&mut StreamsGroupHeartbeatRequest);
 
 fn invalid_requests(peer: &mut Peer, version: i16) -> String {
     let mut script = script(peer, "streams-invalid", version);
-    let changes: [(&str, Change); 19] = [
+    let changes: [(&str, Change); 18] = [
         ("empty group id", |join| join.group_id.clear()),
         ("blank member id", |join| join.member_id = " ".into()),
-        ("instance id", |join| join.instance_id = Some("static".into())),
+        ("empty instance id", |join| join.instance_id = Some(String::new())),
         ("empty rack", |join| join.rack_id = Some(String::new())),
         ("no rebalance timeout", |join| join.rebalance_timeout_ms = -1),
         ("null tasks", |join| join.standby_tasks = None),
         ("owns tasks", |join| join.active_tasks = task("0", 0)),
         ("warm-up tasks", |join| join.warmup_tasks = task("0", 0)),
-        ("task offsets", |join| join.task_offsets = Some(Vec::new())),
         ("no topology", |join| join.topology = None),
         ("regex", |join| topology(join).subtopologies[0].source_topic_regex.push(".*".into())),
         ("Kafka's topic", |join| {
@@ -362,5 +368,120 @@ fn offsets(peer: &mut Peer, version: i16) -> String {
     commit(&mut script, "", -1, 0);
     script.exchange("delete", &delete);
     describe(&mut script, &group);
+    script.end()
+}
+
+fn static_members(peer: &mut Peer, version: i16) -> String {
+    let mut script = script(peer, "streams-static", version);
+    let group = script.group.clone();
+    let [mut a, mut b, mut c] = ["a", "b", "c"].map(|id| {
+        let mut thread = Thread::new(&script, id);
+        thread.join.instance_id = Some("instance".into());
+        thread.next.instance_id = Some("instance".into());
+        thread
+    });
+    b.join.process_id.clone_from(&a.join.process_id);
+    a.join(&mut script);
+    b.join(&mut script);
+    a.send(&mut script, "names another instance", |request| {
+        request.instance_id = Some("other".into())
+    });
+    a.send(&mut script, "steps out", |request| request.member_epoch = -2);
+    describe(&mut script, &group);
+    b.join(&mut script);
+    a.send(&mut script, "is replaced", |request| request.member_epoch = 2);
+    a.leave(&mut script);
+    describe(&mut script, &group);
+    b.send(&mut script, "steps out", |request| request.member_epoch = -2);
+    c.join(&mut script);
+    c.heartbeat(&mut script);
+    c.leave(&mut script);
+    describe(&mut script, &group);
+    script.end()
+}
+
+/// Task offsets and client tags.
+fn reports(peer: &mut Peer, version: i16) -> String {
+    let mut script = script(peer, "streams-reports", version);
+    let group = script.group.clone();
+    let offsets = |partitions: [i32; 2]| {
+        Vec::from(partitions.map(|partition| TaskOffset {
+            subtopology_id: "0".into(),
+            partition,
+            offset: 7,
+            ..Default::default()
+        }))
+    };
+    let mut a = Thread::new(&script, "a");
+    a.join(&mut script);
+    a.send(&mut script, "reports offsets", |request| {
+        request.task_offsets = Some(offsets([9, 1]))
+    });
+    a.send(&mut script, "reports ends", |request| {
+        request.task_end_offsets = Some(offsets([0, 1]))
+    });
+    a.send(&mut script, "repeats a task", |request| {
+        request.task_offsets = Some(offsets([1, 1]))
+    });
+    describe(&mut script, &group);
+    configure_group(
+        &mut script,
+        &[
+            ("streams.rack.aware.assignment.tags", "zone"),
+            ("streams.acceptable.recovery.lag", "5"),
+            ("streams.task.offset.interval.ms", "20000"),
+        ],
+    );
+    let mut response = script.call(&a.next).expect("a response");
+    response.status.iter_mut().flatten().for_each(|status| status.status_detail.clear());
+    a.next.member_epoch = response.member_epoch;
+    script.record("lacks a tag", &Some(response));
+    a.next.client_tags = Some(vec![KeyValue {
+        key: "zone".into(),
+        ..Default::default()
+    }]);
+    a.heartbeat(&mut script);
+    script.end()
+}
+
+fn description(peer: &mut Peer, version: i16) -> String {
+    let mut script = script(peer, "streams-description", version);
+    let group = script.group.clone();
+    let describe = StreamsGroupDescribeRequest {
+        include_topology_description: version >= 1,
+        ..describe_request(&group)
+    };
+    let push = |script: &mut Script, member_id: &str, topology_epoch, node_type| {
+        let mut request = StreamsGroupTopologyDescriptionUpdateRequest {
+            group_id: group.clone(),
+            member_id: member_id.into(),
+            topology_epoch,
+            ..Default::default()
+        };
+        request.topology_description.subtopologies = vec![TopologyDescriptionSubtopology {
+            subtopology_id: "0".into(),
+            nodes: vec![TopologyDescriptionNode {
+                name: "source".into(),
+                node_type,
+                source_topics: vec![TOPIC.into()],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }];
+        script.exchange(
+            &format!("{member_id} describes epoch {topology_epoch} with type {node_type}"),
+            &request,
+        );
+    };
+    push(&mut script, "a", 0, SOURCE);
+    script.exchange("no group", &describe);
+    let mut a = Thread::new(&script, "a");
+    a.join(&mut script);
+    script.exchange("no description", &describe);
+    for (member_id, epoch, node_type) in [("b", 0, SOURCE), ("a", 1, SOURCE), ("a", 0, 9), ("a", 0, SOURCE)] {
+        push(&mut script, member_id, epoch, node_type);
+    }
+    a.heartbeat(&mut script);
+    script.exchange("described", &describe);
     script.end()
 }
