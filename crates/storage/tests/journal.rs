@@ -1,6 +1,6 @@
 //! The journal of a log directory: what a commit costs, and what each kind of failure leaves.
 
-mod directory;
+pub(crate) mod directory;
 mod power_cuts;
 
 use std::io::ErrorKind;

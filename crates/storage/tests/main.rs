@@ -5,6 +5,7 @@
 mod cleaner;
 mod cleaner_crash;
 mod cleaner_model;
+mod crash_points;
 mod damage;
 mod direct_writes;
 mod disk_faults;

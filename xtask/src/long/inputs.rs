@@ -193,7 +193,7 @@ mod tests {
             ("docs/getting-started/tutorial.md", "marked/agent"),
             ("docs/operating/migrating-from-kafka.md", "marked/migration marked/mirror"),
             ("tests/faults/test_groups.py", "faults/groups"),
-            ("crates/storage/tests/log.rs", "properties"),
+            ("crates/storage/tests/log.rs", "properties crash-points"),
             ("fuzz/fuzz_targets/jwt.rs", "properties fuzz/jwt"),
         ] {
             assert_eq!(reset_by(path).join(" "), expected, "{path}");

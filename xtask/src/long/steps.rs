@@ -18,6 +18,8 @@ const MANY_KILLS: &[&str] = &["tests/cluster/test_leader_kills.py", "-s", "--kil
 const SEEDS: &str = "20000";
 /// Of the worlds that run openraft, which are much slower.
 const QUORUM_SEEDS: &str = "120";
+/// The longest sequences of actions whose crash points are enumerated.
+const CRASH_DEPTH: &str = "3";
 /// Two virtual hours of faults.
 const ONE_LONG_SEED: &[&str] = &["--fault-seconds", "7200", "--minutes", "0", "--reduce", "0"];
 /// Of each property test. A common `PROPTEST_CASES` would override the few cases of the expensive ones, which then take hours.
@@ -173,6 +175,7 @@ fn computations() -> Result<Vec<Step>> {
             .program("dohle-instructions")
             .files(&["xtask/src/instructions.rs"]),
         step(kind, "load-lints", &[], lint_load_generator).rust_tests("dohle-load"),
+        step(kind, "crash-points", &[TESTS], enumerate_crash_points).rust_tests("dohle-storage"),
         step(kind, "simulation/hours", &[SIMULATOR], || simulate::run(ONE_LONG_SEED)).of_simulator(),
         step(kind, "simulation/machines", &[TESTS], simulate_machines).rust_tests("dohle-sim"),
     ])
@@ -290,6 +293,12 @@ fn lint_load_generator() -> Result<()> {
 fn simulate_machines() -> Result<()> {
     let mut tests = build::nextest(&["--profile=long"], &["dohle-sim"])?;
     tests.env("DOHLE_SIM_SEEDS", SEEDS).env("DOHLE_QUORUM_SEEDS", QUORUM_SEEDS);
+    process::run_within(TIME_MAX, tests)
+}
+
+fn enumerate_crash_points() -> Result<()> {
+    let mut tests = build::nextest(&["--profile=long", "crash_points::"], &["dohle-storage"])?;
+    tests.env("DOHLE_CRASH_DEPTH", CRASH_DEPTH);
     process::run_within(TIME_MAX, tests)
 }
 

@@ -13,19 +13,19 @@ use parking_lot::Mutex;
 use crate::fixture::compaction::{entries, put};
 use crate::fixture::{NOW_MS, arc, identity};
 
-pub(super) const DATA: &str = "/data";
-pub(super) const JOURNAL: &str = "/data/dohle.journal";
+pub(crate) const DATA: &str = "/data";
+pub(crate) const JOURNAL: &str = "/data/dohle.journal";
 /// Two headers and 14 frames.
 const JOURNAL_BYTES: u64 = 64 << 10;
 
 type Step = Box<dyn FnOnce() + Send>;
 
 #[derive(Default)]
-pub(super) struct Steps(Mutex<Vec<Step>>);
+pub(crate) struct Steps(Mutex<Vec<Step>>);
 
 impl Steps {
     /// Runs one of the waiting steps. False if there is none.
-    pub(super) fn run(&self, choice: usize) -> bool {
+    pub(crate) fn run(&self, choice: usize) -> bool {
         let mut steps = self.0.lock();
         let step = choice.checked_rem(steps.len()).map(|at| steps.remove(at));
         drop(steps);
@@ -49,17 +49,17 @@ impl fmt::Debug for Steps {
     }
 }
 
-pub(super) struct Partition {
-    pub(super) log: Mutex<PartitionLog>,
-    state: SyncState,
+pub(crate) struct Partition {
+    pub(crate) log: Mutex<PartitionLog>,
+    pub(crate) state: SyncState,
 }
 
 impl Partition {
-    pub(super) fn values(&self) -> Vec<String> {
+    pub(crate) fn values(&self) -> Vec<String> {
         entries(&self.log).into_iter().filter_map(|(_, _, value)| value).collect()
     }
 
-    pub(super) fn is_durable(&self) -> bool {
+    pub(crate) fn is_durable(&self) -> bool {
         let log = self.log.lock();
         log.recovery_point() == log.log_end_offset()
     }
@@ -89,16 +89,16 @@ impl Syncable for Partition {
     fn on_sync_failed(&self, _: &io::Error) {}
 }
 
-pub(super) struct Directory {
-    pub(super) disk: FaultyDisk,
-    pub(super) dir: LogDir,
-    pub(super) committer: Committer,
-    pub(super) steps: Arc<Steps>,
+pub(crate) struct Directory {
+    pub(crate) disk: FaultyDisk,
+    pub(crate) dir: LogDir,
+    pub(crate) committer: Committer,
+    pub(crate) steps: Arc<Steps>,
 }
 
 impl Directory {
     /// Replays the journal, if the disk has one.
-    pub(super) fn start(disk: &FaultyDisk) -> Result<Directory, LogDirError> {
+    pub(crate) fn start(disk: &FaultyDisk) -> Result<Directory, LogDirError> {
         let steps = Arc::new(Steps::default());
         disk.attach(steps.clone());
         let dir = LogDir::open(arc(disk), Path::new(DATA), "cluster", BrokerId(1))?;
@@ -114,7 +114,7 @@ impl Directory {
     }
 
     /// An empty journal, and partitions with the synced values "a" and "b".
-    pub(super) fn with_partitions(count: usize) -> (Directory, Vec<Arc<Partition>>) {
+    pub(crate) fn with_partitions(count: usize) -> (Directory, Vec<Arc<Partition>>) {
         let directory = Directory::start(&FaultyDisk::new()).unwrap();
         let partitions: Vec<_> = (0..count).map(|index| directory.open(index)).collect();
         directory.commit(&partitions, "a");
@@ -123,11 +123,11 @@ impl Directory {
         (directory, partitions)
     }
 
-    pub(super) fn open(&self, index: usize) -> Arc<Partition> {
+    pub(crate) fn open(&self, index: usize) -> Arc<Partition> {
         self.open_with(index, LogConfig::default(), Offset::ZERO).unwrap()
     }
 
-    pub(super) fn open_with(&self, index: usize, config: LogConfig, recovery_point: Offset) -> Result<Arc<Partition>, OpenError> {
+    pub(crate) fn open_with(&self, index: usize, config: LogConfig, recovery_point: Offset) -> Result<Arc<Partition>, OpenError> {
         let path = self.dir.partition_dir("topic", PartitionIndex(index as i32));
         let state = OpenState {
             recovery_point,
@@ -144,7 +144,7 @@ impl Directory {
     }
 
     /// Appends `value` to each partition, and runs the syncs and whatever follows from them.
-    pub(super) fn commit(&self, partitions: &[Arc<Partition>], value: &str) {
+    pub(crate) fn commit(&self, partitions: &[Arc<Partition>], value: &str) {
         for partition in partitions {
             put(&partition.log, "key", value);
             self.committer.enqueue(partition.clone());

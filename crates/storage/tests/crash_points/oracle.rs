@@ -1,0 +1,180 @@
+//! What a recovered log must answer, computed from the list of appended batches alone.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use dohle_protocol::id::{Offset, ProducerId};
+use dohle_storage::PartitionLog;
+
+use super::subject::Fallible;
+use crate::fixture::NOW_MS;
+use crate::fixture::compaction::entries_from;
+
+pub(super) const IDEMPOTENT: ProducerId = ProducerId(1);
+pub(super) const TRANSACTIONAL: ProducerId = ProducerId(2);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Content {
+    Plain,
+    Transactional,
+    AbortMarker,
+}
+
+/// A batch of one record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Batch {
+    /// Unique and rising. It is the value, and the timestamp's distance from [`NOW_MS`].
+    pub(super) number: i64,
+    pub(super) epoch: i32,
+    pub(super) content: Content,
+}
+
+/// One version of the log. A recovered log is a piece of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct History {
+    /// By offset. Deleted batches stay, because their producers must be remembered.
+    pub(super) batches: BTreeMap<i64, Batch>,
+    pub(super) start_max: i64,
+    pub(super) end_min: i64,
+    pub(super) end: i64,
+    pub(super) compacted_end: i64,
+    /// The last abort marker that the cleaner has seen.
+    pub(super) compacted_abort: i64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Expected {
+    pub(super) topic_id: u128,
+    pub(super) tiered_end: i64,
+    pub(super) current: History,
+    /// The versions before each truncation that is not durable yet.
+    pub(super) undone: Vec<History>,
+}
+
+fn same<T: PartialEq + Debug + Copy>(what: &str, offset: i64, found: T, expected: T) -> Fallible {
+    if found == expected {
+        return Ok(());
+    }
+    Err(format!("{what} at offset {offset} is {found:?}, not {expected:?}").into())
+}
+
+impl Expected {
+    pub(super) fn histories(&mut self) -> impl Iterator<Item = &mut History> {
+        self.undone.iter_mut().chain([&mut self.current])
+    }
+
+    /// Returns the version that the log continues.
+    pub(super) fn check(&self, log: &PartitionLog) -> Fallible<History> {
+        if log.has_damage() || log.has_noted_loss()? {
+            return Err("a crash is taken for damage".into());
+        }
+        let mut errors = Vec::new();
+        for history in std::iter::once(&self.current).chain(&self.undone) {
+            match history.check(log) {
+                Ok(found) => return Ok(found),
+                Err(error) => errors.push(error.to_string()),
+            }
+        }
+        Err(errors.join("; before a truncation: ").into())
+    }
+}
+
+impl History {
+    pub(super) fn truncate(&mut self, end: i64) {
+        self.batches.retain(|offset, _| *offset < end);
+        self.end = end;
+        self.end_min = self.end_min.min(end);
+    }
+
+    pub(super) fn next_sequence(&self, content: Content) -> i32 {
+        self.batches.values().filter(|batch| batch.content == content).count() as i32
+    }
+
+    /// All records have one key. One may go if it was aborted when the cleaner ran, or if its successor has survived.
+    fn may_be_compacted(&self, offset: i64) -> bool {
+        offset < self.compacted_end
+            && match self.batches[&offset].content {
+                Content::Plain => self.has_after(offset, Content::Plain),
+                Content::Transactional | Content::AbortMarker => offset <= self.compacted_abort,
+            }
+    }
+
+    pub(super) fn allow_compaction(&mut self, end: i64) {
+        let last_abort = self.batches.iter().rfind(|(_, batch)| batch.content == Content::AbortMarker);
+        self.compacted_abort = last_abort.map_or(0, |(offset, _)| *offset).max(self.compacted_abort);
+        self.compacted_end = self.compacted_end.max(end);
+    }
+
+    fn has_after(&self, offset: i64, content: Content) -> bool {
+        self.batches.range(offset + 1..).any(|(_, batch)| batch.content == content)
+    }
+
+    fn check(&self, log: &PartitionLog) -> Fallible<History> {
+        let (start, end) = (log.log_start_offset().0, log.log_end_offset().0);
+        let ends = self.end_min..=self.end;
+        if start > self.start_max || !ends.contains(&end) {
+            return Err(format!(
+                "the log is {start}..{end}, but must start by {} and end in {ends:?}",
+                self.start_max
+            )
+            .into());
+        }
+        let mut kept = self.clone();
+        kept.truncate(end);
+        kept.check_records(log)?;
+        for (offset, batch) in kept
+            .batches
+            .range(log.earliest_offset().0..)
+            .filter(|(offset, _)| !kept.may_be_compacted(**offset))
+        {
+            same(
+                "the epoch",
+                *offset,
+                log.epochs().epoch_at(Offset(*offset)).map(|epoch| epoch.0),
+                Some(batch.epoch),
+            )?;
+        }
+        kept.check_producers(log)?;
+        Ok(kept)
+    }
+
+    fn check_records(&self, log: &PartitionLog) -> Fallible {
+        let view = log.read_view();
+        let start = log.log_start_offset().0;
+        let values = BTreeMap::from_iter(entries_from(&view, start).into_iter().map(|(offset, _, value)| (offset, value)));
+        for offset in start..self.end {
+            let batch = self
+                .batches
+                .get(&offset)
+                .ok_or_else(|| format!("the log covers {offset}, which it never had"))?;
+            let value = values.get(&offset).and_then(|value| value.as_ref()?.parse::<i64>().ok());
+            if value.is_none() && (self.may_be_compacted(offset) || batch.content == Content::AbortMarker) {
+                continue;
+            }
+            same("the value", offset, value, Some(batch.number))?;
+            let by_time = view.offset_for_timestamp(NOW_MS + batch.number, Offset(self.end))?;
+            same("the search by time", offset, by_time.map(|found| found.offset.0), Some(offset))?;
+            if batch.content == Content::Transactional {
+                let is_aborted = !view.aborted_transactions(Offset(offset), Offset(offset + 1)).is_empty();
+                same("the abort", offset, is_aborted, self.has_after(offset, Content::AbortMarker))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_producers(&self, log: &PartitionLog) -> Fallible {
+        for (id, content) in [(IDEMPOTENT, Content::Plain), (TRANSACTIONAL, Content::Transactional)] {
+            let next = log.producers().get(id).map_or(0, |producer| producer.last_sequence() + 1);
+            same(
+                "the next sequence",
+                self.end,
+                (content, next),
+                (content, self.next_sequence(content)),
+            )?;
+        }
+        let is_open =
+            |offset: &i64| self.batches[offset].content == Content::Transactional && !self.has_after(*offset, Content::AbortMarker);
+        let open = log.producers().open_transactions().next().map(|open| open.first_offset.0);
+        same("the open transaction", self.end, open, self.batches.keys().copied().find(is_open))
+    }
+}

@@ -1,0 +1,407 @@
+//! One log in a log directory, used as a replica uses it. Each action first tells the oracle what it may change.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dohle_protocol::builder::RecordBatchBuilder;
+use dohle_protocol::control_record::EndTxnMarker;
+use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, TopicId};
+use dohle_storage::{
+    AppendContext, AppendOrigin, Disk, FaultyDisk, LogConfig, LogIdentity, LogPositions, OpenState, PartitionLog, SyncState,
+};
+use parking_lot::{Mutex, MutexGuard};
+use uuid::Uuid;
+
+use super::oracle::{Batch, Content, Expected, History, IDEMPOTENT, TRANSACTIONAL};
+use crate::fixture::compaction::{LIMITS, try_clean};
+use crate::fixture::{NOW_MS, context, identity, new_log};
+use crate::journal::directory::{Directory, Partition};
+
+pub(super) type Fallible<T = ()> = Result<T, Box<dyn Error>>;
+
+/// All but `New` begin with two synced segments, an aborted and an open transaction, and an unsynced record.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    New,
+    Journaled,
+    Compacted,
+    Tiered,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Action {
+    Append,
+    /// Aborts the open transaction, and begins the next.
+    Abort,
+    /// Begins a leader epoch, and appends in it.
+    Elect,
+    Roll,
+    /// Runs the committer to its end.
+    Commit,
+    /// Runs one step of the committer, so that the next action meets a sync in progress.
+    BeginCommit,
+    Checkpoint,
+    /// Removes the last three batches.
+    Truncate,
+    /// Empties the log and continues beyond its end, as a follower that has fallen behind.
+    StartAhead,
+    /// Deletes all records but the last, and the segments below it.
+    DeleteRecords,
+    /// Retention removes all segments.
+    Expire,
+    Compact,
+    /// Drops the local copies of the closed segments.
+    Offload,
+    /// Deletes the topic, and creates another with its name.
+    Recreate,
+    /// Kills the process and starts another, which finds unsynced files.
+    Kill,
+    /// Shuts down in order, and starts again.
+    Restart,
+}
+
+impl Kind {
+    pub(super) fn actions(self) -> Vec<Action> {
+        use Action::*;
+        let own: &[Action] = match self {
+            Kind::New => &[Recreate, Expire],
+            Kind::Journaled => &[Recreate, Expire, DeleteRecords, StartAhead],
+            Kind::Compacted => &[Compact, StartAhead],
+            Kind::Tiered => &[Offload, StartAhead],
+        };
+        [
+            &[Append, Abort, Elect, Roll, Commit, BeginCommit, Checkpoint, Truncate, Kill, Restart],
+            own,
+        ]
+        .concat()
+    }
+
+    fn config(self) -> LogConfig {
+        LogConfig {
+            index_interval_bytes: 100,
+            compact: self == Kind::Compacted,
+            delete: self != Kind::Compacted,
+            tiered: self == Kind::Tiered,
+            min_cleanable_dirty_ratio: 0.0,
+            ..LogConfig::default()
+        }
+    }
+
+    fn open(self, directory: &Directory, expected: &Expected, state: OpenState) -> Fallible<Arc<Partition>> {
+        let identity = LogIdentity {
+            topic_id: TopicId(Uuid::from_u128(expected.topic_id)),
+            ..identity()
+        };
+        let path = directory.dir.partition_dir(&identity.topic, identity.partition);
+        let mut log = PartitionLog::open(directory.dir.disk().clone(), path, identity, Arc::new(self.config()), state, NOW_MS)?;
+        if self == Kind::Journaled {
+            log.attach_journal(directory.dir.journal());
+            log.set_journaled(true);
+        }
+        log.set_tiered(Offset::ZERO..Offset(expected.tiered_end));
+        Ok(Arc::new(Partition {
+            log: Mutex::new(log),
+            state: SyncState::default(),
+        }))
+    }
+}
+
+pub(super) struct Subject {
+    kind: Kind,
+    pub(super) disk: FaultyDisk,
+    pub(super) expected: Expected,
+    /// `None` between two processes.
+    running: Option<(Directory, Arc<Partition>)>,
+    epoch: i32,
+    last_number: i64,
+    /// As in a replica, nothing is appended while the checkpoints describe records that were removed.
+    has_stale_checkpoints: bool,
+}
+
+impl Subject {
+    pub(super) fn new(kind: Kind) -> Fallible<Subject> {
+        use Action::{Abort, Append, Checkpoint, Commit, Elect, Roll};
+        let expected = Expected {
+            topic_id: 7,
+            ..Expected::default()
+        };
+        let mut subject = Subject::recover(kind, &FaultyDisk::new(), &expected)?;
+        if kind != Kind::New {
+            for action in [
+                Append, Abort, Commit, Roll, Elect, Abort, Commit, Append, Commit, Roll, Append, Commit, Checkpoint,
+            ] {
+                subject.run(action, u64::MAX)?;
+            }
+            assert!(kind != Kind::Journaled || subject.directory().dir.journal().is_open());
+            subject.disk.sync_file_system(subject.directory().dir.path())?;
+            subject.run(Append, u64::MAX)?;
+        }
+        Ok(subject)
+    }
+
+    /// Starts a process on `disk`, and asks the oracle about the log that it finds.
+    pub(super) fn recover(kind: Kind, disk: &FaultyDisk, expected: &Expected) -> Fallible<Subject> {
+        let mut directory = Directory::start(disk)?;
+        let mut found = directory.dir.take_logs().pop();
+        if let Some(deleted) = found.take_if(|log| ![0, expected.topic_id].contains(&log.identity.topic_id.0.as_u128())) {
+            directory.dir.mark_deleted(&deleted.dir)?;
+            directory.dir.write_checkpoints(&[])?;
+        }
+        let state = found.map(|log| log.open_state).unwrap_or_default();
+        let partition = kind.open(&directory, expected, state)?;
+        if disk.was_interrupted() {
+            return Err("the power has failed".into());
+        }
+        disk.clear_faults();
+        let current = expected.check(&partition.log.lock())?;
+        let undone = [&expected.undone[..], std::slice::from_ref(&expected.current)].concat();
+        let batches = undone.iter().flat_map(|history| history.batches.values());
+        let begun = partition.log.lock().epochs().latest().map_or(0, |latest| latest.epoch.0);
+        Ok(Subject {
+            kind,
+            disk: disk.clone(),
+            epoch: batches.clone().map(|batch| batch.epoch).fold(begun, i32::max) + 1,
+            last_number: batches.map(|batch| batch.number).max().unwrap_or(10),
+            has_stale_checkpoints: current.end < state.recovery_point.0,
+            expected: Expected {
+                current,
+                undone,
+                ..*expected
+            },
+            running: Some((directory, partition)),
+        })
+    }
+
+    fn directory(&self) -> &Directory {
+        &self.running.as_ref().expect("a process is running").0
+    }
+
+    fn partition(&self) -> &Arc<Partition> {
+        &self.running.as_ref().expect("a process is running").1
+    }
+
+    fn log(&self) -> MutexGuard<'_, PartitionLog> {
+        self.partition().log.lock()
+    }
+
+    /// The power fails after this many disk operations.
+    pub(super) fn run(&mut self, action: Action, operations: u64) -> Fallible {
+        if action == Action::Kill {
+            self.disk.interrupt(0, u64::MAX);
+            self.running = None;
+        }
+        self.disk.interrupt(operations, u64::MAX);
+        self.perform(action)?;
+        if !self.disk.was_interrupted() {
+            let synced = self.log().recovery_point().0;
+            if matches!(action, Action::Commit | Action::Restart) {
+                assert_eq!(synced, self.expected.current.end);
+                self.expected.undone.clear();
+            }
+            self.expected.current.end_min = self.expected.current.end_min.max(synced);
+        }
+        Ok(())
+    }
+
+    fn perform(&mut self, action: Action) -> Fallible {
+        let end = self.expected.current.end;
+        match action {
+            Action::Append => self.append(Content::Plain)?,
+            Action::Abort => {
+                if self.log().producers().has_open_transactions() {
+                    self.append(Content::AbortMarker)?;
+                }
+                self.append(Content::Transactional)?;
+            }
+            Action::Elect => {
+                self.epoch += 1;
+                self.log().begin_epoch(LeaderEpoch(self.epoch))?;
+                self.append(Content::Plain)?;
+            }
+            Action::Roll => self.log().roll(NOW_MS)?,
+            Action::Commit | Action::BeginCommit => {
+                self.directory().committer.enqueue(self.partition().clone());
+                while self.directory().steps.run(0) && action == Action::Commit {}
+            }
+            Action::Checkpoint => self.checkpoint()?,
+            Action::Truncate => {
+                // Only committed records are deleted, tiered or compacted.
+                let history = &self.expected.current;
+                let offset = (end - 3).max(history.start_max).max(history.compacted_end).min(end);
+                self.fork(offset).truncate(offset);
+                self.log().truncate_to(Offset(offset))?;
+            }
+            Action::StartAhead => self.start_ahead()?,
+            Action::DeleteRecords => self.delete(end - 1, |log| {
+                log.delete_records_before(Offset(end - 1));
+                Ok(log.apply_retention(NOW_MS, Offset(end))?)
+            })?,
+            Action::Expire => self.delete(end, |log| Ok(log.apply_retention(2 * NOW_MS, Offset(end))?))?,
+            Action::Offload => {
+                let offset = self.log().active_base_offset();
+                self.expected.tiered_end = offset.0;
+                self.log().set_tiered(Offset::ZERO..offset);
+                self.delete(offset.0, |log| Ok(log.delete_local_before(offset, NOW_MS)?))?;
+            }
+            Action::Compact => self.compact()?,
+            Action::Recreate => self.recreate()?,
+            Action::Kill | Action::Restart => self.start_again()?,
+        }
+        Ok(())
+    }
+
+    fn next_batch(&mut self, content: Content) -> (Batch, i32) {
+        self.last_number += 1;
+        let batch = Batch {
+            number: self.last_number,
+            epoch: self.epoch,
+            content,
+        };
+        let history = &mut self.expected.current;
+        let sequence = history.next_sequence(content);
+        history.batches.insert(history.end, batch);
+        history.end += 1;
+        (batch, sequence)
+    }
+
+    fn append(&mut self, content: Content) -> Fallible {
+        if self.has_stale_checkpoints {
+            self.checkpoint()?;
+        }
+        let (batch, sequence) = self.next_batch(content);
+        append_to(&mut self.log(), batch, sequence)
+    }
+
+    fn checkpoint(&mut self) -> Fallible {
+        self.has_stale_checkpoints = false;
+        let log = self.log();
+        Ok(self.directory().dir.write_checkpoints(&[LogPositions {
+            topic: log.identity().topic.clone(),
+            partition: log.identity().partition,
+            recovery_point: log.recovery_point(),
+            log_start: log.log_start_offset(),
+            high_watermark: log.log_end_offset(),
+            cleaned_to: log.cleaned_to(),
+        }])?)
+    }
+
+    /// Begins a version of the log that differs from `offset` on. Until the next sync, a crash may bring the old one back.
+    fn fork(&mut self, offset: i64) -> &mut History {
+        self.epoch += 1;
+        self.has_stale_checkpoints = true;
+        let Expected { current, undone, .. } = &mut self.expected;
+        undone.push(current.clone());
+        undone.iter_mut().for_each(|old| old.end_min = old.end_min.min(offset));
+        current
+    }
+
+    fn start_ahead(&mut self) -> Fallible {
+        let start = self.expected.current.end + 1;
+        self.fork(0);
+        if self.kind != Kind::Tiered {
+            self.expected.current = History {
+                start_max: start,
+                end_min: start,
+                end: start,
+                ..History::default()
+            };
+            return Ok(self.log().truncate_fully_and_start_at(Offset(start))?);
+        }
+        self.next_batch(Content::Plain);
+        let mut leader = new_log(&FaultyDisk::new(), LogConfig::default());
+        let mut appended = History::default();
+        for (offset, batch) in &self.expected.current.batches {
+            append_to(&mut leader, *batch, appended.next_sequence(batch.content))?;
+            appended.batches.insert(*offset, *batch);
+        }
+        self.expected.current.start_max = start;
+        self.expected.tiered_end = start;
+        let mut log = self.log();
+        log.set_tiered(Offset::ZERO..Offset(start));
+        Ok(log.continue_tiered(Offset(start), leader.epochs().entries(), &leader.producers().to_snapshot(), NOW_MS)?)
+    }
+
+    fn delete(&mut self, before: i64, delete: impl FnOnce(&mut PartitionLog) -> Fallible<usize>) -> Fallible {
+        self.expected
+            .histories()
+            .for_each(|history| history.start_max = history.start_max.max(before));
+        let mut log = self.log();
+        delete(&mut log)?;
+        log.take_removable_files(i64::MAX).remove();
+        Ok(())
+    }
+
+    fn compact(&mut self) -> Fallible {
+        let closed_end = self.log().active_base_offset().0;
+        self.expected
+            .histories()
+            .for_each(|history| history.compacted_end = history.compacted_end.max(closed_end));
+        try_clean(&self.partition().log, NOW_MS + 1_000, LIMITS).transpose()?;
+        self.log().take_removable_files(i64::MAX).remove();
+        Ok(())
+    }
+
+    fn recreate(&mut self) -> Fallible {
+        self.expected = Expected {
+            topic_id: self.expected.topic_id + 1,
+            ..Expected::default()
+        };
+        let deleted = self.log().mark_deleted()?;
+        let partition = self.kind.open(self.directory(), &self.expected, OpenState::default())?;
+        self.running = self.running.take().map(|(directory, _)| (directory, partition));
+        self.checkpoint()?;
+        Ok(self.disk.remove_dir(&deleted)?)
+    }
+
+    fn start_again(&mut self) -> Fallible {
+        if self.running.is_some() {
+            self.directory().committer.drain();
+            self.log().close_clean()?;
+            self.checkpoint()?;
+            self.directory().dir.mark_clean_shutdown(1)?;
+            self.running = None;
+        }
+        let end = self.expected.current.end;
+        *self = Subject::recover(self.kind, &self.disk, &self.expected)?;
+        match self.expected.current.end {
+            found if found == end => Ok(()),
+            found => Err(format!("without a power cut, the end has moved from {end} to {found}").into()),
+        }
+    }
+}
+
+fn append_to(log: &mut PartitionLog, batch: Batch, sequence: i32) -> Fallible {
+    let origin = if batch.content == Content::AbortMarker {
+        AppendOrigin::Coordinator
+    } else {
+        AppendOrigin::Client
+    };
+    log.append_as_leader(
+        encode(batch, sequence),
+        AppendContext {
+            origin,
+            ..context(batch.epoch)
+        },
+    )?;
+    Ok(())
+}
+
+fn encode(batch: Batch, sequence: i32) -> Bytes {
+    let timestamp = NOW_MS + batch.number;
+    let of = |producer| RecordBatchBuilder::new().producer(producer, ProducerEpoch(0), sequence);
+    let mut builder = match batch.content {
+        Content::Plain => of(IDEMPOTENT),
+        Content::Transactional => of(TRANSACTIONAL).transactional(),
+        Content::AbortMarker => {
+            let marker = EndTxnMarker {
+                committed: false,
+                coordinator_epoch: 0,
+            };
+            return marker.to_batch(timestamp, TRANSACTIONAL, ProducerEpoch(0), LeaderEpoch(batch.epoch));
+        }
+    };
+    // Most batches straddle two sectors, so that a lost write leaves a hole.
+    builder.append(timestamp, Some(b"key"), Some(format!("{:0300}", batch.number).as_bytes()), &[]);
+    builder.build()
+}
