@@ -33,6 +33,7 @@ fn all() -> Vec<Mutant> {
             &dohle_metadata::mutant::Mutant::ALL,
             dohle_metadata::mutant::set_mutant,
         ),
+        of("log", &dohle_storage::mutant::Mutant::ALL, dohle_storage::mutant::set_mutant),
         of("tier", &tier::Mutant::ALL, tier::set_mutant),
     ];
     Vec::from_iter(machines.into_iter().flatten())

@@ -36,6 +36,7 @@ pub mod log_dir;
 mod log_file;
 pub mod manifest;
 pub mod meta_properties;
+pub mod mutant;
 mod offset_index;
 pub mod old_format;
 mod partition_dir;

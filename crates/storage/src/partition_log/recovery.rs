@@ -19,6 +19,7 @@ use crate::epoch_cache::EpochCache;
 use crate::log_config::LogConfig;
 use crate::manifest::file::ManifestFile;
 use crate::manifest::{self, Manifest, SegmentEntry};
+use crate::mutant::{Mutant, mutant_is};
 use crate::partition_dir::PartitionDir;
 use crate::producers::{Producers, Replay};
 use crate::scrub::is_sign_of_damage;
@@ -310,6 +311,7 @@ impl PartitionLog {
                     loaded => loaded.is_none_or(|loaded| loaded.is_ok()),
                 };
                 let is_complete = match found.manifest.segments.get(at).and_then(|entry| entry.txn_index_crc) {
+                    _ if mutant_is(Mutant::LostAbortsIgnored) => true,
                     Some(crc) => crc == aborted.crc(),
                     None if has_file || segment.size() == 0 => true,
                     // As in Kafka, whatever has removed the offset index may have removed this one too.
@@ -376,6 +378,12 @@ fn load(
     let stored = (found.source == ManifestSource::Stored).then(|| ManifestFile::holding(&found.manifest));
     found.files.resolve_swap(&dir, &mut found.manifest)?;
     found.files.remove_unlisted(&dir, &found.manifest)?;
+    if mutant_is(Mutant::LostSegmentExpired)
+        && let [first, _, ..] = found.manifest.segments[..]
+        && !found.files.has(first.base_offset, file_name::LOG)
+    {
+        found.manifest.segments.remove(0);
+    }
     if found.has_lost_last_segment() {
         note_lost_end(&dir, &identity)?;
     }
