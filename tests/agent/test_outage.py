@@ -3,6 +3,7 @@
 import glob
 import json
 import os
+import pathlib
 import ssl
 import subprocess
 import threading
@@ -154,4 +155,6 @@ def test_a_day_without_the_destination(make_node, make_agent, search, soon, tmp_
     search.start()
     assert search.wait_for(24 * hourly, 6 * WAIT_S), agent.log()
     assert sorted(int(json.loads(document)["body"]) for document in search.documents.values()) == list(range(24 * hourly))
-    assert agent.peak_mib() <= 60
+    # The pages of an unoptimised binary take 40 MiB, depending on the page cache, and say nothing about the backlog.
+    code_kib = int(pathlib.Path(f"/proc/{agent.pid}/status").read_text().split("RssFile:")[1].split()[0])
+    assert agent.peak_mib() - code_kib / 1024 <= 35
