@@ -1,20 +1,23 @@
-"""The search sink against real Elasticsearch. DOHLE_ELASTICSEARCH lists the versions."""
+"""The search sink against real Elasticsearch, whose versions DOHLE_ELASTICSEARCH lists, and against OpenSearch's security plugin."""
 
 import json
 import os
+import re
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from harness.agent import expect_check
+from harness.certificates import Authority
 from harness.destinations import OpenSearch
 from harness.polling import poll
 from harness.sink_driver import WAIT_S, Drive
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
-VERSIONS = os.environ.get("DOHLE_ELASTICSEARCH", "7.17.29 8.19.21").split()
+VERSIONS = os.environ.get("DOHLE_ELASTICSEARCH", "7.17.29 8.19.21 9.2.0").split()
 # Requests without credentials may monitor the cluster, and do what `grant` allows.
 SECURITY = ["enabled: true", "authc.anonymous.roles: [remote_monitoring_collector, tester]"]
 MIXED = ["text", '{"a":1}', r'{"msg":"cut here \ud83d"}', "last"]
@@ -30,10 +33,20 @@ SERIES = {
 }
 
 
+def jdk(version_min: int) -> str:
+    for release in [Path(os.environ.get("JAVA_HOME", "/"), "release"), *sorted(Path("/usr/lib/jvm").glob("*/release"))]:
+        found = re.search(r'JAVA_VERSION="(\d+)', release.read_text()) if release.exists() else None
+        if found and int(found[1]) >= version_min:
+            return str(release.parent)
+    pytest.skip(f"neither JAVA_HOME nor /usr/lib/jvm has a JDK {version_min} or later")
+
+
 @pytest.fixture
 def search(version: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Iterator[OpenSearch]:
     monkeypatch.setenv("ENGINE", f"elasticsearch:{version}")
-    monkeypatch.setenv("FAILURE_STORE", "" if version.startswith("7.") else "1")
+    monkeypatch.setenv("PLUGIN", "DataStreamPlugin" if version.startswith("7.") else "FailureStorePlugin")
+    if version.startswith("9."):
+        monkeypatch.setenv("JAVA_HOME", jdk(21))
     monkeypatch.setenv("SHORT_LIVED", "1")
     monkeypatch.setenv("SETTINGS", "\n".join(f"xpack.security.{line}" for line in SECURITY))
     server = OpenSearch(tmp_path_factory.mktemp("elasticsearch"))
@@ -51,7 +64,7 @@ def test_each_kind_of_index_stores_what_counts_as_delivered(version: str, search
     for index in ("plain", "alias"):
         check_mixed_lines(search, drive, index)
     check_routing(search, drive)
-    # The distribution of version 7 on Maven Central has no data streams.
+    check_plain_data_stream(search, drive)
     if not version.startswith("7."):
         check_data_streams(search, drive)
     check_privileges(search, drive)
@@ -61,8 +74,18 @@ def sink(search: OpenSearch, index: str, **more: str) -> dict[str, str]:
     return {"type": "elasticsearch", "hostNames": search.address, "indexName": index, "indexNameBuilder": "simple", **more}
 
 
+def check_plain_data_stream(search: OpenSearch, drive: Drive) -> None:
+    search.ask("PUT", "/_index_template/stream", {"index_patterns": ["stream"], "data_stream": {}})
+    check_mixed_lines(search, drive, "stream")
+    assert search.ask("POST", "/stream/_rollover").json()["new_index"].startswith(".ds-stream-")
+    driver = drive(sink(search, "stream", serializer="json"))
+    driver.deliver('{"without":"a time"}', '{"@timestamp":"never"}')
+    assert search.count("stream") == len(MIXED) + 1, driver.agent.log()
+    assert [letter["body"] for letter in driver.agent.dead_letters()] == ['{"@timestamp":"never"}']
+
+
 def check_data_streams(search: OpenSearch, drive: Drive) -> None:
-    logs = {"stream": {}, "logsdb": {"settings": {"index.mode": "logsdb"}}, "failures": FAILURE_STORE}
+    logs = {"logsdb": {"settings": {"index.mode": "logsdb"}}, "failures": FAILURE_STORE}
     series = {"series": SERIES, "series-failures": SERIES | FAILURE_STORE}
     for name, template in (logs | series).items():
         search.ask("PUT", f"/_index_template/{name}", {"index_patterns": [name], "data_stream": {}, "template": template})
@@ -115,3 +138,35 @@ def check_privileges(search: OpenSearch, drive: Drive) -> None:
     driver = drive(sink(search, "allowed"))
     driver.deliver("a")
     assert driver.agent.counted("SINK.k1", "EventDrainSuccessCount") == 1
+
+
+def test_the_check_finds_missing_privileges_in_opensearch(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest, drive: Drive
+) -> None:
+    Authority(tmp_path / "config").sign("node")
+    everywhere = {"index_patterns": ["*"], "allowed_actions": ["read", "manage"]}
+    writable = {"index_patterns": ["allowed*"], "allowed_actions": ["index"]}
+    basic = {"order": 0, "http_authenticator": {"type": "basic", "challenge": False}, "authentication_backend": {"type": "intern"}}
+    files = {
+        "config": {"config": {"dynamic": {"http": {"anonymous_auth_enabled": True}, "authc": {"basic": basic}}}},
+        "roles": {"tester": {"cluster_permissions": ["*"], "index_permissions": [everywhere, writable]}},
+        "roles_mapping": {"tester": {"users": ["*"]}},
+    }
+    (tmp_path / "config/opensearch-security").mkdir()
+    for name in [*files, "internal_users", "action_groups", "tenants"]:
+        content = {"_meta": {"type": name.replace("_", ""), "config_version": 2}, **files.get(name, {})}
+        (tmp_path / f"config/opensearch-security/{name}.yml").write_text(json.dumps(content))
+    certificates = {"cert": "node.crt", "key": "node.key", "trustedcas": "authority.pem"}
+    lines = ["allow_default_init_securityindex: true", *(f"ssl.transport.pem{key}_filepath: {file}" for key, file in certificates.items())]
+    settings = "\n".join(f"plugins.security.{line}" for line in lines)
+    for name, value in {"ENGINE": "opensearch:2.19.1", "PLUGIN": "security", "SHORT_LIVED": "1", "SETTINGS": settings}.items():
+        monkeypatch.setenv(name, value)
+    search = OpenSearch(tmp_path)
+    request.addfinalizer(search.kill)
+    search.start().ask("PUT", "/allowed-1", {"aliases": {"allowed-alias": {}}})
+    expect_check(1, "no permissions", sink(search, "other"))
+    for index in ("allowed-new", "allowed-1", "allowed-alias"):
+        expect_check(0, f"may write to {index}", sink(search, index))
+    assert list(search.ask("GET", "/allowed*,other*").json()) == ["allowed-1"] and search.count("allowed-1") == 0
+    drive(sink(search, "%{index}")).deliver(*({"headers": {"index": index}, "body": "a"} for index in ("other", "allowed-1")))
+    assert search.count("allowed-1") == 1
