@@ -1,9 +1,16 @@
 """A real Apache Flume as a sender, and as a receiver."""
 
 import subprocess
+from collections.abc import Callable
+from pathlib import Path
 
+import pytest
+
+from harness.agent import Agent, pipeline
+from harness.java import folder_from, java_command
 from harness.node import ROOT
 from harness.ports import free_ports
+from harness.sink_driver import Drive
 
 EVENTS = 5000
 # The longest that a process in Java may take to start on a busy machine.
@@ -59,3 +66,22 @@ f.sinks.k2.sink.rollInterval=0
         flume.wait(60)
     numbers = sorted(int(line) for path in written.glob("*") for line in path.read_bytes().split())
     assert numbers == list(range(EVENTS))
+
+
+@pytest.mark.long
+def test_a_peer_with_the_protocol_of_flume_2_receives_and_sends(make_agent: Callable[..., Agent], drive: Drive, tmp_path: Path) -> None:
+    port = free_ports(2)
+    source = {"type": "org.apache.flume.source.avro.AvroSource", "bind": "127.0.0.1", "port": port + 1}
+    sink = {"type": "file_roll", "sink.directory": tmp_path / "out", "sink.rollInterval": 0, "sink.serializer": "header_and_text"}
+    receiver = make_agent(*pipeline(source, {"type": "memory", "capacity": EVENTS}, sink)).start()
+    receiver.connect(port + 1).close()
+    jars = folder_from("maven-fetch", "jars", "avro-ipc", "org.apache.avro:avro-ipc-netty:1.12.1")
+    with subprocess.Popen([*java_command(jars, Path(__file__).with_name("AvroRelay.java")), str(port), str(port + 1)]) as relay:
+        try:
+            sender = drive({"type": "avro", "hostname": "127.0.0.1", "port": port, "request-timeout": 1000 * WAIT_S})
+            sender.deliver(*({"headers": {"host": "zoë"}, "body": str(number)} for number in range(EVENTS)))
+        finally:
+            relay.kill()
+    assert receiver.stop() == 0
+    [written] = (tmp_path / "out").iterdir()
+    assert written.read_text().splitlines() == [f"{{host=zoë}} {number}" for number in range(EVENTS)]
