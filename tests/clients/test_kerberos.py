@@ -1,11 +1,13 @@
 """GSSAPI with MIT's KDC: real clients against the broker, and Dohle's own clients."""
 
 import contextlib
+import os
 import re
 import shutil
 import socket
 import struct
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -15,10 +17,12 @@ from harness import gss, rest
 from harness.agent import Agent, append_lines, pipeline, tailing
 from harness.certificates import Authority
 from harness.cluster import Member
+from harness.domain import SRV, TXT, Domain, Samba, Zone, counted, name_server, srv
 from harness.java import SHORT_LIVED, folder_from
 from harness.jute import frame_from, framed
 from harness.kafka import tool
 from harness.kdc import LOGIN_MODULE, TIMEOUT_S, Kdc
+from harness.keeper import Ensemble
 from harness.mirror import NODE, Mirror, create_topic, send
 from harness.node import BINARY, ROOT, Node, dohle
 from harness.polling import poll
@@ -29,6 +33,7 @@ FROM_CACHE = f"{LOGIN_MODULE} required useTicketCache=true;"
 RULES = "sasl.kerberos.principal.to.local.rules"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 METADATA = struct.pack(">hhihi", 3, 1, 77, -1, 0)
+NEEDS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="only root has namespaces, and the memory of other processes")
 
 
 class Broker(Node):
@@ -52,6 +57,15 @@ class Broker(Node):
         """What our tool lists, or its error."""
         done = dohle("topics", "--list", "--bootstrap-server", self.secure, "--command-config", config, check=False)
         return str(done.stdout + (done.stderr if done.returncode else "")).strip()
+
+    def topics_in(self, domain: Domain, config: str) -> str:
+        """What our tool lists on a member of the domain."""
+        return domain.run(BINARY, "topics", "--list", "--bootstrap-server", self.secure, "--command-config", config).strip()
+
+    def sink(self, module: str) -> dict[str, str]:
+        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.kerberos.service.name": "kafka", "sasl.jaas.config": module}
+        keys = {f"kafka.producer.{key}": value for key, value in login.items()}
+        return keys | {"type": "kafka", "kafka.topic": "t", "kafka.bootstrap.servers": self.secure}
 
     def kcat(self, *flags: str, stdin: str = "") -> str:
         login = ["-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.kerberos.min.time.before.relogin=0", "-Xbroker.address.family=v4"]
@@ -398,3 +412,163 @@ def test_the_recorded_names_are_those_of_kafka_and_zookeeper(kdc: Kdc, tmp_path:
     source = Path(__file__).with_name("KerberosNames.java")
     actual.write_bytes(subprocess.check_output(["java", SHORT_LIVED, kdc.java_option, "-cp", classpath, source, table]))
     assert actual.read_text() == table.read_text(), actual
+
+
+@pytest.mark.long
+def test_the_recorded_configurations_are_what_java_reads(tmp_path: Path) -> None:
+    """To add a case, add its text and a tab to the table, and replace the table with the file that the failure names."""
+    table, actual = ROOT / "crates/kerberos/testdata/krb5_conf.tsv", tmp_path / "krb5_conf.tsv"
+    package = "java.security.jgss/sun.security.krb5"
+    options = [f"--add-{kind}={package}{part}=ALL-UNNAMED" for kind in ("exports", "opens") for part in ("", ".internal")]
+    source = Path(__file__).with_name("KerberosConfig.java")
+    actual.write_bytes(subprocess.check_output(["java", SHORT_LIVED, *options, source, table, tmp_path / "krb5.conf"]))
+    assert actual.read_text() == table.read_text(), actual
+
+
+@NEEDS_ROOT
+@pytest.mark.parametrize("way", ["parent", "capaths", "referrals"])
+def test_a_client_reaches_a_broker_two_realms_away(
+    kdc: Kdc, tmp_path: Path, running: contextlib.ExitStack, monkeypatch: pytest.MonkeyPatch, way: str
+) -> None:
+    home = running.enter_context(Kdc(tmp_path / "home", "USERS.TEST"))
+    middle = running.enter_context(Kdc(tmp_path / "middle", "HUB.TEST" if way == "capaths" else "TEST"))
+    middle.trust(home)
+    kdc.trust(middle)
+    # MIT's KDC refers only for host names with a dot.
+    domain, host = Domain(tmp_path / "domain", "example.test"), "kdc.example.test"
+    broker = Broker(tmp_path / "broker", kdc.module(f"kafka/{host}"), {RULES: "RULE:[1:$1]"})
+    broker.secure = f"{host}:{broker.secure_port}"
+    broker.settings["advertised.listeners"] = f"PLAINTEXT://{broker.address},SASL_PLAINTEXT://{broker.secure}"
+    running.callback(broker.kill)
+    create_topic(broker.start(domain.wrapper).address, "t")
+    path = f"[capaths]\n{home.realm} = {{\n{kdc.realm} = {middle.realm}\n}}\n" if way == "capaths" else ""
+    kdc.extend(path)
+    mapping = f"[domain_realm]\n{host} = {kdc.realm}\n"
+    if way == "referrals":
+        home.extend(mapping.replace(kdc.realm, middle.realm))
+        middle.extend(mapping)
+    # The client knows more than its KDC.
+    known = "".join(f"{realm.realm} = {{\nkdc = {realm.address}\n}}\n" for realm in (home, middle, kdc))
+    known += "" if way == "referrals" else mapping + path
+    (tmp_path / "client.conf").write_text(f"[libdefaults]\ndefault_realm = {home.realm}\ndns_lookup_kdc = false\n[realms]\n{known}")
+    monkeypatch.setenv("KRB5_CONFIG", str(tmp_path / "client.conf"))
+    config = kdc.client_config(home.module("alice"))
+    assert broker.topics_in(domain, config) == "t"
+    if way == "referrals":
+        home.trust(middle)
+        home.extend(mapping.replace(kdc.realm, middle.realm))
+        middle.extend(mapping.replace(kdc.realm, home.realm))
+        with pytest.raises(AssertionError, match="lead back to"):
+            broker.topics_in(domain, config)
+
+
+def test_a_kdc_without_tcp_is_reached_over_udp(kdc: Kdc, start: Start) -> None:
+    udp, settings = f"127.0.0.1:{free_port()}", kdc.directory / "kdc.conf"
+    settings.write_text(settings.read_text().replace(f"kdc_listen = {kdc.address}", f"kdc_listen = {udp}"))
+    kdc.configure(kdcs={kdc.realm: [udp]})
+    kdc.extend("")
+    assert start().topics(kdc.client_config(kdc.module("alice"))) == "t"
+
+
+@NEEDS_ROOT
+def test_the_realm_and_its_kdcs_are_found_in_dns(kdc: Kdc, start: Start, tmp_path: Path) -> None:
+    broker, domain = start(), Domain(tmp_path / "domain", "example.test")
+    config = kdc.client_config(kdc.module("alice").replace(f"@{kdc.realm}", ""))
+    (tmp_path / "member.conf").write_text("[libdefaults]\ndns_lookup_realm = true\n")
+    domain.wrapper += ["env", f"KRB5_CONFIG={tmp_path}/member.conf"]
+    zone: Zone = {("_kerberos.example.test", TXT): [counted(kdc.realm)], ("_kerberos._tcp.example.test", SRV): [srv(0, ".", 0)]}
+    with name_server(domain, zone):
+        with pytest.raises(AssertionError, match="DNS has no SRV record"):
+            broker.topics_in(domain, config)
+        zone["_kerberos._udp.example.test", SRV] = [srv(0, "kdc.example.test", kdc.port)]
+        assert broker.topics_in(domain, config) == "t"
+        # More than a datagram holds, and the preferred controllers are gone.
+        retired = [srv(0, f"retired{number}.example.test", 88) for number in range(20)]
+        zone["_kerberos._tcp.example.test", SRV] = [*retired, srv(1, "kdc.example.test", kdc.port)]
+        del zone["_kerberos._udp.example.test", SRV]
+        assert broker.topics_in(domain, config) == "t"
+
+
+@pytest.mark.parametrize("is_writable", [True, pytest.param(False, marks=pytest.mark.long)])
+def test_an_idle_agent_renews_its_ticket_cache(
+    kdc: Kdc, start: Start, tmp_path: Path, running: contextlib.ExitStack, is_writable: bool
+) -> None:
+    broker, keytab, cache = start(), kdc.keytab("alice"), kdc.directory / "cache"
+    lifetime_s = 20
+    kdc.run("kinit", "-l", f"{lifetime_s}s", "-r", "1h", "-kt", keytab, "alice")
+    first_end = time.time() + lifetime_s
+    kdc.run("kvno", SERVICE)
+    mode = 0o640 if is_writable else 0o400
+    cache.chmod(mode)
+    agent = Agent(tmp_path / "agent", *pipeline(tailing(tmp_path / "input"), {"type": "memory"}, broker.sink(FROM_CACHE)))
+    running.callback(agent.start().kill)
+    poll("the first ticket has expired", lambda: time.time() > first_end, TIMEOUT_S, pause_s=1)
+    append_lines(tmp_path / "input", ["late"])
+    assert poll("the event arrives", broker.values, TIMEOUT_S, explain=agent.log) == ["late"]
+    assert SERVICE in kdc.run("klist") and cache.stat().st_mode & 0o777 == mode
+    if is_writable:
+        kdc.run("kinit", "-R")
+    else:
+        assert "a restart may need kinit" in agent.log()
+
+
+@NEEDS_ROOT
+def test_only_the_keys_in_use_stay_in_memory(kdc: Kdc, start: Start) -> None:
+    def keys_in(keytab: Path) -> set[bytes]:
+        return {bytes.fromhex(key) for key in re.findall(r"\(0x(\w+)\)", kdc.run("klist", "-kK", keytab))}
+
+    keytab = kdc.keytab(SERVICE, "unrelated")
+    old, broker, config = keys_in(keytab), start(keytab), kdc.client_config(kdc.module("alice"))
+    assert broker.topics(config) == "t"
+    kdc.admin(f"cpw -randkey {SERVICE}")
+    kdc.keytab(SERVICE, "unrelated").replace(keytab)
+    assert broker.topics(config) == "t"
+    current, found = keys_in(keytab) - old, set()
+    process = Path(f"/proc/{broker.process.pid}")
+    with (process / "mem").open("rb", buffering=0) as memory:
+        for first, end in re.findall(r"(\w+)-(\w+) rw", (process / "maps").read_text()):
+            # The stack of a thread may be gone by now.
+            with contextlib.suppress(OSError):
+                content = os.pread(memory.fileno(), int(end, 16) - int(first, 16), int(first, 16))
+                found |= {key for key in old | current if key in content}
+    assert found == current != set()
+
+
+@NEEDS_ROOT
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_members_of_an_active_directory_domain(
+    kdc: Kdc, tmp_path: Path, running: contextlib.ExitStack, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A broker, keeper, the tools and an agent. `kdc` only writes the clients' files."""
+    samba = Samba(tmp_path / "samba")
+    running.enter_context(samba.running())
+    keytab = samba.account("alice", SERVICE, "zookeeper/localhost")
+
+    def module(principal: str) -> str:
+        return f'{LOGIN_MODULE} required useKeyTab=true keyTab="{keytab}" principal="{principal}";'
+
+    broker = Broker(tmp_path / "broker", module(SERVICE), {})
+    running.callback(broker.kill)
+    create_topic(broker.start(samba.wrapper).address, "t")
+    assert broker.topics_in(samba, kdc.client_config(module("alice"))) == "t"
+
+    (tmp_path / "jaas").write_text(f"Server {{ {module('zookeeper/localhost')} }}; Client {{ {module('alice')} }};")
+    monkeypatch.setenv("JVMFLAGS", f"-Djava.security.auth.login.config={tmp_path}/jaas")
+    [keeper] = Ensemble(tmp_path / "keeper").members
+    keeper.command = (*samba.wrapper, *keeper.command)
+    keeper.lines += ["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider", "sessionRequireClientSASLAuth=true"]
+    running.callback(keeper.start().kill)
+    assert "[zookeeper]" in samba.run(BINARY, "zookeeper", "shell", f"localhost:{keeper.port}", "ls", "/")
+
+    class DomainAgent(Agent):
+        def command(self, config: Path) -> list[str | Path]:
+            return [*samba.wrapper, *super().command(config)]
+
+    # Samba treats a ticket as expired in its last two minutes.
+    samba.kinit("-l", "6m", "-r", "1h", "alice")
+    agent = DomainAgent(tmp_path / "agent", *pipeline(tailing(tmp_path / "input"), {"type": "memory"}, broker.sink(FROM_CACHE)))
+    running.callback(agent.start().kill)
+    poll("the ticket is renewed", lambda: "renewed the Kerberos ticket" in agent.log(), 6 * TIMEOUT_S, explain=agent.log, pause_s=1)
+    append_lines(tmp_path / "input", ["one"])
+    assert poll("the event arrives", broker.values, TIMEOUT_S, explain=agent.log) == ["one"]

@@ -34,7 +34,7 @@ class Kdc:
             f"[kdcdefaults]\nkdc_listen = {self.address}\nkdc_tcp_listen = {self.address}\n"
             f"[logging]\ndefault = FILE:{directory}/log\n"
             f"[realms]\n{realm} = {{\ndatabase_name = {directory}/database\nkey_stash_file = {directory}/stash\n"
-            f"max_life = {max_life}\ndefault_principal_flags = +preauth\n}}\n"
+            f"max_life = {max_life}\nmax_renewable_life = 1d\ndefault_principal_flags = +preauth\n}}\n"
         )
         self.run("kdb5_util", "create", "-s", "-P", "master")
 
@@ -64,6 +64,12 @@ class Kdc:
         if self._process:
             self._process.kill()
             self._process.wait()
+
+    def extend(self, sections: str) -> None:
+        """Adds to krb5.conf, and restarts the KDC, which reads it too."""
+        self.config.write_text(self.config.read_text() + sections + "\n")
+        self.stop()
+        self.start()
 
     def log(self) -> str:
         return (self.directory / "log").read_text(errors="replace")

@@ -139,7 +139,7 @@ fn a_wrong_configuration_is_refused_with_its_cause() {
     }
 }
 
-/// The table has what the JDK reads from each text. `test_kerberos_domains.py` checks that.
+/// The table has what the JDK reads from each text. `tests/clients/test_kerberos.py` checks that.
 #[test]
 fn a_configuration_means_what_it_means_to_java() {
     for row in include_str!("../../testdata/krb5_conf.tsv").lines() {
@@ -171,13 +171,13 @@ fn kdcs_have_the_default_port_unless_they_name_a_valid_one() {
 
 #[test]
 fn a_ticket_may_transit_only_the_realms_of_the_trust_path() {
-    let config = config("[capaths]\nA.TEST = {\nFAR = HUB\nDIRECT.TEST = .\n}").unwrap();
+    let config = config("[capaths]\nA.TEST = {\nFAR = HUB\nNEAR.TEST = .\n}").unwrap();
     for (transited, service, expected) in [
         ("TEST,B.", "C.B.TEST", true),
         ("TEST,OTHER.", "C.B.TEST", false),
         ("TEST,", "C.B.TEST", false),
         ("HUB", "FAR", true),
-        ("TEST", "DIRECT.TEST", false),
+        ("TEST", "NEAR.TEST", false),
     ] {
         assert_eq!(config.allows_transit("A.TEST", transited, service), expected, "{transited}");
     }
