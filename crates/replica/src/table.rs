@@ -652,6 +652,8 @@ impl ReplicaTable {
         if !matches!(directory.disk().len(&dir), Ok(None)) {
             return Err(OpenFailure::permanent(format!("{} exists and is not a log", dir.display())));
         }
+        let forgotten = directory.files().forget_log_start(&assignment.name, partition);
+        forgotten.map_err(|error| OpenFailure::of_io(format!("{}: {error}", dir.display()), &error, &directory))?;
         Ok((dir, directory))
     }
 

@@ -166,5 +166,8 @@ pub const RECENT_BYTES_MAX: u64 = 2 << 20;
 /// A checkpointed log start offset that is further beyond the end of its log is taken for corrupt: no crash loses so many records.
 pub const LOST_OFFSETS_MAX: i64 = i32::MAX as i64;
 
+/// A truncated segment with unsynced records is closed instead of synced if it is larger, so that a leader change does not wait for them.
+pub const TRUNCATION_SYNC_BYTES_MAX: u64 = 1 << 20;
+
 /// Bytes that are copied at a time when records are set aside.
 pub const SET_ASIDE_STEP_BYTES: u64 = 1 << 20;

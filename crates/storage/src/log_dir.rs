@@ -20,7 +20,7 @@ use crate::manifest;
 use crate::meta_properties::{MetaProperties, MetaPropertiesError};
 use crate::partition_log::{LogIdentity, OpenState};
 use crate::remembered_metadata::{self, RememberedMetadata};
-use crate::sync_target::unless_deleted;
+use crate::sync_target::{SyncError, unless_deleted};
 
 use log_starts::CheckedLogStarts;
 
@@ -194,7 +194,7 @@ impl LogDir {
     /// must not survive into the next crash. Removes the directories that are marked for deletion.
     pub fn activate(&self) -> Result<(), LogDirError> {
         self.store_identity()?;
-        self.remove_outdated_files().map_err(|source| LogDirError::Io {
+        self.settle_outdated_files().map_err(|source| LogDirError::Io {
             path: self.path.clone(),
             source,
         })?;
@@ -202,17 +202,15 @@ impl LogDir {
         Ok(())
     }
 
-    fn remove_outdated_files(&self) -> io::Result<()> {
-        for (name, is_outdated) in [
-            (CLEAN_SHUTDOWN, self.clean_shutdown()),
-            (CHECKED_LOG_STARTS, self.log_starts.is_stale),
-        ] {
-            if is_outdated {
-                self.disk.remove_file(&self.path.join(name))?;
-                self.disk.sync_dir(&self.path)?;
-            }
+    fn settle_outdated_files(&self) -> io::Result<()> {
+        if self.log_starts.update(&*self.disk, &self.path, |_| false).is_err() {
+            // A node has to start on a full disk. The next checkpoint writes the file.
+            unless_deleted(self.disk.remove_file(&self.path.join(CHECKED_LOG_STARTS)))?;
         }
-        if !self.clean_shutdown() {
+        if self.clean_shutdown() {
+            self.disk.remove_file(&self.path.join(CLEAN_SHUTDOWN))?;
+            self.disk.sync_dir(&self.path)?;
+        } else {
             // They may list what was never synced, and the next shutdown would install those of logs that stay closed.
             for dir in self.logs_with_closed_manifest()? {
                 disk::remove_unneeded(&*self.disk, &dir.join(file_name::CLOSED_MANIFEST));
@@ -335,7 +333,10 @@ impl LogDir {
             file(LOG_STARTS, |log| log.log_start),
             file(HIGH_WATERMARKS, |log| log.high_watermark),
         ];
-        self.log_starts.write(&*self.disk, &self.path, logs)?;
+        self.log_starts.update(&*self.disk, &self.path, |starts| {
+            let before = std::mem::replace(starts, log_starts::raised(logs));
+            before != *starts
+        })?;
         disk::replace_all(&*self.disk, &files)?;
         let cleaned: Vec<_> = logs
             .iter()
@@ -348,6 +349,13 @@ impl LogDir {
             *written = text;
         }
         Ok(())
+    }
+
+    /// Call it before a log is created: after a crash, it would be restarted at the start offset of an earlier log of that name.
+    pub fn forget_log_start(&self, topic: &str, partition: PartitionIndex) -> io::Result<()> {
+        let key = (topic.to_owned(), partition);
+        self.log_starts
+            .update(&*self.disk, &self.path, |starts| starts.remove(&key).is_some())
     }
 
     /// What was true of the metadata when it was written down last.
@@ -374,7 +382,7 @@ impl LogDir {
         self.linked.iter().try_for_each(sync)?;
         let closed = self.logs_with_closed_manifest()?;
         if !closed.is_empty() {
-            closed.iter().try_for_each(|dir| manifest::file::install_closed(&*self.disk, dir))?;
+            manifest::file::install_all_closed(&*self.disk, &closed)?;
             self.linked.iter().chain([&self.path]).try_for_each(sync)?;
         }
         let text = format!(r#"{{"version":0,"{BROKER_EPOCH}":{broker_epoch}}}"#);
@@ -392,6 +400,10 @@ impl LogDir {
     pub fn set_aside(&self, dir: &Path) -> io::Result<PathBuf> {
         let target = renamed(dir, STRAY_SUFFIX);
         self.disk.rename(dir, &target)?;
+        // Otherwise a power cut could put it in the place of its successor. The caller has to learn the new name in any case.
+        if let Err(SyncError::Failed(error)) = self.disk.sync_dir(&self.path).map_err(SyncError::of_sync) {
+            self.disk.fail(&error);
+        }
         Ok(target)
     }
 }

@@ -381,7 +381,8 @@ impl PartitionLog {
             .find(|lost| !lost.is_empty())
     }
 
-    /// Why synced records may be missing at the end of the log, as it was opened.
+    /// Why synced records may be missing at the end of the log, as it was opened. The caller [notes](PartitionLog::note_loss) that before it
+    /// lowers the checkpointed recovery point.
     pub fn lost_end(&self) -> Option<&str> {
         self.lost_end.as_deref()
     }

@@ -24,6 +24,7 @@ fn start(disk: &FaultyDisk) -> (LogDir, PartitionLog) {
 
 /// Returns the disk after a clean shutdown, or after a sync and a power cut.
 fn stop(disk: &FaultyDisk, (dir, mut log): (LogDir, PartitionLog), is_clean: bool) -> FaultyDisk {
+    log.note_loss(log.lost_end().is_some()).unwrap();
     if is_clean {
         log.close_clean().unwrap();
         dir.mark_clean_shutdown(1).unwrap();
@@ -235,5 +236,26 @@ fn a_log_that_ends_below_its_start_restarts_there() {
             },
         );
         assert_eq!((log.log_start_offset().0, log.log_end_offset().0, log.lost_end()), (200, 200, None));
+    }
+}
+
+#[test]
+fn a_new_log_does_not_restart_at_the_start_of_an_earlier_one() {
+    let disk = stopped(false);
+    let dir = open_dir(&disk);
+    dir.set_aside(Path::new(DIR)).unwrap();
+    dir.forget_log_start(&identity().topic, identity().partition).unwrap();
+    new_log(&disk, small());
+    assert_eq!(start(&disk.crash_keeping(|_| true)).1.log_end_offset(), Offset::ZERO);
+}
+
+#[test]
+fn an_import_notices_a_missing_segment_by_its_index() {
+    for lost in [0, 1] {
+        let disk = stopped(true);
+        disk.remove_file(&path(MANIFEST_GUARD)).unwrap();
+        disk.remove_file(&path(&files(&disk, ".log")[lost])).unwrap();
+        let (_, log) = start(&disk);
+        assert_eq!((log.log_start_offset(), log.has_damage()), (START, true));
     }
 }

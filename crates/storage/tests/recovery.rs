@@ -264,7 +264,7 @@ fn d4_positions_that_make_no_sense_are_ignored() {
             ..OpenState::default()
         },
     ] {
-        let log = open_with(&arc(&disk), small(), state);
+        let log = open_with(&arc(&closed_log()), small(), state);
         assert_eq!((log.log_start_offset().0, log.log_end_offset().0), (0, 120));
         assert!(log.recovery_point().0 <= 120);
     }
@@ -658,6 +658,12 @@ fn a_sync_before_a_roll_is_retried_only_if_it_never_reached_the_disk() {
             let mut log = new_log(&disk, config.clone());
             append(&mut log, keyed_batch(10));
             disk.refuse(operation, "", errno, 1);
+            if (operation, errno) == (Operation::Sync, ENOSPC) {
+                // Only the manifest was to be synced, and a full disk goes without one.
+                log.roll(NOW_MS).unwrap();
+                assert!(!files(&disk, "").concat().contains("manifest") && log.has_outdated_manifest());
+                continue;
+            }
             let outcomes = [
                 log.roll(NOW_MS).unwrap_err().trouble().is_some(),
                 log.roll(NOW_MS).is_ok(),
@@ -700,5 +706,24 @@ fn a_power_cut_after_a_compacted_log_restarts_leaves_no_hole() {
     for seed in 0..20 {
         let log = reopen_crashed(&disk.crash(seed), config.clone(), Offset(0));
         assert_ne!((log.log_start_offset().0, log.log_end_offset().0), (0, 100), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_power_cut_does_not_mix_truncated_batches_with_their_successors() {
+    for first_bytes in [10, 600_000] {
+        let disk = FaultyDisk::new();
+        let mut log = new_log(&disk, LogConfig::default());
+        for bytes in [first_bytes, first_bytes, 2000, 2000, 2000] {
+            append(&mut log, batch(1, bytes, NOW_MS));
+        }
+        disk.sync_file_system(Path::new("data")).unwrap();
+        let old = read_bytes(&log);
+        log.truncate_to(Offset(2)).unwrap();
+        append(&mut log, batch(1, 100, NOW_MS));
+        let unsynced = disk.unsynced();
+        let left = disk.crash_keeping(|id| !unsynced[&id].contains("truncate"));
+        let recovered = reopen_crashed(&left, LogConfig::default(), Offset(0));
+        assert!([old, read_bytes(&log)].contains(&read_bytes(&recovered)) && files(&left, ".cut").len() == usize::from(first_bytes > 10));
     }
 }

@@ -103,7 +103,7 @@ fn d3_a_bit_that_flips_while_the_node_runs_is_never_served_and_the_scrub_names_i
 }
 
 #[test]
-fn d9_a_missing_segment_is_told_once_to_a_reader_who_can_go_on_behind_it() {
+fn d9_a_missing_segment_is_told_to_a_reader_who_can_go_on_behind_it() {
     for end in End::BOTH {
         let mut node = Node::start(&[]);
         Content::write(&mut node.connect(), "t");
@@ -118,8 +118,10 @@ fn d9_a_missing_segment_is_told_once_to_a_reader_who_can_go_on_behind_it() {
         let is_told = |line: &str| line.contains("ERROR") && line.contains(logs[1].to_str().unwrap()) && line.contains(&told);
         assert!(node.log().lines().any(is_told), "{}", node.log());
         let mut connection = node.connect();
-        assert_eq!(connection.fetch("t", 0, missing).error_code, CORRUPT_MESSAGE);
-        for (asked, first) in [(missing - 1, missing - RECORDS_PER_BATCH), (missing + 1, next), (next, next)] {
+        for lost in [missing, missing + 1, next - 1] {
+            assert_eq!(connection.fetch("t", 0, lost).error_code, CORRUPT_MESSAGE);
+        }
+        for (asked, first) in [(missing - 1, missing - RECORDS_PER_BATCH), (next, next)] {
             let found = records(&connection.fetch("t", 0, asked).records.expect("records"));
             assert_eq!(found[0].offset.0, first, "asked for {asked}");
         }

@@ -38,10 +38,6 @@ fn d5_duplicates_are_known_although_the_producer_snapshots_are_damaged() {
     ];
     for end in End::BOTH {
         for (name, damage) in damages {
-            // No snapshot after an orderly stop means that there were no producers.
-            if (end, name) == (End::Stopped, "missing") {
-                continue;
-            }
             let mut node = Node::start(&[]);
             let mut connection = node.connect();
             connection.create_topic("t", 1, &[("retention.ms", "-1")]);

@@ -12,50 +12,53 @@ use crate::checkpoint::{self, OffsetCheckpoint};
 use crate::disk::Disk;
 use crate::manifest;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct CheckedLogStarts {
-    /// The content of the file, if it is known.
-    written: Mutex<Vec<u8>>,
-    /// Another program has changed Kafka's file since the copy was written.
-    pub(super) is_stale: bool,
+    /// The offsets above zero, and whether the file has them.
+    state: Mutex<(OffsetCheckpoint, bool)>,
 }
 
 impl CheckedLogStarts {
-    /// Corrects the start offsets of `logs` where the copy disagrees.
+    /// Corrects the start offsets of `logs` where the copy disagrees, unless another program has used them since.
     pub(super) fn apply(disk: &dyn Disk, dir: &Path, logs: &mut [FoundLog]) -> CheckedLogStarts {
-        let mut checked = CheckedLogStarts::default();
-        let Some(starts) = read(disk, dir) else { return checked };
-        for log in logs {
+        let stored = read(disk, dir);
+        for log in logs.iter_mut() {
+            let Some(starts) = &stored else { break };
             let start = starts.get(&(log.identity.topic.to_string(), log.identity.partition)).copied();
             let start = start.unwrap_or_default();
-            if start == log.open_state.log_start.unwrap_or_default() {
-                continue;
-            }
-            if manifest::file::is_guarded(disk, &log.dir) {
+            if start != log.open_state.log_start.unwrap_or_default() && manifest::file::is_guarded(disk, &log.dir) {
                 tracing::warn!(dir = %log.dir.display(), log_start = start.0, "{LOG_STARTS} differs from {CHECKED_LOG_STARTS}; using the latter");
                 // The log may have been moved here with its entry, and then its manifest knows.
                 log.open_state.log_start = Some(start).filter(|start| *start > Offset::ZERO);
-            } else {
-                checked.is_stale = true;
             }
         }
-        checked
+        let starts = raised(&Vec::from_iter(logs.iter().map(FoundLog::positions)));
+        let is_written = stored.as_ref() == Some(&starts);
+        CheckedLogStarts {
+            state: Mutex::new((starts, is_written)),
+        }
     }
 
-    /// Replaces the copy durably, if it has changed.
-    pub(super) fn write(&self, disk: &dyn Disk, dir: &Path, logs: &[LogPositions]) -> io::Result<()> {
-        let raised = logs.iter().filter(|log| log.log_start > Offset::ZERO);
-        let entries = Vec::from_iter(raised.map(|log| (&*log.topic, log.partition, log.log_start)));
-        let mut content = checkpoint::encode_offsets(entries.into_iter());
-        content.extend(crc32c(&content).to_be_bytes());
-        let mut written = self.written.lock();
-        if *written != content {
-            written.clear();
+    /// Applies `change`, which returns whether it has changed anything, and makes the copy durable.
+    pub(super) fn update(&self, disk: &dyn Disk, dir: &Path, change: impl FnOnce(&mut OffsetCheckpoint) -> bool) -> io::Result<()> {
+        let (starts, is_written) = &mut *self.state.lock();
+        *is_written &= !change(starts);
+        if !*is_written {
+            let entries = starts
+                .iter()
+                .map(|((topic, partition), start)| (topic.as_str(), *partition, *start));
+            let mut content = checkpoint::encode_offsets(entries);
+            content.extend(crc32c(&content).to_be_bytes());
             disk.replace(&dir.join(CHECKED_LOG_STARTS), &content)?;
-            *written = content;
+            *is_written = true;
         }
         Ok(())
     }
+}
+
+pub(super) fn raised(logs: &[LogPositions]) -> OffsetCheckpoint {
+    let raised = logs.iter().filter(|log| log.log_start > Offset::ZERO);
+    raised.map(|log| ((log.topic.to_string(), log.partition), log.log_start)).collect()
 }
 
 fn read(disk: &dyn Disk, dir: &Path) -> Option<OffsetCheckpoint> {

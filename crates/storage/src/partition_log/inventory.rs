@@ -102,6 +102,10 @@ impl Inventory {
             _ => manifest.position(offset).is_some() || is_later(offset) && self.has(offset, file_name::LOG),
         };
         let (needed, unlisted): (Vec<_>, Vec<_>) = self.numbered.iter().copied().partition(is_needed);
+        if self.has_manifest && !unlisted.is_empty() {
+            // The last process may have been killed before the manifest was durable.
+            dir.sync()?;
+        }
         for (offset, extension) in unlisted {
             let path = dir.file(offset, extension);
             if extension != file_name::LOG {

@@ -75,6 +75,8 @@ impl Evidence {
     fn gather(dir: &PartitionDir, entries: Vec<DirEntry>, config: &LogConfig, state: OpenState) -> io::Result<Evidence> {
         let files = Inventory::take(dir, entries, state.clean_shutdown)?;
         if files.has_manifest && !files.has_guard {
+            tracing::info!(dir = %dir.path().display(), guard = file_name::MANIFEST_GUARD,
+                "the manifest has lost its guard file, as after a run of an older release; importing the segments as they are");
             manifest::remove(&**dir.disk(), dir.path())?;
         }
         let derive = |is_lost| import::derive_manifest(dir, &files, config, state, is_lost);
@@ -208,7 +210,13 @@ impl PartitionLog {
     /// The log start offset. It lies beyond the end if a crash has lost only deleted records.
     fn find_start(&self, found: &Evidence, intact: bool) -> Offset {
         let start = found.state.log_start.unwrap_or(found.manifest.log_start);
-        if start - self.log_end > if intact { 0 } else { limits::LOST_OFFSETS_MAX } {
+        // No checksum vouches for the start offset of an imported log.
+        let lost_max = if intact || !found.files.has_guard {
+            0
+        } else {
+            limits::LOST_OFFSETS_MAX
+        };
+        if start - self.log_end > lost_max {
             tracing::warn!(dir = %self.dir.path().display(), log_start = start.0, log_end = self.log_end.0,
                 "the checkpointed log start offset is beyond the log end offset; ignoring it");
             return self.segments.first_offset();
@@ -228,8 +236,10 @@ impl PartitionLog {
             tracing::error!(path = %self.dir.file(base_offset, file_name::LOG).display(), from = base_offset.max(start).0,
                 to = loss.offsets.end.0 - 1, "{problem}");
         }
-        self.lost_end = if self.log_end.max(start) < found.synced_end() {
+        if self.log_end.max(start) < found.manifest.synced_end {
             note_lost_end(&self.dir, &self.identity)?;
+        }
+        self.lost_end = if self.log_end.max(start) < found.synced_end() {
             Some(format!("its log ends at {}, below the recovery point {}", self.log_end, found.synced_end()).into())
         } else if found.has_lost_last_segment() {
             Some(format!("its segment from offset {} on is missing", self.log_end).into())

@@ -33,6 +33,8 @@ impl PartitionLog {
                     kept.push(self.set_tail_aside(&segment, torn.bytes.start)?);
                 }
                 segment.cut(torn.bytes.start, end)?;
+                // Otherwise another power cut could mix the removed bytes with new batches.
+                segment.log().sync_data()?;
             }
             segment.write_indexes()?;
             if segment.size() >= limits::DIRECT_WRITE_BYTES_MIN as u64 {

@@ -11,7 +11,7 @@ use crate::producer_state::ProducerState;
 use crate::producers::Replay;
 use crate::scan::ScanError;
 use crate::segment::Segment;
-use crate::{file_name, producer_snapshot};
+use crate::{file_name, limits, producer_snapshot};
 
 impl PartitionLog {
     /// Removes the batch that contains `offset` and all after it. Returns the new end of the log, which is below `offset` if that was in the
@@ -60,7 +60,20 @@ impl PartitionLog {
         self.producers
             .reload(replay)
             .map_err(|source| self.error("reading the producers of", source))?;
+        self.protect_cut()?;
         Ok(end)
+    }
+
+    /// A power cut may lose the truncation of a file and keep what is written over it, which would mix old and new batches. So the file is
+    /// synced, or if that could take long, never written again.
+    fn protect_cut(&mut self) -> Result<(), LogError> {
+        let is_slow = self.durability.synced() < self.log_end && self.segments.active().size() > limits::TRUNCATION_SYNC_BYTES_MAX;
+        if is_slow && self.roll(self.seen_ms).is_ok() {
+            return Ok(());
+        }
+        let synced = self.segments.active().log().stored().sync_data();
+        // Only the text is kept, so that no caller takes the error for a transient one.
+        synced.map_err(|source| self.torn_by("syncing", std::io::Error::other(source.to_string())))
     }
 
     /// Makes the segment at `index` the active one, and takes back what the manifest says about its records.

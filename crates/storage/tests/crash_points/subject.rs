@@ -144,7 +144,8 @@ impl Subject {
     pub(super) fn recover(kind: Kind, disk: &FaultyDisk, expected: &Expected) -> Fallible<Subject> {
         let mut directory = Directory::start(disk)?;
         let mut found = directory.dir.take_logs().pop();
-        if let Some(deleted) = found.take_if(|log| ![0, expected.topic_id].contains(&log.identity.topic_id.0.as_u128())) {
+        // A log without a topic id may be that of a deleted topic too, so one with synced records must have its id.
+        if let Some(deleted) = found.take_if(|log| log.identity.topic_id.0.as_u128() != expected.topic_id) {
             directory.dir.mark_deleted(&deleted.dir)?;
             directory.dir.write_checkpoints(&[])?;
         }
@@ -334,9 +335,7 @@ impl Subject {
 
     fn compact(&mut self) -> Fallible {
         let closed_end = self.log().active_base_offset().0;
-        self.expected
-            .histories()
-            .for_each(|history| history.compacted_end = history.compacted_end.max(closed_end));
+        self.expected.histories().for_each(|history| history.allow_compaction(closed_end));
         try_clean(&self.partition().log, NOW_MS + 1_000, LIMITS).transpose()?;
         self.log().take_removable_files(i64::MAX).remove();
         Ok(())
@@ -348,6 +347,7 @@ impl Subject {
             ..Expected::default()
         };
         let deleted = self.log().mark_deleted()?;
+        self.directory().dir.forget_log_start(&identity().topic, identity().partition)?;
         let partition = self.kind.open(self.directory(), &self.expected, OpenState::default())?;
         self.running = self.running.take().map(|(directory, _)| (directory, partition));
         self.checkpoint()?;
