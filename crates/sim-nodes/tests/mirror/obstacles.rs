@@ -125,3 +125,28 @@ fn a_reader_creates_only_the_topics_that_the_source_lacks() {
         wait_for_copy(&target, "t", &json!({"end_offset": 1}));
     });
 }
+
+#[test]
+fn a_deny_acl_for_a_network_is_copied_and_enforced() {
+    simulate(|| {
+        let [source, target] = [1, 1].map(|nodes| {
+            Cluster::builder(nodes)
+                .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+                .set("allow.everyone.if.no.acl.found", "true")
+                .start()
+        });
+        source.topic("t").create();
+        source
+            .dohle("acls --add --allow-principal User:* --operation All --topic t")
+            .success();
+        let deny = "acls --add --deny-principal User:* --operation Alter --topic t --deny-host";
+        assert_contains(&source.dohle(&format!("{deny} one.example")).failure(), "would not be enforced");
+        source.dohle(&format!("{deny} 0.0.0.0/0")).success();
+        create_mirror(&source, &target, "");
+        target.dohle(PROMOTE).success();
+        assert_contains(
+            &target.dohle("topics --alter --topic t --partitions 2").failure().to_lowercase(),
+            "authoriz",
+        );
+    });
+}
