@@ -68,7 +68,7 @@ fn apply(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             return Ok(refuse(&args.file, &plan.refusals));
         }
         if !args.dry_run && !plan.acls.is_empty() {
-            Box::pin(check::can_add_acls(&admin)).await?;
+            Box::pin(check::can_add_acls(&admin, &plan.acls)).await?;
         }
         Box::pin(preview(&admin, &mut plan)).await?;
         match args.format {

@@ -163,6 +163,16 @@ fn nothing_is_changed_for_a_user_who_may_not_add_the_acls() {
 }
 
 #[test]
+fn nothing_is_changed_if_an_acl_would_not_be_enforced() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let node = Node::start(&[authorizer, "allow.everyone.if.no.acl.found=true"]);
+    let file = File::new("topics:\n  t:\nacls:\n  - {principal: Group:interns, resource: Topic, name: t, deny: Read}\n");
+    let error = file.apply(&node, "--yes").failed();
+    assert!(error.contains("would not be enforced"), "{error}");
+    assert_eq!(at(&node, &["topics", "--list"]).quiet().trim(), "");
+}
+
+#[test]
 fn a_change_that_deletes_records_counts_them_and_needs_its_own_confirmation() {
     let node = Node::start(&["log.retention.hours=48"]);
     let file = File::new("topics:\n  t:\n    partitions: 2\n    configs: {retention.ms: -1}\n  u:\n");

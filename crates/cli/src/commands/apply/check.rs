@@ -4,7 +4,7 @@ use dohle_client::admin::configs::Resource;
 use dohle_client::admin::entity_configs::EntityType;
 use dohle_client::admin::topics::NewTopic;
 use dohle_client::{Admin, ClientError};
-use dohle_protocol::acl::Operation;
+use dohle_protocol::acl::{Acl, HostPattern, Operation};
 use dohle_text::nearest::nearest;
 
 use super::steps::{changes, new_topic};
@@ -88,15 +88,27 @@ pub(super) async fn refusals(admin: &Admin, plan: &Plan) -> Result<Vec<Problem>,
 }
 
 /// CreateAcls has no dry run, so its preconditions are checked one by one.
-pub(super) async fn can_add_acls(admin: &Admin) -> anyhow::Result<()> {
+pub(super) async fn can_add_acls(admin: &Admin, acls: &[Acl]) -> anyhow::Result<()> {
     anyhow::ensure!(
         admin.is_authorized_on_cluster(Operation::Alter).await? != Some(false),
         "Nothing was changed: the file adds ACLs, and this user is not authorized to Alter the cluster"
     );
     let features = admin.features().await?.features;
+    // Another product may match other principals and hosts.
+    let Some(metadata) = features.iter().find(|feature| feature.name == "dohle.metadata") else {
+        return Ok(());
+    };
+    for acl in acls {
+        acl.check_enforceable()
+            .map_err(|reason| anyhow::anyhow!("Nothing was changed: the ACL {acl} would not be enforced, because {reason}"))?;
+    }
+    let has_network = acls
+        .iter()
+        .any(|acl| matches!(acl.host.parse::<HostPattern>(), Ok(HostPattern::Network { .. })));
+    let level = if has_network { 5 } else { 2 };
     anyhow::ensure!(
-        !features.iter().any(|feature| feature.name == "dohle.metadata" && feature.level < 2),
-        "Nothing was changed: the file adds ACLs, which need: dohle features upgrade --feature dohle.metadata=2"
+        metadata.level >= level,
+        "Nothing was changed: the file adds ACLs, which need: dohle features upgrade --feature dohle.metadata={level}"
     );
     Ok(())
 }
