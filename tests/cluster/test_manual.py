@@ -29,7 +29,12 @@ PAGES = ["README.md", *sorted(str(path.relative_to(ROOT)) for folder in FOLDERS 
 PAGES.remove("docs/operating/migrating-from-kafka.md")
 # tests/agent follows this one, with a real OpenSearch.
 PAGES.remove("docs/getting-started/tutorial.md")
-BLOCKS_NOT_RUN = {"README.md": 1, "docs/getting-started/install.md": 5, "docs/operating/keeper/migration.md": 1}
+BLOCKS_NOT_RUN = {
+    "README.md": 1,
+    "docs/operating/balancer.md": 1,
+    "docs/getting-started/install.md": 5,
+    "docs/operating/keeper/migration.md": 1,
+}
 BLOCKS_NOT_RUN |= {f"docs/operating/{page}.md": 1 for page in ("containers", "kubernetes", "profiles", "support-bundle", "tiered-storage")}
 
 HOSTS = ("one", "two", "three")
@@ -273,6 +278,7 @@ def nodes(page: Page, site: Site) -> None:
 def balancer(page: Page, site: Site) -> None:
     start_cluster(site)
     site["one"].run(page["mode=continuous"])
+    site["one"].run(page["balancer.exclude"])
     site["one"].run(page["can-stop"], expect="Broker 3 is not in maintenance")
 
 
@@ -298,6 +304,8 @@ def disks(page: Page, site: Site) -> None:
     two.write("plan.json", page["plan.json"])
     two.run(page["--execute"])
     wait_until("the log has moved", (two.folder / "disk2/dohle/events-0").exists)
+    two.run(page["cluster drain"], expect="has no replicas")
+    assert not (two.folder / "disk2/dohle/events-0").exists()
 
 
 @scenario("docs/operating/backup.md")
