@@ -16,6 +16,7 @@ from harness.manual import wait_until
 from harness.migration import EXECUTE, METADATA, READ, START, TIMEOUT_S, UNDO, Migration
 from harness.node import answers
 from harness.stopped_kafka import KRAFT, ZOOKEEPER, assert_serves, configure, source, stopped
+from harness.tiered import Partition
 
 Make = Callable[..., Migration]
 UNIQUE = "0123456789abcdef0123456789abcdef"
@@ -161,6 +162,18 @@ def test_a_broker_that_has_served_refuses_an_undo_plan_from_before(make: Make) -
     # Only controllers have this log.
     shutil.rmtree(cluster.home() / "data" / METADATA)
     assert "the plan is from before that" in cluster.run(UNDO, "--plan", "early.plan", status=1)
+
+
+def test_the_way_back_keeps_a_deletion_that_no_checkpoint_has(make: Make) -> None:
+    cluster, _ = stopped(make)
+    cluster.adopt()
+    cluster.start_dohle()
+    start = Partition(cluster.address, "orders").delete_records(-1)
+    cluster.stop_dohle()
+    checkpoint = cluster.partition("orders-0").parent / "log-start-offset-checkpoint"
+    checkpoint.unlink()
+    cluster.run(UNDO)
+    assert start > 0 and f"orders 0 {start}" in checkpoint.read_text().splitlines()
 
 
 def test_the_way_back_names_the_settings_that_only_dohle_has(make: Make) -> None:

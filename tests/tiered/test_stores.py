@@ -13,7 +13,7 @@ import pytest
 
 from harness import azurite, tiered
 from harness.certificates import Authority
-from harness.cloud_mocks import AwsRoles, AzureBlobs, GoogleStorage, S3Bucket, Tunnel
+from harness.cloud_mocks import AwsRoles, AzureBlobs, GoogleStorage, Mock, Request, Response, S3Bucket, Tunnel
 from harness.node import Node, dohle
 from harness.store import BUCKET, Store
 from harness.store_proxy import StoreProxy
@@ -160,6 +160,18 @@ def test_s3_with_short_pages_that_lacks_only_if_match_keeps_if_none_match(make_n
         use(node, lambda: list(cloud.objects))
         uploads = [request for request in cloud.requests if request.method == "PUT" and "topics/" in request.path]
         assert {request.headers["If-None-Match"] for request in uploads} == {"*"}
+
+
+def test_s3_with_a_container_endpoint_that_needs_no_token(make_node: MakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Issuer(Mock):
+        def respond(self, request: Request) -> Response:
+            return 200, {}, json.dumps({"AccessKeyId": "issued", "SecretAccessKey": "secret", "Token": "session"}).encode()
+
+    with S3Bucket() as cloud, Issuer() as issuer:
+        monkeypatch.setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", issuer.address)
+        settings = {key: value for key, value in cloud.settings().items() if "access.key" not in key}
+        use(start(make_node, settings), lambda: list(cloud.objects))
+        assert all("Credential=issued/" in request.headers["Authorization"] for request in cloud.requests)
 
 
 def test_s3_keys_in_a_file_are_renewed(make_node: MakeNode, store: Store, proxy: StoreProxy, prefix: str, tmp_path: pathlib.Path) -> None:
