@@ -8,14 +8,17 @@ use dohle_protocol::batch::RecordBatch;
 use dohle_storage::Disk;
 
 const SUFFIX: &str = ".log";
+const SECTOR_BYTES: usize = 512;
+/// Fewer zeros can be the start of an intact base offset.
+const LOST_BYTES_MIN: usize = 8;
 
 /// What there is of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Intact {
     /// Index after the last entry that is there and whole with all before it.
     pub(crate) end: u64,
-    /// Index of an entry that is whole behind one that is damaged or missing. A crash leaves the beginning of what was not synced, as a rule:
-    /// most likely entries that were durable have been lost. Whoever cannot tell must not vote as if it had lost nothing.
+    /// Index of a whole entry after damage that a power cut cannot cause. Durable entries may have been lost then, and a node that cannot
+    /// tell must not vote as if it had lost nothing.
     pub(crate) beyond_damage: Option<u64>,
     /// Term of the entry before `end`; 0 if there is none from the start on.
     pub(crate) last_term: u64,
@@ -57,12 +60,24 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
             }
             rest = rest.slice(batch.bytes.len()..);
         }
-        if let Some(batch) = (1..rest.len()).find_map(|at| whole_batch(&rest.slice(at..))) {
-            found.beyond_damage = Some(batch.header.base_offset.0 as u64);
+        if let Some((at, batch)) = (1..rest.len()).find_map(|at| Some((at, whole_batch(&rest.slice(at..))?))) {
+            if !has_unwritten_sector(&rest, length - rest.len(), at) {
+                found.beyond_damage = Some(batch.header.base_offset.0 as u64);
+            }
             return Ok(found);
         }
     }
     Ok(found)
+}
+
+/// Whether a sector that begins in the first `damaged` bytes of `rest`, which is at `position` of its file, has only zeros.
+///
+/// Unsynced sectors reach the disk in any order, so that is a torn write even if whole entries follow. Recovery ends the log there.
+fn has_unwritten_sector(rest: &[u8], position: usize, damaged: usize) -> bool {
+    let sector_end = |start: usize| (position + start + 1).next_multiple_of(SECTOR_BYTES) - position;
+    let starts = std::iter::successors(Some(0), |start| Some(sector_end(*start))).take_while(|start| *start < damaged);
+    let mut sectors = starts.filter_map(|start| rest.get(start..sector_end(start)));
+    sectors.any(|sector| sector.len() >= LOST_BYTES_MIN && sector.iter().all(|byte| *byte == 0))
 }
 
 fn whole_batch(bytes: &Bytes) -> Option<RecordBatch> {

@@ -154,6 +154,25 @@ async fn d6_a_log_that_lost_synced_entries_stops_the_node_and_is_left_as_it_is()
 
 /// Entries after the last vote are synced one by one, without a word in `quorum-state`.
 #[tokio::test]
+async fn an_unwritten_sector_is_a_torn_write_unless_the_log_was_known_to_be_durable_there() {
+    let disk = disk();
+    let log = Path::new(DIR).join("00000000000000000000.log");
+    let mut store = open(&disk);
+    store.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
+    let mut kept = 0;
+    for index in 0..40 {
+        append(&mut store, &[entry(1, index)]).await.unwrap();
+        // An entry ends in a zero.
+        kept += usize::from(disk.read(&log).unwrap().len() <= 1025);
+    }
+    drop(store);
+    disk.tamper(&log, |content| content[1024..1536].fill(0));
+    assert_eq!(log_ids(&mut open(&disk)).await.len(), kept);
+    disk.tamper(&log, |content| content[..512].fill(0));
+    assert!(matches!(refusal(&disk), StartError::LogTooShort { end: 0, .. }));
+}
+
+#[tokio::test]
 async fn d6_an_entry_behind_a_damaged_one_proves_a_loss_and_a_torn_end_does_not() {
     let disk = disk();
     let log = Path::new(DIR).join("00000000000000000000.log");
