@@ -15,7 +15,7 @@ use dohle_storage::{Disk, LogConfig, LogIdentity, OpenState, PartitionLog, ReadR
 use crate::entry_codec;
 use crate::group_id::GroupId;
 use crate::limits;
-use crate::log_check;
+use crate::log_check::{self, EntryKey};
 use crate::start_error::StartError;
 use crate::type_config::{Entry, LogId, log_id};
 use crate::vote_file::DurableState;
@@ -121,7 +121,7 @@ impl EntryLog {
         self.close_purged_segment(now_ms)?;
         self.partition
             // Of which leader they may come, openraft knows.
-            .append_as_follower(batches_of(entries, now_ms)?, LeaderEpoch(i32::MAX), now_ms)
+            .append_as_follower(batches_of(entries, self.synced_end(), now_ms)?, LeaderEpoch(i32::MAX), now_ms)
             .map_err(io::Error::other)?;
         self.last = entries.last().map(|entry| entry.log_id);
         Ok(())
@@ -242,7 +242,7 @@ fn config() -> LogConfig {
 }
 
 /// One batch per entry, because a log is truncated between batches only.
-fn batches_of(entries: &[Entry], now_ms: i64) -> io::Result<Bytes> {
+fn batches_of(entries: &[Entry], synced_end: u64, now_ms: i64) -> io::Result<Bytes> {
     let mut batches = BytesMut::new();
     for entry in entries {
         let epoch = i32::try_from(entry.log_id.leader_id.term).map_err(|_| io::Error::other("the leader epochs are exhausted"))?;
@@ -250,7 +250,8 @@ fn batches_of(entries: &[Entry], now_ms: i64) -> io::Result<Bytes> {
         let mut builder = RecordBatchBuilder::new()
             .base_offset(offset(entry.log_id.index))
             .leader_epoch(LeaderEpoch(epoch));
-        builder.append(now_ms, None, Some(&value), &[]);
+        let key = EntryKey { epoch, synced_end }.encode();
+        builder.append(now_ms, Some(&key), Some(&value), &[]);
         batches.extend_from_slice(&builder.build());
     }
     Ok(batches.freeze())

@@ -3,14 +3,44 @@
 use std::io;
 use std::path::Path;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use dohle_protocol::batch::RecordBatch;
+use dohle_protocol::record::DecodeLimits;
 use dohle_storage::Disk;
+
+use crate::limits;
 
 const SUFFIX: &str = ".log";
 const SECTOR_BYTES: usize = 512;
 /// Fewer zeros can be the start of an intact base offset.
 const LOST_BYTES_MIN: usize = 8;
+
+/// The key of an entry's record. Releases before 0.5.0 write none, and ignore it.
+pub(crate) struct EntryKey {
+    /// The term again, because the checksum does not cover the one in the batch header.
+    pub(crate) epoch: i32,
+    /// The entries before this index were durable when this one was written.
+    pub(crate) synced_end: u64,
+}
+
+impl EntryKey {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        [&self.epoch.to_be_bytes()[..], &self.synced_end.to_be_bytes()].concat()
+    }
+
+    /// Without a key, all earlier entries may have been durable.
+    fn of(batch: &RecordBatch) -> EntryKey {
+        let limits = DecodeLimits {
+            decompressed_bytes_max: limits::BATCH_RECORD_BYTES_MAX,
+        };
+        let stored = || {
+            let mut key = batch.records(limits).ok()?.next()?.ok()?.key?;
+            Some((key.try_get_i32().ok()?, key.try_get_u64().ok()?))
+        };
+        let (epoch, synced_end) = stored().unwrap_or((batch.header.partition_leader_epoch.0, batch.header.base_offset.0 as u64));
+        EntryKey { epoch, synced_end }
+    }
+}
 
 /// What there is of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,32 +69,34 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
         beyond_damage: None,
         last_term: 0,
     };
-    for base in segments.into_iter().skip(first) {
-        let path = dir.join(format!("{base:020}{SUFFIX}"));
+    // Set behind a hole that a power cut may have left. The entries there tell whether it had been synced.
+    let mut is_torn = false;
+    for segment in segments.into_iter().skip(first) {
+        let path = dir.join(format!("{segment:020}{SUFFIX}"));
         let length = disk.len(&path)?.unwrap_or(0) as usize;
         let mut rest = disk.file(path).read_at(0, length)?;
-        while let Some(batch) = whole_batch(&rest) {
+        is_torn |= segment > found.end;
+        while let Some((skipped, batch)) = (0..rest.len()).find_map(|at| Some((at, whole_batch(&rest.slice(at..))?))) {
             let (base, after) = (batch.header.base_offset.0 as u64, batch.header.next_offset().0 as u64);
-            if base > found.end {
+            let key = EntryKey::of(&batch);
+            is_torn |= has_unwritten_sector(&rest, length - rest.len(), skipped);
+            if is_torn {
+                found.beyond_damage = Some(key.synced_end).filter(|synced_end| *synced_end > found.end);
+            } else if skipped > 0 || base > found.end {
                 found.beyond_damage = Some(base);
+            } else if after > found.end {
+                let term = u64::try_from(key.epoch).unwrap_or(0);
+                // Terms never decrease, which is all that shows a damaged one in entries without a key.
+                if key.epoch != batch.header.partition_leader_epoch.0 || term < std::mem::replace(&mut found.last_term, term) {
+                    found.beyond_damage = Some(after);
+                } else {
+                    found.end = after;
+                }
+            }
+            if found.beyond_damage.is_some() {
                 return Ok(found);
             }
-            if after > found.end {
-                let term = u64::try_from(batch.header.partition_leader_epoch.0).unwrap_or(0);
-                // The checksum does not cover the term. Terms never decrease, so this one or the one before is damaged.
-                if term < std::mem::replace(&mut found.last_term, term) {
-                    found.beyond_damage = Some(after);
-                    return Ok(found);
-                }
-                found.end = after;
-            }
-            rest = rest.slice(batch.bytes.len()..);
-        }
-        if let Some((at, batch)) = (1..rest.len()).find_map(|at| Some((at, whole_batch(&rest.slice(at..))?))) {
-            if !has_unwritten_sector(&rest, length - rest.len(), at) {
-                found.beyond_damage = Some(batch.header.base_offset.0 as u64);
-            }
-            return Ok(found);
+            rest = rest.slice(skipped + batch.bytes.len()..);
         }
     }
     Ok(found)
@@ -72,7 +104,7 @@ pub(crate) fn intact(disk: &dyn Disk, dir: &Path, start: u64) -> io::Result<Inta
 
 /// Whether a sector that begins in the first `damaged` bytes of `rest`, which is at `position` of its file, has only zeros.
 ///
-/// Unsynced sectors reach the disk in any order, so that is a torn write even if whole entries follow. Recovery ends the log there.
+/// Unsynced sectors reach the disk in any order, so that may be a torn write even if whole entries follow.
 fn has_unwritten_sector(rest: &[u8], position: usize, damaged: usize) -> bool {
     let sector_end = |start: usize| (position + start + 1).next_multiple_of(SECTOR_BYTES) - position;
     let starts = std::iter::successors(Some(0), |start| Some(sector_end(*start))).take_while(|start| *start < damaged);

@@ -152,26 +152,31 @@ async fn d6_a_log_that_lost_synced_entries_stops_the_node_and_is_left_as_it_is()
     ));
 }
 
-/// Entries after the last vote are synced one by one, without a word in `quorum-state`.
 #[tokio::test]
-async fn an_unwritten_sector_is_a_torn_write_unless_the_log_was_known_to_be_durable_there() {
-    let disk = disk();
-    let log = Path::new(DIR).join("00000000000000000000.log");
-    let mut store = open(&disk);
-    store.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
-    let mut kept = 0;
-    for index in 0..40 {
-        append(&mut store, &[entry(1, index)]).await.unwrap();
-        // An entry ends in a zero.
-        kept += usize::from(disk.read(&log).unwrap().len() <= 1025);
+async fn a_sector_of_zeros_is_a_torn_write_unless_a_later_entry_shows_that_it_was_synced() {
+    for is_followed in [false, true] {
+        let disk = disk();
+        let log = Path::new(DIR).join("00000000000000000000.log");
+        let mut store = open(&disk);
+        store.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
+        append(&mut store, &[entry(1, 0)]).await.unwrap();
+        append(&mut store, &Vec::from_iter((1..40).map(|index| entry(1, index))))
+            .await
+            .unwrap();
+        if is_followed {
+            append(&mut store, &[entry(1, 40)]).await.unwrap();
+        }
+        drop(store);
+        disk.tamper(&log, |content| content[1024..1536].fill(0));
+        if is_followed {
+            assert!(matches!(refusal(&disk), StartError::LogTooShort { durable_end: 40, .. }));
+        } else {
+            assert!((2..20).contains(&log_ids(&mut open(&disk)).await.len()));
+        }
     }
-    drop(store);
-    disk.tamper(&log, |content| content[1024..1536].fill(0));
-    assert_eq!(log_ids(&mut open(&disk)).await.len(), kept);
-    disk.tamper(&log, |content| content[..512].fill(0));
-    assert!(matches!(refusal(&disk), StartError::LogTooShort { end: 0, .. }));
 }
 
+/// Entries after the last vote are synced one by one, without a word in `quorum-state`.
 #[tokio::test]
 async fn d6_an_entry_behind_a_damaged_one_proves_a_loss_and_a_torn_end_does_not() {
     let disk = disk();
@@ -185,8 +190,8 @@ async fn d6_an_entry_behind_a_damaged_one_proves_a_loss_and_a_torn_end_does_not(
     }
     drop(store);
     let whole = disk.read(&log).unwrap();
-    // Base offset and leader epoch are outside of the checksum.
-    for position in (8..12).chain(16..ends[2] - ends[1]) {
+    // The base offset is outside of the checksum.
+    for position in 8..ends[2] - ends[1] {
         disk.tamper(&log, |content| {
             content.clone_from(&whole);
             content[ends[1] + position] ^= 4;
