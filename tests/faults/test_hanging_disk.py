@@ -57,7 +57,7 @@ def test_the_other_directory_keeps_working(tmp_path: pathlib.Path, own: Own, pol
         log_dirs=f"{victim.data},{second}",
         log_dir_io_timeout_ms=TIMEOUT_MS,
         metrics_listener=f"127.0.0.1:{port}",
-        cluster_balancer_max_disk_percent=100,
+        cluster_balancer_max_disk_percent=95,
     )
     stand = Stand(cluster.start(), per_second=100, flush_policy=policy)
     hung = {int(folder.name.removeprefix("t-")) for folder in second.glob("t-*")}

@@ -97,6 +97,14 @@ impl Exporter {
 
     /// Updates the gauges and renders the page. Scrapes run one at a time, and finish even if the client disconnects.
     pub(crate) async fn scrape(self: Arc<Exporter>) -> Option<String> {
+        if self.node.replicas.waits_for_hung_disk() {
+            // The other gauges keep their last values.
+            self.node.update_offline_log_dirs();
+            let mut text = String::new();
+            return prometheus_client::encoding::text::encode(&mut text, &self.registry)
+                .ok()
+                .map(|()| text);
+        }
         let rooms = rooms(&self.node).await;
         let guard = Arc::clone(&self.scraping).lock_owned().await;
         let task = tokio::spawn(async move {

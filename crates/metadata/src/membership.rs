@@ -46,7 +46,7 @@ pub enum Aside {
 impl fmt::Display for Aside {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Aside::DiskFailed => "a log directory has failed; it is offline until the broker is restarted",
+            Aside::DiskFailed => "a log directory has failed or hangs",
             Aside::DiskRefusesRecords => "a log directory is rejecting writes",
         })
     }

@@ -204,6 +204,11 @@ impl ReplicaTable {
         self.storage.get().map_or(&[], |storage| &storage.directories)
     }
 
+    /// Whether the first directory hangs. Its replicas may then stay locked for any time.
+    pub fn waits_for_hung_disk(&self) -> bool {
+        self.directories().first().is_some_and(|first| first.disk().watchdog().is_hung())
+    }
+
     pub fn missing_directories(&self) -> &[PathBuf] {
         self.storage.get().map_or(&[], |storage| &storage.missing)
     }

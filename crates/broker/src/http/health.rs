@@ -53,13 +53,7 @@ impl Health {
     }
 
     pub(super) async fn check(&self) -> Outcome {
-        if self
-            .node
-            .replicas
-            .directories()
-            .first()
-            .is_some_and(|first| first.disk().watchdog().is_hung())
-        {
+        if self.node.replicas.waits_for_hung_disk() {
             return Outcome::failed(DISK_TIMED_OUT);
         }
         let limit = majority_timeout(self.node.config.quorum_request_timeout()) + HEALTH_DISK_TIMEOUT;

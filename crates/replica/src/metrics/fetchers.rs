@@ -19,7 +19,7 @@ pub struct FetcherGauges {
 impl ReplicaNode {
     pub fn fetcher_gauges(&self, image: &ClusterImage) -> FetcherGauges {
         let mut gauges = FetcherGauges::default();
-        for replica in self.replicas.topics().iter().flat_map(|topic| topic.replicas()) {
+        for replica in self.replicas.topics().iter().flat_map(|topic| topic.responsive_replicas()) {
             let partition = image
                 .topic_by_id(replica.topic_id)
                 .and_then(|topic| topic.partitions.get(&replica.partition));

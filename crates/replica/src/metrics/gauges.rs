@@ -35,6 +35,14 @@ pub(super) struct Gauges {
 }
 
 impl ReplicaNode {
+    /// Sets only the gauge of offline log directories, which needs no replica's lock.
+    pub fn update_offline_log_dirs(&self) {
+        self.services
+            .metrics
+            .offline_log_dirs
+            .set(self.replicas.offline_directory_count() as i64);
+    }
+
     /// Sets the gauges for a scrape. `flush_policy` and `min_isr` look up a topic's configuration by its name.
     pub fn update_metrics(
         &self,
