@@ -19,6 +19,8 @@ pub struct StreamsGroupDescription {
     pub state: String,
     /// The node that coordinates the group.
     pub coordinator: i32,
+    /// The task assignor; `None` before Kafka 4.4.
+    pub assignor: Option<String>,
     pub group_epoch: i32,
     pub target_assignment_epoch: i32,
     /// `None` while the group has no topology.
@@ -123,6 +125,7 @@ fn read_group(group: wire::DescribedGroup, coordinator: i32) -> Result<StreamsGr
     Ok(StreamsGroupDescription {
         state: group.group_state,
         coordinator,
+        assignor: group.assignor_name,
         group_epoch: group.group_epoch,
         target_assignment_epoch: group.assignment_epoch,
         topology_epoch,

@@ -145,8 +145,13 @@ fn tasks_text(prefix: &str, assignment: &TaskAssignment) -> String {
 }
 
 fn write_state(out: &mut impl Write, id: &str, group: &StreamsGroupDescription, address: &str, verbose: bool) -> io::Result<()> {
-    let mut columns = vec![("GROUP", 15), ("COORDINATOR (ID)", 25), ("STATE", 25)];
-    let mut cells = vec![id.to_owned(), format!("{address} ({})", group.coordinator), group.state.clone()];
+    let mut columns = vec![("GROUP", 15), ("COORDINATOR (ID)", 25), ("ASSIGNOR", 15), ("STATE", 25)];
+    let mut cells = vec![
+        id.to_owned(),
+        format!("{address} ({})", group.coordinator),
+        group.assignor.clone().unwrap_or_default(),
+        group.state.clone(),
+    ];
     if verbose {
         columns.extend([("GROUP-EPOCH", 15), ("TARGET-ASSIGNMENT-EPOCH", 25)]);
         cells.extend([group.group_epoch.to_string(), group.target_assignment_epoch.to_string()]);
