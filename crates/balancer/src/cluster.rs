@@ -78,6 +78,8 @@ pub struct Partition {
     pub sustained_kib_per_second: i64,
     pub min_isr: usize,
     pub has_leader: bool,
+    /// The broker from which a new replica would fetch, if it is known.
+    pub leader: Option<usize>,
     /// Somebody else is moving it, so it does not move.
     pub is_pinned: bool,
     /// It moves only for urgent reasons, for example because an operator has just placed it.

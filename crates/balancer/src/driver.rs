@@ -14,10 +14,10 @@ mod stalls;
 mod steps;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_metadata::config::balancer::{BalancerConfig, Mode, leader_racks};
-use dohle_metadata::controller::balancer::{Action, Round, Step, stores_notes};
+use dohle_metadata::controller::balancer::{Action, Avoidance, Round, Step, stores_notes};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::balancer::{Note, NoteKind, PartitionKey, Reason};
 use dohle_metadata::record::BalancerJobRecord;
@@ -30,6 +30,7 @@ use crate::limits::SETTLE_INTERVALS;
 use crate::{Move, plan};
 use ledger::Ledger;
 use links::Impairment;
+pub use links::probed_by;
 use memory::Memory;
 use model::Model;
 use monitor::Monitor;
@@ -78,6 +79,8 @@ pub struct Driver {
     full_since: BTreeMap<(i32, String), i64>,
     ledger: Ledger,
     stalls: Stalls,
+    /// The brokers that have lost a leadership for a link that is still broken. The periodic preferred election must not give it back.
+    demoted: BTreeSet<BrokerId>,
     /// The stored notes have been read.
     has_recalled: bool,
     taken_back: i64,
@@ -108,13 +111,19 @@ impl Driver {
 
     pub fn run_round(&mut self, now: Situation<'_>) -> Orders {
         let mut orders = Orders::default();
-        orders.round.avoided = self.monitor.avoided(now).into();
         if self.may_have_work(now) {
             self.plan_steps(now, &mut orders);
             orders.round.steps.iter().for_each(|step| self.note_step(now, step));
         } else {
             self.progress = Progress::default();
         }
+        self.demoted.retain(|id| self.monitor.links.cuts.contains_key(id));
+        let mut avoided = self.monitor.avoided(now);
+        for id in &self.demoted {
+            let reason = avoided.entry(*id).or_insert(Avoidance::Unreachable);
+            *reason = Avoidance::Unreachable.max(*reason);
+        }
+        orders.round.avoided = avoided.into();
         self.describe_brokers(now);
         if stores_notes(now.image) {
             orders.round.notes = self.remember(now).changes(now.image);
@@ -132,6 +141,7 @@ impl Driver {
             || !self.full_since.is_empty()
             || !self.ledger.crowded.is_empty()
             || !self.monitor.is_quiet(now)
+            || !self.monitor.links.partly_unreachable.is_empty()
             || !self.monitor.links.impaired(now).is_empty()
             || now
                 .image
@@ -162,7 +172,7 @@ impl Driver {
         let plan = plan(&mut model.cluster, &Vec::from_iter(Reason::ALL.into_iter().filter(is_due)));
         let queued = steps::start(now, &model, &plan, orders);
         let is_balanced = unrest.is_none() && plan.moves.is_empty() && stored.moves.is_empty() && model.local_moves.is_empty();
-        orders.round.job = self.job_change(now, is_balanced);
+        orders.round.job = self.job_change(now, is_balanced && !self.awaits_probes(now));
         let mut problems = plan.problems();
         if let Some(outage) = self.monitor.outage.as_ref().filter(|_| now.wants(Reason::Lost)) {
             let message = format!("Healing is paused, because {outage}. Drain the brokers that will not come back.");
@@ -180,7 +190,11 @@ impl Driver {
         match &step.action {
             Action::Start(change) => self.ledger.on_start(now, &self.monitor, step.partition, change),
             Action::TakeBack(id) if self.monitor.links.impairment(now, *id).is_none() => self.stalls.penalize(now, *id),
-            Action::Elect(to) | Action::Demote { to, .. } => self.ledger.receivers.extend([*to]),
+            Action::Elect(to) => self.ledger.receivers.extend([*to]),
+            Action::Demote { from, to } => {
+                self.demoted.insert(*from);
+                self.ledger.receivers.insert(*to);
+            }
             Action::TakeBack(_) | Action::Drop(_) => {}
         }
     }

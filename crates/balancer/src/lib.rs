@@ -11,6 +11,6 @@ mod moves;
 mod planner;
 
 pub use dohle_metadata::image::balancer::Reason;
-pub use driver::{Driver, Orders, Preview, Progress, Situation};
+pub use driver::{Driver, Orders, Preview, Progress, Situation, probed_by};
 pub use moves::{Move, Obstacle, Plan};
 pub use planner::plan;

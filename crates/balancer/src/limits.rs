@@ -86,3 +86,6 @@ pub(crate) const THROTTLE_DEBT_BYTES_MAX: i64 = 64 << 20;
 
 /// The folder of a copy between log directories has no room for a longer topic name.
 pub(crate) const LOCAL_COPY_TOPIC_CHARS_MAX: usize = 213;
+
+/// A broker probes the next brokers in the order of ids, and beyond those only the 16th, the 32nd and so on.
+pub(crate) const PROBED_NEIGHBOURS: usize = 8;

@@ -133,8 +133,11 @@ impl Planner<'_> {
         cut_from.all(|other| self.cluster.partitions[partition].replica_on(*other).is_none())
     }
 
-    fn can_join(&self, partition: usize, broker: usize) -> bool {
-        self.cluster.partitions[partition].replica_on(broker).is_none() && self.is_linked(partition, broker)
+    /// Whether `to` can replace the replica on `from`. It needs working links to the leader, and to the replicas that stay.
+    fn can_join(&self, at: usize, from: usize, to: usize) -> bool {
+        let partition = &self.cluster.partitions[at];
+        let is_needed = |other: &usize| partition.leader == Some(*other) || *other != from && partition.replica_on(*other).is_some();
+        partition.replica_on(to).is_none() && !self.cluster.brokers[to].cut_from.iter().any(is_needed)
     }
 
     fn is_in_leader_rack(&self, partition: usize, broker: usize) -> bool {
@@ -160,7 +163,7 @@ impl Planner<'_> {
         let mut candidates = Vec::new();
         for (at, rack) in self.racks.iter().enumerate() {
             let (crowding, mut roomy) = (self.crowding(partition, from, at), 0);
-            for &(total, broker) in rack.targets.iter().filter(|(_, broker)| self.can_join(partition, *broker)) {
+            for &(total, broker) in rack.targets.iter().filter(|(_, broker)| self.can_join(partition, from, *broker)) {
                 if crowding > crowding_max || roomy == CANDIDATES_PER_RACK {
                     break;
                 }

@@ -42,7 +42,8 @@ async fn report(node: &Arc<ReplicaNode>, controller: &ControllerClient) {
             ..ReportLoadRequest::default()
         };
         if request.is_loaded {
-            request.probes = prober.probe(node).await;
+            let peers = balancer::probed_by(&node.quorum.image(), node.services.me);
+            request.probes = prober.probe(node, peers).await;
             // A log that is being removed is listed neither as a replica nor as deleted.
             let _ = timeout(backoff, controller.applied_offset.reaches(node.quorum.version().offset)).await;
             meter.measure(node, previewed_directory.take().as_deref(), &mut request).await;

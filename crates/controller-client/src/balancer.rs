@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use dohle_balancer::probed_by;
 use dohle_balancer::{Driver, Progress, Reason, Situation};
 use dohle_metadata::config::balancer::Mode;
 use dohle_metadata::controller::balancer::{Action, Step, require_level};

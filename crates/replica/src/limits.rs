@@ -184,8 +184,8 @@ pub(crate) const LOG_STARTS_PER_REQUEST_MAX: usize = 10_000;
 /// How long a broker waits for the commit of log start offsets. After that, retention no longer waits for the controller.
 pub(crate) const LOG_START_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A broker probes the next brokers in the order of ids, and beyond those only the 16th, the 32nd and so on.
-pub(crate) const PROBED_NEIGHBOURS: usize = 8;
+/// How often a client listener of another broker is tried again while it accepts no connections.
+pub(crate) const PROBE_LISTENERS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A probe fails after this time. A load report waits only briefly for it, and otherwise repeats the previous outcome.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);

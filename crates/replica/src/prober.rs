@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dohle_client_core::{ClientError, Connection, ConnectionConfig};
+use dohle_client_core::{ClientError, Connection};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::brokers::BrokerImage;
 use dohle_node::connect_to_broker;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::fetcher::request::connection_config;
-use crate::limits::{PROBE_CONNECTION_AGE_MAX, PROBE_TIMEOUT, PROBE_WAIT, PROBED_NEIGHBOURS};
+use crate::limits::{PROBE_CONNECTION_AGE_MAX, PROBE_LISTENERS_INTERVAL, PROBE_TIMEOUT, PROBE_WAIT};
 use crate::replica_node::ReplicaNode;
 
 /// A broker id and the epoch of its registration.
@@ -31,13 +31,14 @@ pub struct Prober {
 struct Peer {
     is_being_probed: bool,
     outcome: Option<Probe>,
+    listeners_tried: Option<Instant>,
     /// An open connection, and when it was opened.
     connection: Option<(Connection, Instant)>,
 }
 
 impl Prober {
-    /// Probes this broker's share of the others, and returns the latest outcomes.
-    pub async fn probe(&mut self, node: &Arc<ReplicaNode>) -> Vec<Probe> {
+    /// Probes the brokers, and returns the latest outcomes. A success is left out once the next probe is overdue.
+    pub async fn probe(&mut self, node: &Arc<ReplicaNode>, brokers: Vec<Arc<BrokerImage>>) -> Vec<Probe> {
         while let Some(Ok((registration, peer))) = self.running.try_join_next() {
             self.peers.insert(registration, peer);
         }
@@ -45,13 +46,14 @@ impl Prober {
         let tries_listeners = has_newcomer(&image);
         let mut before = std::mem::take(&mut self.peers);
         let mut awaited = 0;
-        for broker in probed_by(&image, node.services.me) {
+        for broker in brokers {
             let registration = (broker.id, broker.epoch);
             let mut peer = before.remove(&registration).unwrap_or_default();
             if !std::mem::replace(&mut peer.is_being_probed, true) {
                 let mut probed = Peer {
                     is_being_probed: false,
                     outcome: peer.outcome.clone(),
+                    listeners_tried: peer.listeners_tried,
                     connection: peer.connection.take(),
                 };
                 let node = Arc::clone(node);
@@ -60,6 +62,8 @@ impl Prober {
                     (registration, probed)
                 });
                 awaited += 1;
+            } else {
+                peer.outcome.take_if(|outcome| outcome.error.is_none());
             }
             self.peers.insert(registration, peer);
         }
@@ -80,16 +84,15 @@ impl Peer {
             Ok(result) => result.err().map(|error| error.to_string()),
             Err(_) => Some(format!("no response within {} s", PROBE_TIMEOUT.as_secs())),
         };
-        let open_listeners = self.outcome.take().unwrap_or_default().open_listeners;
         let mut outcome = Probe {
             broker_id: broker.id.0,
             broker_epoch: broker.epoch,
             error,
-            open_listeners,
-            ..Probe::default()
+            ..self.outcome.take().unwrap_or_default()
         };
-        if tries_listeners && outcome.error.is_none() {
+        if tries_listeners && outcome.error.is_none() && self.listeners_tried.is_none_or(|at| at.elapsed() >= PROBE_LISTENERS_INTERVAL) {
             try_listeners(broker, &node.config.listeners.inter_broker, &mut outcome).await;
+            self.listeners_tried = Some(Instant::now());
         }
         self.outcome = Some(outcome);
     }
@@ -104,11 +107,7 @@ impl Peer {
             self.connection = Some((connection, opened));
             return Ok(());
         }
-        let config = ConnectionConfig {
-            client_id: format!("broker-{}-prober", node.config.node_id),
-            ..connection_config(node)
-        };
-        let connection = connect_to_broker(&node.quorum.image(), &node.config, id, config).await?;
+        let connection = connect_to_broker(&node.quorum.image(), &node.config, id, connection_config(node)).await?;
         self.connection = Some((connection, Instant::now()));
         Ok(())
     }
@@ -116,6 +115,7 @@ impl Peer {
 
 /// A broker has no credentials for the clients' listeners, so it only connects, and only until that has succeeded once.
 async fn try_listeners(broker: &BrokerImage, inter_broker: &str, outcome: &mut Probe) {
+    outcome.closed_listeners.clear();
     for endpoint in broker.endpoints.iter().filter(|it| it.name != inter_broker && !it.host.is_empty()) {
         if !outcome.open_listeners.contains(&endpoint.name) {
             match timeout(PROBE_TIMEOUT / 5, system::connect((endpoint.host.as_str(), endpoint.port))).await {
@@ -136,14 +136,4 @@ fn has_newcomer(image: &ClusterImage) -> bool {
         }
     }
     image.topics().iter().next().is_some()
-}
-
-/// In a small cluster, all other brokers in service. In a large one, enough of them to connect all.
-fn probed_by(image: &ClusterImage, me: BrokerId) -> Vec<Arc<BrokerImage>> {
-    let mut others = Vec::from_iter(image.brokers().iter().filter(|broker| broker.is_active() && broker.id != me));
-    others.sort_by_key(|broker| broker.id < me);
-    let chosen = (1_usize..)
-        .zip(others)
-        .filter(|(distance, _)| *distance <= PROBED_NEIGHBOURS || distance.is_power_of_two());
-    chosen.map(|(_, broker)| Arc::clone(broker)).collect()
 }

@@ -1,9 +1,11 @@
 //! Changes leaders without reordering replicas: away from unreachable brokers, and into a topic's preferred racks.
 
+use std::cmp::Reverse;
+
 use dohle_metadata::config::balancer::leader_racks;
 use dohle_metadata::controller::balancer::{Action, Step, can_elect};
 use dohle_metadata::image::ClusterImage;
-use dohle_metadata::image::balancer::{Reason, ReplicaMove};
+use dohle_metadata::image::balancer::{PartitionKey, Reason, ReplicaMove};
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::id::BrokerId;
 
@@ -20,7 +22,7 @@ impl Driver {
             let min_isr = now.config.min_isr(now.image, &topic.name);
             for (index, assigned) in topic.partitions.iter().filter(|(_, it)| now.image.brokers().is_active(it.leader)) {
                 let action = self
-                    .demotion(now, assigned, min_isr)
+                    .demotion(now, (topic.id, *index), assigned, min_isr)
                     .or_else(|| self.return_to_racks(now, assigned, &racks));
                 steps.extend(action.map(|action| steps::step((topic.id, *index), assigned, action)));
             }
@@ -30,18 +32,30 @@ impl Driver {
     }
 
     /// Mere healing takes leaderships only from brokers that the balancer has given work. The others keep theirs, as in Kafka.
-    fn demotion(&self, now: Situation<'_>, assigned: &PartitionImage, min_isr: usize) -> Option<Action> {
+    fn demotion(&self, now: Situation<'_>, key: PartitionKey, assigned: &PartitionImage, min_isr: usize) -> Option<Action> {
         let from = assigned.leader;
-        let is_unreachable = |id: &&BrokerId| self.monitor.links.is_unreachable(now, **id);
+        let links = &self.monitor.links;
+        let is_unreachable = |id: &&BrokerId| links.is_unreachable(now, **id);
         let is_responsible = now.wants(Reason::Replicas) || now.wants(Reason::Lost) && self.ledger.receivers.contains(&from);
-        // Replicas that are cut off together may still be taking writes.
-        if !is_responsible || !is_unreachable(&&from) || assigned.isr.iter().filter(is_unreachable).count() >= min_isr.max(2) {
+        if !is_responsible || !is_unreachable(&&from) && !links.partly_unreachable.contains(&from) {
             return None;
         }
-        let to = self
-            .successors(now, assigned)
-            .into_iter()
-            .min_by_key(|id| !assigned.isr.contains(id))?;
+        let isr_under = |leader: BrokerId| {
+            let active = assigned.replicas.iter().filter(|id| now.image.brokers().is_active(**id));
+            active.filter(|id| !links.is_cut(leader, **id)).count()
+        };
+        let required = min_isr.min(assigned.replicas.len());
+        let helps = |to: &BrokerId| {
+            if is_unreachable(&&from) {
+                // Replicas that are cut off together may still be taking writes.
+                return assigned.isr.iter().filter(is_unreachable).count() < min_isr.max(2);
+            }
+            // A crowded partition needs a leader from which the returning rack can fetch.
+            let unblocks_repair = self.ledger.crowded.contains_key(&key) && assigned.isr.contains(to) && !links.cuts.contains_key(to);
+            unblocks_repair || isr_under(from) < required && isr_under(*to) >= required
+        };
+        let successors = self.successors(now, assigned).into_iter().filter(helps);
+        let to = successors.min_by_key(|id| (Reverse(isr_under(*id)), !assigned.isr.contains(id)))?;
         Some(Action::Demote { from, to })
     }
 
@@ -58,20 +72,12 @@ impl Driver {
         }
         let mut successors = self.successors(now, assigned).into_iter();
         successors
-            .find(|id| is_preferred(*id) && assigned.isr.contains(id))
+            .find(|id| is_preferred(*id) && assigned.isr.contains(id) && !self.monitor.links.cuts.contains_key(id))
             .map(Action::Elect)
     }
 
     fn successors(&self, now: Situation<'_>, assigned: &PartitionImage) -> Vec<BrokerId> {
-        let is_fit = |id: &BrokerId| {
-            let is_cut = self
-                .monitor
-                .links
-                .cuts
-                .get(id)
-                .is_some_and(|cuts| assigned.isr.iter().any(|other| cuts.contains(other)));
-            self.monitor.brokers[id].state == BrokerState::Ready && !is_cut && can_elect(now.image, assigned, *id)
-        };
+        let is_fit = |id: &BrokerId| self.monitor.brokers[id].state == BrokerState::Ready && can_elect(now.image, assigned, *id);
         assigned.replicas.iter().copied().filter(is_fit).collect()
     }
 }

@@ -4,14 +4,17 @@
 //! the group in which most brokers have replicas is the core. Only its members get work.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::balancer::NoteKind;
+use dohle_metadata::image::brokers::BrokerImage;
 use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::report_load::{Probe, ReportLoadRequest};
 
 use super::Situation;
 use super::memory::{Memory, rounded};
-use crate::limits::{IMPAIRED_AFTER_MS, OUTAGE_DIVISOR};
+use crate::limits::{IMPAIRED_AFTER_MS, OUTAGE_DIVISOR, PROBED_NEIGHBOURS};
 
 #[derive(Default)]
 pub(super) struct Links {
@@ -19,8 +22,11 @@ pub(super) struct Links {
     unproven: BTreeSet<BrokerId>,
     /// Those of the unproven brokers whose probes have failed.
     failing: BTreeMap<BrokerId, Impairment>,
-    /// The other ends of each broker's broken links within the core.
+    /// The other ends of each broker's links within the core that are broken, or whose probes are overdue.
     pub(super) cuts: BTreeMap<BrokerId, BTreeSet<BrokerId>>,
+    /// The members of the core that another member has failed to reach.
+    pub(super) partly_unreachable: BTreeSet<BrokerId>,
+    has_overdue_probes: bool,
 }
 
 /// Why a broker that sends heartbeats gets no work.
@@ -112,23 +118,38 @@ impl Links {
                 self.failing.insert(id, Impairment::new(now, id, kind, message));
             }
         }
+        self.find_cuts(now.image, &core, &edges);
+    }
+
+    fn find_cuts(&mut self, image: &ClusterImage, core: &BTreeSet<BrokerId>, edges: &[Edge<'_>]) {
         self.cuts.clear();
-        for edge in edges
-            .iter()
-            .filter(|edge| edge.probe.error.is_some() && core.contains(&edge.from) && core.contains(&edge.to))
-        {
-            self.cuts.entry(edge.from).or_default().insert(edge.to);
-            self.cuts.entry(edge.to).or_default().insert(edge.from);
+        self.partly_unreachable.clear();
+        self.has_overdue_probes = false;
+        let works = BTreeMap::from_iter(edges.iter().map(|edge| ((edge.from, edge.to), edge.probe.error.is_none())));
+        for &from in core {
+            for to in probed_by(image, from).iter().map(|broker| broker.id).filter(|to| core.contains(to)) {
+                match works.get(&(from, to)) {
+                    Some(true) => continue,
+                    Some(false) => self.partly_unreachable.extend([to]),
+                    None => self.has_overdue_probes = true,
+                }
+                self.cuts.entry(from).or_default().insert(to);
+                self.cuts.entry(to).or_default().insert(from);
+            }
         }
+    }
+
+    pub(super) fn is_cut(&self, one: BrokerId, other: BrokerId) -> bool {
+        self.cuts.get(&one).is_some_and(|cuts| cuts.contains(&other))
     }
 
     pub(super) fn is_unproven(&self, id: BrokerId) -> bool {
         self.unproven.contains(&id)
     }
 
-    /// Whether a broker is neither proven nor impaired yet.
+    /// Whether a broker or a link is neither proven nor known to be broken.
     pub(super) fn is_undecided(&self, now: Situation<'_>) -> bool {
-        self.unproven.iter().any(|id| self.impairment(now, *id).is_none())
+        self.has_overdue_probes || self.unproven.iter().any(|id| self.impairment(now, *id).is_none())
     }
 
     pub(super) fn impairment(&self, now: Situation<'_>, id: BrokerId) -> Option<&Impairment> {
@@ -156,6 +177,16 @@ impl Links {
             && self.failing.len() <= (now.image.brokers().len() / OUTAGE_DIVISOR).max(1)
             && !now.image.brokers().marks(id).in_maintenance
     }
+}
+
+/// The brokers that `me` probes: in a small cluster all others in service, and in a large one enough of them to connect all.
+pub fn probed_by(image: &ClusterImage, me: BrokerId) -> Vec<Arc<BrokerImage>> {
+    let mut others = Vec::from_iter(image.brokers().iter().filter(|broker| broker.is_active() && broker.id != me));
+    others.sort_by_key(|broker| broker.id < me);
+    let chosen = (1_usize..)
+        .zip(others)
+        .filter(|(distance, _)| *distance <= PROBED_NEIGHBOURS || distance.is_power_of_two());
+    chosen.map(|(_, broker)| Arc::clone(broker)).collect()
 }
 
 /// Returns the brokers that the core reaches, and the core.

@@ -49,6 +49,7 @@ impl Model {
                     has_leader: now.image.brokers().is_active(assigned.leader)
                         && !monitor.links.is_unreachable(now, assigned.leader)
                         && !monitor.brokers[&assigned.leader].offline.contains_key(&key),
+                    leader: model.cluster.index_of(assigned.leader.0),
                     is_pinned: assigned.is_reassigning() && !now.image.balancer().moves.contains_key(&key),
                     is_held: holds && ledger.held_since.contains_key(&key) || move_stops_writes,
                     is_excluded: is_excluded || move_stops_writes,

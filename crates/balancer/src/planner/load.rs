@@ -154,7 +154,7 @@ impl Planner<'_> {
             let is_modest = count + 1 < self.count(topic, from).max(2) && load.sums[to] + 2 * load.weights[partition] <= load.sums[from];
             count < pass.counts_max[topic]
                 && (is_modest || !pass.is_careful)
-                && self.can_join(partition, to)
+                && self.can_join(partition, from, to)
                 && self.may_enter(partition, from, self.rack_of[to])
                 && self.keeps_loads_even(partition, from, to)
         };

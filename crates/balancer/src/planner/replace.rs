@@ -83,7 +83,7 @@ impl Planner<'_> {
         }
         let Some(target) = self.best_target(at, from, usize::MAX, fits) else {
             let mut brokers = self.cluster.brokers.iter().enumerate();
-            let has_spare = brokers.any(|(other, broker)| broker.is_available() && self.can_join(at, other));
+            let has_spare = brokers.any(|(other, broker)| broker.is_available() && self.can_join(at, from, other));
             return Err(match partition.bytes {
                 _ if !has_spare => Obstacle::TooFewBrokers,
                 _ if partition.is_pinned => Obstacle::OtherMove,
@@ -126,7 +126,9 @@ impl Planner<'_> {
         let is_wanted = partition.is_crowded || self.cluster.repairs_all_racks && !partition.is_excluded;
         partition.healthy_bytes().filter(|_| is_wanted)?;
         let settled = partition.replicas.iter().filter(|replica| replica.state == ReplicaState::InSync);
-        let ranked = settled.map(|replica| (self.own_crowding(at, replica.broker), self.totals[replica.broker], replica.broker));
+        // A broker with broken links leaves first, because the new replica may be unable to work with it.
+        let rank = |broker: usize| (self.cluster.brokers[broker].cut_from.len(), self.totals[broker]);
+        let ranked = settled.map(|replica| (self.own_crowding(at, replica.broker), rank(replica.broker), replica.broker));
         let (crowding, _, from) = ranked.max()?;
         let fits = |disk: &Disk| disk.can_sustain(partition, self.cluster.disk_limit);
         let target = self.best_target(at, from, crowding.checked_sub(1)?, fits);

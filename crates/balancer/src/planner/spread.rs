@@ -160,7 +160,7 @@ impl Planner<'_> {
                     .enumerate()
                     .filter(|&(_, partition)| {
                         let topic = self.topic_of[partition];
-                        self.can_join(partition, to) && self.count(topic, to) < self.count(topic, from) && may_enter(partition)
+                        self.can_join(partition, from, to) && self.count(topic, to) < self.count(topic, from) && may_enter(partition)
                     });
                 let is_allowed = |partition| is_skewed && pass.topic.is_some() || self.keeps_loads_even(partition, from, to);
                 if let Some((position, _)) = fitting.take(REPLICAS_TRIED_MAX).find(|(_, partition)| is_allowed(*partition))

@@ -44,13 +44,13 @@ struct Case {
 }
 
 impl Case {
-    /// Fifty consecutive seeds cover all cases.
+    /// Fifty consecutive seeds cover all cases. The default seed selects broken links in mode `continuous`.
     fn of(seed: usize) -> Case {
         let defects = [
-            Defect::None,
+            Defect::BrokenLinks,
             Defect::WrongAddress,
             Defect::WrongCredentials,
-            Defect::BrokenLinks,
+            Defect::None,
             Defect::WrongAddressLater,
         ];
         let faults = [
@@ -197,7 +197,6 @@ fn healing_avoids_a_broker_that_cannot_fetch() {
 #[test]
 fn a_broker_that_nobody_can_reach_does_not_lead() {
     assert_contains(&check("continuous", Defect::WrongAddress, Fault::None), "cannot connect to it");
-    check("heal", Defect::WrongAddressLater, Fault::BrokerDies);
 }
 
 #[test]

@@ -212,3 +212,38 @@ fn healing_restores_the_racks_that_it_has_given_up_and_no_others() {
     assert_eq!(world.replicas(), [vec![1, 2, 3], vec![1, 4]]);
     assert!(world.image.balancer().notes.keys().all(|note| note.kind == NoteKind::Receiver));
 }
+
+#[test]
+fn a_link_whose_probe_is_overdue_is_not_relied_on() {
+    let mut world = World::new("heal", "----");
+    world.add(1, &[1, 2], 1);
+    world.machine(2).awaits = vec![3];
+    world.set_up(1, false);
+    world.run(TIMEOUT + 2);
+    assert_eq!(world.replicas(), [[4, 2]]);
+}
+
+#[test]
+fn a_leader_is_replaced_once_too_few_of_its_own_followers_reach_it() {
+    let mut world = balanced("-----");
+    world.set_on_topic("min.insync.replicas", "2");
+    for (follower, leader) in [(2, 1), (3, 2)] {
+        world.machine(follower).cannot_reach = vec![1];
+        world.run(2);
+        world.ask(ControllerRequest::BalanceLeaders);
+        assert_eq!(world.partition(0).leader, BrokerId(leader));
+    }
+}
+
+#[test]
+fn racks_are_restored_although_the_returning_broker_cannot_reach_its_replacement() {
+    let mut world = World::new("heal", "abcb");
+    world.add(1, &[3, 1, 2], 1);
+    world.set_up(3, false);
+    world.run(TIMEOUT + 3);
+    world.ask(ControllerRequest::BalanceLeaders);
+    world.machine(3).cannot_reach = vec![4];
+    world.set_up(3, true);
+    world.run(3);
+    assert_eq!(world.replicas(), [[3, 1, 2]]);
+}

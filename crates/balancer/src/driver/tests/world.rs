@@ -40,6 +40,8 @@ pub(super) struct Machine {
     pub(super) is_unreachable: bool,
     /// The brokers to which it cannot connect.
     pub(super) cannot_reach: Vec<i32>,
+    /// The brokers to which its probes are overdue.
+    pub(super) awaits: Vec<i32>,
     pub(super) has_closed_listener: bool,
     /// Its copies do not grow, although its probes succeed.
     pub(super) is_stuck: bool,
@@ -359,7 +361,7 @@ impl World {
             probes: self
                 .machines
                 .keys()
-                .filter(|id| **id != broker_id && !machine.is_old)
+                .filter(|id| **id != broker_id && !machine.is_old && !machine.awaits.contains(id))
                 .map(|id| self.probe(machine, *id))
                 .collect(),
             offline: machine.offline.iter().map(load).collect(),
