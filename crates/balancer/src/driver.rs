@@ -251,6 +251,7 @@ impl Driver {
 
     fn describe_brokers(&mut self, now: Situation<'_>) {
         self.progress.impaired = self.impaired_brokers(now);
+        self.progress.impaired.extend(self.monitor.links.describe_cuts(now));
         progress::add_impaired(&mut self.progress.problems, &self.progress.impaired);
         self.progress.healed = self.ledger.healed.iter().copied().collect();
         self.progress.taken_back = self.taken_back;

@@ -37,7 +37,7 @@ impl Driver {
         let links = &self.monitor.links;
         let is_unreachable = |id: &&BrokerId| links.is_unreachable(now, **id);
         let is_responsible = now.wants(Reason::Replicas) || now.wants(Reason::Lost) && self.ledger.receivers.contains(&from);
-        if !is_responsible || !is_unreachable(&&from) && !links.partly_unreachable.contains(&from) {
+        if !is_responsible || !is_unreachable(&&from) && !links.partly_unreachable.contains_key(&from) {
             return None;
         }
         let isr_under = |leader: BrokerId| {

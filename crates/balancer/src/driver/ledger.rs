@@ -67,10 +67,11 @@ impl Ledger {
 
     pub(super) fn on_start(&mut self, now: Situation<'_>, monitor: &Monitor, key: PartitionKey, change: &ReplicaMove) {
         self.receivers.insert(change.to);
-        let Some(assigned) = steps::partition(now.image, key).filter(|_| change.reason == Reason::Lost) else {
+        let Some(assigned) = steps::partition(now.image, key).filter(|it| change.reason == Reason::Lost || !it.isr.contains(&change.from))
+        else {
             return;
         };
-        if monitor.brokers[&change.from].state == BrokerState::Lost {
+        if change.reason == Reason::Lost && monitor.brokers[&change.from].state == BrokerState::Lost {
             self.healed.insert(change.from);
         }
         let after = Vec::from_iter(assigned.replicas.iter().map(|id| if *id == change.from { change.to } else { *id }));

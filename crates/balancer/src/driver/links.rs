@@ -10,6 +10,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::balancer::NoteKind;
 use dohle_metadata::image::brokers::BrokerImage;
 use dohle_protocol::id::BrokerId;
+use dohle_protocol::messages::balancer::ImpairedBroker;
 use dohle_protocol::messages::report_load::{Probe, ReportLoadRequest};
 
 use super::Situation;
@@ -24,8 +25,8 @@ pub(super) struct Links {
     failing: BTreeMap<BrokerId, Impairment>,
     /// The other ends of each broker's links within the core that are broken, or whose probes are overdue.
     pub(super) cuts: BTreeMap<BrokerId, BTreeSet<BrokerId>>,
-    /// The members of the core that another member has failed to reach.
-    pub(super) partly_unreachable: BTreeSet<BrokerId>,
+    /// The members of the core that another member has failed to reach, each with that member and since when.
+    pub(super) partly_unreachable: BTreeMap<BrokerId, (BrokerId, i64)>,
     has_overdue_probes: bool,
 }
 
@@ -118,25 +119,47 @@ impl Links {
                 self.failing.insert(id, Impairment::new(now, id, kind, message));
             }
         }
-        self.find_cuts(now.image, &core, &edges);
+        self.find_cuts(now, &core, &edges);
     }
 
-    fn find_cuts(&mut self, image: &ClusterImage, core: &BTreeSet<BrokerId>, edges: &[Edge<'_>]) {
+    fn find_cuts(&mut self, now: Situation<'_>, core: &BTreeSet<BrokerId>, edges: &[Edge<'_>]) {
         self.cuts.clear();
-        self.partly_unreachable.clear();
+        let before = std::mem::take(&mut self.partly_unreachable);
         self.has_overdue_probes = false;
         let works = BTreeMap::from_iter(edges.iter().map(|edge| ((edge.from, edge.to), edge.probe.error.is_none())));
         for &from in core {
-            for to in probed_by(image, from).iter().map(|broker| broker.id).filter(|to| core.contains(to)) {
+            for to in probed_by(now.image, from)
+                .iter()
+                .map(|broker| broker.id)
+                .filter(|to| core.contains(to))
+            {
                 match works.get(&(from, to)) {
                     Some(true) => continue,
-                    Some(false) => self.partly_unreachable.extend([to]),
+                    Some(false) => {
+                        let since_ms = before.get(&to).map_or(now.now_ms, |(_, since_ms)| *since_ms);
+                        self.partly_unreachable.insert(to, (from, since_ms));
+                    }
                     None => self.has_overdue_probes = true,
                 }
                 self.cuts.entry(from).or_default().insert(to);
                 self.cuts.entry(to).or_default().insert(from);
             }
         }
+    }
+
+    /// Describes the links within the core that stay broken.
+    pub(super) fn describe_cuts(&self, now: Situation<'_>) -> Vec<ImpairedBroker> {
+        let lasting = self
+            .partly_unreachable
+            .iter()
+            .filter(|(_, (_, since_ms))| now.now_ms - since_ms >= IMPAIRED_AFTER_MS);
+        let described = lasting.map(|(to, (from, _))| ImpairedBroker {
+            id: to.0,
+            kind: "link".to_owned(),
+            message: format!("Broker {from} cannot connect to broker {to}, although others can."),
+            ..ImpairedBroker::default()
+        });
+        described.collect()
     }
 
     pub(super) fn is_cut(&self, one: BrokerId, other: BrokerId) -> bool {

@@ -43,6 +43,8 @@ struct Transfer {
     /// When the transfer was first seen, and the bytes that were missing then.
     first: (i64, i64),
     remaining_ms: i64,
+    /// Since when `copied_bytes` is the same.
+    unchanged_since_ms: i64,
     stalled_ms: i64,
 }
 
@@ -62,6 +64,13 @@ impl Progress {
             let copied_bytes = model.copy_on(key, to).map_or(0, |(copied, _)| copied.min(bytes));
             let missing = bytes - copied_bytes;
             let first = self.transfers.get(&(key, to)).map_or((now.now_ms, missing), |known| known.first);
+            let unchanged = self.transfers.get(&(key, to)).filter(|known| known.copied_bytes == copied_bytes);
+            let unchanged_since_ms = unchanged.map_or(now.now_ms, |known| known.unchanged_since_ms);
+            // A copy within a broker is never taken back, so its stalls are only shown.
+            let stalled_ms = match now.image.balancer().moves.contains_key(&key) {
+                true => stalls.stalled_ms(now, key, to),
+                false => now.now_ms - unchanged_since_ms,
+            };
             // The first fetch is not throttled, so the measured speed alone would promise too much.
             let allowed = now.config.bytes_per_second as f64 / 1000.0 / f64::from(sharing[&to]);
             let bytes_per_ms = match now.now_ms - first.0 {
@@ -80,7 +89,8 @@ impl Progress {
                     copied_bytes,
                     first,
                     remaining_ms,
-                    stalled_ms: stalls.stalled_ms(now, key, to),
+                    unchanged_since_ms,
+                    stalled_ms,
                 },
             ))
         };

@@ -61,7 +61,7 @@ impl Stalls {
         }
         // A broker's copies share its throttle, so none has stalled while another advances.
         for ((key, to), copy) in &mut self.copies {
-            if self.debts.contains_key(to) || copy.bytes > 0 && has_operators_throttle(now, *key) {
+            if self.debts.contains_key(to) || has_operators_throttle(now, *key) && (copy.bytes > 0 || has_leader_rate(now, *key)) {
                 copy.unchanged_since_ms = now.now_ms;
             }
         }
@@ -93,4 +93,12 @@ fn has_operators_throttle(now: Situation<'_>, (topic, _): PartitionKey) -> bool 
             .iter()
             .any(|key| config.get(*key).is_some_and(|list| !list.is_empty()))
     })
+}
+
+/// A leader's throttle can hold up even the first fetch of a copy.
+fn has_leader_rate(now: Situation<'_>, key: PartitionKey) -> bool {
+    let leader = steps::partition(now.image, key).map(|assigned| assigned.leader);
+    [leader, None]
+        .into_iter()
+        .any(|id| now.image.configs().broker(id).contains_key("leader.replication.throttled.rate"))
 }

@@ -120,7 +120,7 @@ fn the_ends_of_a_broken_link_get_no_partition_in_common() {
     world.machine(2).cannot_reach = vec![3];
     world.set_up(1, false);
     world.run(TIMEOUT + 2);
-    assert_eq!((world.replicas(), impaired(&world)), (vec![vec![4, 2]], vec![]));
+    assert_eq!((world.replicas(), impaired(&world)), (vec![vec![4, 2]], vec!["3 link".to_owned()]));
 }
 
 #[test]
@@ -246,4 +246,18 @@ fn racks_are_restored_although_the_returning_broker_cannot_reach_its_replacement
     world.set_up(3, true);
     world.run(3);
     assert_eq!(world.replicas(), [[3, 1, 2]]);
+}
+
+#[test]
+fn the_racks_are_also_restored_after_a_dead_broker_was_drained() {
+    let mut world = World::new("heal", "abcab");
+    world.add(1, &[1, 2, 3], 1);
+    world.set_up(3, false);
+    world.instruct(DRAIN, 3);
+    world.run(3);
+    assert_eq!(world.counts()[2], 0);
+    world.set_up(3, true);
+    world.instruct(CANCEL_DRAIN, 3);
+    world.run(3);
+    assert_eq!(world.counts()[2], 1);
 }

@@ -96,6 +96,8 @@ fn a_failed_disk_is_rebuilt_on_its_neighbour_rather_than_in_a_worse_rack() {
     world.run(2);
     let shown = world.status().moves.remove(0);
     assert_eq!((&*shown.reason, shown.from, shown.to, world.steps.len()), ("lost", 3, 3, 1));
+    world.run(3);
+    assert!(world.status().moves[0].blocked_by.is_some(), "the rebuild has not advanced");
     world.machine(3).offline.clear();
     world.run(2);
     assert_eq!((world.replicas(), world.status().moves), (vec![vec![1, 2, 3]], vec![]));
