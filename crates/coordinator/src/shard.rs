@@ -95,7 +95,7 @@ impl Machine for GroupShard {
             GroupRequest::Heartbeat(request) => turn.heartbeat(token, &request),
             GroupRequest::Leave(request) => turn.leave(caller, token, request),
             GroupRequest::CommitOffsets(request) => turn.commit_offsets(caller, token, request),
-            GroupRequest::CommitInTransaction(producer, request) => turn.commit_in_transaction(token, producer, request),
+            GroupRequest::CommitInTransaction(producer, request) => turn.commit_in_transaction(caller, token, producer, request),
             GroupRequest::CopyOffsets { request, since_ms } => turn.copy_offsets(token, request, since_ms),
             GroupRequest::FetchOffsets { group, require_stable } => turn.fetch_offsets(token, group, require_stable),
             GroupRequest::DeleteOffsets(request) => turn.delete_offsets(token, &request),

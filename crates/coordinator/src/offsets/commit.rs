@@ -21,6 +21,9 @@ use crate::turn::Turn;
 /// From this version on a group that does not exist has an error of its own.
 const GROUP_ID_NOT_FOUND_SINCE: i16 = 9;
 
+/// The first version of TxnOffsetCommit whose clients know GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319).
+const TXN_GROUP_ERRORS_SINCE: i16 = 6;
+
 impl Turn<'_> {
     pub(crate) fn commit_offsets(&mut self, caller: &Caller, token: ReplyToken, request: OffsetCommitRequest) {
         let unknown = if caller.api_version >= GROUP_ID_NOT_FOUND_SINCE {
@@ -36,10 +39,15 @@ impl Turn<'_> {
         self.commit(token, request, refused);
     }
 
-    pub(crate) fn commit_in_transaction(&mut self, token: ReplyToken, producer: Producer, request: OffsetCommitRequest) {
-        let refused = match self.may_commit(&request, ErrorCode::IllegalGeneration, CommitKind::Transactional) {
-            // The clients of TxnOffsetCommit do not know this error.
-            Err(ErrorCode::StaleMemberEpoch) => Some(ErrorCode::IllegalGeneration),
+    pub(crate) fn commit_in_transaction(&mut self, caller: &Caller, token: ReplyToken, producer: Producer, request: OffsetCommitRequest) {
+        let knows_errors = caller.api_version >= TXN_GROUP_ERRORS_SINCE;
+        let unknown = if knows_errors {
+            ErrorCode::GroupIdNotFound
+        } else {
+            ErrorCode::IllegalGeneration
+        };
+        let refused = match self.may_commit(&request, unknown, CommitKind::Transactional) {
+            Err(ErrorCode::StaleMemberEpoch) if !knows_errors => Some(ErrorCode::IllegalGeneration),
             result => result.err(),
         };
         self.decision.transaction = Some(producer);

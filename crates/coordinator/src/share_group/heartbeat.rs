@@ -87,6 +87,16 @@ impl Turn<'_> {
             group.metadata_hash()
         };
         self.record(GroupRecord::Share(stored::epoch_record(id, group.epoch().saturating_add(1), hash)));
+        if self.soft.shares.group(id).members.is_empty() {
+            // Nothing is left to assign.
+            self.record(GroupRecord::Share(ShareGroupRecord::TargetAssignmentMetadata {
+                group: id.to_owned(),
+                value: Some(ShareGroupTargetAssignmentMetadataValue {
+                    assignment_epoch: group.epoch().saturating_add(1),
+                    ..Default::default()
+                }),
+            }));
+        }
     }
 
     /// Responds to a parked join with what was known when it came.
