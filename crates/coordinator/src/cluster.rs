@@ -61,6 +61,8 @@ pub struct EffectiveGroupSettings {
     pub task_offset_interval_ms: i32,
     /// Streams groups only.
     pub keeps_topology_description: bool,
+    /// Streams groups only.
+    pub allows_static_members: bool,
 }
 
 impl Default for EffectiveGroupSettings {
@@ -75,6 +77,7 @@ impl Default for EffectiveGroupSettings {
             acceptable_recovery_lag: 10_000,
             task_offset_interval_ms: 60_000,
             keeps_topology_description: false,
+            allows_static_members: true,
         }
     }
 }

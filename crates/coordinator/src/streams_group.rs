@@ -10,6 +10,7 @@ mod hooks;
 mod layout;
 mod live;
 mod partition_counts;
+mod reconciliation;
 mod request;
 mod static_members;
 mod status;

@@ -97,11 +97,14 @@ impl StreamsGroup {
     }
 
     /// Whether a member of `process_id` must wait for `task`. A task is active on one member at a time, and a process holds it in one role at
-    /// a time, because all roles use the same state directory.
-    pub(super) fn is_held(&self, task: &Task, process_id: &str) -> bool {
+    /// a time, because all roles use the same state directory. The member can itself change the role of a task that is assigned to it.
+    pub(super) fn is_held(&self, task: &Task, member_id: &str, process_id: &str) -> bool {
         let from_first = self.holders.range((task.in_role(Role::Active), Arc::from(""))..);
         let mut holders = from_first.take_while(|(held, _)| held.partition == task.partition && held.subtopology == task.subtopology);
         holders.any(|(held, holder)| {
+            if **holder == *member_id && self.assignments.get(member_id).is_some_and(|own| own.assigned.contains_key(held)) {
+                return false;
+            }
             let is_in_process = self.members.get(&**holder).is_some_and(|member| member.process_id == process_id);
             is_in_process || (held.role == Role::Active && task.role == Role::Active)
         })

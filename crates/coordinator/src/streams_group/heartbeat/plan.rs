@@ -21,10 +21,10 @@ use crate::streams_group::live::{CachedLayout, LiveStreamsGroup};
 use crate::streams_group::request::{self, JOIN_EPOCH, invalid, invalid_topology};
 use crate::streams_group::status::StreamsStatus;
 use crate::streams_group::stored::{self, Member, StreamsGroup};
-use crate::streams_group::target;
 use crate::streams_group::task::{self, Task};
 use crate::streams_group::task_offsets::TaskOffsets;
 use crate::streams_group::topology::Topology;
+use crate::streams_group::{reconciliation, target};
 use crate::turn::Turn;
 
 /// The settings whose change raises the group epoch, as the group's record names them.
@@ -59,6 +59,11 @@ impl<'a> Plan<'a> {
         request: &'a StreamsGroupHeartbeatRequest,
     ) -> Result<Plan<'a>, GroupError> {
         let settings = turn.cluster().group_settings(&request.group_id, GroupType::Streams);
+        if request.instance_id.is_some() && !settings.allows_static_members {
+            return Err(invalid(
+                "Static members of Streams groups need: dohle features upgrade --feature dohle.metadata=5",
+            ));
+        }
         let owned: Option<BTreeSet<Task>> = request::owned_lists(request).map(|lists| task::from_lists(lists).collect());
         let current = admit(group, request, owned.as_ref(), settings.size_max)?;
         let topology = agree_on_topology(group, request)?;
@@ -245,13 +250,16 @@ impl<'a> Plan<'a> {
     }
 
     fn reconcile(&mut self, target_epoch: i32, target: &BTreeSet<Task>) {
-        self.next = self.current.reconcile(&Step {
-            target_epoch,
-            target,
-            owned: self.owned.as_ref(),
-            is_held: &|task| self.group.is_held(task, &self.member.process_id),
-            bumps_epoch_after_revocation: true,
-        });
+        self.next = reconciliation::reconcile(
+            &self.current,
+            &Step {
+                target_epoch,
+                target,
+                owned: self.owned.as_ref(),
+                is_held: &|task| self.group.is_held(task, &self.request.member_id, &self.member.process_id),
+                bumps_epoch_after_revocation: true,
+            },
+        );
         if let Some(next) = &self.next {
             let (member_id, value) = (self.request.member_id.clone(), Some(stored::assignment_value(next)));
             self.record(|group| StreamsGroupRecord::CurrentMemberAssignment { group, member_id, value });

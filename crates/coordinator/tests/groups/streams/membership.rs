@@ -219,3 +219,15 @@ fn endpoints_are_sent_when_they_have_changed() {
     without_differences(&mut world);
     assert_eq!(endpoints(&a1.heartbeat(&mut world)).unwrap().len(), 4);
 }
+
+#[test]
+fn a_task_changes_its_role_on_a_member_without_a_gap() {
+    let mut world = world(settings(1));
+    let [mut a, mut b] = ["a", "b"].map(|id| Thread::joined(&mut world, id));
+    a.heartbeat(&mut world);
+    assert_eq!((&a.active, &a.standby), (&tasks(&[0, 1]), &tasks(&[2, 3])));
+    settle(&mut world, &mut [&mut a, &mut b]);
+    b.leave(&mut world);
+    a.heartbeat(&mut world);
+    assert_eq!((a.active, a.standby), (tasks(&[0, 1, 2, 3]), tasks(&[])));
+}
