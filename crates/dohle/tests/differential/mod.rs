@@ -64,8 +64,8 @@ fn compare_cases(peers: &Peers, prefixes: &str) -> Vec<String> {
         for (number, expected, answered) in differing_lines(&expected, &answered) {
             let name = format!("{}#{number}", case.name);
             match intended.get_mut(name.as_str()) {
-                Some(used) => *used = true,
-                None => differences.push(format!("{name} v{}\n  kafka: {expected}\n  dohle: {answered}", case.version)),
+                Some(difference) if difference.explains(expected, answered) => difference.is_seen = true,
+                _ => differences.push(format!("{name} v{}\n  kafka: {expected}\n  dohle: {answered}", case.version)),
             }
         }
     }
@@ -74,7 +74,7 @@ fn compare_cases(peers: &Peers, prefixes: &str) -> Vec<String> {
         intended.len()
     );
     assert!(requests > 0 || !differences.is_empty(), "no case begins with `{prefixes}`");
-    let stale = intended.iter().filter(|(_, used)| !**used);
+    let stale = intended.iter().filter(|(_, difference)| !difference.is_seen);
     differences.extend(stale.map(|(name, _)| format!("{name} is listed in intended.txt, but no longer differs")));
     differences
 }
@@ -113,14 +113,31 @@ fn differing_lines<'a>(expected: &'a str, answered: &'a str) -> impl Iterator<It
         .map(|(index, (expected, answered))| (index + 1, expected, answered))
 }
 
-/// Answer ("case#number") to "was seen".
-fn read_intended() -> BTreeMap<&'static str, bool> {
+/// A line of `intended.txt`.
+struct Intended {
+    /// Kafka's text and ours, if nothing else may differ.
+    only: Option<(&'static str, &'static str)>,
+    is_seen: bool,
+}
+
+impl Intended {
+    fn explains(&self, expected: &str, answered: &str) -> bool {
+        self.only
+            .is_none_or(|(kafka, dohle)| is_same(&expected.replace(kafka, dohle), answered))
+    }
+}
+
+/// By the name of the response, "case#number".
+fn read_intended() -> BTreeMap<&'static str, Intended> {
     let lines = INTENDED.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines
         .map(|line| {
             let (name, reason) = line.split_once(": ").expect("a line of intended.txt is `case#number: reason`");
             assert!(!reason.is_empty());
-            (name, false)
+            let only = reason
+                .split_once(" | ")
+                .map(|(_, texts)| texts.split_once(" => ").expect("`KAFKA => DOHLE`"));
+            (name, Intended { only, is_seen: false })
         })
         .collect()
 }
