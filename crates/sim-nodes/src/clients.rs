@@ -35,6 +35,8 @@ pub(crate) struct Shared {
     pub(crate) options: WorkloadOptions,
     /// The topics that have settings of their own. Only these may lose records to faults.
     pub(crate) drawn_topics: BTreeMap<String, Durability>,
+    /// The nodes that lose power after the next successful operation.
+    pub(crate) cut_on_success: RefCell<Vec<MachineId>>,
     losses: RefCell<Losses>,
     pub(crate) deletions: RefCell<Deletions>,
     applications: RefCell<Vec<supervisor::Application>>,
@@ -60,6 +62,7 @@ impl Shared {
             clients: clients.to_vec(),
             options,
             drawn_topics,
+            cut_on_success: RefCell::default(),
             losses: RefCell::default(),
             deletions: RefCell::default(),
             applications: RefCell::default(),

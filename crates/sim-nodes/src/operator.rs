@@ -12,7 +12,9 @@ use dohle_client::{Admin, TopicPartition};
 use dohle_protocol::ErrorCode;
 
 use crate::clients::{SHARE_GROUP, Shared};
-use crate::plan::Operation;
+use crate::node::RESTART_DELAY;
+use crate::plan::{NodeFault, Operation};
+use crate::time::millis;
 use crate::topics::{self, ARCHIVE, EVENTS, SCRATCH};
 use crate::{Cluster, balancing, deletions, os, trace};
 
@@ -101,7 +103,22 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
     }
     trace::line(format_args!("{operation:?} has succeeded"));
     trace::count(&format!("operator: {operation:?}"));
+    cut_power_on_success(&shared).await;
     Ok(())
+}
+
+async fn cut_power_on_success(shared: &Shared) {
+    let nodes = shared.cut_on_success.take();
+    if nodes.is_empty() {
+        return;
+    }
+    let latency_ms = os::with(|os| os.machines.latency.as_millis() as usize);
+    tokio::time::sleep(millis(os::below(10 + 8 * latency_ms) as u64)).await;
+    for id in nodes {
+        trace::line(format_args!("PowerCut of node {id}"));
+        shared.cluster.node(id).inject(NodeFault::PowerCut, os::now() + RESTART_DELAY);
+    }
+    shared.inspect_disks();
 }
 
 /// Often deletes all records, which puts the start above what is synced.

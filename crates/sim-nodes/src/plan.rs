@@ -83,6 +83,8 @@ pub enum Action {
     /// Strikes the broker that has acknowledged the latest record.
     Leader(NodeFault),
     AllNodes(NodeFault),
+    /// Cuts a node's power for a moment, a few round trips after the next operation has succeeded.
+    PowerCutOnSuccess(MachineId),
     /// Stops a node, in order or not, and damages files before it starts again.
     Damage(MachineId, Files, Harm),
     /// Cuts a link in one direction.
@@ -170,7 +172,7 @@ impl Plan {
         for Step { action, .. } in &self.steps {
             let exists = match *action {
                 Action::Node(id, _) => nodes.contains(&id) || self.mirror_ids().contains(&id),
-                Action::Damage(id, ..) => nodes.contains(&id),
+                Action::Damage(id, ..) | Action::PowerCutOnSuccess(id) => nodes.contains(&id),
                 Action::SwapAddresses(one, other) => nodes.contains(&one) && nodes.contains(&other),
                 Action::Cut(from, to) => from.max(to) <= LAST,
                 Action::Isolate(id) | Action::SlowNetwork(id, _) | Action::ResetConnections(id) | Action::SkewClock(id, _) => id <= LAST,

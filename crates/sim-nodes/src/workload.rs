@@ -132,6 +132,7 @@ impl Workload {
                 });
                 cluster.inject(id, [NodeFault::Shutdown, NodeFault::Crash][os::below(2)], duration);
             }
+            Action::PowerCutOnSuccess(id) => self.shared.cut_on_success.borrow_mut().push(id),
             Action::Cut(from, to) => network::cut_one_way_for(from, to, duration),
             Action::Isolate(id) => network::isolate_for(id, duration),
             Action::SlowNetwork(id, max_ms) => network::slow_down_for(id, millis(max_ms.into()), duration),

@@ -89,6 +89,11 @@ impl Plan {
             for (at_ms, action) in std::iter::once((at_ms, action)).chain(follow_ups.into_iter().map(|next| (at_ms + delay_ms, next))) {
                 let for_max_ms = *random.pick(&[300, 3_000, 3_000, 10_000, 25_000]);
                 let for_ms = 1 + random.below(for_max_ms) as u64;
+                let at_ms = if matches!(action, Action::PowerCutOnSuccess(_)) {
+                    at_ms - delay_ms
+                } else {
+                    at_ms
+                };
                 let action = self.confined(action, victim, spares_others);
                 self.steps.push(Step { at_ms, for_ms, action });
             }
@@ -103,6 +108,13 @@ impl Plan {
     fn follow_ups(&self, action: Action, random: &mut Random) -> Vec<Action> {
         let fault = match action {
             Action::Operate(Operation::Reassign) if random.chance(200) => return vec![Action::Operate(Operation::CancelReassignments)],
+            Action::Operate(_) if random.chance(700) => {
+                return self
+                    .broker_ids()
+                    .filter(|_| random.chance(700))
+                    .map(Action::PowerCutOnSuccess)
+                    .collect();
+            }
             Action::Operate(_) => NodeFault::PowerCut,
             Action::Node(_, NodeFault::PowerCut) | Action::Leader(NodeFault::PowerCut) => {
                 *random.pick(&[NodeFault::PowerCut, NodeFault::Shutdown])
@@ -183,6 +195,7 @@ impl Plan {
             Action::Node(id, PowerCut | FailDisk(_) | FailLogDir(_)) if id != victim && self.broker_ids().contains(&id) => {
                 Action::Node(id, Crash)
             }
+            Action::PowerCutOnSuccess(_) => Action::PowerCutOnSuccess(victim),
             Action::Leader(PowerCut) => Action::Leader(Crash),
             Action::AllNodes(PowerCut) => Action::AllNodes(Crash),
             _ => action,

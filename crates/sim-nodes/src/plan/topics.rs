@@ -72,6 +72,7 @@ impl Plan {
             let (ids, fault) = match step.action {
                 Action::Node(id, fault) => (id..=id, fault),
                 Action::Leader(fault) | Action::AllNodes(fault) => (self.broker_ids(), fault),
+                Action::PowerCutOnSuccess(id) => (id..=id, PowerCut),
                 Action::Damage(id, Files::Segments, _) => (id..=id, ReplaceDisk),
                 _ => continue,
             };
