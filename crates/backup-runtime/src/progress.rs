@@ -37,6 +37,9 @@ impl CommitScan {
                 log.log_end_offset(),
             )
         });
+        if replica.is_abandoned() {
+            return Ok(None);
+        }
         // A restart resets the age of an open transaction, which may have been decided while the broker was down.
         if open.iter().any(|transaction| transaction.since_ms <= loaded_ms) {
             return Ok(None);

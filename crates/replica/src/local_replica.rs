@@ -465,7 +465,7 @@ impl LocalReplica {
         Ok(state.role().leader_epoch())
     }
 
-    /// Lets `read` use the log under the lock. Not for frequent requests.
+    /// Lets `read` use the log under the lock. Not for frequent requests. The log is empty if [`LocalReplica::is_abandoned`] afterwards.
     pub fn inspect<T>(&self, read: impl FnOnce(&PartitionLog) -> T) -> T {
         read(&self.lock().storage.log)
     }

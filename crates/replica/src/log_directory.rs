@@ -164,7 +164,7 @@ impl LogDirectory {
 
     /// Asks the file system: a directory refuses records only after a write has failed there. Blocks.
     pub(crate) fn fullness(&self) -> Fullness {
-        if self.disk().refuses_records() || self.disk().watchdog().is_stalled() {
+        if self.disk().refuses_records() || self.disk().watchdog().is_hung() {
             return Fullness::Full;
         }
         self.fullness_probe

@@ -50,8 +50,15 @@ impl TieredStorage {
     }
 
     fn flush_pending_in(&self, inbox: &Inbox) -> Option<String> {
-        let replica = inbox.replica.upgrade().filter(|replica| replica.is_tiered())?;
-        let (start, end) = replica.inspect(|log| (log.earliest_offset(), log.log_end_offset()));
+        let replica = inbox.replica.upgrade()?;
+        let (is_tiered, start, end) = replica.inspect(|log| (log.config().tiered, log.earliest_offset(), log.log_end_offset()));
+        if replica.is_abandoned() {
+            let leader = self.node.quorum.image().partition(&replica.topic, replica.partition)?.leader;
+            return (leader == self.node.services.me).then(|| format!("the disk of {}-{} hangs", replica.topic, replica.partition));
+        }
+        if !is_tiered {
+            return None;
+        }
         let from = start.max(Offset(replica.tier_pointer().map_or(0, |pointer| pointer.end_offset)));
         let to = end.min(*inbox.flush_to.lock());
         if from >= to {

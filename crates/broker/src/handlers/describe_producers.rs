@@ -40,7 +40,9 @@ fn partition(broker: &BrokerState, topic: &str, partition_index: i32) -> Partiti
     let find = || -> Result<_, ErrorCode> {
         let cell = broker.replicas.replica(topic, partition_index)?;
         match cell.check_leader() {
-            Ok(()) | Err(ErrorCode::NotLeaderOrFollower) => Ok(cell.inspect(producers)),
+            Ok(()) | Err(ErrorCode::NotLeaderOrFollower) => Some(cell.inspect(producers))
+                .filter(|_| !cell.is_abandoned())
+                .ok_or(ErrorCode::KafkaStorageError),
             Err(error) => Err(error),
         }
     };

@@ -106,7 +106,8 @@ fn problem_of_disks(node: &ReplicaNode) -> Option<&'static str> {
     let is_gone =
         |directory: &LogDirectory| !matches!(directory.disk().len(&directory.path().join(MetaProperties::FILE_NAME)), Ok(Some(_)));
     let directories = node.replicas.directories();
-    if directories.iter().any(|directory| !directory.is_offline() && is_gone(directory)) {
+    let mut responsive = directories.iter().filter(|directory| !directory.disk().watchdog().is_stalled());
+    if responsive.any(|directory| is_gone(directory) && !directory.is_offline()) {
         return Some("a log directory is gone, and still in use");
     }
     (!directories.iter().any(|directory| directory.takes_records())).then_some("no log directory takes records")

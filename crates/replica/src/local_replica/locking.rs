@@ -31,7 +31,7 @@ impl LocalReplica {
     }
 
     /// Whether the placeholder is in use. It must never be taken for a log that is empty.
-    pub(super) fn is_abandoned(&self) -> bool {
+    pub fn is_abandoned(&self) -> bool {
         self.placeholder.get().is_some()
     }
 
