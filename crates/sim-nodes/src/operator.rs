@@ -1,6 +1,6 @@
 //! What an operator does to a running cluster. An operation may fail, or take effect after its error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use anyhow::{Result, ensure};
@@ -41,9 +41,30 @@ pub(crate) async fn set_up(shared: &Shared) -> Result<()> {
     for topic in topics::of(shared) {
         create(&admin, shared, topic).await?;
     }
+    give_up_missing_sources(&admin, shared).await?;
     Ok(admin
         .alter_entity_configs(EntityType::Group, SHARE_GROUP, &set("share.auto.offset.reset", "earliest"), false)
         .await?)
+}
+
+/// An only replica that has lost its whole log during a move waits for an operator. The election excuses no lost record.
+async fn give_up_missing_sources(admin: &Admin, shared: &Shared) -> Result<()> {
+    if shared.drawn_topics.is_empty() {
+        return Ok(());
+    }
+    // A broker that has lost power is listed until its session ends.
+    ensure!(
+        shared.cluster.brokers().all(|id| shared.cluster.node(id).is_ready()),
+        "a broker is still starting"
+    );
+    for (name, partition) in partitions(admin).await? {
+        if partition.leader < 0 && partition.replicas.len() > 1 && topics::replication_factor(shared, &name.topic) == 1 {
+            trace::count("operator: gave up the source of a move");
+            let results = admin.elect_leaders(Election::Unclean, Some(&BTreeSet::from([name]))).await?;
+            results.into_values().collect::<Result<(), _>>()?;
+        }
+    }
+    Ok(())
 }
 
 async fn create(admin: &Admin, shared: &Shared, topic: &str) -> Result<()> {
