@@ -140,12 +140,17 @@ def test_apache_reads_our_offsets_topic(server, topic4, group):
     """Its formatters over the wire, and its segment dump from the disk."""
     Load(server.address).write_all([topic4], 4, 10)
     consume(server, topic4, group, 40)
+
+    def read(formatter):
+        # On a busy machine the tool's timeout can pass before its first fetch.
+        return poll(f"{formatter} shows the group", lambda: formatted(server, formatter, group), TIMEOUT_S)
+
     with ThreadPoolExecutor() as threads:
-        commits, generations = threads.map(lambda formatter: formatted(server, formatter, group), (OFFSETS_FORMATTER, GROUPS_FORMATTER))
+        commits, generations = threads.map(read, (OFFSETS_FORMATTER, GROUPS_FORMATTER))
     offsets = {(key["topic"], key["partition"]): value["offset"] for key, value in commits}
     assert offsets == {(topic4, number): 10 for number in range(4)}
     states = [value for _, value in generations]
-    assert any(state["protocol"] == "range" and [member["clientId"] for member in state["members"]] == ["console-consumer"] for state in states)
+    assert any(state["protocol"] == "range" and [member["clientId"] for member in state["members"]] == ["console-consumer"] for state in states), states
     assert states[-1]["members"] == [], "the last record of the group says that it is empty"
 
     logs = [path for path in sorted(server.data.glob("__consumer_offsets-*/*.log")) if path.stat().st_size]
