@@ -189,8 +189,16 @@ impl History {
         for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic != *COPY) {
             self.check_log(partition, log)?;
         }
+        let mut owners = BTreeMap::new();
         for (id, record) in self.records.iter().enumerate() {
             let Some(offset) = self.promised_offset(record) else { continue };
+            // Compaction and retention would otherwise hide the loss.
+            if let Some(earlier) = owners.insert((&record.partition, offset), id) {
+                demand!(
+                    *record.partition.topic == *SCRATCH,
+                    "lost record: {earlier} had the offset of {id} {record:?}"
+                );
+            }
             let log = logs.get(&record.partition);
             let log = log.ok_or_else(|| Violation(format!("lost partition: {}", record.partition)))?;
             let may_be_absent = match &*record.partition.topic {

@@ -121,3 +121,12 @@ fn retention_deletes_only_old_records() {
     history.clock_skew_max = TRACES_RETENTION;
     assert_eq!(kind(history.check_logs(&logs)), "ok");
 }
+
+#[test]
+fn a_reused_offset_is_a_loss_even_if_both_records_have_expired() {
+    let mut history = sent(TRACES, &[0, 0], None);
+    history.clock_skew_max = TRACES_RETENTION;
+    let mut logs = logs(TRACES, &[]);
+    logs.values_mut().for_each(|log| log.start = 1);
+    assert_eq!(kind(history.check_logs(&logs)), "lost record");
+}
