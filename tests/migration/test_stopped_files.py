@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 from harness.cluster_view import client_settings, values
 from harness.manual import wait_until
 from harness.migration import EXECUTE, METADATA, READ, START, TIMEOUT_S, UNDO, Migration
-from harness.node import answers
+from harness.node import BINARY, answers
 from harness.stopped_kafka import KRAFT, ZOOKEEPER, assert_serves, configure, source, stopped
 from harness.tiered import Partition
 
@@ -212,6 +212,9 @@ def test_a_metadata_directory_of_its_own_is_adopted_and_returned(make: Make) -> 
     meta = re.sub(r"directory.id=.*\n", "", (data / "meta.properties").read_text())
     (metadata / "meta.properties").write_text(meta)
     configure(cluster, f"metadata.log.dir={metadata}")
+    unadopted = [BINARY, "start", "server.properties"]
+    refusal = subprocess.run(unadopted, cwd=cluster.home(), capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert refusal.returncode == 1 and f"{metadata / METADATA} was written by Apache Kafka" in refusal.stderr, refusal.stderr
     cluster.adopt()
     assert_serves(cluster, expected)
     cluster.stop_dohle()

@@ -2,6 +2,7 @@
 
 use std::future;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -500,7 +501,8 @@ fn needs_identity_first(config: &NodeConfig, disk: &dyn Disk) -> bool {
 fn check_directories(config: &NodeConfig, disk: &dyn Disk, cluster_id: Option<&str>, voting: &QuorumMembership) -> Result<(), StartError> {
     log_directories::check(config, disk, cluster_id, voting.is_alone())?;
     // Kafka's brokers have a copy of the metadata log too, in any of their directories.
-    for dir in &config.log_dirs {
+    let metadata_dir = config.values.optional("metadata.log.dir").map(PathBuf::from);
+    for dir in config.log_dirs.iter().chain(&metadata_dir) {
         dohle_quorum::refuse_kafkas(disk, &dir.join(METADATA_LOG_DIR))?;
     }
     controller(config, disk)?;
