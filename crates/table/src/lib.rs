@@ -1,0 +1,1 @@
+//! Iceberg tables without I/O: types, metadata, manifests and Parquet files.

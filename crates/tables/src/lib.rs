@@ -1,0 +1,1 @@
+//! Writes Kafka topics to Iceberg tables, exactly once.
