@@ -68,7 +68,7 @@ def test_the_commands_of_a_page_work(path: str, site: Site) -> None:
 def test_no_block_is_left_out_silently() -> None:
     blocks = {page: blocks_of(page) for page in PAGES}
     for page, found in blocks.items():
-        assert 2 * len(found) == (ROOT / page).read_text().count("```"), page
+        assert sum(4 if block.sample else 2 for block in found) == (ROOT / page).read_text().count("```"), page
         assert {block.language for block in found} <= {"sh", "properties", "json", "yaml", "python", "text"}, page
     not_run = {page: sum(block.not_run is not None for block in found) for page, found in blocks.items()}
     assert {page: count for page, count in not_run.items() if count} == BLOCKS_NOT_RUN

@@ -4,6 +4,9 @@ A block in the language `sh` holds commands. A comment on the line before a bloc
 
     <!-- not run: REASON -->    the commands cannot run in a test
     <!-- file: NAME -->         the block is a file that the commands need
+    <!-- output -->             the block is what the commands of the previous block print; `samples.py` says how it is compared
+
+A test leaves what its commands have printed in the file `transcript` of its directory, with the manual's addresses and paths.
 """
 
 import os
@@ -14,19 +17,21 @@ import string
 import subprocess
 import textwrap
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.node import BINARY, ROOT
 from harness.polling import poll
 from harness.ports import free_ports
+from harness.samples import Sample
 
 TIMEOUT_S = 120
 # Each attempt starts a process, so this is longer than the first pauses of `poll`.
 RETRY_PAUSE_S = 0.5
 
 BLOCK = re.compile(
-    r"^(?: *<!-- (?P<mark>not run|file): (?P<value>[^\n]+) -->\n)? *```(?P<language>\w*)\n(?P<text>.*?)^ *```$", re.MULTILINE | re.DOTALL
+    r"^(?: *<!-- (?P<mark>not run|file|output)(?:(?:, varies)?: (?P<value>[^\n]+))? -->\n)? *```(?P<language>\w*)\n(?P<text>.*?)^ *```$",
+    re.MULTILINE | re.DOTALL,
 )
 # A here-document, or a line with those that continue it.
 COMMAND = re.compile(r"[^\n]*<<END\n.*?\nEND$|(?:[^\n]*(?:\\|&&)\n)*[^\n]+", re.MULTILINE | re.DOTALL)
@@ -50,18 +55,30 @@ class Block:
     text: str
     file: str | None
     not_run: str | None
+    sample: Sample | None = None
 
     @property
     def is_tested(self) -> bool:
         return self.file is not None or (self.language == "sh" and self.not_run is None)
 
 
-def blocks_of(page: str) -> list[Block]:
-    def block(found: re.Match[str]) -> Block:
-        marks = {found["mark"]: found["value"]}
-        return Block(found["language"], textwrap.dedent(found["text"]), marks.get("file"), marks.get("not run"))
+class Script(str):
+    """The text of a block, with the output that its page shows. `str(script)` runs without that check."""
 
-    return [block(found) for found in BLOCK.finditer((ROOT / page).read_text())]
+    sample: Sample | None = None
+
+
+def blocks_of(page: str) -> list[Block]:
+    """A block of output is not listed: it is the `sample` of its commands."""
+    blocks: list[Block] = []
+    for found in BLOCK.finditer((ROOT / page).read_text()):
+        marks, text = {found["mark"]: found["value"]}, textwrap.dedent(found["text"])
+        if "output" in marks:
+            assert blocks and blocks[-1].language == "sh" and not blocks[-1].sample, f"{page}: no commands precede this output:\n{text}"
+            blocks[-1] = replace(blocks[-1], sample=Sample(text, found["value"].split("; ") if found["value"] else ()))
+        else:
+            blocks.append(Block(found["language"], text, marks.get("file"), marks.get("not run")))
+    return blocks
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
@@ -79,8 +96,8 @@ def check_stays_in_test(command: str) -> None:
 class Process:
     """A command that keeps running, in a process group of its own."""
 
-    def __init__(self, popen: subprocess.Popen[bytes], log: Path) -> None:
-        self._popen, self._log = popen, log
+    def __init__(self, popen: subprocess.Popen[bytes], log: Path, check: Callable[[str], None]) -> None:
+        self._popen, self._log, self._check = popen, log, check
 
     def output(self) -> str:
         return self._log.read_text(errors="replace")
@@ -92,6 +109,16 @@ class Process:
             return text in output
 
         wait_until(f"{self._log} has {text!r}", is_printed)
+        return self
+
+    def wait_for_sample(self) -> "Process":
+        """Waits until the block has printed what its page shows."""
+
+        def is_printed() -> bool:
+            self._check(self.output())
+            return True
+
+        poll(f"{self._log} has the output of the manual", is_printed, TIMEOUT_S, ignoring=(AssertionError,))
         return self
 
     def wait(self) -> int:
@@ -127,6 +154,14 @@ class Site:
         """Directs a port of the manual to a server that the test has started itself."""
         self._ports[host, documented] = actual
 
+    def documented_address(self, actual: int) -> tuple[str, int] | None:
+        """The host and port of the manual that this port stands for."""
+        for (host, documented), first in self._ports.items():
+            count = next((len(ports) for ports in PORT_RANGES if ports.start == documented), 1)
+            if first <= actual < first + count:
+                return host, documented + actual - first
+        return None
+
     def kill(self) -> None:
         for process in self.processes:
             process.stop(signal.SIGKILL)
@@ -159,18 +194,40 @@ class Machine:
         lines = "\n".join(parts).replace("\\\n", "").splitlines()
         self.write(name, "".join({line.partition("=")[0]: f"{line}\n" for line in lines if line}.values()))
 
+    def as_documented(self, printed: str, first_host: str = "one.example") -> str:
+        """The reverse of `localize`, for output."""
+
+        def address(found: re.Match[str]) -> str:
+            if not (documented := self.site.documented_address(int(found[2]))):
+                return found[0]
+            host, port = documented
+            return f"{first_host if host == 'one' else f'{host}.example'}{found[1]}{port}"
+
+        printed = re.sub(r"(?:localhost|127\.0\.0\.1)(:|[ \t]+)(\d+)", address, printed)
+        return re.sub(rf"{re.escape(str(self.site.folder))}/\w+/", "/", printed)
+
+    def _check_sample(self, script: str, printed: str) -> None:
+        if sample := getattr(script, "sample", None):
+            sample.check(self.as_documented(printed, "one.example" if "one.example" in sample.text else "localhost"))
+
     def run(self, script: str, expect: str = "") -> str:
-        """Runs each command to success. Returns the output of the last, which must match the pattern `expect`."""
+        """Runs each command to success. Returns the output of the last, which must match the pattern `expect`.
+
+        If the page shows output, all commands together must print that, on standard output or standard error."""
         *others, last = COMMAND.findall(script)
-        for command in others:
-            self._run_command(command, "")
-        return self._run_command(last, expect)
+        with_stderr = getattr(script, "sample", None) is not None
+        before = "".join(self._run_command(command, with_stderr) for command in others)
+
+        def check(printed: str) -> None:
+            assert re.search(expect, printed), f"{last}\nexpected output {expect!r}:\n{printed}"
+            self._check_sample(script, before + printed)
+
+        return self._run_command(last, with_stderr, check=check)
 
     def start(self, script: str, stdin: str = "") -> Process:
         """Leaves the last command running. Those before it get `stdin`."""
         *others, last = COMMAND.findall(script)
-        for command in others:
-            self._run_command(command, "", stdin)
+        before = "".join(self._run_command(command, with_stderr=True, stdin=stdin) for command in others)
         log = self.folder / f"process-{len(self.site.processes)}/log"
         log.parent.mkdir()
         with log.open("wb") as output:
@@ -183,10 +240,10 @@ class Machine:
                 stderr=output,
                 start_new_session=True,
             )
-        self.site.processes.append(Process(popen, log))
+        self.site.processes.append(Process(popen, log, lambda printed: self._check_sample(script, before + printed)))
         return self.site.processes[-1]
 
-    def _run_command(self, command: str, expect: str, stdin: str = "") -> str:
+    def _run_command(self, command: str, with_stderr: bool, stdin: str = "", check: Callable[[str], None] | None = None) -> str:
         if command.startswith("export "):
             name, _, value = shlex.split(command)[1].partition("=")
             self.site.variables[name] = self.localize(value)
@@ -199,13 +256,18 @@ class Machine:
                 cwd=self.folder,
                 env=self._environment(),
                 input=stdin,
-                capture_output=True,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT if with_stderr else subprocess.PIPE,
                 text=True,
                 timeout=TIMEOUT_S,
                 check=False,
             )
-            failure = f"{command}\nexit status {done.returncode}, expected output {expect!r}:\n{done.stdout}{done.stderr}"
-            assert done.returncode == 0 and re.search(expect, done.stdout), failure
+            printed = done.stdout + (done.stderr or "")
+            with (self.site.folder / "transcript").open("a") as transcript:
+                transcript.write(f"$ {command}\n{self.as_documented(printed)}")
+            assert done.returncode == 0, f"{command}\nexit status {done.returncode}:\n{printed}"
+            if check:
+                check(done.stdout)
             return done
 
         ignoring = (AssertionError,) if REPEATABLE.search(command) else ()
@@ -238,12 +300,19 @@ class Page:
 
     def __init__(self, path: str) -> None:
         self._blocks = [block for block in blocks_of(path) if block.is_tested]
-        self.unused = list(self._blocks)
+        self._unread = list(self._blocks)
 
-    def __getitem__(self, key: str) -> str:
+    @property
+    def unused(self) -> list[Block]:
+        """The blocks that nobody has asked for, or whose output was never checked."""
+        return [block for block in self._blocks if block in self._unread or (block.sample and not block.sample.is_checked)]
+
+    def __getitem__(self, key: str) -> Script:
         """The file of this name, or else the first block of commands that contains `key`."""
         files = [block for block in self._blocks if block.file == key]
         found = files or [block for block in self._blocks if block.file is None and key in block.text]
         assert found, f"no block has {key!r}"
-        self.unused = [block for block in self.unused if block is not found[0]]
-        return found[0].text
+        self._unread = [block for block in self._unread if block is not found[0]]
+        script = Script(found[0].text)
+        script.sample = found[0].sample
+        return script
