@@ -56,6 +56,20 @@ pub(crate) fn build(
     )))
 }
 
+/// The credentials and the region that a bucket in S3 would have with these settings.
+pub(crate) fn aws_identity(settings: &StoreSettings, environment: Environment<'_>) -> Result<(Provider, String), String> {
+    let inputs = Inputs {
+        settings,
+        uploads: None,
+        environment,
+        bucket: "",
+        transport: Transport::new(settings.option("ssl.truststore.location"), environment)?,
+    };
+    let region = inputs.value("region", &["AWS_REGION", "AWS_DEFAULT_REGION"]);
+    let region = region.filter(|name| is_name(name)).ok_or("no region is set")?;
+    Ok((Provider::new(inputs.s3_source(&region)?, inputs.transport.client), region))
+}
+
 fn no_credentials(alternatives: &str) -> String {
     format!("there are no credentials: set {alternatives}, or instance.role=true")
 }

@@ -13,6 +13,7 @@ mod probe;
 mod s3_crypto;
 mod s3_uploads;
 mod settings;
+mod signer;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -24,5 +25,6 @@ pub use dohle_client_core::aws::Keys as S3Keys;
 pub use error::{ErrorKind, StoreError};
 pub use s3_uploads::S3Uploads;
 pub use settings::{OPTIONS, StoreSettings};
+pub use signer::AwsSigner;
 pub use store::{Fetched, Listed, Range, Store, Version};
 pub use yielder::Yielder;

@@ -96,6 +96,7 @@ pub struct StoreSettings {
     url: String,
     pub(crate) location: Location,
     pub(crate) has_long_retries: bool,
+    pub(crate) requires_conditions: bool,
     options: BTreeMap<String, String>,
 }
 
@@ -111,6 +112,7 @@ impl StoreSettings {
         Ok(StoreSettings {
             location: Location::parse(url)?,
             has_long_retries: false,
+            requires_conditions: false,
             url: url.trim_end_matches('/').to_owned(),
             options,
         })
@@ -119,6 +121,12 @@ impl StoreSettings {
     /// Retries each request for a minute, for a caller that cannot repeat its work later.
     pub fn with_long_retries(mut self) -> StoreSettings {
         self.has_long_retries = true;
+        self
+    }
+
+    /// Fails a conditional write that the store rejects as not implemented. By default it is repeated without the condition.
+    pub fn with_required_conditions(mut self) -> StoreSettings {
+        self.requires_conditions = true;
         self
     }
 

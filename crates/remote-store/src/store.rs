@@ -273,7 +273,7 @@ impl Store {
             return self.write(name, payload, PutMode::Overwrite).await;
         }
         let refused = match self.write(name, payload.clone(), mode.clone()).await {
-            Err(error) if error.is_not_implemented() => {
+            Err(error) if error.is_not_implemented() && !self.settings.requires_conditions => {
                 let version = self.write(name, payload, PutMode::Overwrite).await?;
                 if !is_rejected.swap(true, Ordering::Relaxed) {
                     tracing::warn!("{} rejects {header}: writing without it until the next restart", self.url());
@@ -384,7 +384,7 @@ impl From<ObjectMeta> for Listed {
     }
 }
 
-fn variable(name: &str) -> Option<String> {
+pub(crate) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
