@@ -202,6 +202,11 @@ impl NodeConfig {
         Some((self.values.optional("agent.config")?, self.values.optional("agent.name")))
     }
 
+    /// The configuration file of the Iceberg tables that this process writes, if any.
+    pub fn tables(&self) -> Option<&str> {
+        self.values.optional("tables.config")
+    }
+
     /// Whether this is the configuration of a Kafka broker in ZooKeeper mode: it names a ZooKeeper, but no roles and no controllers.
     pub fn is_zookeeper_mode(&self) -> bool {
         let names_controllers = !self.quorum.voters.is_empty() || !self.quorum.bootstrap.is_empty();

@@ -648,6 +648,12 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
          ClusterAction permission on the cluster; controllers have to be among them.",
     ),
     key(
+        "tables.config",
+        Text,
+        None,
+        "Configuration file with which this process writes topics to Iceberg tables (docs/operating/tables.md).",
+    ),
+    key(
         "telemetry.max.bytes",
         ConfigKind::int_from(1),
         Some("1048576"),
