@@ -1,19 +1,11 @@
 //! Takes passwords out of the command line that `ps` shows to all users of the machine.
 
-use std::fs::{self, OpenOptions};
-use std::io;
-use std::os::unix::fs::FileExt;
-
-/// The place of `arg_start` among the fields of `/proc/PID/stat` behind the name of the program (proc_pid_stat(5)).
-const ARG_START: usize = 45;
-
 /// Overwrites them where the kernel has put the arguments, so `std::env::args` has stars from then on, too.
 pub(crate) fn hide_secrets() {
-    // Without `/proc` nobody can list them either.
-    let Ok(listed) = fs::read("/proc/self/cmdline") else { return };
+    let listed = system::read();
     let masked = masked(&listed);
     if masked != listed
-        && let Err(error) = overwrite(&masked)
+        && let Err(error) = system::overwrite(&masked)
     {
         eprintln!("dohle: other users of this machine can read the password on the command line ({error}); put it into a file");
     }
@@ -39,16 +31,58 @@ fn masked(listed: &[u8]) -> Vec<u8> {
     masked
 }
 
-fn overwrite(arguments: &[u8]) -> io::Result<()> {
-    let status = fs::read_to_string("/proc/self/stat")?;
-    let fields = status.rsplit_once(')').map_or("", |(_, fields)| fields);
-    let mut addresses = fields.split_whitespace().skip(ARG_START).map(str::parse::<u64>);
-    match (addresses.next(), addresses.next()) {
-        (Some(Ok(start)), Some(Ok(end))) if end.checked_sub(start) == Some(arguments.len() as u64) => OpenOptions::new()
-            .write(true)
-            .open("/proc/self/mem")?
-            .write_all_at(arguments, start),
-        _ => Err(io::Error::other("the system does not report where the arguments are")),
+#[cfg(target_os = "linux")]
+mod system {
+    use std::fs::{self, OpenOptions};
+    use std::io;
+    use std::os::unix::fs::FileExt;
+
+    /// The place of `arg_start` among the fields of `/proc/PID/stat` behind the name of the program (proc_pid_stat(5)).
+    const ARG_START: usize = 45;
+
+    /// Without `/proc` nobody else can list them either.
+    pub(super) fn read() -> Vec<u8> {
+        fs::read("/proc/self/cmdline").unwrap_or_default()
+    }
+
+    pub(super) fn overwrite(arguments: &[u8]) -> io::Result<()> {
+        let status = fs::read_to_string("/proc/self/stat")?;
+        let fields = status.rsplit_once(')').map_or("", |(_, fields)| fields);
+        let mut addresses = fields.split_whitespace().skip(ARG_START).map(str::parse::<u64>);
+        match (addresses.next(), addresses.next()) {
+            (Some(Ok(start)), Some(Ok(end))) if end.checked_sub(start) == Some(arguments.len() as u64) => OpenOptions::new()
+                .write(true)
+                .open("/proc/self/mem")?
+                .write_all_at(arguments, start),
+            _ => Err(io::Error::other("the system does not report where the arguments are")),
+        }
+    }
+}
+
+#[cfg(target_os = "macos")]
+mod system {
+    use std::ffi::{CStr, c_char};
+    use std::io;
+    use std::os::unix::ffi::OsStringExt;
+
+    pub(super) fn read() -> Vec<u8> {
+        Vec::from_iter(std::env::args_os().map(OsStringExt::into_vec)).join(&0)
+    }
+
+    #[expect(unsafe_code, reason = "the standard library only copies the arguments")]
+    pub(super) fn overwrite(arguments: &[u8]) -> io::Result<()> {
+        unsafe extern "C" {
+            /// From `<crt_externs.h>`.
+            fn _NSGetArgv() -> *mut *mut *mut c_char;
+        }
+        for (index, argument) in arguments.split(|byte| *byte == 0).take(std::env::args_os().len()).enumerate() {
+            // SAFETY: the index is below `argc`, the write stays within that string, and no other thread runs yet.
+            unsafe {
+                let listed = *(*_NSGetArgv()).add(index);
+                listed.copy_from(argument.as_ptr().cast(), argument.len().min(CStr::from_ptr(listed).count_bytes()));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -16,11 +16,14 @@ pub fn hang_up_when_parent_exits(parent: i32) -> io::Result<bool> {
 /// Raises the soft limit of open files to the hard limit, as a JVM does. A failure is logged.
 pub fn raise_open_files_limit() {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        maximum: limit.maximum,
-    };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+    let raise_to = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
+    // macOS starts at 256, and may refuse its own hard limit. Its setrlimit(2) advises OPEN_MAX.
+    const OPEN_MAX: u64 = 10_240;
+    let raised = raise_to(limit.maximum).or_else(|error| match limit.current {
+        Some(current) if current < OPEN_MAX => raise_to(Some(OPEN_MAX)),
+        _ => Err(error),
+    });
+    if let Err(error) = raised {
         tracing::warn!(limit = limit.current, %error, "cannot raise the limit of open files");
     }
 }

@@ -57,7 +57,7 @@ impl Signals {
     pub fn listen(hangup: Hangup) -> io::Result<Signals> {
         let handler = match hangup {
             Hangup::Unchanged => None,
-            Hangup::ReceiveUnlessIgnored if ignores_hangup(&std::fs::read_to_string("/proc/self/status").unwrap_or_default()) => None,
+            Hangup::ReceiveUnlessIgnored if is_ignored(libc::SIGHUP) => None,
             _ => Some(signal(SignalKind::hangup())?),
         };
         Ok(Signals {
@@ -100,11 +100,15 @@ impl Signals {
     }
 }
 
-/// `status` is the content of `/proc/self/status`. SIGHUP is the lowest bit of the mask of ignored signals.
-fn ignores_hangup(status: &str) -> bool {
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    ignored.is_some_and(|mask| mask & 1 == 1)
+#[expect(unsafe_code, reason = "rustix has no sigaction")]
+fn is_ignored(signal: libc::c_int) -> bool {
+    let mut action = std::mem::MaybeUninit::<libc::sigaction>::zeroed();
+    // SAFETY: without a new action, the call only writes the current one. Zeros are a valid `sigaction`, should it fail.
+    let action = unsafe {
+        libc::sigaction(signal, std::ptr::null(), action.as_mut_ptr());
+        action.assume_init()
+    };
+    action.sa_sigaction == libc::SIG_IGN
 }
 
 #[cfg(test)]
@@ -114,10 +118,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nohup_is_detected() {
-        assert!(ignores_hangup("SigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\n"));
-        assert!(!ignores_hangup("SigBlk:\t0000000000000001\nSigIgn:\t0000000000001000\n"));
-        assert!(!ignores_hangup(""));
+    fn an_ignored_signal_is_detected() {
+        // Rust's runtime ignores SIGPIPE.
+        assert!(is_ignored(libc::SIGPIPE));
+        assert!(!is_ignored(libc::SIGUSR2));
     }
 
     /// A single test, because signals reach the whole process.

@@ -43,7 +43,11 @@ impl Address {
             let address = tokio::net::lookup_host((self.host.as_str(), self.port)).await?.next();
             let address = address.ok_or_else(|| io::Error::other("the name has no address"))?;
             let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
-            socket.set_recv_buffer_size(DATAGRAMS_BYTES_BUFFERED)?;
+            // Linux caps a size that is too large. macOS may refuse it.
+            let mut bytes = DATAGRAMS_BYTES_BUFFERED;
+            while bytes > socket.recv_buffer_size()? && socket.set_recv_buffer_size(bytes).is_err() {
+                bytes /= 2;
+            }
             socket.set_nonblocking(true)?;
             socket.bind(&address.into())?;
             UdpSocket::from_std(socket.into())

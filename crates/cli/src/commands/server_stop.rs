@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::Instant;
 
+use anyhow::Context;
 use clap::Parser;
-use rustix::process::{Pid, Signal};
+use rustix::process::{FlockType, Pid, Signal, fcntl_getlk};
 
 use crate::arguments::run_tool;
 use crate::limits::STOP_WAIT;
@@ -30,23 +30,40 @@ pub(crate) enum Kind {
     Keeper,
 }
 
+impl Kind {
+    fn lock_file(self, data_dir: &Path) -> PathBuf {
+        match self {
+            Kind::Node => data_dir.join(".lock"),
+            // It has a directory of its own there.
+            Kind::Keeper => data_dir.join("keeper/.lock"),
+        }
+    }
+
+    fn is_started_by<'a>(self, mut command: impl Iterator<Item = &'a str>) -> bool {
+        let [program, first, second] = [(); 3].map(|()| command.next().unwrap_or_default());
+        let (script, starts) = match self {
+            Kind::Node => ("kafka-server-start", matches!(first, "start" | "server-start")),
+            Kind::Keeper => ("zookeeper-server-start", (first, second) == ("zookeeper", "start")),
+        };
+        file_name(program).starts_with(script) || (file_name(program) == "dohle" && starts)
+    }
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, |args: &StopArgs| stop(Kind::Node, args.data_dir.as_deref()))
 }
 
 /// All of this kind, or only the one that uses this data directory.
 pub(crate) fn stop(kind: Kind, data_dir: Option<&Path>) -> anyhow::Result<ExitCode> {
-    anyhow::ensure!(
-        cfg!(target_os = "linux"),
-        "Only on Linux can servers be found: send SIGTERM to the process instead"
-    );
-    let data_dir = data_dir.map(fs::canonicalize).transpose()?;
-    // A descriptor means the same process for ever, a number may be given to another.
-    let servers: Vec<(Pid, ProcessHandle)> = processes()
-        .filter_map(|process| Some((pid_of(&process)?, ProcessHandle::open(pid_of(&process)?).ok()?, process)))
-        .filter(|(_, _, process)| is_server(kind, process) && data_dir.as_deref().is_none_or(|dir| holds_lock(kind, process, dir)))
-        .map(|(pid, descriptor, _)| (pid, descriptor))
-        .collect();
+    let lock = data_dir.map(fs::canonicalize).transpose()?.map(|dir| kind.lock_file(&dir));
+    let servers = match cfg!(target_os = "linux") {
+        true => find_in_proc(kind, lock.as_deref()),
+        false => find_with_ps(kind, lock.as_deref())?,
+    };
     if servers.is_empty() {
         println!("No server to stop");
         return Ok(ExitCode::FAILURE);
@@ -67,6 +84,39 @@ pub(crate) fn stop(kind: Kind, data_dir: Option<&Path>) -> anyhow::Result<ExitCo
     Ok(ExitCode::SUCCESS)
 }
 
+fn find_in_proc(kind: Kind, lock: Option<&Path>) -> Vec<(Pid, ProcessHandle)> {
+    // A descriptor means the same process for ever, a number may be given to another.
+    processes()
+        .filter_map(|process| Some((pid_of(&process)?, ProcessHandle::open(pid_of(&process)?).ok()?, process)))
+        .filter(|(_, _, process)| is_server(kind, process) && lock.is_none_or(|lock| has_open(process, lock)))
+        .map(|(pid, descriptor, _)| (pid, descriptor))
+        .collect()
+}
+
+/// For systems without `/proc`.
+fn find_with_ps(kind: Kind, lock: Option<&Path>) -> anyhow::Result<Vec<(Pid, ProcessHandle)>> {
+    let user = rustix::process::getuid().as_raw().to_string();
+    let options = ["-ww", "-U", &user, "-o", "pid=", "-o", "ucomm=", "-o", "args="];
+    let listed = Command::new("ps").args(options).output().context("Cannot run ps")?;
+    anyhow::ensure!(listed.status.success(), "ps failed: {}", String::from_utf8_lossy(&listed.stderr));
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    let servers = listed.lines().filter_map(|line| server_in_line(kind, line));
+    let selected = servers.filter(|pid| lock.is_none_or(|lock| lock_owner(lock) == Some(*pid)));
+    Ok(selected.filter_map(|pid| Some((pid, ProcessHandle::open(pid).ok()?))).collect())
+}
+
+/// A line has the process id, the start of the program's name, and the command. The name shows where a path with spaces ends.
+fn server_in_line(kind: Kind, line: &str) -> Option<Pid> {
+    let mut words = line.split_whitespace();
+    let (pid, name) = (Pid::from_raw(words.next()?.parse().ok()?)?, words.next()?);
+    let program = words.clone().position(|word| file_name(word).starts_with(name));
+    kind.is_started_by(words.skip(program.unwrap_or(0))).then_some(pid)
+}
+
+fn lock_owner(lock: &Path) -> Option<Pid> {
+    fcntl_getlk(fs::File::open(lock).ok()?, &FlockType::WriteLock.into()).ok()??.pid
+}
+
 /// The directories of `/proc` that belong to processes.
 fn processes() -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
@@ -82,29 +132,12 @@ fn is_server(kind: Kind, process: &Path) -> bool {
     let Ok(command) = fs::read(process.join("cmdline")) else {
         return false;
     };
-    let mut arguments = command
-        .split(|&byte| byte == 0)
-        .map(|argument| PathBuf::from(OsString::from_vec(argument.to_vec())));
-    let program = arguments.next().unwrap_or_default();
-    let name = program.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let words = [arguments.next(), arguments.next()].map(Option::unwrap_or_default);
-    let [first, second] = words.each_ref().map(|word| word.to_str().unwrap_or_default());
-    let (script, starts) = match kind {
-        Kind::Node => ("kafka-server-start", matches!(first, "start" | "server-start")),
-        Kind::Keeper => ("zookeeper-server-start", (first, second) == ("zookeeper", "start")),
-    };
     // Of another user, or of none any more (a zombie), its files cannot be read.
     let is_ours = fs::read_link(process.join("exe")).is_ok();
-    is_ours && (name.starts_with(script) || (name == "dohle" && starts))
+    is_ours && kind.is_started_by(String::from_utf8_lossy(&command).split('\0'))
 }
 
-/// Whether the process has the lock file of the data directory open.
-fn holds_lock(kind: Kind, process: &Path, data_dir: &Path) -> bool {
-    let lock = match kind {
-        Kind::Node => data_dir.join(".lock"),
-        // It has a directory of its own there.
-        Kind::Keeper => data_dir.join("keeper/.lock"),
-    };
+fn has_open(process: &Path, lock: &Path) -> bool {
     let open = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
     open.filter_map(|entry| fs::read_link(entry.path()).ok())
         .any(|target| target == lock)
@@ -115,7 +148,33 @@ mod tests {
     use super::*;
 
     #[test]
+    fn ps_shows_servers_but_not_their_wrappers_or_tools() {
+        for (line, is_node) in [
+            (" 7 dohle  /Users/a b/bin/dohle start --listen :1", true),
+            (" 7 kafka-server-sta bin/kafka-server-start x", true),
+            (" 7 sudo   sudo dohle start", false),
+            (" 7 dohle  dohle test-cluster -- dohle start", false),
+            (" 7 dohle  dohle zookeeper start", false),
+        ] {
+            assert_eq!(server_in_line(Kind::Node, line).is_some(), is_node, "{line}");
+        }
+    }
+
+    #[test]
+    fn ps_finds_a_server_and_spares_it_if_the_lock_is_not_its_own() {
+        use std::os::unix::process::CommandExt;
+        let mut server = Command::new("sleep").arg0("zookeeper-server-start").arg("600").spawn().unwrap();
+        let lock = tempfile::NamedTempFile::new().unwrap();
+        let found = [None, Some(lock.path())].map(|lock| find_with_ps(Kind::Keeper, lock));
+        server.kill().unwrap();
+        server.wait().unwrap();
+        let has_server = found.map(|found| found.unwrap().iter().any(|(pid, _)| *pid == Pid::from_child(&server)));
+        assert_eq!(has_server, [true, false]);
+    }
+
+    #[test]
     fn a_process_is_recognised_by_the_lock_it_holds_and_this_test_is_no_server() {
+        let holds_lock = |kind: Kind, process: &Path, dir: &Path| has_open(process, &kind.lock_file(dir));
         let dir = tempfile::tempdir().unwrap();
         let path = fs::canonicalize(dir.path()).unwrap();
         let me = PathBuf::from(format!("/proc/{}", std::process::id()));
