@@ -5,7 +5,7 @@
 mod bench;
 mod build;
 mod check;
-mod cross_check;
+mod cross;
 mod fix;
 mod fuzz;
 mod instructions;
@@ -45,8 +45,10 @@ usage: cargo xtask NAME
   record [WORD...]  record the responses of Kafka and ZooKeeper for the differential tests, or for those with WORD in their names
   package [--profile NAME | --binary FILE] [--out DIR]
                     a static binary, a Debian package, an archive and a container file, in target/packages
+  cross-build [--profile NAME]
+                    the static binary for Linux on aarch64; installs Debian's cross compiler
   cross-check [TARGET...]
-                    cargo check for macOS and Linux on aarch64; installs the targets with rustup
+                    cargo check for macOS, or for these targets
   fuzz [--seconds N]    run every fuzz target for N seconds (default 60)
   bench             measure speed and memory for 75 minutes, and rewrite docs/reference/benchmarks.md and the README's figures
   bench --section NAME
@@ -98,7 +100,12 @@ fn run(name: &str, rest: &[String]) -> Result<bool> {
         "long-step" => long::run_step(rest)?,
         "record" => oracles::record(rest)?,
         "package" => package::run(rest)?,
-        "cross-check" => cross_check::run(rest)?,
+        "cross-build" => match rest {
+            [] => cross::build("release")?,
+            [flag, profile] if flag == "--profile" => cross::build(profile)?,
+            _ => return Ok(false),
+        },
+        "cross-check" => cross::check(rest)?,
         "fuzz" => fuzz::run(option(rest, "--seconds").unwrap_or("60").parse()?)?,
         "bench" => bench::run(rest)?,
         "simulate" => simulate::build().and_then(|()| simulate::run(rest))?,

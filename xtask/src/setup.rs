@@ -90,17 +90,7 @@ impl CargoTool {
         let CargoTool { name, version } = self;
         let prefix = self.prefix()?.display().to_string();
         if on_path("micromamba") {
-            let create = [
-                "create",
-                "-y",
-                "-q",
-                "-p",
-                &prefix,
-                "-c",
-                "conda-forge",
-                &format!("{name}={version}"),
-            ];
-            match run_command(command("micromamba", &create)) {
+            match conda_package(&prefix, name, version) {
                 Ok(()) => return Ok(()),
                 Err(error) => eprintln!("{error:#}; compiling {name} instead"),
             }
@@ -108,6 +98,15 @@ impl CargoTool {
         let package = format!("{name}@{version}");
         run_command(cargo(&["install", "--quiet", "--locked", "--debug", "--root", &prefix, &package]))
     }
+}
+
+/// Installs a package of conda-forge into the new directory `prefix`.
+pub(crate) fn conda_package(prefix: &str, name: &str, version: &str) -> Result<()> {
+    let package = format!("{name}={version}");
+    run_command(command(
+        "micromamba",
+        &["create", "-y", "-q", "-p", prefix, "-c", "conda-forge", &package],
+    ))
 }
 
 /// The interpreter in which the Python clients are installed.
@@ -142,11 +141,21 @@ pub(crate) fn debian_packages() -> Result<()> {
     if !has_postgres_server() {
         missing.push("postgresql");
     }
+    apt_install(&missing)
+}
+
+/// Debian packages that only one command needs.
+pub(crate) fn install_missing(packages: &[&str]) -> Result<()> {
+    let is_installed = |name| output(command("dpkg", &["--status", name])).is_ok_and(|status| status.contains("ok installed"));
+    apt_install(&Vec::from_iter(packages.iter().copied().filter(|name| !is_installed(name))))
+}
+
+fn apt_install(missing: &[&str]) -> Result<()> {
     if missing.is_empty() {
         return Ok(());
     }
     eprintln!(
-        "The tests need these Debian packages, which apt-get will now install as root: {}",
+        "This command needs these Debian packages, which apt-get will now install as root: {}",
         missing.join(" ")
     );
     let as_root: &[&str] = if output(command("id", &["-u"]))?.trim() == "0" {
@@ -166,7 +175,7 @@ pub(crate) fn debian_packages() -> Result<()> {
         run_command(apt)
     };
     apt(&["update"])?;
-    apt(&[&["install", "-y", "--no-install-recommends"], missing.as_slice()].concat())
+    apt(&[&["install", "-y", "--no-install-recommends"], missing].concat())
 }
 
 /// For Debezium. Debian keeps the server's programs off the PATH, in a folder for each version.
@@ -175,7 +184,7 @@ fn has_postgres_server() -> bool {
         .is_ok_and(|versions| versions.flatten().any(|version| version.path().join("bin/initdb").is_file()))
 }
 
-fn on_path(program: &str) -> bool {
+pub(crate) fn on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
         .chain(["/usr/sbin".into(), "/sbin".into()])

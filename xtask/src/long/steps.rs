@@ -5,7 +5,7 @@ use crate::build::{self, ci_binary, release_binary};
 use crate::process::{self, cargo, command, output};
 use crate::pytest::Pytest;
 use crate::schedule::{Job, Pool, workers};
-use crate::{fuzz, instructions, oracles, package, released, setup, simulate};
+use crate::{cross, fuzz, instructions, oracles, package, released, setup, simulate};
 use anyhow::Result;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -24,6 +24,9 @@ const CRASH_DEPTH: &str = "3";
 const ONE_LONG_SEED: &[&str] = &["--fault-seconds", "7200", "--minutes", "0", "--reduce", "0"];
 /// Of each property test. A common `PROPTEST_CASES` would override the few cases of the expensive ones, which then take hours.
 const PROPERTY_SEEDS: u64 = 3;
+/// Optimises the data path, in a third of the time of a release build.
+const ARM_PROFILE: &str = "quick";
+const ARM_TESTS: &str = "tests/packages/test_arm.py";
 /// Of each fuzz target.
 const FUZZ_SECONDS: u32 = 30;
 /// Of each run of pytest or nextest.
@@ -41,6 +44,7 @@ const RELEASE: &str = "build/release";
 const PACKAGES: &str = "build/packages";
 const SIMULATOR: &str = "build/simulator";
 const INSTRUCTIONS: &str = "build/instructions";
+const ARM: &str = "build/arm";
 const FUZZERS: &str = "build/fuzzers";
 
 /// Steps of different kinds run side by side. Real servers wait much but have deadlines, so the others get the time that they leave.
@@ -146,6 +150,10 @@ fn builds() -> Vec<Step> {
             build::release()?;
             process::run(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))
         }),
+        step(Kind::Build, ARM, &[], || {
+            setup::install_missing(&["qemu-user-static"])?;
+            cross::build(ARM_PROFILE)
+        }),
         step(Kind::Build, FUZZERS, &[], fuzz::build),
         step(Kind::Build, SIMULATOR, &[], simulate::build),
         step(Kind::Build, INSTRUCTIONS, &[], instructions::build),
@@ -174,6 +182,7 @@ fn computations() -> Result<Vec<Step>> {
         step(kind, "instructions", &[INSTRUCTIONS], instructions::run)
             .program("dohle-instructions")
             .files(&["xtask/src/instructions.rs"]),
+        step(kind, "macos", &[], || cross::check(&[])).program("dohle"),
         step(kind, "load-lints", &[], lint_load_generator).rust_tests("dohle-load"),
         step(kind, "crash-points", &[TESTS], enumerate_crash_points).rust_tests("dohle-storage"),
         step(kind, "simulation/hours", &[SIMULATOR], || simulate::run(ONE_LONG_SEED)).of_simulator(),
@@ -208,6 +217,12 @@ fn with_servers() -> Result<Vec<Step>> {
         step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings).with_oracles(),
         step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds).with_oracles(),
         step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()).python_tests(&MANY_KILLS[..1]),
+        step(kind, "arm", &[RELEASE, ARM], || {
+            on_release(&[ARM_TESTS])
+                .env("DOHLE_ARM_BINARY", cross::arm_binary(ARM_PROFILE))
+                .run()
+        })
+        .python_tests(&[ARM_TESTS]),
         step(kind, "cargo-test", &[PLAIN_TESTS], plain_cargo_test)
             .rust_tests("dohle")
             .files(&["bin/", "config/", "dashboards/"]),
@@ -233,7 +248,7 @@ fn with_servers() -> Result<Vec<Step>> {
         let folder = format!("tests/{suite}/");
         let files = Vec::from_iter(marked.lines().filter(|path| path.starts_with(&folder)));
         let name = format!("marked/{suite}");
-        let run = move || on_release(&[&folder, "-m", "long", "-v"]).run();
+        let run = move || on_release(&[&folder, "-m", "long", "-v", "--ignore", ARM_TESTS]).run();
         let of_suite = match suite {
             "packages" => step(kind, name, &[RELEASE, PACKAGES], run).files(&["xtask/src/package"]),
             "cluster" => step(kind, name, &[RELEASE], run).program("dohle-load"),
