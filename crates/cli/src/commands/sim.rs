@@ -8,7 +8,7 @@ use crate::output::print_and_exit;
 
 const PROGRAM: &str = "dohle-sim";
 
-/// What a seed without a world is of.
+/// The world that runs if the arguments name none.
 const WORLD: &str = "cluster";
 
 const HELP: &str = "\
@@ -16,7 +16,8 @@ Replays a simulated run: the same seed gives the same run.
 
 Usage: dohle sim [WORLD] --seed SEED [--trace]
 
-WORLD is cluster (the default), groups or quorum; dohle sim WORLD --help lists its options.
+WORLD is cluster (the default), groups, consumer-groups, transactions, share, keeper, tier, quorum or reconfig.
+dohle sim WORLD --help lists its options.
 ";
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
