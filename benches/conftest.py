@@ -26,6 +26,7 @@ import provenance
 import publish
 import render
 import results
+import summary
 from page import Alone, Page
 
 PAGE = pytest.StashKey[Page]()
@@ -129,7 +130,7 @@ def run(item: pytest.Item, following: pytest.Item | None, page: Page) -> Page:
     begin = time.monotonic()
     before = {counter: getattr(Disturbances, counter) for counter in results.COUNTERS}
     result = attempt(item, following)
-    measured = {row.key for _, row in render.headline_rows(result)}
+    measured = {comparison.row.key for comparison in summary.comparisons(result)}
     lacks_headline = any(headline.test == name and headline.key not in measured for headline in plan.HEADLINES)
     is_repeated = option.for_page and lacks_headline and result.facts["outcome"] == "failed"
     if is_repeated:

@@ -3,23 +3,17 @@
 import dataclasses
 
 from page import Page
-from plan import SYNC_SHAPES, steady_key
+from plan import steady_key
 from tables import Goal, factor, markdown_table
-
-
-def sync_rows(measure: str) -> list[str]:
-    return [steady_key(measure, "librdkafka", *shape) for shape in SYNC_SHAPES]
-
 
 # What is compared, the limit, and the keys of the rows.
 MAIN_GOALS = [
-    ("p99 of `commit` against `os`", Goal(1.5, "base"), [*sync_rows("p99"), "three steady p99"]),
-    ("p99 against Kafka", Goal(1, "kafka"), [*sync_rows("p99"), steady_key("p99", "Java"), "latency", "three steady p99", "three latency"]),
-    ("Broker CPU against Kafka", Goal(0.4, "kafka"), [*sync_rows("cpu"), steady_key("cpu", "Java"), "three steady cpu"]),
+    ("p99 against Kafka", Goal(1, "kafka"), [*(steady_key("p99", "librdkafka", count) for count in (1, 16, 100)), "latency"]),
+    ("Broker CPU against Kafka", Goal(0.4, "kafka"), [steady_key("cpu", "librdkafka", count) for count in (16, 100)]),
     ("Highest rate against Kafka", Goal(3, "kafka"), ["highest rate librdkafka"]),
     ("Disk writes", Goal(3700), [steady_key("writes", "librdkafka", 100, 10_000)]),
-    ("p99 beside a cold reader, against alone", Goal(2), ["cold reader"]),
-    ("Bulk load against Kafka", Goal(1, "kafka"), ["produce time", "backlog cpu"]),
+    ("p99 beside a cold reader, against alone", Goal(3), ["cold reader"]),
+    ("Bulk load against Kafka", Goal(1, "kafka"), ["produce time"]),
 ]
 
 

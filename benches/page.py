@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from plan import SECTIONS
+from plan import DETAILS, SECTIONS
 from tables import Goal, Row, Table
 
 
@@ -32,13 +32,18 @@ class Page:
             "Latency against the offered rate",
             "![End-to-end p99 against the offered rate](benchmarks-rates.svg)\n\nThe steady load on 100 partitions. Dohle syncs every "
             "record and Kafka none. The rate rises until two steps in a row miss 20 ms. A record that is still missing 3 s after its "
-            "step counts as arriving then.",
+            "step counts as arriving then. The clients share the cores with the broker, so the highest rate is that of the whole machine.",
         )
         self.durable = Table(
             "Dohle syncs, Kafka does not",
             "One node each. Dohle has `flush.policy=commit`, its default for one replica, and syncs every record before it acknowledges "
             "it. Kafka has its defaults, and acknowledges what is in the page cache. Under `commit` Dohle writes large appends with "
             "`O_DIRECT`, so the first read of a backlog comes from disk, where Kafka's comes from the page cache.",
+        )
+        self.cold = Table(
+            "Beside a cold reader",
+            "A producer writes to one node while a consumer reads old records at full speed. Those are not in the page cache, so both "
+            "use the disk. Dohle waits for a sync before each acknowledgement, and Kafka does not.",
         )
         self.beside = Table("Neither syncs", "One node each. Dohle has `flush.policy=os`, which is Kafka's behaviour.")
         self.synced = Table(
@@ -48,14 +53,19 @@ class Page:
         self.three = Table(
             "Three nodes",
             "Three processes on one machine, each a broker and a controller, with three replicas, `min.insync.replicas=2` and `acks=all`. "
-            "Kafka does not sync. Dohle does where a row says so, and where a node fails or stops. CPU and memory are sums over the three. "
+            "Kafka does not sync. Dohle does, unless a row says otherwise. Memory is the sum over the three. "
             "Failover times are those that a librdkafka producer with short back-offs sees, in the partition that waits longest. A leader "
-            "that hangs is replaced after `broker.session.timeout.ms`, whose default is 9 s, and was 3 s before Dohle 0.4.0.",
+            "that hangs is replaced after `broker.session.timeout.ms`, whose default is 9 s.",
+            {"CPU": "CPU is a sum too.", "50 MB/s": "At 50 MB/s, in transactions and in reassignments, neither syncs."},
         )
         self.many = Table(
             "Start, memory and partitions",
             "One node unless a row says otherwise. Memory is the resident size of the process. It includes the mapped pages of the "
-            "program, whose number varies with the state of the page cache. Anonymous memory leaves them out.",
+            "program, whose number varies with the state of the page cache.",
+            {
+                "anonymous": "Anonymous memory leaves them out.",
+                "per idle partition": "Memory per partition is the growth of a new node when it creates the topic, divided by the partitions.",
+            },
         )
         self.overload = Table(
             "Overload",
@@ -66,20 +76,21 @@ class Page:
         self.security = Table("Security and quotas", "One node each, and neither syncs.")
         self.groups = Table(
             "Consumer groups (KIP-848) and share groups",
-            "Both brokers have their default heartbeat intervals: 5 s, but 500 ms before Dohle 0.4.0, which made rebalances faster. "
+            "Both brokers have their default heartbeat intervals: 5 s. "
             "Times are those of librdkafka, from the creation of the client. Where "
             "records are counted, 8 members accept records of 100 bytes from 4 partitions, with `share.acquire.mode=record_limit`. For "
             "Kafka's sake `fetch.max.bytes` just holds one poll, and `share.partition.max.record.locks` is 4,000.",
         )
         self.balancer = Table(
             "The balancer",
-            "Four nodes share one disk, and the moved replicas are not in the page cache. The producer writes 100 records/s to all four. "
-            "In the planned cluster, a tenth of the brokers is new, and one in a hundred each is lost or draining.",
+            "Four nodes share one disk, and the moved replicas are not in the page cache. The producer writes 100 records/s to all four.",
+            {"plan for": "In the planned cluster, a tenth of the brokers is new, and one in a hundred each is lost or draining."},
         )
         self.mirror = Table(
             "Mirrors",
             "The source is a Dohle node, whose CPU does not count. Kafka stands for MirrorMaker 2 and its destination broker. Neither "
-            "destination syncs. The distant link is a proxy that keeps at most 4 MiB of each connection in flight, as Linux does.",
+            "destination syncs.",
+            {"round trip": "The distant link is a proxy that keeps at most 4 MiB of each connection in flight, as Linux does."},
         )
         self.keeper = Table(
             "Keeper and Apache ZooKeeper",
@@ -87,11 +98,14 @@ class Page:
             "requests are counted. These come from 8 sessions with 64 in flight each.",
         )
         self.agent = Table(
-            "The agent, Apache Flume and rsyslog",
-            "Events have 100 bytes. CPU and memory are those of the collector, after a warm-up. Flume has a heap of 512 MiB. Into HBase, "
-            "the agent and Flume run the same configuration, and send batches of 1,000 over HBase's RPC to one region on the same "
-            "machine. Into a topic, events go with `acks=all` to a node that syncs them: the agent has a `log` channel, Flume a memory or "
-            "file channel and its Kafka sink, and rsyslog uses omkafka.",
+            "The agent and Apache Flume",
+            "Events have 100 bytes. The figures are those of the collector, after a warm-up. Flume has a heap of 512 MiB.",
+            {
+                "into HBase": "Into HBase, the agent and Flume run the same configuration, and send batches of 1,000 over HBase's RPC to "
+                "one region on the same machine.",
+                "into a topic": "Into a topic, events go with `acks=all` to a node that syncs them: the agent has a `log` channel, Flume a "
+                "memory or file channel and its Kafka sink, and rsyslog uses omkafka.",
+            },
         )
         self.alone = Table("Other measurements", "These are not compared with another product.")
         self.floor = Table("Write designs of the floor", "Each way of writing that the floor has, beside Dohle with `flush.policy=commit`.")
@@ -99,6 +113,13 @@ class Page:
     @property
     def tables(self) -> dict[str, Table]:
         return {name: table for name, table in vars(self).items() if isinstance(table, Table)}
+
+    @property
+    def shown_tables(self) -> list[Table]:
+        """The tables that have rows for users. Only the manual's page leaves out the details."""
+        details = DETAILS if self.facts["is_for_page"] else {}
+        tables = [table.without(details.get(name, ())) for name, table in self.tables.items() if table is not self.floor]
+        return [table for table in tables if table.rows]
 
     @property
     def columns(self) -> set[str]:

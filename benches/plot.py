@@ -9,7 +9,7 @@ from tables import COLUMNS, factor
 
 TOP, BAR, GAP, LABELS, WIDTH, MARGIN = 58, 18, 10, 390, 400, 60
 # Longer bars are cut off; their number says how long they are.
-RATIO_MAX = 2.0
+RATIO_MAX = 10.0
 BETTER, WORSE = "#2b7a78", "#c0562f"
 
 

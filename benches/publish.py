@@ -13,6 +13,7 @@ from typing import Any
 from page import Page
 from plan import HEADLINE_ROUNDS, HEADLINES, METHOD, SECTIONS
 from render import page_files, readme_figures
+from summary import comparisons
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 FOLDER = "docs/reference"
@@ -70,6 +71,10 @@ def objections(page: Page) -> list[str]:
         row = page.find(headline.key)
         if not row or row.ratio("kafka") is None or any(len(row.values[name]) < HEADLINE_ROUNDS for name in ("dohle", "kafka")):
             found.append(f"it lacks {HEADLINE_ROUNDS} rounds of `{headline.label}`")
+    unfair = [f"`{each.headline.label}` is unfair: {each.objection}" for each in comparisons(page) if each.objection]
+    # A few unfair rows only leave the summary. Without most of its rows it would mislead.
+    if 2 * len(unfair) > len(HEADLINES):
+        found += unfair
     return found
 
 

@@ -8,18 +8,20 @@ from typing import Any
 
 from goals import verdict_table, verdicts
 from page import Page
-from plan import HEADLINES, SECTIONS, Headline
+from plan import MINUTES, SECTIONS
 from plot import latency_by_rate, shares_of_kafka
-from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, STEAL_SHARE_MAX, Row, Table, factor, markdown_table, median, number
+from summary import fair_comparisons, footnotes
+from tables import BUSY_SHARE_MAX, COMPILER_SHARE_MAX, STEAL_SHARE_MAX, Row, Table, markdown_table, median
 
 Facts = dict[str, Any]
 LINE_MAX = 150
 
 CONDITIONS = (
-    "Records have 1 KiB. Dohle syncs every record to disk before it acknowledges it (`flush.policy=commit`). Kafka has its defaults, "
-    "and syncs none. In the like-for-like column neither syncs. Lower is better in every row."
+    "One node of each runs with its default durability: **Dohle syncs every record to disk before it acknowledges it, and Kafka syncs "
+    'none.** "Without syncs" is the same ratio with Dohle\'s `flush.policy=os`. Lower is better, so Dohle loses where a ratio is above 1. '
+    "Records have 1 KiB, and rows that name partitions have 3,000 of them a second. "
+    f"The table has only loads under which the machine was less than {BUSY_SHARE_MAX:.0%} busy, and Kafka's JVM was warm."
 )
-LOAD = "Rows that name partitions have 3,000 keyed records/s. The others use one partition."
 
 METHOD = f"""## Method
 
@@ -27,19 +29,20 @@ METHOD = f"""## Method
   A row of one round gives only the order of magnitude. Compare within a row: the speed of a machine varies over a run.
 - The brokers and the clients share one machine and talk over loopback. Rates and latencies depend on that more than CPU time does.
 - Broker CPU is the user and system time of the broker's process, per gigabyte of record values before compression. It leaves out the
-  kernel's write-back threads, to which Kafka and `flush.policy=os` leave the writing to disk. The rows for the whole machine include them.
+  kernel's write-back threads, to which Kafka and `flush.policy=os` leave the writing to disk.
 - The clients are librdkafka and raw requests ([benches/load](../../benches/load)). Producers have `acks=all`, and batches of up to 1 MB
   unless a row says otherwise. Produce latency is measured with `linger.ms=0` and up to five requests in flight.
-- CPU at the tail is the broker's CPU with a consumer that follows a producer of 100 MB/s, less that without the consumer. A backlog is
-  0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first. Dohle's own cache
-  of 64 MiB can still hold the end of it.
-- Kafka runs with a heap of 1 GiB and the G1 collector. The Java client of the steady load has the serial collector and only the C1 compiler.
+- A backlog is 0.5 GB, read after its producer has finished. For a cold backlog the log files are evicted from the page cache first.
+  Dohle's own cache of 64 MiB can still hold the end of it.
+- Kafka runs with a heap of 1 GiB and the G1 collector.
+- The column "Baseline" is a second measurement to compare Dohle with. The section or the row says what it is.
 - Each JVM runs the workload until its JIT compiler takes under {COMPILER_SHARE_MAX:.0%} of its CPU time, or until a time limit.
-  The column JIT is that share during the measurement. Rows above it say "JVM not warm", and overstate the JVM's cost.
-  Starts, failovers, rebalances and idle memory have no warm-up of their own.
-- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. Its latencies and rates then depend on the clients too.
+  Rows that were measured above that share say "JVM not warm", and overstate the JVM's cost.
+  Starts, failovers and idle memory have no warm-up of their own.
+- A row says "short of cores" if the machine was at least {BUSY_SHARE_MAX:.0%} busy. The broker then competes with its clients,
+  which hurts the one that needs more CPU. Do not expect that ratio on a larger machine.
 - A latency says "CPU steal" if the hypervisor withheld at least {STEAL_SHARE_MAX:.0%} of the machine's time. A host with a CPU quota may pause the
-  whole machine when the emulation of its disk exceeds it, which affects only a broker that syncs.
+  whole machine when the emulation of its disk exceeds it, which mainly affects a broker that syncs.
 - Before Dohle is measured with `commit`, it takes 150 MB, so that its write buffers are in use.
 - The [floor](../../benches/floor) is a minimal broker that appends to one file without syncing, validation, indexes or groups. It shows
   how much of a cost is the kernel's.
@@ -51,7 +54,7 @@ REPEATING = f"""## Run it yourself
 
 | Command | Result |
 |---|---|
-| `cargo xtask bench` | Measures for 75 minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
+| `cargo xtask bench` | Measures for up to {MINUTES} minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
 | `cargo xtask bench --section NAME` | Measures one section, and replaces it on this page: {", ".join(f"`{name}`" for name in SECTIONS)}. |
 | `cargo xtask bench --all` | Every measurement, with more rounds. Takes hours, and writes to `target/bench`. |
 | `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name. Writes to `target/bench`. |
@@ -59,8 +62,8 @@ REPEATING = f"""## Run it yourself
 | `cargo xtask bench --quick` | One round with smaller counts; also with `--all` or `--only`. Writes to `target/bench`. |
 | `cargo xtask bench --from FILE` | Rewrites this page from the `benchmarks.json` of a finished run, without measuring. |
 
-`--all` adds quotas, ACLs, overload, large groups, many partitions, the schema registry, the REST proxy and more faults. The data goes to
-`TMPDIR`, which needs 20 GB on a disk.
+`--all` adds the Java client, higher loads, three nodes under load, transactions, groups, tiered storage, quotas, ACLs, overload, the schema
+registry, the REST proxy and more faults. The data goes to `TMPDIR`, which needs 20 GB on a disk.
 
 A run resumes: with the same binary, benchmark and machine, it measures only the tests that have not passed yet. `--restart` measures all again.
 
@@ -85,38 +88,15 @@ def paragraph(text: str) -> str:
     return textwrap.fill(text, LINE_MAX, break_long_words=False, break_on_hyphens=False) + "\n"
 
 
-def headline_rows(page: Page) -> list[tuple[Headline, Row]]:
-    """Those that were measured for both."""
-    found = [(headline, page.find(headline.key)) for headline in HEADLINES]
-    return [(headline, row) for headline, row in found if row and row.ratio("kafka") is not None]
-
-
-def like_for_like(page: Page, headline: Headline, row: Row) -> float | None:
-    """Dohle's cost as a share of Kafka's when neither syncs."""
-    if "base" in row.values:
-        return median(row.values["base"]) / median(row.values["kafka"])
-    for other in page.beside.rows:
-        if other.measure == headline.unsynced and (ratio := other.ratio("kafka")):
-            return 1 / ratio if other.more_is_better else ratio
-    return None
-
-
 def headline_table(page: Page) -> str:
-    head, rows = ["Measure", "Dohle", "Kafka", "Dohle / Kafka", "Like for like", "Caveats"], []
-    has_several_runs = len(headline_runs(page)) > 1
-    if has_several_runs:
-        head.insert(-1, "Run")
-    for headline, row in headline_rows(page):
-        values = [f"{number(median(row.values[name]))} {row.unit}" for name in ("dohle", "kafka")]
-        rows.append([headline.label, *values, factor(row.ratio("kafka")), factor(like_for_like(page, headline, row)), row.caveats()])
-        if has_several_runs:
-            rows[-1].insert(-1, label(page.run_of(row)))
-    end = None if any(cells[-1] for cells in rows) else -1
-    return markdown_table(head[:end], [cells[:end] for cells in rows]) + "\n"
+    head = ["Measure", "Dohle", "Kafka", "Dohle / Kafka", "Without syncs", "Run"]
+    rows = [[*each.cells(page), label(page.run_of(each.row))] for each in fair_comparisons(page)]
+    end = None if len({cells[-1] for cells in rows}) > 1 else -1
+    return "\n".join([markdown_table(head[:end], [cells[:end] for cells in rows]) + "\n", *map(paragraph, footnotes(page))])
 
 
 def plots(page: Page) -> dict[str, str]:
-    bars = [(headline.label + " (caveat)" * bool(row.caveats()), row.ratio("kafka") or 0) for headline, row in headline_rows(page)]
+    bars = [(each.headline.label, each.ratio) for each in fair_comparisons(page)]
     curves: dict[tuple[str, str], list[tuple[int, float]]] = {}
     for row in page.rates.rows:
         if point := re.fullmatch(r"offered (\w+) (\d+)", row.key or ""):
@@ -131,15 +111,15 @@ def runs_of(page: Page, rows: Iterable[Row]) -> list[Facts]:
 
 
 def headline_runs(page: Page) -> list[Facts]:
-    return runs_of(page, (row for _, row in headline_rows(page)))
+    return runs_of(page, (each.row for each in fair_comparisons(page)))
 
 
 def label(facts: Facts) -> str:
     return f"{facts['commit'][:8]}, {facts['date']}"
 
 
-def origin(facts: Facts) -> str:
-    return f"one run of commit {facts['commit'][:8]} beside Apache Kafka {facts['versions']['Kafka']}, on {facts['cores']} cores"
+def origin(facts: Facts, run: str = "one run") -> str:
+    return f"{run} of commit {facts['commit'][:8]} beside Apache Kafka {facts['versions']['Kafka']}, on {facts['cores']} cores"
 
 
 def build(facts: Facts) -> str:
@@ -147,16 +127,17 @@ def build(facts: Facts) -> str:
     return f"The binary is `{facts['binary']}`, {packaged if facts.get('is_packaged', True) else 'built with cargo'}."
 
 
-def conditions(page: Page, with_origin: bool = False) -> str:
+def sources(page: Page) -> str:
     runs = headline_runs(page)
-    if len(runs) > 1:
-        sources = dict.fromkeys(f"Rows of {label(facts)} are from {origin(facts)}. {build(facts)}" for facts in runs)
-        return f"The rows come from {len(runs)} runs, so compare only within a row. {' '.join(sources)} {CONDITIONS} {LOAD}"
-    return f"From {origin(runs[0])}. " * with_origin + f"{build(runs[0])} {CONDITIONS} {LOAD}"
+    # Sections that were renewed one after the other have the same description.
+    if len({(label(facts), origin(facts), build(facts)) for facts in runs}) == 1:
+        return f"The figures are from {origin(runs[0], 'one run' if len(runs) == 1 else f'{len(runs)} runs')}. {build(runs[0])}"
+    each = dict.fromkeys(f"Rows of {label(facts)} are from {origin(facts, 'a run')}. {build(facts)}" for facts in runs)
+    return f"The rows come from {len(runs)} runs, so compare only within a row. {' '.join(each)}"
 
 
 def readme_figures(page: Page) -> str:
-    return paragraph(conditions(page, with_origin=True)) + "\n" + headline_table(page)
+    return "\n".join([paragraph(CONDITIONS), headline_table(page), paragraph(sources(page))])
 
 
 def run_title(facts: Facts) -> str:
@@ -190,22 +171,24 @@ def describe_run(facts: Facts, title: str = "This run") -> str:
         paragraph(
             f"Of {counts['measured']} measurements under load, {counts['voided']} were repeated because other programs took more than "
             f"{counts['share_max']:.0%} of the machine's CPU time, and {counts['kept']} were kept although they did. "
-            "[benchmarks.json](benchmarks.json) has the value of every round."
+            "[benchmarks.json](benchmarks.json) has the value of every round, and further rows."
         ),
     ]
     remarks = {
-        "repeated": "These tests failed once, and were run again",
-        "failed": "These tests failed, so some or all of their rows are missing",
-        "left_out": "These tests were left out for lack of time",
+        "repeated": "Sections in which a measurement failed once, and was repeated",
+        "failed": "Sections that lack rows because a measurement failed",
+        "left_out": "Sections that lack rows because a measurement was left out for lack of time",
     }
-    for name, remark in remarks.items():
-        if facts[name]:
-            parts.append(f"{remark}:\n\n" + "".join(f"- `{test}`\n" for test in facts[name]))
+    for outcome, remark in remarks.items():
+        sections = [name for name, section in SECTIONS.items() if set(section.tests) & set(facts[outcome])]
+        # The tests of other runs need not be in any section.
+        if names := sections if facts["is_for_page"] else facts[outcome]:
+            parts.append(paragraph(f"{remark}: {', '.join(f'`{name}`' for name in names)}."))
     return "\n".join(parts)
 
 
 def users_page(page: Page) -> str:
-    tables = [table for table in page.tables.values() if table.rows and table is not page.floor]
+    tables = page.shown_tables
     if "renewed" in page.facts:
         source = "The sections of this page come from different runs, and each names its own. Both sides of a ratio come from the same run."
         runs = [describe_run(facts, run_title(facts)) for facts in runs_of(page, (table.rows[0] for table in tables))]
@@ -215,16 +198,10 @@ def users_page(page: Page) -> str:
     parts = [
         "# Benchmarks\n",
         "<!-- Written by `cargo xtask bench` from benchmarks.json. Do not edit. -->\n",
-        paragraph(source),
+        paragraph(f"This page compares the speed and the cost of Dohle with those of the programs that it replaces. {source}"),
     ]
-    if headline_rows(page):
-        picture = "![Dohle as a share of Apache Kafka, for each row of the table below](benchmarks.svg)\n"
-        parts += [
-            "## Summary\n",
-            paragraph(f"{conditions(page)} The sections below have the spread of each."),
-            picture,
-            headline_table(page),
-        ]
+    if fair_comparisons(page):
+        parts += ["## Summary\n", readme_figures(page), "![Dohle as a share of Apache Kafka, for each row of the table](benchmarks.svg)\n"]
     return "\n".join([*parts, METHOD, *(section(page, table) for table in tables), *runs, REPEATING])
 
 

@@ -86,13 +86,17 @@ class Row:
     def shares(self, condition: str) -> dict[str, float]:
         return {name: median(shares) for name, shares in self.conditions.get(condition, {}).items()}
 
+    @property
+    def is_latency(self) -> bool:
+        return self.unit == "ms"
+
     def compiler_cell(self) -> str:
         return ", ".join(f"{share:.1%}" for share in self.shares("compiler").values())
 
     def caveats(self) -> str:
         """Why this row may say more about the machine or the warm-up than about the programs."""
         limits = {"JVM not warm": ("compiler", COMPILER_SHARE_MAX), "short of cores": ("busy", BUSY_SHARE_MAX)}
-        if self.unit == "ms":
+        if self.is_latency:
             limits["CPU steal"] = ("steal", STEAL_SHARE_MAX)
         found = []
         for text, (condition, limit) in limits.items():
@@ -131,8 +135,11 @@ def markdown_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 class Table:
-    def __init__(self, title: str, text: str) -> None:
+    """`text` describes all rows. Each of `notes` follows it only if a row's measure contains the note's key."""
+
+    def __init__(self, title: str, text: str, notes: Mapping[str, str] | None = None) -> None:
         self.title, self.text = title, text
+        self.notes = notes or {}
         self.rows: list[Row] = []
 
     def add(
@@ -156,20 +163,28 @@ class Table:
             self.rows.append(Row(measure, unit, taken, list(goals), more_is_better, key, conditions))
             print(self.rows[-1].line(), flush=True)
 
+    def without(self, patterns: Sequence[str]) -> "Table":
+        """A copy without the rows whose measure matches one of the patterns."""
+        table = Table(self.title, self.text, self.notes)
+        table.rows = [row for row in self.rows if not any(re.search(pattern, row.measure) for pattern in patterns)]
+        return table
+
     def markdown(self, with_goals: bool = False) -> str:
         columns = [name for name in COLUMNS if any(name in row.values for row in self.rows)]
         others = [name for name in columns if name != "dohle" and "dohle" in columns]
         head = ["Measure", "Unit", *(COLUMNS[name] for name in columns), *(f"Dohle / {COLUMNS[name]}" for name in others), "Rounds"]
-        notes = {title: cell for title, cell in (("JIT", Row.compiler_cell), ("Caveats", Row.caveats)) if any(map(cell, self.rows))}
-        head += notes
+        remarks = {"JIT": Row.compiler_cell, "Caveats": Row.caveats} if with_goals else {"Caveats": Row.caveats}
+        remarks = {title: cell for title, cell in remarks.items() if any(map(cell, self.rows))}
+        head += remarks
 
         def cells(row: Row) -> list[str]:
             what, _, base = row.measure.partition("; base: ")
             what = what[0].upper() + what[1:] + (" (higher is better)" if row.more_is_better else "")
             measure = f"{what}. Baseline: {base}" if base else what
             shown = [measure, row.unit, *map(row.cell, columns), *(factor(row.ratio(name)) for name in others), row.rounds()]
-            shown += [cell(row) for cell in notes.values()]
+            shown += [cell(row) for cell in remarks.values()]
             return [*shown, row.goal_text(), row.verdict()] if with_goals else shown
 
         table = markdown_table([*head, "Goal", "Verdict"] if with_goals else head, map(cells, self.rows))
-        return f"## {self.title}\n\n{self.text}\n\n{table}\n"
+        notes = [note for word, note in self.notes.items() if any(word in row.measure for row in self.rows)]
+        return f"## {self.title}\n\n{' '.join([self.text, *notes])}\n\n{table}\n"

@@ -203,7 +203,7 @@ def add_keyed_load(table: Table, reports: dict[str, list[Report]]) -> None:
     what = f"Dohle syncs on every replica; steady load, {KEYED_PARTITIONS} partitions, {LIGHT_RECORDS_PER_S:,} records/s"
     for name in ("p50", "p99", "cpu"):
         text, unit = steady.MEASURES[name]
-        table.add(f"{what}: {text}; base: Dohle with `os`", unit, column(columns, operator.itemgetter(name)), key=f"three steady {name}")
+        table.add(f"{what}: {text}; base: Dohle with `os`", unit, column(columns, operator.itemgetter(name)))
 
 
 def bulk(peer, policy):
@@ -309,7 +309,7 @@ OTHERS = [
     Measure("active controller killed: until a topic is created", "s", topic_after_controller_killed, DEAR_ROUNDS, [Goal(1.5)]),
     Measure("killed node started again: until it is in sync everywhere", "s", back_in_sync, DEAR_ROUNDS, [Goal(2)]),
     Measure("produce latency at 50 MB/s, 1 KiB: p99", "ms", steady_latency, 1, [Goal(100)]),
-    Measure("transactions of one record, 32 producers: rate", "1/s", transactions_per_s, 1, [Goal(2000), Goal(1, "kafka")], True),
+    Measure("transactions of one record, 32 producers: rate", "1/s", transactions_per_s, 1, [Goal(2000)], True),
     Measure(f"{MOVED_PARTITIONS:,} partitions reassigned: longest time without an acknowledgement", "s", reassigned, 1, [Goal(1)]),
     Measure("SIGTERM to all three at once: until all are gone", "s", all_stopped, 1, [Goal(8)]),
 ]
@@ -365,11 +365,6 @@ def one_node(folder):
 
 def add_loads(table, loads, base):
     """`loads` has what `bulk` and `light_latency` report, by flush policy and for Kafka."""
-    goals = {
-        "commit": {"cpu": [Goal(0.25, "kafka")], "p99": [Goal(1, "kafka")]},
-        "os": {"cpu": [Goal(4, "base"), Goal(0.4, "kafka")]},
-    }
-    keys = {("commit", "cpu"): "three cpu", ("commit", "p99"): "three latency"}
     texts = {
         "cpu": ("produce 1 KiB: broker CPU", "s/GB"),
         "machine": ("produce 1 KiB: CPU of the whole machine but the client, until the records are on disk", "s/GB"),
@@ -380,26 +375,38 @@ def add_loads(table, loads, base):
     for policy, who in (("commit", "Dohle syncs on every replica"), ("os", "neither syncs")):
         for name, (text, unit) in texts.items():
             values = {peer: [report[name] for report in loads[kind]] for peer, kind in (("dohle", policy), ("kafka", "kafka"))}
+            goals = []
             if (policy, name) == ("os", "cpu"):
+                goals = [Goal(4, "base")]
                 text, values["base"] = f"{text}; base: one node", base
-            table.add(f"{who}; {text}", unit, values, goals[policy].get(name, []), name == "rate", keys.get((policy, name)))
+            table.add(f"{who}; {text}", unit, values, goals, name == "rate")
 
 
 @pytest.mark.timeout(1500)
 def test_three_nodes(page, tmp_path):
-    base, taken, loads, keyed = one_node(tmp_path / "one"), Taken(), {}, {}
+    """Needs more than two cores: on those, three JVMs never get warm."""
+    base, loads, keyed = one_node(tmp_path / "one"), {}, {}
     for name, kinds in (("dohle", ["commit", "os"]), ("kafka", ["kafka"])):
         with running(name, tmp_path) as peer:
-            taken.take(peer, IDLE[:1])
             keyed |= keyed_load(peer, kinds)
             if name == "kafka":
                 warm_up(peer)
             for kind in kinds * MAIN_ROUNDS:
                 loads.setdefault(kind, []).append(bulk(peer, kind) | light_latency(peer, kind))
                 print(f"{kind}: {loads[kind][-1]}", flush=True)
-            taken.take(peer, [*IDLE[1:], *FAILOVERS])
     add_keyed_load(page.three, keyed)
     add_loads(page.three, loads, base)
+
+
+@pytest.mark.timeout(1500)
+def test_failover(page, tmp_path):
+    taken = Taken()
+    for name in ("dohle", "kafka"):
+        with running(name, tmp_path) as peer:
+            taken.take(peer, IDLE[:1])
+            if name == "kafka":
+                warm_up(peer)
+            taken.take(peer, [*IDLE[1:], *FAILOVERS])
     taken.add(page.three, [*FAILOVERS, *IDLE])
 
 

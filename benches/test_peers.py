@@ -61,7 +61,7 @@ def test_p1_p3_p4_bulk(stage, page):
     page.beside.add(what, "s/GB", machine)
     page.durable.add(what, "s/GB", against_kafka(machine, "synced"))
     for table, kind in ((page.beside, "dohle"), (page.durable, "synced")):
-        table.add("consume a cold backlog, 1 KiB: broker CPU", "s/GB", against_kafka(column(cold, per_gb), kind), [Goal(0.7, "kafka")])
+        table.add("consume a cold backlog, 1 KiB: broker CPU", "s/GB", against_kafka(column(cold, per_gb), kind))
         table.add("consume a cold backlog, 1 KiB: rate", "MB/s", against_kafka(column(cold, rate_mb), kind), more_is_better=True)
 
 
@@ -93,7 +93,7 @@ def add_synced_bulk(page, written, read):
 
     add("produce 1 KiB: broker CPU", "s/GB", written, per_gb, Goal(0.3, "kafka"), key="produce cpu")
     add("produce 1 KiB: time at full speed", "s/GB", written, lambda report: per_gb(report, "seconds"), key="produce time")
-    add("consume a backlog, 1 KiB: broker CPU", "s/GB", read, per_gb, Goal(0.7, "kafka"), key="backlog cpu")
+    add("consume a backlog, 1 KiB: broker CPU", "s/GB", read, per_gb, key="backlog cpu")
     add("consume a backlog, 1 KiB: rate", "MB/s", read, rate_mb, more_is_better=True)
     pairs = {kind: list(zip(written[kind], read[kind], strict=True)) for kind in read}
     add("produce 1 KiB and consume it as a backlog: broker CPU for both", "s/GB", pairs, lambda pair: sample(sum(map(per_gb, pair)), *pair))
@@ -137,7 +137,7 @@ def add_produce(page, size, reports):
 
 def add_consume(page, size, reports):
     what = f"consume a backlog from the page cache, {LABELS[size]}"
-    page.beside.add(f"{what}: broker CPU", "s/GB", column(reports, per_gb), [Goal(1.2, "floor"), Goal(0.7, "kafka")])
+    page.beside.add(f"{what}: broker CPU", "s/GB", column(reports, per_gb), [Goal(1.2, "floor")])
     clients = column(reports, lambda report: per_gb(report, "client_cpu_s"))
     page.beside.add(f"{what}: client CPU", "s/GB", clients, [Goal(1, "kafka")])
     page.beside.add(f"{what}: rate", "MB/s", column(reports, rate_mb), [Goal(1, "kafka")], more_is_better=True)

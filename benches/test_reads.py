@@ -103,9 +103,9 @@ def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None
     reports = stage.turns(kinds, work, MAIN_ROUNDS)
     p99, multiple, rate = (synced_columns(column(reports, operator.itemgetter(name))) for name in ("p99", "multiple", "rate"))
     what = f"produce latency at {LATENCY_RATE:,} records/s beside a consumer of a cold backlog: p99"
-    page.durable.add(what, "ms", p99)
-    page.durable.add(f"{what}, as a multiple of that without the consumer", "", multiple, key="cold reader")
-    page.durable.add("that consumer's rate, which begins before the producer and ends after it", "MB/s", rate, more_is_better=True)
+    page.cold.add(what, "ms", p99, key="cold reader p99")
+    page.cold.add(f"{what}, as a multiple of that without the consumer", "", multiple, key="cold reader")
+    page.cold.add("that consumer's rate, which begins before the producer and ends after it", "MB/s", rate, more_is_better=True)
 
 
 def test_p6_beside_a_cold_reader(stage: Stage, page: Page) -> None:

@@ -9,8 +9,8 @@ import pytest
 
 import steady
 from page import Page
-from plan import LATENCY_MAX_MS, RATE_PARTITIONS, SYNC_SHAPES, steady_key
-from rounds import DEAR_ROUNDS, MAIN_ROUNDS, QUICK, Report, column, sample, wait_until_quiet
+from plan import LATENCY_MAX_MS, PAGE_SHAPES, RATE_PARTITIONS, SYNC_SHAPES, steady_key
+from rounds import DEAR_ROUNDS, FOR_PAGE, MAIN_ROUNDS, QUICK, Report, column, sample, wait_until_quiet
 from stage import Stage, synced_columns
 from test_reads import beside_a_cold_reader
 
@@ -62,7 +62,8 @@ def add_shapes(
 
 
 def test_steady_load(stage: Stage, page: Page, client: steady.Client) -> None:
-    add_shapes(stage, page, client, ("synced", "dohle", "kafka"), [(100, 3000)] if QUICK else SHAPES[client.name], MAIN_ROUNDS)
+    shapes = [(16, 3000)] if QUICK else PAGE_SHAPES if FOR_PAGE else SHAPES[client.name]
+    add_shapes(stage, page, client, ("synced", "dohle", "kafka"), shapes, MAIN_ROUNDS)
 
 
 def test_cost_of_syncing(stage: Stage, page: Page) -> None:

@@ -18,12 +18,14 @@ WRITTEN = ["README.md", *(f"docs/reference/benchmarks.{suffix}" for suffix in ("
 README = "before\n<!-- Written by `cargo xtask bench`. Do not edit. -->\nold\n<!-- End of the figures. -->\nafter\n"
 PLAN: dict[str, Any] = {}
 exec((ROOT / "benches/plan.py").read_text(), PLAN)  # noqa: S102
+FIRST = PLAN["HEADLINES"][0].label
 Run = dict[str, Any]
 
 
 def row(table: str, measure: str, key: str | None = None, **values: list[float]) -> dict[str, Any]:
     goals = [{"limit": 0.123, "of": "kafka", "plus": 0}]
-    return {"table": table, "measure": measure, "unit": "s", "values": values, "goals": goals, "more_is_better": False, "key": key}
+    raw = {"table": table, "measure": measure, "unit": "s", "values": values, "goals": goals, "more_is_better": False, "key": key}
+    return raw | {"conditions": {"busy": {name: [0.5] * 3 for name in values}}}
 
 
 @pytest.fixture
@@ -33,7 +35,8 @@ def run() -> Run:
     return {
         "commit": "0123456789abcdef", "is_dirty": False, "binary": "dohle 9.9.9 (0123456)", "date": "2000-01-02", "processor": "Abacus",
         "cores": 2, "is_virtual": True, "memory_gib": 4, "kernel": "Linux 1.0", "file_system": "ext4", "is_quick": False,
-        "is_for_page": True, "is_finished": True, "repeated": [], "failed": ["test_a.py::test_b"], "left_out": ["test_c.py::test_d"],
+        "is_for_page": True, "is_finished": True, "repeated": [],
+        "failed": PLAN["SECTIONS"]["keeper"].tests, "left_out": PLAN["SECTIONS"]["mirrors"].tests,
         "minutes": 20, "disturbances": {"measured": 5, "voided": 1, "kept": 0, "share_max": 0.1}, "versions": {"Kafka": "4.0.0"},
         "method": PLAN["METHOD"], "rows": [*rows, row("floor", "a design", dohle=[1], floor=[1])],
     }  # fmt: skip
@@ -44,7 +47,7 @@ def clone(tmp_path: pathlib.Path) -> pathlib.Path:
     """As much of the repository as writing the page takes."""
     for folder in ("benches", "docs/reference"):
         (tmp_path / folder).mkdir(parents=True)
-    for name in ("publish", "goals", "page", "plan", "plot", "render", "tables"):
+    for name in ("publish", "goals", "page", "plan", "plot", "render", "summary", "tables"):
         shutil.copy(ROOT / f"benches/{name}.py", tmp_path / "benches")
     (tmp_path / "README.md").write_text(README)
     return tmp_path
@@ -64,29 +67,72 @@ def test_a_run_becomes_the_page_the_plot_and_the_readme(clone: pathlib.Path, run
     for text in (readme, page):
         assert text.count("| 2 s | 8 s | 0.25 |") == len(PLAN["HEADLINES"]) and "commit 01234567" in text
     assert [element.text for element in ElementTree.fromstring(plot)].count("0.25") == len(PLAN["HEADLINES"])
-    for fact in ("Abacus", "Linux 1.0", "ext4", "Kafka 4.0.0", "2000-01-02", "| 2 [1 to 3] | 8 [7 to 9] | 0.25 | 3 |", "test_b", "test_d"):
+    for fact in ("Abacus", "Linux 1.0", "ext4", "Kafka 4.0.0", "2000-01-02", "| 2 [1 to 3] | 8 [7 to 9] | 0.25 | 3 |"):
         assert fact in page
+    assert "failed: `keeper`." in page and "lack of time: `mirrors`." in page and "test_" not in page
     assert not re.search(r"(?i)\bgoals?\b|\bmet\b|0\.123|a design", page)
 
 
-def test_the_readme_has_the_like_for_like_column_and_the_caveats(clone: pathlib.Path, run: Run) -> None:
-    run["rows"][0]["values"]["base"] = [1, 1, 1]
-    run["rows"][0]["conditions"] = {"compiler": {"kafka": [0.01, 0.3, 0.4]}, "busy": {"dohle": [0.9] * 3, "kafka": [0.5] * 3}}
-    run["rows"][1]["conditions"] = {"compiler": {"kafka": [0.01, 0.02, 0.4]}}
-    run["rows"].append(row("beside", "produce 1 KiB: rate", dohle=[500], kafka=[100]) | {"more_is_better": True})
-    assert publish(clone, json.dumps(run)).returncode == 0
-    readme, _, page, _ = ((clone / name).read_text() for name in WRITTEN)
-    assert "| 0.25 | 0.12 | JVM not warm: Kafka; short of cores: Dohle |" in readme
-    assert "time at full speed | 2 s | 8 s | 0.25 | 0.20 |  |" in readme
-    assert "| 30.0% | JVM not warm" in page and "| 2.0% |  |" in page
+def published(clone: pathlib.Path, run: Run) -> list[str]:
+    """The files of WRITTEN, each in one line."""
+    finished = publish(clone, json.dumps(run))
+    assert finished.returncode == 0, finished.stderr
+    return [(clone / name).read_text().replace("\n", " ") for name in WRITTEN]
+
+
+def test_the_ratio_without_syncs_comes_only_from_a_fair_run_without_syncs(clone: pathlib.Path, run: Run) -> None:
+    for index, table in enumerate(("steady", "steady", "durable")):
+        run["rows"][index] = row(table, "a", run["rows"][index]["key"], dohle=[2] * 3, kafka=[8] * 3, base=[4] * 3)
+    run["rows"][1]["conditions"]["busy"]["base"] = [0.9] * 3
+    (backlog,) = (headline for headline in PLAN["HEADLINES"] if headline.unsynced)
+    run["rows"].append(row("beside", backlog.unsynced, dohle=[1], kafka=[5]))
+    ratios = re.findall(r"\| ([^|]+) \| 2 s \| 8 s \| 0.25 \| ([\d.]+) \|", published(clone, run)[0])
+    assert ratios == [(FIRST, "0.50"), (backlog.label, "0.20")]
+
+
+@pytest.mark.parametrize(
+    ("conditions", "reason"),
+    [
+        ({"busy": {"dohle": [0.5], "kafka": [0.8]}}, "Kafka was short of cores"),
+        ({"busy": {"dohle": [0.9], "kafka": [0.5]}}, "Dohle was short of cores"),
+        ({"busy": {}}, "the machine's load was not recorded"),
+        ({"compiler": {"kafka": [0.01, 0.3, 0.4]}}, "Kafka's JVM was not warm"),
+        ({"steal": {"dohle": [0.01], "kafka": [0.05]}}, "the hypervisor paused Kafka more than Dohle"),
+    ],
+)
+def test_an_unfair_win_is_named_but_not_shown(clone: pathlib.Path, run: Run, conditions: dict[str, Any], reason: str) -> None:
+    run["rows"][0]["conditions"] |= conditions
+    run["rows"][0]["unit"] = "ms"
+    readme, _, _, plot = published(clone, run)
+    assert f'"{FIRST}" is left out, because {reason}.' in readme
+    assert readme.count("0.25") == len(PLAN["HEADLINES"]) - 1 and FIRST not in plot
+
+
+def test_no_loss_is_hidden(clone: pathlib.Path, run: Run) -> None:
+    run["rows"][0]["conditions"]["steal"] = {"dohle": [0.02], "kafka": [0.05]}
+    run["rows"][1]["conditions"] = {"busy": {"dohle": [0.9], "kafka": [0.5]}, "compiler": {"kafka": [0.3]}}
+    for each in run["rows"][:2]:
+        each["values"]["dohle"] = [16] * 3
+        each["unit"] = "ms"
+    readme, _, page, _ = published(clone, run)
+    assert f"| {FIRST} † | 16 ms | 8 ms | 2.00 |" in readme and "Dohle lost it, with a ratio of 2.00." in readme
+    assert "| JVM not warm: Kafka; short of cores: Dohle |" in page
 
 
 def test_cpu_steal_is_a_caveat_of_latencies_only(clone: pathlib.Path, run: Run) -> None:
     for each in run["rows"][:2]:
-        each["conditions"] = {"steal": {"dohle": [0.05] * 3, "kafka": [0.001] * 3}}
+        each["conditions"]["steal"] = {"dohle": [0.05] * 3, "kafka": [0.001] * 3}
     run["rows"][0]["unit"] = "ms"
-    assert publish(clone, json.dumps(run)).returncode == 0
-    assert re.findall(r"CPU steal[^|]*", (clone / "README.md").read_text()) == ["CPU steal: Dohle "]
+    readme, _, page, _ = published(clone, run)
+    assert readme.count("† |") == 1 and "† The hypervisor" in readme
+    assert re.findall(r"CPU steal:[^|]*", page) == ["CPU steal: Dohle "]
+
+
+def test_the_page_describes_only_the_rows_that_it_shows(clone: pathlib.Path, run: Run) -> None:
+    run["rows"] += [row("agent", "into HBase", dohle=[1]), row("many", "anonymous memory", dohle=[1])]
+    _, raw, page, _ = published(clone, run)
+    assert "HBase's RPC" in page and "rsyslog" not in page and "## Mirrors" not in page
+    assert "anonymous" in raw and "anonymous" not in page.lower()
 
 
 def test_latency_is_plotted_against_the_offered_rate(clone: pathlib.Path, run: Run) -> None:
@@ -107,7 +153,8 @@ def test_latency_is_plotted_against_the_offered_rate(clone: pathlib.Path, run: R
         (lambda run: run.update(is_for_page=False), "--only"),
         (lambda run: run.pop("method"), "another method"),
         (lambda run: run.update(is_finished=False), "did not finish"),
-        (lambda run: run["rows"].pop(0), "lacks 3 rounds of `100 partitions, Java"),
+        (lambda run: run["rows"].pop(0), f"lacks 3 rounds of `{FIRST}`"),
+        (lambda run: [each["conditions"]["busy"].update(kafka=[0.9]) for each in run["rows"][:4]], "unfair: Kafka was short of cores"),
         (lambda run: run["rows"][0]["values"].pop("kafka"), "lacks 3 rounds"),
         (lambda run: run["rows"][0]["values"]["dohle"].pop(), "lacks 3 rounds"),
         (lambda run: run.pop("rows"), "is not the benchmarks.json of a run"),
@@ -168,7 +215,9 @@ def test_each_planned_test_and_published_table_is_in_one_section() -> None:
     sections = PLAN["SECTIONS"].values()
     assert sorted(test for section in sections for test in section.tests) == sorted(PLAN["TESTS"])
     tables = [table for section in sections for table in section.tables]
-    assert {tables.count(each["table"]) for each in json.loads((ROOT / "docs/reference/benchmarks.json").read_text())["rows"]} == {1}
+    for each in json.loads((ROOT / "docs/reference/benchmarks.json").read_text())["rows"]:
+        is_detail = any(re.search(pattern, each["measure"]) for pattern in PLAN["DETAILS"].get(each["table"], ()))
+        assert is_detail or tables.count(each["table"]) == 1, each["measure"]
 
 
 def test_the_published_files_are_what_their_run_gives(clone: pathlib.Path) -> None:

@@ -14,7 +14,7 @@ from harness.node import ROOT
 
 PLAN = """
 MAIN, OPTIONAL = ["test_a.py::test_main"], {"test_a.py::test_keeper": 60}
-TESTS, HEADLINES = [*MAIN, *OPTIONAL], [Headline("main", "Main", MAIN[0])]
+TESTS, HEADLINES = [*MAIN, *OPTIONAL], [Headline("main", "Main", MAIN[0], is_under_load=False)]
 SECTIONS = {"keeper": Section(("keeper",), tuple(OPTIONAL))}
 """
 TESTS = """
@@ -144,13 +144,13 @@ def test_results_under_other_conditions_are_not_reused(clone: Clone) -> None:
 def test_a_section_is_renewed_at_a_later_commit(clone: Clone) -> None:
     old = clone.commit()
     clone.bench(status=1, END="fail")
-    clone.publish()
+    assert "measurement failed: `keeper`" in clone.publish()
     new = clone.commit()
     clone.bench("--section=keeper", END="skip")
     assert "test_a.py::test_keeper did not pass" in clone.publish(status=1)
     clone.bench("--section=keeper", "--minutes=0")
     page = clone.publish()
-    assert clone.values() == [3] and clone.values("docs/reference") == [1, 3] and "tests failed" not in page
+    assert clone.values() == [3] and clone.values("docs/reference") == [1, 3] and "measurement failed" not in page
     sections = {text.split()[0]: text for text in page.split("\n## ")}
     assert old in sections["Steady"] and new not in sections["Steady"]
     assert new in sections["Keeper"] and old not in sections["Keeper"]
