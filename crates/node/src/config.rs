@@ -111,6 +111,8 @@ pub struct Overrides {
     pub listen: Option<String>,
     /// Empty without `--kafka-env`. The other overrides take precedence.
     pub environment: KafkaEnvironment,
+    /// Further names and addresses for the certificate that `--secure` generates.
+    pub certificate_names: Vec<String>,
 }
 
 #[derive(Debug, Error)]

@@ -7,12 +7,14 @@
 mod hosts;
 mod join_handshake;
 mod node_identity;
+mod own_certificates;
 pub(super) mod private_files;
 mod secrets;
 mod token;
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -26,12 +28,16 @@ use super::{ConfigError, Endpoint, Listener, NodeConfig, Overrides, Roles, Voter
 use crate::limits::JOIN_TOKEN_RENEWAL;
 pub(crate) use join_handshake::JoinHandshake;
 use node_identity::{NodeIdentity, Pairs};
+use own_certificates::OwnCertificates;
 use private_files::Folder;
 use secrets::{AUTHORITY_KEY, PASSWORD, SHARED, Secrets};
 use token::JoinToken;
 
 /// Private key and certificate of this node.
 const NODE: &str = "node.pem";
+/// Copies of the operator's [`OwnCertificates`]: the key store of the external listener, and the authorities.
+const EXTERNAL: &str = "external.pem";
+const TRUSTED: &str = "trusted.pem";
 /// The join token for further nodes. This node also finds the controllers in it at startup.
 const TOKEN: &str = "join.token";
 /// Settings of a client that authenticates as the administrator.
@@ -70,6 +76,10 @@ pub struct Secured {
     listener: Listener,
     /// The listener for clients that reach the node at another address.
     external: Option<Listener>,
+    /// From `--certificate-name`.
+    additional_hosts: BTreeSet<String>,
+    /// The directory of `--secrets`.
+    provided: Option<PathBuf>,
     /// The administrator's login, if it was made just now.
     new_login: Option<String>,
 }
@@ -84,6 +94,15 @@ enum Cluster<'a> {
     Join(Option<&'a Path>),
     /// The directory with the secrets.
     Provided(&'a Path),
+}
+
+impl Cluster<'_> {
+    fn provided(self) -> Option<PathBuf> {
+        match self {
+            Cluster::Join(_) => None,
+            Cluster::Provided(directory) => Some(directory.to_owned()),
+        }
+    }
 }
 
 /// Where the secrets of a node come from.
@@ -165,14 +184,11 @@ impl Secured {
             voters: Mutex::default(),
             listener,
             external: open.listeners.clients.get(1).cloned(),
-            new_login: is_login_new.then(|| login.clone()),
+            additional_hosts: hosts::additional(&overrides.certificate_names)?,
+            provided: cluster.provided(),
+            new_login: is_login_new.then_some(login),
         };
-        // The token is written first: a node with secrets but no token would create a new cluster.
-        secured.write_token(&voters)?;
-        secured.secrets.write(&secured.folder)?;
-        secured.folder.write(LOGIN, &login)?;
-        secured.renew(SystemTime::now())?;
-        let mut settings = identity.settings(&secured.secrets, &secured.folder.path(NODE), secured.external.as_ref())?;
+        let mut settings = secured.install(&identity, &voters)?;
         settings.retain(|(key, _)| !is_provided || !key.starts_with("controller.quorum."));
         if !given.values.contains_key(METRICS_SECURITY) {
             settings.push((METRICS_SECURITY, secured.listener.name.clone()));
@@ -181,6 +197,41 @@ impl Secured {
         config.quorum.has_join_token = identity.knows_others() && !is_provided;
         config.join_handshake = Some(Arc::clone(&secured.join_handshake));
         Ok((config, warnings, secured))
+    }
+
+    /// Writes the node's files, and returns the settings that use them.
+    fn install(&self, identity: &NodeIdentity, voters: &Voters) -> Result<Pairs, ConfigError> {
+        let own = self.own_certificates()?;
+        // The token is written first: a node with secrets but no token would create a new cluster.
+        self.write_token(voters)?;
+        self.secrets.write(&self.folder)?;
+        self.write_login(self.secrets.authority.certificate())?;
+        self.renew(SystemTime::now())?;
+        let mut settings = identity.settings(&self.secrets, &self.folder.path(NODE), self.external.as_ref())?;
+        let path = |name: &str| self.folder.path(name).to_string_lossy().into_owned();
+        settings.extend(own.trusted.map(|_| ("ssl.truststore.location", path(TRUSTED))));
+        settings.extend(
+            own.external
+                .map(|_| ("listener.name.external.ssl.keystore.location", path(EXTERNAL))),
+        );
+        Ok(settings)
+    }
+
+    fn own_certificates(&self) -> Result<OwnCertificates, ConfigError> {
+        let Some(directory) = &self.provided else {
+            return Ok(OwnCertificates::default());
+        };
+        OwnCertificates::read(
+            directory,
+            self.secrets.authority.certificate(),
+            &self.listener,
+            self.external.as_ref(),
+        )
+    }
+
+    fn write_login(&self, trusted: &str) -> Result<(), ConfigError> {
+        self.folder
+            .write(LOGIN, &login(&self.listener.reachable(), &self.secrets.admin_password, trusted))
     }
 
     /// Lets the token name these controllers, unless none is known.
@@ -201,10 +252,24 @@ impl Secured {
         self.folder.write(TOKEN, &token)
     }
 
-    /// Renews the node's certificate if it expires soon or lacks a name or an address. Returns whether it did. Listeners reload the file
-    /// when it changes.
+    /// Copies the operator's certificates if they are valid, or renews the generated one if it expires soon or lacks a name or an address.
+    /// Returns whether the node's certificate has changed. Listeners reload the files when they change.
     fn renew(&self, now: SystemTime) -> Result<bool, ConfigError> {
+        let own = self.own_certificates()?;
+        if let Some(trusted) = &own.trusted {
+            self.folder.write(TRUSTED, trusted)?;
+            self.write_login(trusted)?;
+        }
+        if let Some(external) = &own.external {
+            self.folder.write(EXTERNAL, external)?;
+        }
+        if let Some(node) = &own.node {
+            let has_changed = self.folder.read(NODE)? != own.node;
+            self.folder.write(NODE, node)?;
+            return Ok(has_changed);
+        }
         let mut hosts = hosts::of(&self.listener);
+        hosts.extend(self.additional_hosts.iter().cloned());
         hosts.extend(self.external.iter().flat_map(hosts::of));
         if self
             .folder

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::config::Listener;
+use crate::config::{ConfigError, Listener};
 use crate::limits::CERTIFICATE_ADDRESSES_MAX;
 
 /// Includes IP addresses, because without an advertised address clients get the one that they connected to.
@@ -20,6 +20,22 @@ pub(super) fn of(listener: &Listener) -> BTreeSet<String> {
     };
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     hosts(listener, &machine, addresses)
+}
+
+/// The values of `--certificate-name`, as a certificate has them.
+pub(super) fn additional(names: &[String]) -> Result<BTreeSet<String>, ConfigError> {
+    let parse = |name: &String| {
+        let parsed = match name.strip_prefix("*.") {
+            Some(domain) => host(domain).map(|domain| format!("*.{domain}")),
+            None => host(name),
+        };
+        parsed.ok_or_else(|| {
+            ConfigError::Rule(format!(
+                "--certificate-name {name:?}: it must be a host name, *.DOMAIN or an IP address"
+            ))
+        })
+    };
+    names.iter().map(parse).collect()
 }
 
 fn hosts(listener: &Listener, machine: &str, addresses: BTreeSet<IpAddr>) -> BTreeSet<String> {

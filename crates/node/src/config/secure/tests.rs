@@ -331,3 +331,56 @@ fn a_token_is_read_however_it_was_saved_and_only_whole() {
         assert_eq!(again(&text.as_bytes()[..length]), None, "{length}");
     }
 }
+
+#[test]
+fn the_certificate_has_the_additional_names() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut given = overrides(folder.path(), &[]);
+    given.certificate_names = ["*.nodes.example", "192.0.2.1"].map(str::to_owned).into();
+    let (_, _, secured) = load(&given).unwrap();
+    let node = secured.folder.read(NODE).unwrap().unwrap();
+    assert!(
+        secured
+            .secrets
+            .authority
+            .is_good(&node, &BTreeSet::from_iter(given.certificate_names), SystemTime::now())
+    );
+}
+
+#[test]
+fn an_own_certificate_is_used_and_replaced_only_if_the_other_nodes_would_accept_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let now = SystemTime::now();
+    let directory = folder.path().join("secrets");
+    let provided = Folder::new(directory.clone());
+    Secrets::read(&provided, now).unwrap().write(&provided).unwrap();
+    let issue = |authority: &dohle_tls::Authority, host: &str, at: SystemTime| {
+        let signed = authority.sign(&BTreeSet::from([host.to_owned()]), at).unwrap();
+        let (key, chain) = signed.split_at(signed.find("-----BEGIN CERTIFICATE").unwrap());
+        provided.write("tls.key", key).unwrap();
+        provided.write("tls.crt", chain).unwrap();
+        chain.to_owned()
+    };
+    let own = dohle_tls::Authority::new(now).unwrap();
+    let first = issue(&own, "127.0.0.1", now);
+    let given = overrides(&folder.path().join("data"), &[("node.id", "1"), (VOTERS, "1@127.0.0.1:9093")]);
+    let start = || Secured::load_provided(None, &given, &directory);
+    assert!(start().err().unwrap().to_string().contains("ca.crt: it is missing"));
+
+    provided.write("ca.crt", own.certificate()).unwrap();
+    let (_, _, secured) = start().unwrap();
+    let serves = |chain: &str| secured.folder.read(NODE).unwrap().unwrap().ends_with(chain);
+    let stranger = dohle_tls::Authority::new(now).unwrap();
+    for (authority, host, at, reason) in [
+        (&own, "other.example", now, "must name 127.0.0.1"),
+        (&own, "127.0.0.1", now - 400 * 24 * HOUR, "could not connect"),
+        (&stranger, "127.0.0.1", now, "could not connect"),
+    ] {
+        issue(authority, host, at);
+        assert!(secured.renew(now).unwrap_err().to_string().contains(reason), "{reason}");
+        assert!(serves(&first));
+    }
+    let second = issue(&own, "127.0.0.1", now);
+    assert!(secured.renew(now).unwrap() && serves(&second));
+    assert!(!secured.renew(now).unwrap());
+}
