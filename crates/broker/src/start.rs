@@ -25,6 +25,7 @@ use crate::logging;
 use crate::spare_workers::{self, NodeRuntime};
 use crate::{Broker, StartError};
 
+mod check;
 mod container;
 mod ready_file;
 
@@ -44,6 +45,8 @@ Options:
   --secure              requires TLS and SASL authentication; see dohle-data/security/admin.properties
   --join FILE           joins a cluster that was started with --secure; FILE is a copy of dohle-data/security/join.token there
   --secrets DIR         like --secure, with the files of `dohle generate-secrets` and controller.quorum.voters instead of a join token
+  --certificate-name N  adds a host name, *.DOMAIN or an IP address to the certificate of --secure; may be given several times
+  --check               validates the configuration, and exits; it binds no port and leaves the data directory alone
   --kafka-env           takes settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as Kafka's container images do
   --container           like --kafka-env, and also uses the files and volumes that are mounted where those images expect them
   --write-config FILE   writes the settings of --kafka-env or --container to FILE, and exits
@@ -67,6 +70,7 @@ struct Arguments {
     kafka_env: bool,
     container: bool,
     write_config: Option<PathBuf>,
+    check: bool,
     log_level: Option<String>,
     log_format: Format,
     /// Other than the default only for nodes that `dohle dev` and `-daemon` start.
@@ -131,6 +135,9 @@ enum MainError {
 ///
 /// Used as a trait object: with a type parameter, most of the node would be compiled in the caller's crate.
 pub trait Companion {
+    /// Validates its settings without starting anything.
+    fn check(&self, config: &NodeConfig) -> Result<(), String>;
+
     /// `bootstrap` is this node's address. On an error the node exits.
     fn start<'a>(
         &'a mut self,
@@ -171,6 +178,9 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
         return Ok(setup.write_properties(file)?);
     }
     memory::follow_cgroup();
+    if arguments.check {
+        return check::run(arguments, &*companion);
+    }
     let (mut config, warnings, secured) = load(&arguments)?;
     check_cluster_id(&config)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
@@ -251,6 +261,9 @@ fn load(arguments: &Arguments) -> Result<(NodeConfig, Vec<String>, Option<Secure
     if arguments.secure || arguments.join.is_some() {
         let (config, warnings, secured) = Secured::load(file, &arguments.overrides, arguments.join.as_deref())?;
         return Ok((config, warnings, Some(secured)));
+    }
+    if !arguments.overrides.certificate_names.is_empty() {
+        return Err(ConfigError::Rule("--certificate-name needs --secure".to_owned()));
     }
     let (config, warnings) = NodeConfig::load(file, &arguments.overrides)?;
     must_stay_protected(&config)?;
@@ -449,6 +462,8 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Arguments, Mai
             "--secure" => parsed.secure = true,
             "--join" => parsed.join = Some(PathBuf::from(value()?)),
             "--secrets" => parsed.secrets = Some(PathBuf::from(value()?)),
+            "--certificate-name" => parsed.overrides.certificate_names.push(as_text(value()?)?),
+            "--check" => parsed.check = true,
             "--kafka-env" => parsed.kafka_env = true,
             "--container" => (parsed.kafka_env, parsed.container) = (true, true),
             "--write-config" => (parsed.kafka_env, parsed.write_config) = (true, Some(PathBuf::from(value()?))),

@@ -21,7 +21,43 @@ pub(crate) struct Beside {
     agent: Option<AgentBeside>,
 }
 
+/// The configurations of the HTTP servers that are enabled.
+struct HttpConfigs {
+    schema_registry: Option<RestConfig>,
+    rest: Option<RestConfig>,
+    console: Option<RestConfig>,
+}
+
+impl HttpConfigs {
+    fn of(config: &NodeConfig, bootstrap: &str) -> Result<HttpConfigs, String> {
+        let registry = config
+            .schema_registry()
+            .map(|it| RestConfig::from_properties(&properties(bootstrap, it)));
+        let rest = config.rest().map(|it| RestConfig::from_properties(&properties(bootstrap, it)));
+        let console = config.console().map(|it| RestConfig::of_console(&properties(bootstrap, it)));
+        Ok(HttpConfigs {
+            schema_registry: registry.transpose().map_err(|error| format!("schema.registry.{error}"))?,
+            rest: rest.transpose().map_err(|error| format!("rest.{error}"))?,
+            console: console.transpose().map_err(|error| format!("console.{error}"))?,
+        })
+    }
+}
+
+fn properties<T: AsRef<str>>(bootstrap: &str, settings: impl IntoIterator<Item = (T, T)>) -> Properties {
+    let mut properties = Properties::default();
+    properties.set("bootstrap.servers", bootstrap);
+    settings
+        .into_iter()
+        .for_each(|(key, value)| properties.set(key.as_ref(), value.as_ref()));
+    properties
+}
+
 impl Companion for Beside {
+    fn check(&self, config: &NodeConfig) -> Result<(), String> {
+        // Nothing connects, so any address will do.
+        HttpConfigs::of(config, "localhost:9092").map(drop)
+    }
+
     fn start<'a>(
         &'a mut self,
         broker: &'a Broker,
@@ -42,8 +78,7 @@ impl Companion for Beside {
 
 impl Beside {
     /// The proxy and the console use this node's registry, unless they are told of another.
-    fn with_registry(&self, config: Result<RestConfig, RestConfigError>) -> Result<RestConfig, RestConfigError> {
-        let mut config = config?;
+    fn with_registry(&self, mut config: RestConfig) -> Result<RestConfig, RestConfigError> {
         if let Some(registry) = &self.schema_registry {
             config.use_own_registry(&registry.local_url())?;
         }
@@ -51,31 +86,18 @@ impl Beside {
     }
 
     async fn start_all(&mut self, broker: &Broker, config: &NodeConfig, bootstrap: &str) -> Result<(), String> {
-        if let Some(settings) = config.schema_registry() {
-            let mut properties = Properties::default();
-            properties.set("bootstrap.servers", bootstrap);
-            settings.into_iter().for_each(|(key, value)| properties.set(key, value));
-            let config = RestConfig::from_properties(&properties).map_err(|error| format!("schema.registry.{error}"))?;
+        let configs = HttpConfigs::of(config, bootstrap)?;
+        if let Some(config) = configs.schema_registry {
             let server = RestServer::start_service(config, Arc::new(RegistryService(Arc::clone(broker.schema_registry())))).await;
             self.schema_registry = Some(server.map_err(|error| format!("schema.registry.listeners: {error}"))?);
         }
-        if let Some(settings) = config.rest() {
-            let mut properties = Properties::default();
-            properties.set("bootstrap.servers", bootstrap);
-            settings.into_iter().for_each(|(key, value)| properties.set(key, value));
-            let config = self
-                .with_registry(RestConfig::from_properties(&properties))
-                .map_err(|error| format!("rest.{error}"))?;
+        if let Some(config) = configs.rest {
+            let config = self.with_registry(config).map_err(|error| format!("rest.{error}"))?;
             let server = RestServer::start(config).await;
             self.rest = Some(server.map_err(|error| format!("rest.listeners: {error}"))?);
         }
-        if let Some(settings) = config.console() {
-            let mut properties = Properties::default();
-            properties.set("bootstrap.servers", bootstrap);
-            settings.into_iter().for_each(|(key, value)| properties.set(key, value));
-            let config = self
-                .with_registry(RestConfig::of_console(&properties))
-                .map_err(|error| format!("console.{error}"))?;
+        if let Some(config) = configs.console {
+            let config = self.with_registry(config).map_err(|error| format!("console.{error}"))?;
             let server = RestServer::start(config).await;
             self.console = Some(server.map_err(|error| format!("console.listener: {error}"))?);
         }

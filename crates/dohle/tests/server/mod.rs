@@ -50,6 +50,26 @@ fn g1_mistakes_in_the_configuration_are_named() {
 }
 
 #[test]
+fn a_check_finds_mistakes_without_binding_a_port_or_leaving_a_file() {
+    assert_refused(&["--check", "--set", "log.retention.hours=7d"], &["log.retention.hours", "7d"]);
+    assert_refused(&["--check", "--set", "rest.listeners=ftp://localhost:1"], &["rest.listeners"]);
+    assert_refused(&["--check", "--set", "remote.log.storage.url=s4://a"], &["remote.log.storage.url"]);
+    assert_refused(&["--check", "--secure", "--certificate-name", "a b"], &["a b", "host name"]);
+    assert_refused(&["--check", "--secure", "--set", "log.dirs=,"], &["log.dirs"]);
+    assert_refused(&["--check", "--certificate-name", "a"], &["needs --secure"]);
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = taken.local_addr().unwrap().to_string();
+    for mode in [None, Some("--secure")] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut check = Command::new(BINARY);
+        check.args(["start", "--check", "--listen", &address]).args(mode);
+        let output = check.current_dir(folder.path()).env("TMPDIR", folder.path()).output().unwrap();
+        assert!(output.status.success() && output.stdout.ends_with(b" is valid.\n"), "{output:?}");
+        assert!(fs::read_dir(folder.path()).unwrap().next().is_none());
+    }
+}
+
+#[test]
 fn g3_g4_directories_and_addresses_that_cannot_be_used_are_named() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();

@@ -123,6 +123,13 @@ impl Secured {
         Secured::load_in(Cluster::Provided(secrets), &join_handshake::fetch, file, overrides)
     }
 
+    /// Validates the log directories as a start would, without writing to them.
+    pub fn check_directories(file: Option<&Path>, overrides: &Overrides) -> Result<(), ConfigError> {
+        let mut values = RawConfig::read(file, overrides)?.values;
+        values.retain(|key, _| matches!(key.as_str(), "log.dir" | "log.dirs"));
+        must_not_be_open(&super::directories::resolve(&super::StaticValues::check(values)?)?[0])
+    }
+
     fn load_by(
         fetch: &dyn Fn(&JoinToken) -> Result<Secrets, ConfigError>,
         file: Option<&Path>,
