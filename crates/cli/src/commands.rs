@@ -1,6 +1,7 @@
 //! One file per tool.
 
 pub(crate) mod acls;
+pub(crate) mod allow_scale_down;
 pub(crate) mod apply;
 pub(crate) mod broker_api_versions;
 pub(crate) mod client_metrics;

@@ -61,6 +61,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "features",
             "broker-api-versions",
             "support-bundle",
+            "allow-scale-down",
         ],
     ),
     ("Measure and test", &["producer-perf-test", "consumer-perf-test", "prove", "sim"]),

@@ -153,3 +153,7 @@ pub(crate) const REGISTRY_LIST_MAX: usize = 10_000_000;
 /// How long a tool waits for the brokers' warnings about schema validation, and between two requests for them.
 pub(crate) const VALIDATION_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const VALIDATION_REPORT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The time for all requests of `allow-scale-down`, and the size of a response.
+pub(crate) const KUBERNETES_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const KUBERNETES_RESPONSE_BYTES_MAX: usize = 8 << 20;

@@ -200,6 +200,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::generate_secrets::run,
     },
     Tool {
+        name: "allow-scale-down",
+        about: "record a finished drain in Kubernetes, for the Helm chart",
+        run: commands::allow_scale_down::run,
+    },
+    Tool {
         name: "support-bundle",
         about: "collect status, configuration, logs and metrics, without secrets",
         run: commands::support_bundle::run,
