@@ -4,7 +4,8 @@ use std::ffi::OsString;
 
 use anyhow::bail;
 use dohle_keeper_client::{Ensemble, Kerberos, Options, Session, SessionError};
-use dohle_service::host_port;
+use dohle_service::{host_port, system};
+use futures_util::future::join_all;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::connect::block_on;
@@ -110,10 +111,11 @@ async fn registered_brokers(ensemble: &Ensemble) -> anyhow::Result<String> {
     for id in &ids {
         // It may have gone meanwhile.
         if let Some((registration, _)) = session.get(&format!("{IDS}/{id}")).await? {
-            brokers.extend(address(&registration));
+            brokers.push(first_reachable(addresses(&registration)));
         }
     }
     session.close(limits::ZOOKEEPER_FAREWELL).await;
+    let brokers: Vec<String> = join_all(brokers).await.into_iter().flatten().collect();
     if brokers.is_empty() {
         bail!("none of the brokers there ({}) has a listener without encryption", ids.join(", "));
     }
@@ -135,9 +137,36 @@ async fn ids(session: &Session) -> Result<Vec<String>, SessionError> {
     Ok(ids)
 }
 
+/// A listener may advertise an address that is closed here, such as a container's published port inside that container. If none accepts a
+/// connection, returns the first, for the tool to retry and report.
+async fn first_reachable(addresses: Vec<String>) -> Option<String> {
+    if addresses.len() > 1 {
+        for address in &addresses {
+            if let Some(target) = host_port::split(address)
+                && let Ok(Ok(_)) = timeout(limits::ZOOKEEPER_DIAL, system::connect(target)).await
+            {
+                return Some(address.clone());
+            }
+        }
+    }
+    addresses.into_iter().next()
+}
+
+/// A broker's default address, followed by those of its other plaintext listeners.
+fn addresses(registration: &[u8]) -> Vec<String> {
+    let registration: serde_json::Value = serde_json::from_slice(registration).unwrap_or_default();
+    let mut addresses = Vec::from_iter(default_address(&registration));
+    let endpoints = registration["endpoints"].as_array().into_iter().flatten();
+    for (name, address) in endpoints.filter_map(|endpoint| endpoint.as_str()?.split_once("://")) {
+        if registration["listener_security_protocol_map"][name] == "PLAINTEXT" && !addresses.iter().any(|known| known == address) {
+            addresses.push(address.to_owned());
+        }
+    }
+    addresses
+}
+
 /// Kafka's registrations name the first listener without encryption by itself.
-fn address(registration: &[u8]) -> Option<String> {
-    let registration: serde_json::Value = serde_json::from_slice(registration).ok()?;
+fn default_address(registration: &serde_json::Value) -> Option<String> {
     let host = registration["host"].as_str().filter(|host| !host.is_empty())?;
     let port = registration["port"].as_u64().filter(|port| (1..=65535).contains(port))?;
     Some(host_port::join(host, port))
@@ -182,7 +211,7 @@ mod tests {
             (r#"{"version":4,"host":null,"port":-1,"endpoints":["SSL://a:9093"]}"#, None),
             ("nonsense", None),
         ] {
-            assert_eq!(address(registration.as_bytes()).as_deref(), expected);
+            assert_eq!(addresses(registration.as_bytes()), expected.as_slice());
         }
     }
 }
