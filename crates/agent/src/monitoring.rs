@@ -10,13 +10,13 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use dohle_service::http;
+use dohle_service::listener::bind_dual_stack;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use serde_json::{Map, Value, json};
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::metrics::{Metrics, Shown};
@@ -136,7 +136,7 @@ type Labels = Vec<(&'static str, String)>;
 
 /// Serves until `stop`. Returns the bound address.
 pub(crate) async fn start(address: &str, metrics: Arc<Metrics>, stop: CancellationToken) -> io::Result<SocketAddr> {
-    let listener = TcpListener::bind(address).await?;
+    let listener = bind_dual_stack(address).await?;
     let bound = listener.local_addr()?;
     let router = Router::new()
         .route("/", get(|| async { "The metrics are at /metrics.\n" }))

@@ -115,8 +115,8 @@ impl Broker {
 
     async fn begin(disk: Arc<dyn Disk>, config: NodeConfig) -> Result<Broker, StartError> {
         // Bind before touching the disk: a port in use is the most common mistake.
-        let clients = bind(&config.listeners.clients)?;
-        let controllers = bind(&config.listeners.controllers)?;
+        let clients = bind(&config, &config.listeners.clients)?;
+        let controllers = bind(&config, &config.listeners.controllers)?;
         let http_listener = http::bind(&config).await?;
         let store = open_store(&config).map_err(StartError::RemoteStore)?;
         let known_id = identity::cluster_id(&*disk, &config.log_dirs)?;
@@ -509,8 +509,9 @@ fn check_directories(config: &NodeConfig, disk: &dyn Disk, cluster_id: Option<&s
     Ok(())
 }
 
-fn bind(listeners: &[Listener]) -> Result<Vec<BoundListener>, ListenError> {
-    listeners.iter().map(BoundListener::bind).collect()
+fn bind(config: &NodeConfig, listeners: &[Listener]) -> Result<Vec<BoundListener>, ListenError> {
+    let bind_one = |listener: &Listener| BoundListener::bind(listener, config.listeners.other_wildcard(listener));
+    listeners.iter().map(bind_one).collect()
 }
 
 async fn start_quorum(

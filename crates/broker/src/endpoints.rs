@@ -1,5 +1,8 @@
 //! The address at which a client reaches a broker: that of the listener it came by or, if none is advertised, the one it connected to.
 
+use std::net::Ipv4Addr;
+
+use dohle_container::published_port;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::brokers::BrokerImage;
 use dohle_node::config::{Endpoint, advertised};
@@ -21,8 +24,13 @@ pub(crate) fn reached_by(image: &ClusterImage, broker: &BrokerImage, connection:
 }
 
 /// The local address of the connection, or the host name if the listener's certificate or Kerberos principal is valid only for that.
+/// Behind a container's published port, the client has connected to the loopback address of its own machine.
 pub(crate) fn dialled(connection: &ConnectionInfo) -> Endpoint {
-    let (listener, address) = (&connection.listener, connection.local_addr.ip().to_canonical());
+    let listener = &connection.listener;
+    let mut address = connection.local_addr.ip().to_canonical();
+    if listener.bind.is_wildcard() && published_port::is_forwarded(address, connection.peer_addr.ip()) {
+        address = Ipv4Addr::LOCALHOST.into();
+    }
     let tls = listener.security.tls.as_ref();
     let name = tls.and_then(|tls| tls.name_for(address, &listener.reachable().host));
     Endpoint {

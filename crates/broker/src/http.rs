@@ -17,6 +17,7 @@ use dohle_controller_client::ControllerClient;
 use dohle_node::config::NodeConfig;
 use dohle_replica::ReplicaNode;
 use dohle_server::{Authorizer, ListenError};
+use dohle_service::listener::bind_dual_stack;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -31,7 +32,7 @@ pub(crate) async fn bind(config: &NodeConfig) -> Result<Option<TcpListener>, Lis
     let Some(endpoint) = &config.metrics_listener else {
         return Ok(None);
     };
-    let bound = async { TcpListener::bind(&*endpoint.socket_addresses()?).await };
+    let bound = async { bind_dual_stack(&*endpoint.socket_addresses()?).await };
     let failed = |source| ListenError {
         listener: "metrics.listener".to_string(),
         address: endpoint.to_string(),

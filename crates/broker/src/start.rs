@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use dohle_client_core::SecurityProtocol;
-use dohle_container::InitialTopics;
 use dohle_container::zookeeper::Guard;
+use dohle_container::{InitialTopics, published_port};
 use dohle_controller_client::identity;
 use dohle_node::config::{ConfigError, Listener, Listeners, NodeConfig, Overrides, Secured, must_stay_protected};
 use dohle_node::memory;
 use dohle_service::logging::Format;
 use dohle_service::process;
+use dohle_service::ready_file::ReadyFile;
 use dohle_service::signals::{Hangup, Signals};
 use dohle_storage::{LogDirError, RealDisk};
 use thiserror::Error;
@@ -27,9 +28,6 @@ use crate::{Broker, StartError};
 
 mod check;
 mod container;
-mod ready_file;
-
-use ready_file::ReadyFile;
 
 const USAGE: &str = "\
 Runs a node: a broker, a controller, or both in one process (process.roles).
@@ -177,6 +175,7 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
     if let (Some(setup), Some(file)) = (&setup, &arguments.write_config) {
         return Ok(setup.write_properties(file)?);
     }
+    ReadyFile::remove_stale();
     memory::follow_cgroup();
     if arguments.check {
         return check::run(arguments, &*companion);
@@ -210,7 +209,7 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
         }
         None => config.ignored_variables(std::env::vars_os()).into_iter().collect(),
     };
-    for warning in warnings.into_iter().chain(ignored) {
+    for warning in warnings.into_iter().chain(ignored).chain(published_port::advice(&config.listeners)) {
         tracing::warn!("{warning}");
     }
     let outcome = runtime.block_on(async {
@@ -233,8 +232,10 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
 fn first_line(config: &NodeConfig) -> String {
     let described = config.log_dirs.iter().map(|dir| {
         let is_new = match std::fs::read_dir(dir) {
-            // A fresh ext4 volume has this entry.
-            Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found")),
+            // A new ext4 volume has `lost+found`, and the volume of the container image has the link `opt`.
+            Ok(mut entries) => {
+                entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == "lost+found" || entry.file_name() == "opt"))
+            }
             Err(error) => error.kind() == std::io::ErrorKind::NotFound,
         };
         let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());

@@ -23,6 +23,10 @@ use daemon::{ScriptOptions, Server};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    if let Some(status) = dohle_container::init::run_if_process_one() {
+        return status;
+    }
     #[cfg(target_env = "gnu")]
     host_names::use_built_in_sources();
     // Set by `build.rs`.

@@ -172,6 +172,11 @@ impl NodeConfig {
         warnings.extend(rules::drop_wrong_newer_values(&mut values));
         warnings.extend(group_rules::reconcile(&mut values));
         memory_budgets::scale_defaults(&mut values);
+        if let Some(address) = listeners::default_bind() {
+            values
+                .entry("listeners".to_owned())
+                .or_insert_with(|| format!("PLAINTEXT://{address}"));
+        }
         let mut config = NodeConfig::resolve(StaticValues::check(values)?)?;
         warnings.extend(config.stores.load(&config)?);
         let (outgoing, of_certificates) = security::resolve(&config.stores.over(&config.values), &mut config.listeners)?;

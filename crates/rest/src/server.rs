@@ -64,8 +64,15 @@ impl RestServer {
                 address: format!("{}:{}", listener.host, listener.port),
                 source,
             };
+            // One listener for each address family may have the same port.
+            let shares_port = config.listeners.iter().filter(|other| other.port == listener.port).count() > 1;
             for address in listener.addresses().map_err(failed)? {
-                listeners.push((TcpListener::bind(address).await.map_err(failed)?, listener.tls.clone()));
+                let bound = if shares_port {
+                    TcpListener::bind(address).await
+                } else {
+                    listener::bind_dual_stack(address).await
+                };
+                listeners.push((bound.map_err(failed)?, listener.tls.clone()));
             }
         }
         if config.console.is_some() {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use dohle_client::Properties;
+use dohle_service::host_port;
 use dohle_service::logging::{self, Filter, Format};
 use dohle_service::signals::{Hangup, Signals};
 
@@ -90,6 +91,13 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Option<Propert
         None => Properties::default(),
     };
     properties.add_pairs(&set).map_err(|error| error.to_string())?;
+    if properties.get("listeners").is_none()
+        && let Some(host) = host_port::default_listen_host()
+    {
+        let address = host_port::join(&host, properties.get("port").unwrap_or("8082").trim());
+        properties.set("listeners", format!("http://{address}"));
+        properties.set_default("host.name", "localhost");
+    }
     Ok(Some(properties))
 }
 

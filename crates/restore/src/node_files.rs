@@ -25,7 +25,8 @@ pub(crate) fn check_empty(config: &NodeConfig) -> Result<()> {
     for dir in config.log_dirs.iter().filter(|dir| dir.exists()) {
         for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
             let entry = entry?;
-            let is_data = entry.path().is_dir() && entry.file_name() != "lost+found" && entry.file_name() != SECURITY_DIR;
+            // A new ext4 volume has `lost+found`, and the volume of the container image has the link `opt`.
+            let is_data = entry.path().is_dir() && !["lost+found", "opt", SECURITY_DIR].iter().any(|name| entry.file_name() == *name);
             ensure!(
                 !is_data && entry.file_name() != MetaProperties::FILE_NAME,
                 "{} exists. A restore needs empty, unformatted log.dirs",

@@ -65,6 +65,24 @@ pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     }
 }
 
+/// The host that replaces `localhost` in a server's default listeners. The container image sets it, so that published ports work.
+pub fn default_listen_host() -> Option<String> {
+    std::env::var("DOHLE_LISTEN_HOST").ok().filter(|host| !host.is_empty())
+}
+
+/// `[::]:PORT` for `0.0.0.0:PORT`, and the reverse: as in Java, a listener on either accepts both families. `None` for any other address,
+/// and if Java's switch for IPv4 only is set.
+pub fn other_wildcard(address: SocketAddr) -> Option<SocketAddr> {
+    let mut java_options = ["KAFKA_OPTS", "JAVA_OPTS"].into_iter().flat_map(std::env::var);
+    if !address.ip().is_unspecified() || java_options.any(|options| options.contains("-Djava.net.preferIPv4Stack=true")) {
+        return None;
+    }
+    Some(match address {
+        SocketAddr::V4(_) => (Ipv6Addr::UNSPECIFIED, address.port()).into(),
+        SocketAddr::V6(_) => (Ipv4Addr::UNSPECIFIED, address.port()).into(),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -19,5 +19,7 @@ pub mod logging;
 #[cfg(feature = "runtime")]
 pub mod process;
 #[cfg(feature = "runtime")]
+pub mod ready_file;
+#[cfg(feature = "runtime")]
 pub mod signals;
 pub mod system;

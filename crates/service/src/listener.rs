@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::host_port;
 use crate::limits::{ACCEPT_BACKLOG, ACCEPT_ERROR_BACKOFF, ACCEPT_ERROR_LOG_INTERVAL};
 
 /// A socket that owns its address, and refuses connections until it listens.
@@ -21,9 +22,13 @@ pub struct BoundSocket(Socket);
 impl BoundSocket {
     /// An IPv6 socket serves IPv6 only, so that an IPv4 socket can have the same port.
     pub fn bind(address: SocketAddr) -> io::Result<BoundSocket> {
+        BoundSocket::open(address, true)
+    }
+
+    fn open(address: SocketAddr, only_v6: bool) -> io::Result<BoundSocket> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         if address.is_ipv6() {
-            socket.set_only_v6(true)?;
+            socket.set_only_v6(only_v6)?;
         }
         socket.set_reuse_address(true)?;
         socket.set_nonblocking(true)?;
@@ -48,6 +53,27 @@ impl BoundSocket {
     }
 }
 
+/// Like [`TcpListener::bind`], but `0.0.0.0` also accepts IPv6 where the machine has it.
+pub async fn bind_dual_stack(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
+    let addresses: Vec<SocketAddr> = tokio::net::lookup_host(address).await?.collect();
+    if let Some(wildcard) = addresses
+        .first()
+        .copied()
+        .and_then(host_port::other_wildcard)
+        .filter(SocketAddr::is_ipv6)
+        && let Ok(listener) = BoundSocket::open(wildcard, false).and_then(BoundSocket::into_listener)
+    {
+        return Ok(listener);
+    }
+    TcpListener::bind(addresses.as_slice()).await
+}
+
+/// Turns `[::ffff:192.0.2.1]`, as a dual-stack socket reports an IPv4 peer, into `192.0.2.1`.
+pub fn canonical(mut peer: SocketAddr) -> SocketAddr {
+    peer.set_ip(peer.ip().to_canonical());
+    peer
+}
+
 /// Whether [`BoundSocket::bind`] failed because this machine lacks the address or its family, as it may with IPv6.
 pub fn is_address_unavailable(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL))
@@ -57,7 +83,7 @@ pub fn is_address_unavailable(error: &io::Error) -> bool {
 pub async fn accept(listener: &TcpListener, mut on_error: impl FnMut(io::Error)) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
-            Ok(accepted) => return accepted,
+            Ok((stream, peer)) => return (stream, canonical(peer)),
             Err(error) => on_error(error),
         }
         tokio::time::sleep(ACCEPT_ERROR_BACKOFF).await;

@@ -34,6 +34,7 @@ const BYPASSES: &[&str] = &[
     "TcpListener::bind",
     "TcpSocket",
     "BoundSocket",
+    "bind_dual_stack",
     "UdpSocket",
     "lookup_host",
     "to_socket_addrs",
@@ -53,7 +54,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("restore/src/command.rs", "block_on"),
     ("node/src/config/secure/join_handshake.rs", "block_on"),
     // Not simulated: HTTP, several log directories, share groups that read from the remote store, and a directory as the store.
-    ("broker/src/http.rs", "TcpListener"),
+    ("broker/src/http.rs", "bind_dual_stack"),
     ("replica/src/volumes.rs", "thread::"),
     ("replica/src/local_replica/share_reads.rs", "block_on"),
     ("remote-store/src/store.rs", "spawn_blocking"),

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dohle_service::listener::canonical;
 use tokio::net::UdpSocket;
 use tokio_util::sync::CancellationToken;
 
@@ -85,7 +86,7 @@ async fn pass_on(
         let mut next = Some(first);
         while let Some(received) = next.take() {
             match received {
-                Ok((length, peer)) => datagrams.push((Bytes::copy_from_slice(&buffer[..length]), peer)),
+                Ok((length, peer)) => datagrams.push((Bytes::copy_from_slice(&buffer[..length]), canonical(peer))),
                 // What a sender's system says of an earlier answer.
                 Err(error) => tracing::debug!("cannot receive a datagram: {error}"),
             }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use dohle_client::Stream;
+use dohle_service::host_port;
 use dohle_service::listener::{self, ConnectionLimit};
 use dohle_tls::ServerTls;
 use socket2::{Domain, Protocol, Socket, Type};
@@ -32,7 +33,7 @@ impl Address {
     }
 
     pub(super) async fn listen(&self) -> io::Result<TcpListener> {
-        TcpListener::bind((self.host.as_str(), self.port))
+        listener::bind_dual_stack((self.host.as_str(), self.port))
             .await
             .map_err(|error| self.explain(&error))
     }
@@ -42,15 +43,10 @@ impl Address {
         let bind = async {
             let address = tokio::net::lookup_host((self.host.as_str(), self.port)).await?.next();
             let address = address.ok_or_else(|| io::Error::other("the name has no address"))?;
-            let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
-            // Linux caps a size that is too large. macOS may refuse it.
-            let mut bytes = DATAGRAMS_BYTES_BUFFERED;
-            while bytes > socket.recv_buffer_size()? && socket.set_recv_buffer_size(bytes).is_err() {
-                bytes /= 2;
+            match host_port::other_wildcard(address).filter(SocketAddr::is_ipv6).map(bind_udp) {
+                Some(Ok(dual_stack)) => Ok(dual_stack),
+                _ => bind_udp(address),
             }
-            socket.set_nonblocking(true)?;
-            socket.bind(&address.into())?;
-            UdpSocket::from_std(socket.into())
         };
         bind.await.map_err(|error| self.explain(&error))
     }
@@ -58,6 +54,21 @@ impl Address {
     fn explain(&self, error: &io::Error) -> io::Error {
         io::Error::new(error.kind(), format!("cannot listen on {}:{}: {error}", self.host, self.port))
     }
+}
+
+fn bind_udp(address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
+    // Linux caps a size that is too large. macOS may refuse it.
+    let mut bytes = DATAGRAMS_BYTES_BUFFERED;
+    while bytes > socket.recv_buffer_size()? && socket.set_recv_buffer_size(bytes).is_err() {
+        bytes /= 2;
+    }
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    UdpSocket::from_std(socket.into())
 }
 
 /// An accepted connection, before the TLS handshake.
@@ -72,7 +83,7 @@ impl Arrival {
         let Some(tls) = self.tls else {
             return Some(Stream::Plain(self.stream));
         };
-        let peer = self.stream.peer_addr().ok().map(tracing::field::display);
+        let peer = self.stream.peer_addr().ok().map(listener::canonical).map(tracing::field::display);
         let opened = tokio::time::timeout(HANDSHAKE_MAX, Stream::accept(self.stream, &tls)).await;
         match opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(stream) => Some(stream),

@@ -36,6 +36,16 @@ impl Endpoint {
         host_port::resolve(&self.host, self.port)
     }
 
+    /// See [`host_port::other_wildcard`].
+    fn other_wildcard(&self) -> Option<SocketAddr> {
+        host_port::other_wildcard(SocketAddr::new(self.host.parse().ok()?, self.port))
+    }
+
+    /// Whether the host stands for every interface.
+    pub fn is_wildcard(&self) -> bool {
+        self.host.is_empty() || self.is_meta_address()
+    }
+
     pub(crate) fn is_meta_address(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
@@ -43,7 +53,9 @@ impl Endpoint {
     /// Whether a connection to `target` can only arrive at a listener that is bound to this endpoint.
     pub fn is_reached_at(&self, target: &Endpoint) -> bool {
         let ips = |endpoint: &Endpoint| -> Vec<IpAddr> { endpoint.socket_addresses().iter().flatten().map(SocketAddr::ip).collect() };
-        self.port == target.port && target.is_local() && covers(&ips(self), &ips(target))
+        let mut bound = ips(self);
+        bound.extend(self.other_wildcard().map(|address| address.ip()));
+        self.port == target.port && target.is_local() && covers(&bound, &ips(target))
     }
 
     /// Whether the host resolves to addresses of this machine only. No other address can be bound.
@@ -110,8 +122,7 @@ impl Listener {
         if let Some(advertised) = &self.advertised {
             return advertised.clone();
         }
-        let is_any = self.bind.host.is_empty() || self.bind.is_meta_address();
-        let host = if is_any {
+        let host = if self.bind.is_wildcard() {
             self.kerberos_host()
                 .unwrap_or_else(|| rustix::system::uname().nodename().to_string_lossy().into_owned())
         } else {
@@ -259,6 +270,13 @@ impl Listeners {
         Ok(listeners)
     }
 
+    /// The address of the other family that a listener on `0.0.0.0` or `[::]` binds too, unless another listener has its port.
+    pub fn other_wildcard(&self, listener: &Listener) -> Option<SocketAddr> {
+        let shares_port = |other: &Listener| other.name != listener.name && other.bind.port == listener.bind.port && other.bind.port != 0;
+        let is_shared = self.clients.iter().chain(&self.controllers).any(shares_port);
+        listener.bind.other_wildcard().filter(|_| !is_shared)
+    }
+
     /// The listener that brokers use among themselves if none is named: as in Kafka one of the protocol that is asked for, or in plain text. The
     /// first one if there is none of that kind.
     fn between_brokers(&self, protocol: Option<&str>) -> Option<&Listener> {
@@ -284,6 +302,11 @@ impl Listeners {
             _ => Ok(()),
         }
     }
+}
+
+/// The address that replaces the default `localhost:9092`. See [`host_port::default_listen_host`].
+pub(super) fn default_bind() -> Option<String> {
+    host_port::default_listen_host().map(|host| host_port::join(&host, 9092))
 }
 
 /// The listeners that a node with these settings opens, and what protects them, as far as that can be read.

@@ -146,12 +146,10 @@ impl Secured {
         overrides: &Overrides,
     ) -> Loaded {
         let is_provided = matches!(cluster, Cluster::Provided(_));
-        let bind = overrides.listen.as_deref().unwrap_or(LISTEN_DEFAULT);
-        let overrides = &Overrides {
-            listen: None,
-            ..overrides.clone()
-        };
+        let overrides = &mut overrides.clone();
+        let listen = overrides.listen.take();
         let given = RawConfig::read(file, overrides)?;
+        let bind = &listen.unwrap_or_else(|| default_bind(&given, overrides));
         let external = check(&given, is_provided)?;
         let (open, _) = NodeConfig::load(file, &with(overrides, node_identity::open(bind, external.as_ref())))?;
         let (data, listener) = (&open.log_dirs[0], open.listeners.clients[0].clone());
@@ -328,6 +326,23 @@ impl Secured {
             self.folder.path(TOKEN).display()
         )
     }
+}
+
+/// The address without `--listen`. A single node in a container still advertises `localhost`: its port is published there, and its own
+/// host name changes when the container is recreated.
+fn default_bind(given: &RawConfig, overrides: &mut Overrides) -> String {
+    const ADVERTISED: &str = "advertised.listeners";
+    let Some(bind) = super::listeners::default_bind() else {
+        return LISTEN_DEFAULT.to_owned();
+    };
+    let text = |key: &str| given.values.get(key).map_or("", String::as_str);
+    let prefix = format!("{}://", node_identity::LISTENER);
+    if !text(ADVERTISED).to_uppercase().contains(&prefix) && !text(VOTERS).contains(',') {
+        overrides
+            .set
+            .push((ADVERTISED.to_owned(), format!("{prefix}{LISTEN_DEFAULT},{}", text(ADVERTISED))));
+    }
+    bind
 }
 
 /// The cluster that a node belongs to (`is_member`), joins, or founds; then there are no voters yet.

@@ -31,8 +31,10 @@ pub struct BoundListener {
 
 impl BoundListener {
     /// Takes every address of the listener. With port 0 all of them get the same free port. An IPv6 address is skipped on a machine without.
-    pub fn bind(listener: &Listener) -> Result<BoundListener, ListenError> {
-        let addresses = listener.bind.socket_addresses().map_err(|source| failed(listener, source))?;
+    /// `optional` is a further address, which is skipped with a warning if it cannot be bound.
+    pub fn bind(listener: &Listener, optional: Option<SocketAddr>) -> Result<BoundListener, ListenError> {
+        let required = listener.bind.socket_addresses().map_err(|source| failed(listener, source))?;
+        let addresses = [required.as_slice(), optional.as_slice()].concat();
         let mut bound = bind_all(&addresses);
         for _ in 1..limits::FREE_PORT_TRIES {
             // The port that the system has chosen for the first address may be taken at the next.
@@ -41,6 +43,11 @@ impl BoundListener {
                 break;
             }
             bound = bind_all(&addresses);
+        }
+        if let Some(address) = optional {
+            bound = bound.or_else(|error| {
+                bind_all(&required).inspect(|_| tracing::warn!("the listener {} does not serve {address}: {error}", listener.name))
+            });
         }
         let sockets = bound.map_err(|source| failed(listener, source))?;
         Ok(BoundListener {

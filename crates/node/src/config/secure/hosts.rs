@@ -10,7 +10,7 @@ use crate::limits::CERTIFICATE_ADDRESSES_MAX;
 /// Includes IP addresses, because without an advertised address clients get the one that they connected to.
 pub(super) fn of(listener: &Listener) -> BTreeSet<String> {
     let bind = &listener.bind;
-    let addresses = match bind.host.is_empty() || bind.is_meta_address() {
+    let addresses = match bind.is_wildcard() {
         true => {
             let read = |file: &str| fs::read_to_string(file).unwrap_or_default();
             addresses_in(&read("/proc/net/fib_trie"), &read("/proc/net/if_inet6"))

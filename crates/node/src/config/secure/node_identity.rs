@@ -6,7 +6,7 @@ use super::secrets::Secrets;
 use crate::config::{ConfigError, Endpoint, Listener, Voters};
 
 /// The listener for clients and brokers.
-const LISTENER: &str = "SASL_SSL";
+pub(super) const LISTENER: &str = "SASL_SSL";
 /// An optional second listener for clients. Nodes cannot authenticate on it.
 const EXTERNAL: &str = "EXTERNAL";
 const CONTROLLER: &str = "CONTROLLER";
