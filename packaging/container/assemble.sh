@@ -20,22 +20,27 @@ done
 
 mkdir -p "$context"
 cd "$context"
-rm -rf root state confluent
-mkdir -p root/{usr/{bin,sbin,local/bin},etc/kafka/{docker,secrets},mnt/shared/config,opt/kafka/bin,opt/bitnami/{,scripts/}kafka} confluent
+rm -rf root state editable
+mkdir -p root/{usr/{bin,sbin,local/bin},etc/{{confluent,kafka}/docker,ssl/certs},opt/kafka/{bin,libs},opt/bitnami/{,scripts/}kafka}
 # Where Kafka's images let their user write. A new volume takes the mode of the directory that it is mounted on.
 install -d -m 1777 state/{dohle,kafka{,/data},zookeeper} root/tmp{,/kafka-logs,/kraft-{combined,broker,controller}-logs} \
-    root/{bitnami{,/kafka{,/data}},kafka{,/data},opt/kafka{,/config},opt/bitnami/kafka{,/data},etc/kafka,var/log/kafka,home/appuser}
+    root/{bitnami{,/kafka{,/data}},kafka{,/data},opt/bitnami/kafka{,/data},var/log/kafka,usr/logs,home/appuser}
+install -d -m 777 root/{opt/kafka{,/config},etc/kafka{,/secrets},mnt/shared/config}
 ln -s usr/bin root/bin
+# Apache's image works in /, and health checks call ./opt/kafka/bin/... Ours works in its volume, where relative data directories belong.
+ln -s /opt state/dohle/opt
 
 install /bin/bash-static root/usr/bin/bash
 install /bin/busybox root/usr/bin/busybox
 ln -s bash root/usr/bin/sh
 for applet in $applets; do ln -s busybox "root/usr/bin/$applet"; done
-for package in bash-static busybox-static; do
+# Mozilla's authorities only: the bundle in /etc/ssl also has the private ones of the machine that builds.
+awk 1 /usr/share/ca-certificates/mozilla/*.crt >root/etc/ssl/certs/ca-certificates.crt
+for package in bash-static busybox-static ca-certificates; do
     install -D -m 644 /usr/share/doc/$package/copyright root/usr/share/doc/$package/copyright
     dpkg-query --show --showformat 'Source: ${source:Package} ${source:Version}\n' $package >root/usr/share/doc/$package/source
 done
-install -D -m 644 -t root/usr/share/common-licenses /usr/share/common-licenses/GPL-{2,3}
+install -D -m 644 -t root/usr/share/common-licenses /usr/share/common-licenses/{GPL-2,GPL-3,MPL-2.0}
 
 printf '%s\n' root:x:0:0::/:/bin/sh appuser:x:1000:1000::/var/lib/dohle:/bin/sh dohle:x:9092:9092::/var/lib/dohle:/bin/sh >root/etc/passwd
 printf '%s\n' root:x:0: appuser:x:1000: dohle:x:9092: >root/etc/group
@@ -43,10 +48,13 @@ printf '%s\n' 'passwd: files' 'group: files' 'hosts: files dns' >root/etc/nsswit
 
 install -t root/opt/kafka/bin "$top"/bin/*.sh "$top"/bin/kafka-*-console-{consumer,producer}
 install -m 644 -t root/opt/kafka/config "$top"/config/*.properties
+# The samples listen on loopback, which no published port reaches.
+sed -i -e 's|^listeners=PLAINTEXT://localhost|listeners=PLAINTEXT://|' -e 's|^#advertised.listeners|advertised.listeners|' \
+    -e 's|^clientPortAddress=.*|clientPortAddress=0.0.0.0|' root/opt/kafka/config/*.properties
 install -t root/usr/bin "$here"/scripts/{cub,dohle-entrypoint,dohle-healthcheck,nc}
 install -t root/etc/kafka/docker "$here"/scripts/{run,start}
-install -t confluent "$here"/confluent/*
-touch confluent/bash-config
+install -t root/etc/confluent/docker "$here"/confluent/*
+touch root/etc/confluent/docker/bash-config
 
 # The names that the images of Confluent, Bitnami, Debezium and wurstmeister have for their tools and start scripts.
 for tool in root/opt/kafka/bin/{kafka,zookeeper}-*; do ln -s "${tool#root}" "root/usr/bin/$(basename "$tool" .sh)"; done
@@ -57,4 +65,12 @@ for name in {opt/bitnami/scripts/kafka/,,docker-,__cacert_}entrypoint.sh; do ln 
 printf '%s\n' '#!/bin/sh' '# run.sh does the setup.' >root/opt/bitnami/scripts/kafka/setup.sh
 chmod 755 root/opt/bitnami/scripts/kafka/setup.sh
 
-install -m 644 "$here/Dockerfile" Dockerfile
+# Compose files and Testcontainers edit these files, so they belong to the image's user, and to the group of the user in Kafka's images.
+mkdir -p editable/{opt,etc,mnt}
+for directory in opt/kafka etc/{kafka,confluent} mnt/shared; do
+    mv "root/$directory" "editable/$directory"
+    chmod -R g+w "editable/$directory"
+done
+
+# The last stage of the repository's Dockerfile, with this directory in place of the stage that compiles.
+sed -n '/^FROM scratch/,$ { s| --from=build||; s| /packages/container/| |; p }' "$top/Dockerfile" >Dockerfile

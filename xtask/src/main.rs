@@ -43,7 +43,7 @@ usage: cargo xtask NAME
   long [--only NAMES | --list | --restart]
                     everything that takes too long for `test`, for hours; skips the steps that have passed on the same inputs
   record [WORD...]  record the responses of Kafka and ZooKeeper for the differential tests, or for those with WORD in their names
-  package [--profile NAME | --binary FILE] [--out DIR]
+  package [--profile NAME | --binary FILE] [--out DIR] [--container-only]
                     a static binary, a Debian package, an archive and a container file, in target/packages
   cross-build [--profile NAME]
                     the static binary for Linux on aarch64; installs Debian's cross compiler

@@ -44,21 +44,27 @@ impl Contents {
 /// `arguments` are those after `package`.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let (mut source, mut folder) = (None, root().join("target/packages"));
+    let mut is_container_only = false;
     let mut words = arguments.iter();
     while let Some(flag) = words.next() {
         let mut value = || words.next().with_context(|| format!("{flag} needs a value"));
         match (flag.as_str(), &source) {
             ("--out", _) => folder = std::path::absolute(value()?)?,
+            ("--container-only", _) => is_container_only = true,
             ("--profile", None) => source = Some(Source::Profile(value()?.clone())),
             ("--binary", None) => source = Some(Source::Ready(std::path::absolute(value()?)?)),
-            _ => bail!("{flag} is not expected here; there are --out DIR, and one of --profile NAME and --binary FILE"),
+            _ => bail!("{flag} is not expected here; there are --out DIR, --container-only, and one of --profile NAME and --binary FILE"),
         }
     }
-    make(&source.unwrap_or_else(|| Source::Profile("release".to_owned())), &folder)
+    let source = source.unwrap_or_else(|| Source::Profile("release".to_owned()));
+    if is_container_only {
+        return container::make(&contents(&source, &folder)?, &folder).map(drop);
+    }
+    make(&source, &folder)
 }
 
-/// Replaces the packages in `folder`, and leaves other files there alone.
-pub(crate) fn make(source: &Source, folder: &Path) -> Result<()> {
+/// Builds the binary in `folder`.
+fn contents(source: &Source, folder: &Path) -> Result<Contents> {
     fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
     let mut contents = Contents {
         binary: folder.join("dohle"),
@@ -70,6 +76,12 @@ pub(crate) fn make(source: &Source, folder: &Path) -> Result<()> {
     let version = contents.ask(&["--version"])?;
     let version = version.strip_prefix("dohle ").and_then(|rest| rest.split_whitespace().next());
     contents.version = version.context("the binary is not dohle")?.to_owned();
+    Ok(contents)
+}
+
+/// Replaces the packages in `folder`, and leaves other files there alone.
+pub(crate) fn make(source: &Source, folder: &Path) -> Result<()> {
+    let contents = contents(source, folder)?;
     let made = [
         archive::make(&contents, folder)?,
         debian::make(&contents, folder)?,
