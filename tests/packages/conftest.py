@@ -4,13 +4,13 @@ import os
 import pathlib
 
 import pytest
-from containers import Engine
+from containers import IMAGE, Engine
 from roots import Machine
 
 from harness.node import ROOT
 
 
-@pytest.fixture
+@pytest.fixture(scope="session")
 def packages():
     if os.geteuid() != 0:
         pytest.skip("clean roots need root")
@@ -27,13 +27,28 @@ def machine(tmp_path, packages):
         made.kill()
 
 
+@pytest.fixture(scope="session")
+def podman(tmp_path_factory, packages):
+    """An engine that has the image."""
+    with Engine(tmp_path_factory.mktemp("podman")).running() as made:
+        made.build(packages / "container", IMAGE)
+        yield made
+
+
+@pytest.fixture(scope="session")
+def image_archive(podman):
+    archive = podman.folder / "image.tar"
+    podman.podman("save", "--output", archive, IMAGE)
+    yield archive
+    archive.unlink()
+
+
 @pytest.fixture
-def engine(tmp_path, packages):
-    made = Engine(tmp_path, packages / "container")
-    yield made
-    made.kill()
+def engine(podman):
+    yield podman
+    podman.remove_containers()
 
 
 @pytest.fixture
 def container(engine):
-    return engine.create()
+    return engine.create(aliases=["broker.example"])

@@ -18,7 +18,7 @@ def test_variables_configure_a_node_under_the_uid_of_kafkas_image(engine: Engine
     kafka.sh("nc -z localhost 9999", status=1)
     assert CLUSTER_ID in kafka.sh(f"/opt/kafka/bin/kafka-cluster.sh cluster-id {SERVER}")
     assert kafka.stop() == 0
-    assert (kafka.root / "var/lib/kafka/data/t-1").stat().st_uid == 1000
+    assert (kafka.volume("/var/lib/kafka/data") / "t-1").stat().st_uid == 1000
     assert "PartitionCount: 2" in kafka.start().sh(f"kafka-topics.sh {SERVER} --describe")
     kafka.stop()
     kafka.env["CLUSTER_ID"] = "another"
@@ -34,7 +34,7 @@ def test_variables_override_a_mounted_file_and_name_the_key_store(engine: Engine
     (secrets / "client.properties").write_text(client)
     env = {"KAFKA_NUM_PARTITIONS": "1", "KAFKA_ADVERTISED_LISTENERS": "SSL://kafka:9092", "KAFKA_SSL_KEYSTORE_FILENAME": "node.pem"}
     kafka = engine.create(env=env, user="12345", mounts={"/mnt/shared/config": config, "/etc/kafka/secrets": secrets}).start()
-    assert re.search(r"node 3 is ready .* on SSL://0.0.0.0:9092, data in /var/lib/dohle/named", kafka.log.read_text())
+    assert re.search(r"node 3 is ready .* on SSL://0.0.0.0:9092, SSL://\[::\]:9092, data in /var/lib/dohle/named", kafka.log.read_text())
     round_trip(kafka, "--bootstrap-server kafka:9092 --command-config /etc/kafka/secrets/client.properties")
 
 
@@ -54,7 +54,7 @@ def test_a_node_without_a_quorum_is_unhealthy_and_another_service_is_not(engine:
     voters = {"KAFKA_CONTROLLER_QUORUM_VOTERS": "7@kafka:9093,8@localhost:9098,9@localhost:9099"}
     assert not engine.create(env=SINGLE_NODE | voters).launch().wait_for(" starts as node 7 ").is_healthy()
     keeper = engine.create("keeper").launch("zookeeper", "start", "/opt/kafka/config/zookeeper.properties")
-    assert keeper.wait_for("2181").is_healthy()
+    assert keeper.wait_for(" is ready ").is_healthy()
 
 
 def test_without_settings_clients_are_sent_to_the_published_port(engine: Engine) -> None:

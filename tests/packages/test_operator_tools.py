@@ -18,7 +18,7 @@ def local(engine: Engine) -> Container:
     """An open node with the topic `local`, and the login of the secure node `remote`, which has the topic `remote`."""
     remote = engine.create("remote").launch("start", "--secure", "--listen", "remote:9092", "--set", "metrics.listener=remote:9404")
     remote.wait_for()
-    local = engine.create("local", mounts={"/remote": remote.root / "var/lib/dohle/dohle-data"}).start()
+    local = engine.create("local", mounts={"/remote": remote.volume() / "dohle-data"}).start()
     remote.sh(f"dohle topics --create --topic remote --bootstrap-server remote:9092 --command-config {ADMIN}")
     local.sh("dohle topics --create --topic local; cp /remote/security/admin.properties .")
     return local
@@ -82,7 +82,7 @@ def test_credentials_in_the_environment_go_only_to_its_server(local: Container) 
     assert local.sh(LIST, **login).endswith("because DOHLE_BOOTSTRAP_SERVER is not set\nlocal\n")
     assert "unset one" in local.sh(LIST, status=1, DOHLE_PROFILE="prod", **env)
     local.sh("dohle support-bundle --output bundle.tar.gz", **env)
-    files = unpack(local.root / "var/lib/dohle/bundle.tar.gz")
+    files = unpack(local.volume() / "bundle.tar.gz")
     assert "Topic: remote" in files["topics.txt"] and "dohle_" in files["brokers/1/metrics.txt"]
 
 
@@ -113,7 +113,7 @@ sasl.oauthbearer.jwks.endpoint.url=https://bob:PLANTED-url@localhost/keys
 
 def test_a_bundle_has_status_configuration_logs_and_metrics_but_no_secret(engine: Engine) -> None:
     node = engine.create()
-    home = node.root / "var/lib/dohle"
+    home = node.volume()
     (home / "server.properties").write_text(SETTINGS)
     # --secure sets all sasl.* keys itself.
     (home / "node.properties").write_text(SETTINGS[: SETTINGS.index("sasl.oauthbearer")])

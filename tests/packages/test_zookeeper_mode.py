@@ -10,7 +10,7 @@ from roots import until
 CONNECT = {"KAFKA_ZOOKEEPER_CONNECT": "zoo:2181/some/chroot"}
 EMPTY_ZOOKEEPER = {"KAFKA_ZOOKEEPER_CONNECT": "zoo:2181/empty"}
 SASL = CONNECT | {"KAFKA_CFG_LISTENERS": "SASL_PLAINTEXT://:9092", "KAFKA_CLIENT_PASSWORDS": "secret"}
-DATA = "var/lib/dohle/dohle-data"
+DATA = "dohle-data"
 
 
 @pytest.fixture(autouse=True)
@@ -36,12 +36,11 @@ def test_three_brokers_are_one_cluster_that_outlives_a_disk_and_their_host_names
     founder, other, _ = sorted(brokers, key=lambda broker: "node 1001 is ready" not in broker.log.read_text())
     founder.stop()
     round_trip(other, SERVER)
-    shutil.rmtree(founder.root / DATA)
+    shutil.rmtree(founder.volume() / DATA)
     assert cluster_id(founder.start()) == cluster_id(other)
     for broker in brokers:
         broker.kill()
-    engine.hosts.write_text("".join(line for line in engine.hosts.read_text().splitlines(True) if " old" not in line))
-    renamed = [engine.create(f"new{n}", CONNECT, mounts={"/var/lib/dohle": (old.root / DATA).parent}) for n, old in enumerate(brokers)]
+    renamed = [engine.create(f"new{n}", CONNECT, mounts={"/var/lib/dohle": old.volume()}) for n, old in enumerate(brokers)]
     start_together(renamed)
     assert "hello\n" in renamed[0].sh(f"kafka-console-consumer {SERVER} --topic t --partition 0 --from-beginning --max-messages 1")
 
@@ -52,7 +51,7 @@ def test_an_empty_broker_waits_for_one_with_data_and_starts_over_only_with_it(en
     old = cluster_id(first)
     for broker in (first, second):
         broker.kill()
-        shutil.rmtree(broker.root / DATA)
+        shutil.rmtree(broker.volume() / DATA)
     assert not first.launch().wait_for("waiting for one of the controllers k2:10092").is_healthy()
     assert cluster_id(second.start()) == cluster_id(first.wait_for()) != old
 
@@ -65,7 +64,7 @@ def test_the_data_of_separate_clusters_is_refused(engine: Engine) -> None:
     first, second = brokers
     first.start()
     assert "but broker 1 to cluster" in second.failure()
-    shutil.rmtree(second.root / DATA)
+    shutil.rmtree(second.volume() / DATA)
     assert cluster_id(second.start()) == cluster_id(first)
 
 
@@ -94,9 +93,9 @@ def test_a_broker_without_variables_does_not_become_a_second_cluster(engine: Eng
     engine.create("a").start(*start, "broker.id=1").wait_for("registered in ZooKeeper")
     second = engine.create("b")
     assert "    controller.quorum.voters=2@" in second.failure(*start, "broker.id=2")
-    zoo.network.run("ip link set eth0 down")
+    zoo.set_link("down")
     second.start(*start, "broker.id=2")
-    zoo.network.run("ip link set eth0 up")
+    zoo.set_link("up")
     until("the refusal", lambda: "would be a separate cluster" in second.log.read_text())
 
 
@@ -107,7 +106,7 @@ def test_an_empty_broker_gives_way_to_brokers_with_data_after_zookeeper_lost_its
     for broker in brokers:
         broker.kill()
         broker.env |= EMPTY_ZOOKEEPER | {"KAFKA_DEFAULT_REPLICATION_FACTOR": "3"}
-    shutil.rmtree(wiped.root / DATA)
+    shutil.rmtree(wiped.volume() / DATA)
     wiped.launch().wait_for("waiting for brokers with data")
     start_together(others)
     assert cluster_id(wiped.wait_for()) == old
@@ -124,7 +123,7 @@ def test_a_broker_with_data_that_comes_too_late_says_how_to_recover(engine: Engi
     for expected in ("Keep this broker's data", "broker 2 (empty:9092)", f"delete the znode {znode}"):
         assert expected in refusal
     empty.stop()
-    shutil.rmtree(empty.root / DATA)
+    shutil.rmtree(empty.volume() / DATA)
     zoo.sh(f"zookeeper-shell zoo:2181 delete {znode}")
     late.start()
     assert empty.start().sh(f"kafka-get-offsets {SERVER} --topic t") == "t:0:1\n"

@@ -4,7 +4,7 @@ use crate::process::{cargo, command, output, root, run as run_command};
 use anyhow::{Context, Result};
 use std::path::PathBuf;
 
-/// Program that must be on the PATH, and the Debian package that brings it.
+/// Program that must be on the PATH or at an absolute path, and the Debian package that brings it.
 const PROGRAMS: &[(&str, &str)] = &[
     ("kcat", "kcat"),
     ("krb5kdc", "krb5-kdc"),
@@ -28,6 +28,13 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("cc", "build-essential"),
     ("cmake", "cmake"),
     ("bash-static", "bash-static"),
+    ("podman", "podman"),
+    ("runc", "runc"),
+    ("catatonit", "catatonit"),
+    ("iptables", "iptables"),
+    ("/usr/lib/podman/netavark", "netavark"),
+    ("/usr/lib/podman/aardvark-dns", "aardvark-dns"),
+    ("update-ca-certificates", "ca-certificates"),
     ("mmdebstrap", "mmdebstrap"),
     ("shellcheck", "shellcheck"),
     ("systemd-nspawn", "systemd-container"),
