@@ -33,6 +33,7 @@ fuzz_target!(|data: &[u8]| {
         recovery_point: Offset(i64::from(recovery_point)),
         log_start: (choices & 2 != 0).then_some(Offset(i64::from(log_start))),
         was_cleaned: choices & 4 != 0,
+        ..OpenState::default()
     };
     let Ok(mut log) = open(&disk, state) else { return };
     read_all(&mut log);
@@ -45,6 +46,7 @@ fuzz_target!(|data: &[u8]| {
         recovery_point: end,
         log_start: Some(start),
         was_cleaned: choices & 4 != 0,
+        ..OpenState::default()
     };
     let reopened = open(&disk, closed).expect("what was closed can be opened");
     let found = (reopened.log_start_offset(), reopened.log_end_offset());

@@ -570,7 +570,7 @@ impl ReplicaTable {
     }
 
     fn open_slot(&self, topic: &TopicAssignment, partition: PartitionIndex, assigned: &Assignment, at_start: bool) -> Slot {
-        match self.open(topic, partition, at_start) {
+        match self.open(topic, partition, assigned, at_start) {
             Ok(replica) => {
                 replica.assign(assigned);
                 if assigned.replicas.len() == 1 {
@@ -586,7 +586,13 @@ impl ReplicaTable {
         }
     }
 
-    fn open(&self, assignment: &TopicAssignment, partition: PartitionIndex, at_start: bool) -> Result<Arc<LocalReplica>, OpenFailure> {
+    fn open(
+        &self,
+        assignment: &TopicAssignment,
+        partition: PartitionIndex,
+        assigned: &Assignment,
+        at_start: bool,
+    ) -> Result<Arc<LocalReplica>, OpenFailure> {
         let identity = LogIdentity {
             topic: Arc::clone(&assignment.name),
             partition,
@@ -609,6 +615,7 @@ impl ReplicaTable {
             }
             return Ok(replica);
         };
+        found.open_state.leader_epoch = Some(assigned.leader_epoch);
         let opened = self.open_in(
             (found.dir.clone(), Arc::clone(&directory)),
             identity,

@@ -1,7 +1,10 @@
 //! Verifies a segment batch by batch, and finds where valid batches continue after corruption.
 //!
-//! A batch is intact if it matches its checksum and its offsets fit between those of its neighbours: the checksum does not cover the base
-//! offset. An intact message of format 0 or 1 ends the walk with an error ([`OldFormat`]); it is never reported as damage.
+//! A batch is intact if it matches its checksum, its offsets fit between those of its neighbours, and it has the leader epoch that it was
+//! written with: the checksum covers neither. An intact message of format 0 or 1 ends the walk with an error ([`OldFormat`]); it is never
+//! reported as damage.
+
+mod tail;
 
 use std::fmt;
 use std::io;
@@ -10,13 +13,15 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use dohle_protocol::batch::{BatchError, BatchHeader, ChecksumWalk, HEADER_BYTES, LOG_OVERHEAD_BYTES};
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use crate::disk::DiskFile;
 use crate::limits;
 use crate::old_format::{self, MessageHeader, OldFormat};
 use crate::scan::{InvalidBatch, ScanError};
 use crate::segment::Segment;
+
+pub(crate) use tail::TailEvidence;
 
 /// The smallest unit that a disk writes.
 const SECTOR_BYTES: u64 = 512;
@@ -31,10 +36,12 @@ pub struct Damage {
     /// The records that may have been there.
     pub offsets: Range<Offset>,
     pub reason: String,
-    /// A valid checksum may be among these bytes: of a batch with wrong offsets, or of one that may be the value of a record.
+    /// A valid checksum may be among these bytes: of a batch with a wrong offset or epoch, or of one that may be the value of a record.
     pub(crate) may_hold_batches: bool,
     /// The file ends within the first batch.
     pub(crate) is_short: bool,
+    /// The first batch is intact but for its leader epoch.
+    pub(crate) has_wrong_epoch: bool,
 }
 
 impl fmt::Display for Damage {
@@ -64,6 +71,10 @@ pub(crate) struct Checker<'a> {
     end_offset: Offset,
     position: u64,
     next_offset: Offset,
+    /// Set during recovery.
+    tail: Option<&'a TailEvidence>,
+    /// The leader epoch of the last intact batch.
+    previous_epoch: LeaderEpoch,
     bypasses_cache: bool,
     buffer: Bytes,
     buffer_position: u64,
@@ -77,6 +88,8 @@ impl<'a> Checker<'a> {
             end_offset: end_offset.unwrap_or(Offset(i64::MAX)),
             position: 0,
             next_offset: segment.base_offset(),
+            tail: None,
+            previous_epoch: LeaderEpoch::NONE,
             bypasses_cache: false,
             buffer: Bytes::new(),
             buffer_position: 0,
@@ -87,6 +100,17 @@ impl<'a> Checker<'a> {
     pub(crate) fn resume(mut self, position: u64, next_offset: Offset) -> Checker<'a> {
         (self.position, self.next_offset) = (position, next_offset);
         self
+    }
+
+    /// Checks an unsealed segment, which follows a batch of `previous_epoch`.
+    pub(crate) fn recovering(mut self, tail: &'a TailEvidence, previous_epoch: LeaderEpoch) -> Checker<'a> {
+        self.tail = Some(tail);
+        self.previous_epoch = previous_epoch;
+        self
+    }
+
+    pub(crate) fn previous_epoch(&self) -> LeaderEpoch {
+        self.previous_epoch
     }
 
     /// Looks at nothing from this position on.
@@ -143,6 +167,7 @@ impl<'a> Checker<'a> {
             Ok(header) => {
                 self.position += header.size_in_bytes() as u64;
                 self.next_offset = header.next_offset();
+                self.previous_epoch = header.partition_leader_epoch;
                 return Ok(Some(Checked::Intact(position, header)));
             }
             Err(reason) => reason,
@@ -157,7 +182,8 @@ impl<'a> Checker<'a> {
             bytes: position..end,
             offsets: self.next_offset..end_offset.max(self.next_offset),
             reason: reason.to_string(),
-            may_hold_batches: has_candidates || matches!(reason, InvalidBatch::Offsets { .. }),
+            may_hold_batches: has_candidates || !matches!(reason, InvalidBatch::Format(_)),
+            has_wrong_epoch: matches!(reason, InvalidBatch::Epoch { .. }),
             is_short: end == self.size && matches!(reason, InvalidBatch::Format(BatchError::Cut { .. })),
         };
         (self.position, self.next_offset) = (end, damage.offsets.end);
@@ -218,16 +244,38 @@ impl<'a> Checker<'a> {
         let mut fits = self.may_be_next(&header);
         if fits && base > expected {
             // Compaction leaves gaps. A base offset that was moved up leaves one too, and makes the batch overlap what follows.
-            let following = BatchHeader::parse(&self.read(position + header.size_in_bytes() as u64, HEADER_BYTES)?);
-            let overlaps_next = following.is_ok_and(|following| (expected..=last).contains(&following.base_offset));
+            let following = self.header_after(position, &header)?;
+            let overlaps_next = following.is_some_and(|following| (expected..=last).contains(&following.base_offset));
             let overlaps_end = expected < self.end_offset && last >= self.end_offset;
-            fits = !overlaps_next && !overlaps_end;
+            // After damage, `expected` is not where the previous batch ends.
+            let is_unconfirmed = following.is_none() && position == self.position;
+            let is_unannounced = is_unconfirmed && self.tail.is_some_and(|tail| last >= tail.gaps_end);
+            fits = !overlaps_next && !overlaps_end && !is_unannounced;
         }
-        Ok(if fits {
-            Ok(header)
-        } else {
-            Err(InvalidBatch::Offsets { base, last, expected })
-        })
+        if !fits {
+            return Ok(Err(InvalidBatch::Offsets { base, last, expected }));
+        }
+        let Some(tail) = self.tail.filter(|tail| base >= tail.listed_end) else {
+            return Ok(self.segment.verify_epoch(&header).map(|()| header));
+        };
+        let epoch = header.partition_leader_epoch;
+        if epoch != self.previous_epoch {
+            let next = self.header_after(position, &header)?;
+            let second = match &next {
+                Some(next) => self.header_after(position + header.size_in_bytes() as u64, next)?,
+                None => None,
+            };
+            let following = [next, second].map(|header| Some(header?.partition_leader_epoch));
+            if !tail.allows_epoch(self.previous_epoch, &header, following) {
+                return Ok(Err(InvalidBatch::Epoch { base, epoch }));
+            }
+        }
+        Ok(Ok(header))
+    }
+
+    /// The unverified header that follows the batch at `position`.
+    fn header_after(&mut self, position: u64, header: &BatchHeader) -> io::Result<Option<BatchHeader>> {
+        Ok(BatchHeader::parse(&self.read(position + header.size_in_bytes() as u64, HEADER_BYTES)?).ok())
     }
 
     fn may_be_next(&self, header: &BatchHeader) -> bool {

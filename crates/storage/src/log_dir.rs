@@ -643,6 +643,7 @@ fn find_logs(disk: &dyn Disk, path: &Path, entries: Vec<DirEntry>, clean_shutdow
                 recovery_point: offset(&recovery_points).unwrap_or_default(),
                 log_start: offset(&log_starts),
                 was_cleaned: cleaned.contains_key(&key),
+                ..OpenState::default()
             },
             high_watermark: offset(&high_watermarks).unwrap_or_default(),
             cleaned_to: offset(&cleaned),

@@ -3,7 +3,7 @@
 //! Invariants:
 //!
 //! 1. The names of all listed segments are durable. All but the last are *sealed*: their records are durable, and their sizes final.
-//! 2. The manifest changes before a listed segment is deleted, truncated or replaced.
+//! 2. The manifest changes before a listed segment is deleted, truncated or replaced, and before an append leaves a gap in the offsets.
 //! 3. It counts only beside its guard file, which releases without manifests remove when they open the log.
 //!
 //! `file` stores it, `partition_log/sealing` decides when, and `partition_log/recovery` compares it with the files.
@@ -15,7 +15,8 @@ use dohle_protocol::batch::crc32c;
 use dohle_protocol::id::{LeaderEpoch, Offset, TopicId};
 use uuid::Uuid;
 
-use crate::epoch_cache::EpochCache;
+use crate::batch_epochs::BatchEpochs;
+use crate::epoch_cache::{EpochCache, EpochStart};
 
 pub use file::{ManifestUpdate, read, remove};
 
@@ -29,6 +30,8 @@ pub struct Manifest {
     pub log_start: Offset,
     /// The records below this offset are durable.
     pub synced_end: Offset,
+    /// A batch that reaches this offset begins where the previous one ends. That also holds for batches that are appended later.
+    pub gaps_end: Offset,
     /// Written at a clean shutdown, so the last entry is complete too.
     pub is_closed: bool,
     pub has_producers: bool,
@@ -39,13 +42,14 @@ pub struct Manifest {
 }
 
 /// One segment in a [`Manifest`]. An unknown value matches any file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SegmentEntry {
     pub base_offset: Offset,
     pub size: Option<u64>,
     /// The CRC-32C of the transaction index. An absent file counts as empty.
     pub txn_index_crc: Option<u32>,
     pub indexes: Option<IndexSummary>,
+    pub(crate) epochs: BatchEpochs,
 }
 
 /// What the indexes of a segment are compared with at their first use. Single entries are compared with the log by each lookup.
@@ -57,7 +61,7 @@ pub struct IndexSummary {
 }
 
 /// A cleaned segment that may have replaced the segments from its base offset up to `end`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Swap {
     pub segment: SegmentEntry,
     pub end: Offset,
@@ -80,16 +84,13 @@ impl Manifest {
         out.put_u128(self.topic_id.0.as_u128());
         out.put_i64(self.log_start.0);
         out.put_i64(self.synced_end.0);
+        out.put_i64(self.gaps_end.0);
         out.put_u8(self.is_closed.into());
         out.put_u8(self.has_producers.into());
-        out.put_u32(self.epochs.entries().len() as u32);
-        for entry in self.epochs.entries() {
-            out.put_i32(entry.epoch.0);
-            out.put_i64(entry.start_offset.0);
-        }
+        put_epoch_starts(&mut out, self.epochs.entries());
         out.put_u32(self.segments.len() as u32);
         self.segments.iter().for_each(|segment| segment.encode(&mut out));
-        put_optional(&mut out, self.swap, |out, swap| {
+        put_optional(&mut out, self.swap.as_ref(), |out, swap| {
             swap.segment.encode(out);
             out.put_i64(swap.end.0);
         });
@@ -110,6 +111,7 @@ impl Manifest {
             topic_id: TopicId(Uuid::from_u128(input.try_get_u128().ok()?)),
             log_start: get_offset(input)?,
             synced_end: get_offset(input)?,
+            gaps_end: get_offset(input)?,
             is_closed: get_bool(input)?,
             has_producers: get_bool(input)?,
             epochs: get_epochs(input)?,
@@ -139,6 +141,7 @@ impl SegmentEntry {
             size: None,
             txn_index_crc: None,
             indexes: None,
+            epochs: BatchEpochs::default(),
         }
     }
 
@@ -151,6 +154,7 @@ impl SegmentEntry {
             out.put_u32(indexes.time_entries);
             out.put_i64(indexes.max_timestamp);
         });
+        put_epoch_starts(out, &self.epochs.runs);
     }
 
     fn decode(input: &mut &[u8]) -> Option<SegmentEntry> {
@@ -165,6 +169,9 @@ impl SegmentEntry {
                     max_timestamp: input.try_get_i64().ok()?,
                 })
             })?,
+            epochs: BatchEpochs {
+                runs: get_epoch_starts(input)?,
+            },
         })
     }
 }
@@ -194,14 +201,35 @@ fn get_offset(input: &mut &[u8]) -> Option<Offset> {
     input.try_get_i64().ok().filter(|offset| *offset >= 0).map(Offset)
 }
 
+fn put_epoch_starts(out: &mut Vec<u8>, starts: &[EpochStart]) {
+    out.put_u32(starts.len() as u32);
+    for start in starts {
+        out.put_i32(start.epoch.0);
+        out.put_i64(start.start_offset.0);
+    }
+}
+
+fn get_epoch_starts(input: &mut &[u8]) -> Option<Vec<EpochStart>> {
+    let mut starts = Vec::new();
+    for _ in 0..input.try_get_u32().ok()? {
+        starts.push(EpochStart {
+            epoch: LeaderEpoch(input.try_get_i32().ok()?),
+            start_offset: get_offset(input)?,
+        });
+    }
+    starts
+        .is_sorted_by(|one, next| one.start_offset < next.start_offset)
+        .then_some(starts)
+}
+
 fn get_epochs(input: &mut &[u8]) -> Option<EpochCache> {
+    let starts = get_epoch_starts(input)?;
     let mut epochs = EpochCache::default();
-    let count = input.try_get_u32().ok()?;
-    for _ in 0..count {
-        epochs.assign(LeaderEpoch(input.try_get_i32().ok()?), get_offset(input)?);
+    for start in &starts {
+        epochs.assign(start.epoch, start.start_offset);
     }
     // The cache drops entries that do not rise.
-    (epochs.entries().len() == count as usize).then_some(epochs)
+    (epochs.entries() == starts).then_some(epochs)
 }
 
 #[cfg(test)]
@@ -211,10 +239,15 @@ mod tests {
 
     use super::*;
 
-    type EntryFields = (Option<u64>, Option<u32>, Option<(u32, u32, i64)>);
+    type EntryFields = (Option<u64>, Option<u32>, Option<(u32, u32, i64)>, [(u8, i32); 3]);
 
-    fn entry((base_offset, (size, txn_index_crc, indexes)): (i64, EntryFields)) -> SegmentEntry {
+    fn entry((base_offset, (size, txn_index_crc, indexes, runs)): (i64, EntryFields)) -> SegmentEntry {
+        let mut epochs = BatchEpochs::default();
+        for (offset, epoch) in runs {
+            epochs.record(Offset(offset.into()), LeaderEpoch(epoch));
+        }
         SegmentEntry {
+            epochs,
             base_offset: Offset(base_offset),
             size,
             txn_index_crc,
@@ -242,6 +275,7 @@ mod tests {
                 topic_id: TopicId(Uuid::from_u128(id)),
                 log_start: Offset(start),
                 synced_end: Offset(end),
+                gaps_end: Offset(end / 2),
                 is_closed,
                 has_producers,
                 epochs,

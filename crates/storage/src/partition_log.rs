@@ -5,6 +5,7 @@
 
 mod append;
 mod cleaning;
+mod gaps;
 mod import;
 mod inventory;
 mod journaling;
@@ -44,6 +45,7 @@ use crate::trouble::Trouble;
 use crate::write_buffers::WriteBuffers;
 
 use cleaning::CleaningState;
+use gaps::Gaps;
 use journaling::Journaling;
 
 pub use append::{AppendContext, AppendError, AppendInfo, AppendOrigin};
@@ -103,6 +105,7 @@ pub struct PartitionLog {
     epochs: EpochCache,
     durability: Durability,
     manifest: ManifestFile,
+    gaps: Gaps,
     /// See [`PartitionLog::lost_end`].
     lost_end: Option<Box<str>>,
     cleaning: CleaningState,

@@ -472,10 +472,19 @@ impl Window<'_> {
         self.size - self.position <= limits::RECENT_BYTES_MAX
     }
 
-    fn invalid(&self, reason: BatchError) -> ScanError {
+    fn invalid(&self, reason: impl Into<InvalidBatch>) -> ScanError {
         ScanError::Invalid {
             position: self.position,
             reason: reason.into(),
+        }
+    }
+
+    fn verify(&self, header: &BatchHeader, batch: &[u8]) -> Result<(), InvalidBatch> {
+        verify_crc(batch)?;
+        match self.segment.verify_epoch(header) {
+            // Another leader's batch may have taken its offset since it was read.
+            Err(_) if self.segment.read_ends().truncations() != self.truncations => Ok(()),
+            verified => verified,
         }
     }
 
@@ -511,7 +520,7 @@ impl Window<'_> {
                 // The read that begins with it looks at its neighbours.
                 break;
             }
-            if verifies && let Err(reason) = verify_crc(&records[taken..end]) {
+            if verifies && let Err(reason) = self.verify(header, &records[taken..end]) {
                 self.segment.read_ends().note_damage();
                 if taken > 0 {
                     break;

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use dohle_protocol::batch::{BatchError, BatchHeader, HEADER_BYTES, RecordBatch};
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use crate::disk::DiskFile;
 use crate::limits;
@@ -25,6 +25,10 @@ pub(crate) enum InvalidBatch {
     Format(#[from] BatchError),
     #[error("offsets {base} to {last} do not follow {expected}")]
     Offsets { base: Offset, last: Offset, expected: Offset },
+    #[error("offsets {base} to {last} reach beyond the end offset {end} of their segment")]
+    BeyondEnd { base: Offset, last: Offset, end: Offset },
+    #[error("the batch at offset {base} was not written in leader epoch {epoch}")]
+    Epoch { base: Offset, epoch: LeaderEpoch },
 }
 
 /// Iterates over the batches between two positions of a file.
@@ -33,6 +37,8 @@ pub(crate) struct Scan<'a> {
     position: u64,
     end: u64,
     next_offset_min: Offset,
+    /// Whether `next_offset_min` is where the previous batch ends, or the segment begins.
+    knows_previous: bool,
     /// What has been read ahead, from `position` on.
     ahead: Bytes,
     /// How much to read next. Grows, as most scans are over after a few batches and the others are long.
@@ -47,6 +53,7 @@ impl<'a> Scan<'a> {
             position,
             end,
             next_offset_min,
+            knows_previous: position == 0,
             ahead: Bytes::new(),
             chunk_bytes: limits::SCAN_CHUNK_BYTES_MIN,
         }
@@ -91,7 +98,7 @@ impl<'a> Scan<'a> {
             }));
         }
         let (base, last) = (header.base_offset, header.last_offset());
-        if base < self.next_offset_min || last < base || last.0 == i64::MAX {
+        if base < self.next_offset_min || last < base || last.0 == i64::MAX || self.is_moved_up(&header)? {
             let reason = InvalidBatch::Offsets {
                 base,
                 last,
@@ -103,6 +110,20 @@ impl<'a> Scan<'a> {
             });
         }
         Ok(Some(header))
+    }
+
+    /// Whether the batch at the current position leaves a gap and overlaps the next one. No checksum covers its base offset.
+    fn is_moved_up(&self, header: &BatchHeader) -> io::Result<bool> {
+        let size = header.size_in_bytes();
+        let follows_gap = self.knows_previous && header.base_offset > self.next_offset_min;
+        if !follows_gap || self.position + (size + HEADER_BYTES) as u64 > self.end {
+            return Ok(false);
+        }
+        let next = match self.ahead.get(size..size + HEADER_BYTES) {
+            Some(bytes) => BatchHeader::parse(bytes),
+            None => BatchHeader::parse(&self.file.read_at(self.position + size as u64, HEADER_BYTES)?),
+        };
+        Ok(next.is_ok_and(|next| (self.next_offset_min..header.next_offset()).contains(&next.base_offset)))
     }
 
     /// Has at least `length` bytes ahead, if the range has as many.
@@ -119,6 +140,7 @@ impl<'a> Scan<'a> {
         let size = header.size_in_bytes();
         self.position += size as u64;
         self.next_offset_min = header.next_offset();
+        self.knows_previous = true;
         self.ahead = self.ahead.slice(size.min(self.ahead.len())..);
     }
 

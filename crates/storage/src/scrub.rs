@@ -85,6 +85,7 @@ impl Scrub {
                 reason: format!("the file cannot be read: {error}"),
                 may_hold_batches: false,
                 is_short: false,
+                has_wrong_epoch: false,
             }),
             Err(error) if is_retry => step.skipped = Some(error),
             unfinished => {

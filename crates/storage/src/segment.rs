@@ -6,10 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use dohle_protocol::batch::{BatchHeader, HEADER_BYTES, NO_TIMESTAMP};
+use dohle_protocol::batch::{BatchHeader, HEADER_BYTES, NO_TIMESTAMP, RecordBatch};
 use dohle_protocol::id::Offset;
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::batch_epochs::BatchEpochs;
 use crate::checker::{Checked, Checker};
 use crate::disk::{Disk, DiskFile};
 use crate::file_name;
@@ -19,7 +20,7 @@ use crate::manifest::{IndexSummary, SegmentEntry};
 use crate::offset_index::OffsetEntry;
 use crate::partition_dir::PartitionDir;
 use crate::read_ends::ReadEnds;
-use crate::scan::{Scan, ScanError};
+use crate::scan::{InvalidBatch, Scan, ScanError};
 use crate::time_index::TimeEntry;
 use crate::trouble::Trouble;
 use crate::txn_file::TxnFile;
@@ -34,6 +35,7 @@ pub(crate) struct Segment {
     /// Bytes of intact batches in the log file. Published once they can be read.
     size: AtomicU64,
     read_ends: ReadEnds,
+    epochs: Mutex<BatchEpochs>,
     loss: Mutex<Option<Box<Loss>>>,
     /// Describes the index files. It has its own lock, because a rebuild holds that of `indexes` for long.
     index_summary: Mutex<Option<IndexSummary>>,
@@ -85,6 +87,7 @@ impl Segment {
             size: AtomicU64::new(0),
             read_ends: ReadEnds::default(),
             loss: Mutex::default(),
+            epochs: Mutex::default(),
             index_summary: Mutex::default(),
             indexes: Mutex::new(Indexes {
                 offsets: IndexFile::empty(file(file_name::OFFSET_INDEX)),
@@ -109,6 +112,7 @@ impl Segment {
             size: AtomicU64::new(size),
             read_ends: ReadEnds::default(),
             loss: Mutex::default(),
+            epochs: Mutex::new(entry.epochs.clone()),
             index_summary: Mutex::new(entry.indexes),
             indexes: Mutex::new(Indexes {
                 offsets: IndexFile::existing(file(file_name::OFFSET_INDEX)),
@@ -188,8 +192,33 @@ impl Segment {
             size: Some(self.size()),
             txn_index_crc: Some(self.aborted().crc()),
             indexes: self.index_summary.lock().filter(|_| self.size() > 0),
+            epochs: self.epochs().clone(),
         };
         self.loss().map_or_else(intact, |loss| loss.entry)
+    }
+
+    pub(crate) fn epochs(&self) -> MutexGuard<'_, BatchEpochs> {
+        self.epochs.lock()
+    }
+
+    pub(crate) fn verify_epoch(&self, header: &BatchHeader) -> Result<(), InvalidBatch> {
+        if self.epochs().allows(header) {
+            return Ok(());
+        }
+        Err(InvalidBatch::Epoch {
+            base: header.base_offset,
+            epoch: header.partition_leader_epoch,
+        })
+    }
+
+    /// Verifies a batch from a [`Scan`] of this segment, whose offsets lie below `end`.
+    pub(crate) fn verify(&self, batch: &RecordBatch, end: Offset) -> Result<(), InvalidBatch> {
+        batch.verify_crc()?;
+        let (base, last) = (batch.header.base_offset, batch.header.last_offset());
+        if last >= end {
+            return Err(InvalidBatch::BeyondEnd { base, last, end });
+        }
+        self.verify_epoch(&batch.header)
     }
 
     pub(crate) fn read_ends(&self) -> &ReadEnds {
@@ -225,6 +254,7 @@ impl Segment {
         let mut indexes = self.indexes().map_err(AppendFailure::Torn)?;
         for header in headers {
             self.note(&mut indexes, position, header).map_err(AppendFailure::Torn)?;
+            self.epochs().record(header.base_offset, header.partition_leader_epoch);
             position += header.size_in_bytes() as u64;
         }
         drop(indexes);

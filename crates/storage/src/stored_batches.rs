@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use dohle_protocol::batch::{BatchError, BatchHeader, ChecksumWalk, HEADER_BYTES};
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use crate::disk::DiskFile;
 use crate::limits;
@@ -38,6 +38,8 @@ pub enum StoredBatchesError {
     Damaged { position: u64, reason: BatchError },
     #[error("the log is corrupt: offsets {base} to {last} do not follow {expected}")]
     Overlap { base: Offset, last: Offset, expected: Offset },
+    #[error("the log is corrupt: the batch at offset {base} was not written in leader epoch {epoch}")]
+    Epoch { base: Offset, epoch: LeaderEpoch },
     #[error("reading the log: {0}")]
     Io(#[from] io::Error),
 }
@@ -95,7 +97,7 @@ impl StoredBatches {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let length = match self.verifies {
-            true => self.verify(&piece).inspect_err(|_| segment.read_ends().note_damage())?,
+            true => self.verify(&segment, &piece).inspect_err(|_| segment.read_ends().note_damage())?,
             false => length,
         };
         self.position += length as u64;
@@ -103,7 +105,7 @@ impl StoredBatches {
     }
 
     /// A batch has to match its checksum before its last byte is given away. Returns how much of the piece can be sent.
-    fn verify(&mut self, piece: &[u8]) -> Result<usize, StoredBatchesError> {
+    fn verify(&mut self, segment: &Segment, piece: &[u8]) -> Result<usize, StoredBatchesError> {
         let position = self.position;
         let damaged = |reason| StoredBatchesError::Damaged { position, reason };
         let followed = self.checksums.follow(piece).map_err(damaged)?;
@@ -121,6 +123,10 @@ impl StoredBatches {
             let (base, last) = (header.base_offset, header.last_offset());
             if base < expected {
                 return Err(StoredBatchesError::Overlap { base, last, expected });
+            }
+            if !segment.epochs().allows(&header) {
+                let epoch = header.partition_leader_epoch;
+                return Err(StoredBatchesError::Epoch { base, epoch });
             }
             self.next_batch = (start + header.size_in_bytes() as u64, header.next_offset());
         }

@@ -248,6 +248,7 @@ impl World {
                 recovery_point,
                 was_cleaned: log.cleaned_to().is_some(),
                 log_start: Some(log.log_start_offset()),
+                ..OpenState::default()
             };
             (log.cleaned_to(), state)
         };

@@ -14,8 +14,6 @@ use dohle_storage::{Damage, Disk, FaultyDisk, LogConfig, OpenState, PartitionLog
 use parking_lot::Mutex;
 
 const END: i64 = 135;
-/// No checksum covers the leader epoch, and nothing else says what it must be.
-const EPOCH_BYTES: std::ops::Range<usize> = 12..16;
 
 /// 45 batches of three records, thirteen to a segment.
 fn filled(disk: &FaultyDisk) -> PartitionLog {
@@ -37,7 +35,7 @@ fn third_batch(disk: &FaultyDisk, segment: usize) -> (String, i64) {
     (name, base + 6)
 }
 
-fn scrub(log: &PartitionLog) -> Vec<Damage> {
+pub(crate) fn scrub(log: &PartitionLog) -> Vec<Damage> {
     let mut scrub = Scrub::new(&log.read_view());
     std::iter::from_fn(|| scrub.step(&log.read_view()))
         .flat_map(|step| step.damage)
@@ -50,7 +48,7 @@ fn contents(disk: &FaultyDisk, extension: &str) -> BTreeMap<String, Vec<u8>> {
 }
 
 /// Reads as a consumer does, with batches sent from the file or from memory. Returns what arrives before the first error.
-fn consume(log: &PartitionLog, memory_max: usize) -> Vec<u8> {
+pub(crate) fn consume(log: &PartitionLog, memory_max: usize) -> Vec<u8> {
     let (mut received, mut next, mut cut_responses) = (Vec::new(), Offset(0), 0);
     'fetch: while cut_responses < 2 {
         let Ok(found) = log.read_view().find(everything(next), memory_max) else {
@@ -77,7 +75,7 @@ fn consume(log: &PartitionLog, memory_max: usize) -> Vec<u8> {
 #[test]
 fn d3_any_byte_that_changes_under_an_open_log_is_withheld_found_and_repaired() {
     let size = batch_bytes();
-    for byte in (0..size).filter(|byte| !EPOCH_BYTES.contains(byte)) {
+    for byte in 0..size {
         for (segment, bit, memory_max) in [(1, 1, usize::MAX), (1, 0x20, 0), (3, 2, 0), (3, 0x80, usize::MAX)] {
             let case = format!("byte {byte}, bit {bit}, segment {segment}");
             let disk = FaultyDisk::new();

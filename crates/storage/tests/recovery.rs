@@ -196,11 +196,9 @@ fn d3_a_flipped_bit_is_never_served_and_the_rest_stays_readable() {
     }
 }
 
-/// No checksum covers the base offset. Moved up, a batch leaves a gap and is kept; moved down it overlaps the one before it, and goes.
-/// (Without an index entry for it, a batch that was moved up looks like one that follows a gap, and followers may write such.)
 #[test]
 fn d3_a_moved_base_offset_at_the_end_is_noticed_at_once_and_not_after_more_was_appended() {
-    for (index_interval_bytes, moved_by, end) in [(1, 16, 136), (1, -2, 117), (100_000, -2, 117)] {
+    for (index_interval_bytes, moved_by, end) in [(1, 16, 117), (100_000, 16, 117), (1, -2, 117), (100_000, -2, 117)] {
         let config = LogConfig {
             segment_bytes: 100_000,
             index_interval_bytes,

@@ -205,7 +205,7 @@ impl Cleaning {
                 0
             };
             let mut scan = Scan::new(&**segment.log(), position, segment.size(), segment.base_offset());
-            while let Some((_, batch)) = self.next_batch(&mut scan, segment, meter)? {
+            while let Some((_, batch)) = self.next_batch(&mut scan, segment, *segment_end, meter)? {
                 if batch.header.is_control() {
                     txns.on_control(&batch).map_err(|source| undecodable(&batch, source))?;
                 } else if !txns.on_data(&batch.header)
@@ -297,9 +297,9 @@ impl Cleaning {
         let segment = Segment::create_as(&**self.dir.disk(), self.dir.path(), base_offset, file_name::CLEANED, interval)
             .map_err(|source| self.io("creating a cleaned segment in", source))?;
         let mut output = Output::new(segment);
-        for (at, (segment, _)) in group.iter().enumerate() {
+        for (at, (segment, end)) in group.iter().enumerate() {
             let mut scan = segment.scan();
-            while let Some((position, batch)) = self.next_batch(&mut scan, segment, meter)? {
+            while let Some((position, batch)) = self.next_batch(&mut scan, segment, *end, meter)? {
                 let is_last = at + 1 == group.len() && position + batch.bytes.len() as u64 == segment.size();
                 let filtered = filter.filter(&batch, is_last).map_err(|source| undecodable(&batch, source))?;
                 output.records_removed += filtered.records_removed;
@@ -360,27 +360,23 @@ impl Cleaning {
         &self,
         scan: &mut Scan<'_>,
         segment: &Segment,
+        end: Offset,
         meter: &Meter<'_, C>,
     ) -> Result<Option<(u64, RecordBatch)>, CleanError> {
         let found = scan.next_batch().map_err(|error| match error {
             ScanError::Io(source) => self.io("reading", source),
-            ScanError::Invalid { reason, .. } => self.damaged(segment, &reason),
+            ScanError::Invalid { reason, .. } => self.damaged(segment, end, &reason),
         })?;
         if let Some((_, batch)) = &found {
-            batch.verify_crc().map_err(|reason| self.damaged(segment, &reason))?;
+            segment.verify(batch, end).map_err(|reason| self.damaged(segment, end, &reason))?;
             meter.spend(batch.bytes.len() as u64, 0)?;
         }
         Ok(found)
     }
 
     /// A batch of the segment is invalid: finds out where, and whether that is damage at all.
-    fn damaged(&self, segment: &Segment, reason: &dyn std::fmt::Display) -> CleanError {
-        let end = self
-            .segments
-            .iter()
-            .find(|(other, _)| other.base_offset() == segment.base_offset())
-            .map(|(_, end)| *end);
-        let mut checker = Checker::new(segment, end);
+    fn damaged(&self, segment: &Segment, end: Offset, reason: &dyn std::fmt::Display) -> CleanError {
+        let mut checker = Checker::new(segment, Some(end));
         let (reason, damage_end) = loop {
             match checker.next() {
                 Ok(Some(Checked::Intact(..))) => {}

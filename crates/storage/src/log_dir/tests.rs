@@ -106,6 +106,7 @@ fn logs_are_found_with_their_checkpoints() {
         recovery_point: Offset(20),
         log_start: Some(Offset(10)),
         was_cleaned: true,
+        ..OpenState::default()
     };
     assert_eq!((log.open_state, log.high_watermark), (state, Offset(21)));
     assert_eq!(logs[0].open_state, OpenState::default());

@@ -248,6 +248,7 @@ impl PartitionLog {
     fn write(&mut self, batches: &[PlacedBatch], bytes: &[u8], now_ms: i64) -> Result<bool, AppendError> {
         let rolled = self.roll_for(batches, bytes.len(), now_ms)?;
         let headers = batches.iter().map(|(batch, _)| &batch.header);
+        self.announce_gaps(headers.clone())?;
         let appended = self.segments.active().append(bytes, headers, self.write_buffers.as_ref());
         appended.map_err(|failure| match failure {
             AppendFailure::Refused(source) => self.error("appending to", source),
@@ -363,6 +364,7 @@ impl PartitionLog {
             .add(&self.dir, base_offset, self.config.index_interval_bytes)
             .map_err(|source| self.error("creating a segment in", source))?;
         self.durability.on_name_change();
+        self.gaps.close();
         self.manifest.mark_outdated();
         self.rolled_at_ms = now_ms;
         Ok(())

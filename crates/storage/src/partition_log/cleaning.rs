@@ -90,10 +90,10 @@ impl PartitionLog {
     /// The manifest that allows both the old segments and the new one. It has to be durable before the swap begins.
     pub(crate) fn announce_swap(&mut self, round: &Cleaning, old: &[Arc<Segment>], new: &Segment) -> Result<ManifestUpdate, CleanError> {
         let range = self.find_unchanged(round, old).ok_or(CleanError::Stopped)?;
-        self.cleaning.announced = Some(Swap {
-            segment: new.entry(),
-            end: self.segments[range.end].base_offset(),
-        });
+        let end = self.segments[range.end].base_offset();
+        // A truncation can make the cleaned segment the last one.
+        self.gaps.extend_to(end);
+        self.cleaning.announced = Some(Swap { segment: new.entry(), end });
         Ok(self.prepare_manifest(&self.describe_from(0)))
     }
 

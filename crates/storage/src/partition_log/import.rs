@@ -4,8 +4,8 @@ use std::io;
 
 use dohle_protocol::id::{Offset, TopicId};
 
-use super::OpenState;
 use super::inventory::Inventory;
+use super::{OpenState, gaps};
 use crate::epoch_cache::EpochCache;
 use crate::file_name;
 use crate::log_config::LogConfig;
@@ -64,6 +64,12 @@ pub(super) fn derive_manifest(
         topic_id: TopicId::ZERO,
         log_start: state.log_start.unwrap_or_default(),
         synced_end: Offset::ZERO,
+        // A new log gets a manifest before its first gap.
+        gaps_end: if files.has_guard && !has_lost_manifest {
+            Offset::ZERO
+        } else {
+            gaps::ANYWHERE
+        },
         is_closed: state.clean_shutdown,
         has_producers: has_lost_manifest || files.offsets(file_name::SNAPSHOT).next().is_some(),
         epochs: EpochCache::default(),

@@ -80,7 +80,7 @@ impl Inventory {
 
     /// Puts the cleaned segment that the manifest announces in the place of the old ones, if the files show that the swap has happened.
     pub(super) fn resolve_swap(&self, dir: &PartitionDir, manifest: &mut Manifest) -> io::Result<()> {
-        let Some(swap) = manifest.swap else { return Ok(()) };
+        let Some(swap) = manifest.swap.clone() else { return Ok(()) };
         let range = manifest.position(swap.segment.base_offset).zip(manifest.position(swap.end));
         let Some((first, end)) = range.filter(|(first, end)| first < end) else {
             return Ok(());
@@ -128,6 +128,7 @@ impl Inventory {
         first.is_none_or(|first| offset < first && self.has(first, file_name::LOG))
             || manifest
                 .swap
+                .as_ref()
                 .is_some_and(|swap| (swap.segment.base_offset..swap.end).contains(&offset))
     }
 
@@ -138,7 +139,7 @@ impl Inventory {
             let size = self.size(dir, entry.base_offset)?;
             let segment = Segment::existing(dir, entry, size.unwrap_or(0), interval);
             if size.is_none() || entry.size.is_some_and(|listed| size != Some(listed)) {
-                segment.mark_lost(*entry, next.base_offset)?;
+                segment.mark_lost(entry.clone(), next.base_offset)?;
             }
             segments.push(Arc::new(segment));
         }

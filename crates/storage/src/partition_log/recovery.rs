@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use dohle_protocol::ErrorCode;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::inventory::Inventory;
-use super::{CleaningState, LogIdentity, PartitionLog, import};
-use crate::checker::{Checked, Checker};
+use super::{CleaningState, Gaps, LogIdentity, PartitionLog, import};
+use crate::checker::{Checked, Checker, TailEvidence};
 use crate::disk::{DirEntry, Disk};
 use crate::durability::Durability;
 use crate::epoch_cache::EpochCache;
@@ -38,6 +38,8 @@ pub struct OpenState {
     pub log_start: Option<Offset>,
     /// The log has been compacted at some time, by this server or another: there may be gaps between its segments.
     pub was_cleaned: bool,
+    /// The partition's current leader epoch.
+    pub leader_epoch: Option<LeaderEpoch>,
 }
 
 /// A log cannot be opened.
@@ -103,12 +105,23 @@ impl Evidence {
         self.state.recovery_point.max(self.manifest.synced_end)
     }
 
+    fn tail(&self, checkpoint: Option<&EpochCache>) -> TailEvidence {
+        TailEvidence {
+            gaps_end: self.manifest.gaps_end,
+            listed_end: self.manifest.synced_end,
+            is_foreign: !self.files.has_guard || self.source == ManifestSource::Rebuilt,
+            checkpoint: checkpoint.cloned().unwrap_or_default(),
+            recovery_point: self.state.recovery_point,
+            leader_epoch: self.state.leader_epoch,
+        }
+    }
+
     /// The last listed segment. A log without any gets a new one.
     fn last_entry(&self) -> SegmentEntry {
         self.manifest
             .segments
             .last()
-            .copied()
+            .cloned()
             .unwrap_or(SegmentEntry::named(self.manifest.log_start))
     }
 
@@ -143,7 +156,9 @@ impl PartitionLog {
     }
 
     fn recover(&mut self, found: &Evidence) -> io::Result<()> {
-        let verified_from = self.find_end(found)?;
+        let checkpoint = self.read_epoch_checkpoint(&found.files)?;
+        let verified_from = self.find_end(found, checkpoint.as_ref())?;
+        self.gaps.extend_to(found.manifest.gaps_end.min(self.log_end));
         let intact = verified_from == self.segments.len();
         let synced = if intact {
             self.log_end
@@ -154,7 +169,7 @@ impl PartitionLog {
         let start = self.find_start(found, intact);
         self.log_start = start.min(self.log_end);
         self.report_losses(found, start)?;
-        self.load_epochs(found, intact)?;
+        self.load_epochs(found, checkpoint, intact)?;
         self.load_txn_indexes(found, verified_from)?;
         let replay = Replay {
             dir: &self.dir,
@@ -186,14 +201,14 @@ impl PartitionLog {
     }
 
     /// Sets the log end offset. Returns the index from which segments had to be verified.
-    fn find_end(&mut self, found: &Evidence) -> io::Result<usize> {
+    fn find_end(&mut self, found: &Evidence, checkpoint: Option<&EpochCache>) -> io::Result<usize> {
         let unsealed = found.manifest.segments.len().saturating_sub(1);
         let synced_end = found.synced_end();
         let active = self.segments.active();
         let is_as_closed = found.manifest.is_closed && found.last_entry().size.is_none_or(|size| size == active.size());
         if found.state.clean_shutdown && is_as_closed && unsealed + 1 == self.segments.len() {
             match active.read_end_offset() {
-                Ok(end) if end >= synced_end => {
+                Ok(end) if end >= synced_end && (found.source != ManifestSource::Stored || end == found.manifest.synced_end) => {
                     self.log_end = end;
                     return Ok(self.segments.len());
                 }
@@ -203,7 +218,7 @@ impl PartitionLog {
         }
         // Our segments join, but Kafka's cleaner leaves gaps.
         let may_have_gaps = found.source != ManifestSource::Stored && (self.config.compact || found.state.was_cleaned);
-        self.recover_segments(unsealed, synced_end, may_have_gaps)?;
+        self.recover_segments(unsealed, &found.tail(checkpoint), may_have_gaps)?;
         Ok(unsealed)
     }
 
@@ -250,9 +265,8 @@ impl PartitionLog {
     }
 
     /// Combines the epochs of the sealed segments with those that verification has found.
-    fn load_epochs(&mut self, found: &Evidence, intact: bool) -> io::Result<()> {
+    fn load_epochs(&mut self, found: &Evidence, checkpoint: Option<EpochCache>, intact: bool) -> io::Result<()> {
         let recovered = std::mem::take(&mut self.epochs);
-        let checkpoint = self.read_epoch_checkpoint(&found.files)?;
         self.epochs = match (found.source, &checkpoint) {
             (ManifestSource::Stored, _) => found.manifest.epochs.clone(),
             (_, Some(epochs)) => epochs.clone(),
@@ -389,7 +403,7 @@ fn load(
     found.files.resolve_swap(&dir, &mut found.manifest)?;
     found.files.remove_unlisted(&dir, &found.manifest)?;
     if mutant_is(Mutant::LostSegmentExpired)
-        && let [first, _, ..] = found.manifest.segments[..]
+        && let [first, _, ..] = &found.manifest.segments[..]
         && !found.files.has(first.base_offset, file_name::LOG)
     {
         found.manifest.segments.remove(0);
@@ -400,7 +414,7 @@ fn load(
     let interval = config.index_interval_bytes;
     let mut segments = found.files.sealed_segments(&dir, &found.manifest, interval)?;
     let last = found.last_entry();
-    let later = found.files.offsets(file_name::LOG).filter(|base| *base > last.base_offset);
+    let later = found.files.offsets(file_name::LOG).filter(move |base| *base > last.base_offset);
     for entry in [last].into_iter().chain(later.map(SegmentEntry::named)) {
         segments.push(Arc::new(match found.files.size(&dir, entry.base_offset)? {
             Some(size) => Segment::existing(&dir, &entry, size, interval),
@@ -436,6 +450,7 @@ fn unread(dir: PartitionDir, segments: SegmentList, identity: LogIdentity, confi
         epochs: EpochCache::default(),
         durability: Durability::default(),
         manifest: ManifestFile::absent(),
+        gaps: Gaps::default(),
         lost_end: None,
         cleaning: CleaningState::default(),
         torn: false,

@@ -114,7 +114,7 @@ impl PartitionLog {
             return Err(PatchError::Mismatch);
         }
         let stored = segment.log().read_at(damage.bytes.start, batches.len()).map_err(failed)?;
-        if !self.fits(damage, &stored, batches) {
+        if !self.fits(segment, damage, &stored, batches) {
             return Err(PatchError::Mismatch);
         }
         segment.log().write_at(damage.bytes.start, batches).map_err(failed)?;
@@ -122,7 +122,7 @@ impl PartitionLog {
     }
 
     /// An offset and a leader epoch identify a record on all replicas.
-    fn fits(&self, damage: &Damage, stored: &[u8], batches: &Bytes) -> bool {
+    fn fits(&self, segment: &Segment, damage: &Damage, stored: &[u8], batches: &Bytes) -> bool {
         let (mut position, mut next_offset) = (0, damage.offsets.start);
         let (mut is_transactional, mut are_headers_intact) = (false, true);
         for batch in batch::batches(batches.clone()) {
@@ -133,6 +133,7 @@ impl PartitionLog {
             if header.base_offset < next_offset
                 || !(header.base_offset..damage.offsets.end).contains(&header.last_offset())
                 || self.epochs.epoch_at(header.base_offset.max(self.log_start)) != Some(header.partition_leader_epoch)
+                || !segment.epochs().allows(&header)
             {
                 return false;
             }

@@ -27,16 +27,19 @@ impl PartitionLog {
     pub(super) fn describe(&self, kept: Range<usize>, synced: Offset) -> Manifest {
         let segments = &self.segments[kept];
         let (sealed, unsealed) = segments.split_at(segment_list::segment_of(segments, synced));
-        let last = SegmentEntry::named(unsealed[0].base_offset());
+        let mut last = SegmentEntry::named(unsealed[0].base_offset());
+        last.epochs = unsealed[0].epochs().clone();
+        last.epochs.truncate(synced);
         Manifest {
             topic_id: self.identity.topic_id,
             log_start: self.log_start,
             synced_end: synced.max(last.base_offset),
+            gaps_end: self.gaps.end_for_manifest(),
             is_closed: false,
             has_producers: !self.producers().is_empty(),
             epochs: self.epochs.clone(),
             segments: sealed.iter().map(|segment| segment.entry()).chain([last]).collect(),
-            swap: self.cleaning.announced,
+            swap: self.cleaning.announced.clone(),
         }
     }
 
@@ -113,6 +116,7 @@ impl PartitionLog {
         if self.log_end == Offset::ZERO && !self.manifest.exists() {
             return Ok(());
         }
+        self.gaps.close();
         let manifest = Manifest {
             is_closed: true,
             segments: self.segments.iter().map(|segment| segment.entry()).collect(),

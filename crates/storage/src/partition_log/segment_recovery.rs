@@ -6,10 +6,10 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::LeaderEpoch;
 
 use super::PartitionLog;
-use crate::checker::{Checked, Checker, Damage};
+use crate::checker::{Checked, Checker, Damage, TailEvidence};
 use crate::disk::DiskFile;
 use crate::file_name;
 use crate::limits;
@@ -18,17 +18,17 @@ use crate::segment::Segment;
 impl PartitionLog {
     /// Checks every batch of the segments from `first` on, rebuilds their indexes, and cuts off a torn end. The log ends at the first
     /// gap, unless it `may_have_gaps`.
-    pub(super) fn recover_segments(&mut self, first: usize, recovery_point: Offset, may_have_gaps: bool) -> io::Result<()> {
+    pub(super) fn recover_segments(&mut self, first: usize, tail: &TailEvidence, may_have_gaps: bool) -> io::Result<()> {
         for at in first..self.segments.len() {
             let segment = Arc::clone(&self.segments[at]);
-            let torn = self.check_segment(at, recovery_point)?;
+            let torn = self.check_segment(at, tail)?;
             let (end, next) = (self.log_end, self.segments.get(at + 1).map(|next| next.base_offset()));
             // A gap means that the end of this segment was lost, and an overlap that the next one should not be there: neither was synced.
             let joins = next.is_none_or(|next| next == end || next > end && torn.is_none() && may_have_gaps);
             let removed = if joins { 0 } else { self.segments.len() - at - 1 };
             let mut kept = if joins { Vec::new() } else { self.set_segments_aside(at + 1)? };
             if let Some(torn) = &torn {
-                let was_synced = torn.offsets.start < recovery_point;
+                let was_synced = torn.offsets.start < tail.synced_end();
                 if was_synced || torn.may_hold_batches || torn.bytes.end < segment.size() {
                     kept.push(self.set_tail_aside(&segment, torn.bytes.start)?);
                 }
@@ -61,13 +61,18 @@ impl PartitionLog {
     }
 
     /// Takes the batches of one segment into its indexes, the epochs and the end of the log. Returns where it has to be cut. Changes no file.
-    fn check_segment(&mut self, at: usize, recovery_point: Offset) -> io::Result<Option<Damage>> {
+    fn check_segment(&mut self, at: usize, tail: &TailEvidence) -> io::Result<Option<Damage>> {
         let segment = Arc::clone(&self.segments[at]);
         let next = self.segments.get(at + 1).map(|next| next.base_offset());
         let has_later_batches = self.segments[at + 1..].iter().any(|later| later.size() > 0);
         segment.reset_indexes();
         self.log_end = segment.base_offset();
-        let mut checker = Checker::new(&segment, next.filter(|next| *next <= recovery_point));
+        segment.epochs().truncate(tail.listed_end);
+        let previous_epoch = self.segments[..at]
+            .last()
+            .and_then(|previous| previous.epochs().epoch_at(self.log_end - 1));
+        let mut checker = Checker::new(&segment, next.filter(|next| *next <= tail.synced_end()))
+            .recovering(tail, previous_epoch.unwrap_or(LeaderEpoch::NONE));
         loop {
             let mut damage = match checker.next()? {
                 None => return Ok(None),
@@ -75,6 +80,12 @@ impl PartitionLog {
                 Some(Checked::Intact(position, header)) => {
                     segment.note_recovered(position, &header)?;
                     self.epochs.assign(header.partition_leader_epoch, header.base_offset);
+                    if header.base_offset >= tail.listed_end {
+                        segment.epochs().record(header.base_offset, header.partition_leader_epoch);
+                    }
+                    if header.base_offset > self.log_end {
+                        self.gaps.extend_to(header.next_offset());
+                    }
                     self.log_end = header.next_offset();
                     continue;
                 }
@@ -87,11 +98,15 @@ impl PartitionLog {
                 }
             }
             // The recovery point is written now and then, so records above it may have been synced and acknowledged as well.
-            let was_synced = damage.offsets.start < recovery_point;
+            let was_synced = damage.offsets.start < tail.synced_end();
             if !was_synced && (is_last && !has_later_batches || checker.is_lost_write(&damage)?) {
                 return Ok(Some(damage));
             }
             tracing::error!("{damage}. The batches after it are kept");
+            if damage.has_wrong_epoch && damage.offsets.start >= tail.listed_end {
+                // The true epoch is unknown. Any other than the batch's own makes readers and the repair find this damage too.
+                segment.epochs().record(damage.offsets.start, checker.previous_epoch());
+            }
             segment.note_damage(damage.offsets.end);
             self.log_end = damage.offsets.end;
         }

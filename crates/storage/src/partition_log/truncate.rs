@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
-use super::{LogError, PartitionLog};
+use super::{Gaps, LogError, PartitionLog};
 use crate::epoch_cache::EpochCache;
 use crate::manifest::Manifest;
 use crate::producer_state::ProducerState;
@@ -120,6 +120,7 @@ impl PartitionLog {
             topic_id: self.identity.topic_id,
             log_start: offset,
             synced_end: offset,
+            gaps_end: Offset::ZERO,
             is_closed: false,
             has_producers: producers.is_some(),
             epochs,
@@ -138,6 +139,7 @@ impl PartitionLog {
         self.log_start = offset;
         self.log_end = offset;
         self.epochs = empty.epochs;
+        self.gaps = Gaps::default();
         self.durability.restart_at(offset);
         self.commit_manifest(&self.describe_from(0))?;
         self.torn = false;

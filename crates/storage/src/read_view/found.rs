@@ -104,6 +104,10 @@ fn is_readable(batches: &StoredBatches, position: u64) -> Result<bool, ScanError
             position,
             reason: InvalidBatch::Offsets { base, last, expected },
         }),
+        Err(StoredBatchesError::Epoch { base, epoch }) => Err(ScanError::Invalid {
+            position,
+            reason: InvalidBatch::Epoch { base, epoch },
+        }),
         Err(StoredBatchesError::Damaged { reason, .. }) => Err(ScanError::Invalid {
             position,
             reason: reason.into(),

@@ -1,0 +1,48 @@
+//! What recovery compares base offsets and leader epochs with at the end of a log, where the manifest does not describe them.
+
+use dohle_protocol::batch::BatchHeader;
+use dohle_protocol::id::{LeaderEpoch, Offset};
+
+use crate::epoch_cache::EpochCache;
+
+/// What is known about the unsealed segments of a log.
+#[derive(Debug)]
+pub(crate) struct TailEvidence {
+    /// See [`Manifest::gaps_end`](crate::manifest::Manifest::gaps_end).
+    pub(crate) gaps_end: Offset,
+    /// The manifest describes the batches below this offset.
+    pub(crate) listed_end: Offset,
+    /// Whether another program may have written the batches, with any epochs.
+    pub(crate) is_foreign: bool,
+    /// The epoch checkpoint. It has no checksum, and is complete only below `recovery_point`.
+    pub(crate) checkpoint: EpochCache,
+    pub(crate) recovery_point: Offset,
+    /// The partition's current leader epoch.
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
+}
+
+impl TailEvidence {
+    /// The records below this offset were synced.
+    pub(crate) fn synced_end(&self) -> Offset {
+        self.listed_end.max(self.recovery_point)
+    }
+
+    /// Whether a batch may have been written with its epoch, given those of the previous batch and the next two.
+    pub(super) fn allows_epoch(&self, previous: LeaderEpoch, header: &BatchHeader, [next, second]: [Option<LeaderEpoch>; 2]) -> bool {
+        let (offset, epoch) = (header.base_offset, header.partition_leader_epoch);
+        let checkpointed = self.checkpoint.epoch_at(offset);
+        if self.is_foreign || epoch == LeaderEpoch::NONE || [Some(previous), next, second, checkpointed].contains(&Some(epoch)) {
+            return true;
+        }
+        let is_out_of_order = epoch < previous || next.is_some_and(|next| next.0 >= 0 && (previous..epoch).contains(&next));
+        let is_in_future = self.leader_epoch.is_some_and(|current| previous <= current && current < epoch);
+        // One wrong digit in the checkpoint changes an entry's epoch or its offset, but not both.
+        let is_mentioned = self
+            .checkpoint
+            .entries()
+            .iter()
+            .any(|entry| entry.epoch == epoch || entry.start_offset == offset);
+        let is_contradicted = offset < self.recovery_point && checkpointed.is_some() && !is_mentioned;
+        !(is_out_of_order || is_in_future || is_contradicted)
+    }
+}

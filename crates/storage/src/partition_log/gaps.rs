@@ -1,0 +1,56 @@
+//! Tracks where a log may skip offsets, so that recovery can tell a gap before its last batch from a corrupt base offset.
+
+use dohle_protocol::batch::BatchHeader;
+use dohle_protocol::id::Offset;
+
+use super::{LogError, PartitionLog};
+
+/// The value of [`Manifest::gaps_end`](crate::manifest::Manifest::gaps_end) that allows a gap before any batch.
+pub(super) const ANYWHERE: Offset = Offset(i64::MAX);
+
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    /// The offset after the last batch that may follow a gap.
+    end: Offset,
+    /// The durable manifest allows further gaps, so a copy of a compacted log waits for it only once per segment.
+    is_open: bool,
+}
+
+impl Gaps {
+    pub(super) fn extend_to(&mut self, end: Offset) {
+        self.end = self.end.max(end);
+    }
+
+    /// Lets the next manifest rule out further gaps.
+    pub(super) fn close(&mut self) {
+        self.is_open = false;
+    }
+
+    pub(super) fn end_for_manifest(&self) -> Offset {
+        if self.is_open { ANYWHERE } else { self.end }
+    }
+}
+
+impl PartitionLog {
+    /// Call it before these batches are appended. May wait for the disk if they skip offsets.
+    #[inline]
+    pub(super) fn announce_gaps<'a>(&mut self, headers: impl Iterator<Item = &'a BatchHeader>) -> Result<(), LogError> {
+        let mut expected = self.log_end;
+        for header in headers {
+            if header.base_offset > expected {
+                self.open_gaps()?;
+                self.gaps.extend_to(header.next_offset());
+            }
+            expected = header.next_offset();
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn open_gaps(&mut self) -> Result<(), LogError> {
+        if std::mem::replace(&mut self.gaps.is_open, true) {
+            return Ok(());
+        }
+        self.commit_manifest(&self.describe_from(0)).inspect_err(|_| self.gaps.close())
+    }
+}
