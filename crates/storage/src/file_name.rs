@@ -12,7 +12,7 @@ pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub const MANIFEST: &str = "dohle.manifest";
 /// An empty file without which the manifest does not count. Releases before 0.5.0 remove all `.tmp` files of a log when they open it.
 pub const MANIFEST_GUARD: &str = "dohle.manifest.guard.tmp";
-/// The manifest of a closed log, until the files that it lists are durable.
+/// The manifest of a closed log that had none before, until the files that it lists are durable.
 pub const CLOSED_MANIFEST: &str = "dohle.manifest.closed.tmp";
 /// Is there while records of the log are known to be lost.
 pub const RECORDS_LOST: &str = "records-lost";

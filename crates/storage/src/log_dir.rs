@@ -382,7 +382,7 @@ impl LogDir {
         self.linked.iter().try_for_each(sync)?;
         let closed = self.logs_with_closed_manifest()?;
         if !closed.is_empty() {
-            manifest::file::install_all_closed(&*self.disk, &closed)?;
+            closed.iter().try_for_each(|dir| manifest::file::install_closed(&*self.disk, dir))?;
             self.linked.iter().chain([&self.path]).try_for_each(sync)?;
         }
         let text = format!(r#"{{"version":0,"{BROKER_EPOCH}":{broker_epoch}}}"#);

@@ -99,11 +99,21 @@ impl Manifest {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Manifest, ManifestError> {
-        let content = strip_checksum(bytes).ok_or(ManifestError::Checksum)?;
-        let mut input = content.strip_prefix(MAGIC).ok_or(ManifestError::Version)?;
+        strip_checksum(bytes).ok_or(ManifestError::Checksum)?;
+        let (manifest, rest) = Manifest::decode_first(bytes)?;
+        rest.is_empty().then_some(manifest).ok_or(ManifestError::Malformed)
+    }
+
+    /// Decodes the manifest at the start of `bytes`, and returns the bytes after it too.
+    fn decode_first(bytes: &[u8]) -> Result<(Manifest, &[u8]), ManifestError> {
+        let mut input = bytes.strip_prefix(MAGIC).ok_or(ManifestError::Version)?;
         let manifest = Manifest::decode_fields(&mut input).ok_or(ManifestError::Malformed)?;
-        let is_valid = input.is_empty() && manifest.segments.is_sorted_by(|one, next| one.base_offset < next.base_offset);
-        is_valid.then_some(manifest).ok_or(ManifestError::Malformed)
+        let crc = crc32c(&bytes[..bytes.len() - input.len()]);
+        if input.try_get_u32().ok() != Some(crc) {
+            return Err(ManifestError::Checksum);
+        }
+        let is_sorted = manifest.segments.is_sorted_by(|one, next| one.base_offset < next.base_offset);
+        is_sorted.then_some((manifest, input)).ok_or(ManifestError::Malformed)
     }
 
     fn decode_fields(input: &mut &[u8]) -> Option<Manifest> {

@@ -259,3 +259,27 @@ fn an_import_notices_a_missing_segment_by_its_index() {
         assert_eq!((log.log_start_offset(), log.has_damage()), (START, true));
     }
 }
+
+#[test]
+fn a_shutdown_neither_replaces_nor_syncs_a_manifest() {
+    let mut disk = stopped(false);
+    for round in 1..4 {
+        let (dir, mut log) = start(&disk);
+        log.append_as_leader(batch(1, 1500, NOW_MS), context(2)).unwrap();
+        let expected = content(&log);
+        let counts = || [Operation::Rename, Operation::Sync, Operation::SyncDir].map(|operation| disk.count(operation));
+        let before = counts();
+        log.close_clean().unwrap();
+        assert_eq!((counts(), files(&disk, ".tmp")), (before, vec![MANIFEST_GUARD.to_owned()]));
+        for seed in 0..20 {
+            let (_, log) = start(&disk.crash(seed));
+            assert!(!log.has_damage() && log.lost_end().is_none(), "a power cut during the shutdown");
+        }
+        disk = stop(&disk, (dir, log), true);
+        let restarted = disk.crash(0);
+        let (_, log) = start(&restarted);
+        assert!(log.recovery_point() == END + round && !log.has_unsynced_truncation(), "no recovery");
+        assert_eq!(content(&log), expected);
+        assert_eq!(content(&start(&restarted.crash(0)).1), expected);
+    }
+}

@@ -1,19 +1,20 @@
 //! Reads and replaces the manifest file of a log.
 //!
 //! Updates are made under the log's lock, and most are written without it. They are numbered, so that none replaces a later one.
+//!
+//! A shutdown replaces no file, because some file systems wait for the disk whenever a block is freed. It writes a *closing manifest*
+//! after the current one, into the same file. That counts only with the marker of a clean shutdown, and the first one stays valid.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
 
 use dohle_protocol::id::Offset;
 use parking_lot::Mutex;
 
-use super::Manifest;
+use super::{Manifest, SegmentEntry};
 use crate::disk::{self, Disk, DiskFile};
 use crate::file_name::{CLOSED_MANIFEST, MANIFEST, MANIFEST_GUARD};
-use crate::limits;
 use crate::partition_dir::PartitionDir;
 use crate::sync_target::{SyncError, unless_deleted};
 
@@ -35,6 +36,8 @@ pub(crate) struct ManifestFile {
 struct Progress {
     /// The number of the update that is in the file.
     installed: u64,
+    /// The length of that update, and so the position of the closing manifest.
+    length: u64,
     /// The number of the latest durable update, and the base offset of its first segment.
     durable: Option<(u64, Offset)>,
     /// The folder has been renamed, and its old name may be another log's.
@@ -64,14 +67,34 @@ impl ManifestFile {
         }
     }
 
-    pub(crate) fn holding(manifest: &Manifest) -> ManifestFile {
+    /// Reads a manifest whose guard is known to exist.
+    pub(crate) fn open(disk: &dyn Disk, dir: &Path, clean_shutdown: bool) -> io::Result<(ManifestFile, Manifest)> {
+        let bytes = disk.read(&dir.join(MANIFEST))?;
+        let (first, rest) = Manifest::decode_first(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        // The remains of a longer one may follow it.
+        let closing = Manifest::decode_first(rest)
+            .ok()
+            .filter(|_| clean_shutdown)
+            .map(|(closing, _)| closing);
+        let current = closing.as_ref().unwrap_or(&first);
+        let lists_same = |entry: &SegmentEntry| first.position(entry.base_offset).is_some();
+        let is_first_outdated = first.swap.is_some() || !current.segments.iter().all(lists_same);
         let file = ManifestFile {
-            covered_end: covered_end(manifest),
-            opened_crc: manifest.encode().last_chunk().copied(),
-            ..ManifestFile::default()
+            progress: Arc::new(Mutex::new(Progress {
+                length: (bytes.len() - rest.len()) as u64,
+                durable: Some((0, Offset::ZERO)),
+                ..Progress::default()
+            })),
+            latest: 0,
+            outdated_through: is_first_outdated.then_some(0),
+            covered_end: covered_end(&first).max(covered_end(current)),
+            opened_crc: current
+                .encode()
+                .last_chunk()
+                .copied()
+                .filter(|_| closing.is_some() || rest.is_empty()),
         };
-        file.progress.lock().durable = Some((0, Offset::ZERO));
-        file
+        Ok((file, closing.unwrap_or(first)))
     }
 
     pub(crate) fn exists(&self) -> bool {
@@ -140,18 +163,32 @@ impl ManifestFile {
         let old = std::mem::take(&mut self.progress);
         let mut old = old.lock();
         old.is_retired = true;
-        self.progress.lock().durable = old.durable;
+        *self.progress.lock() = Progress {
+            length: old.length,
+            durable: old.durable,
+            ..Progress::default()
+        };
         self.mark_outdated();
     }
 
-    /// Writes the manifest of a closed log beside the current one, unless they are equal. See [`install_closed`].
-    pub(crate) fn stage_closed(&mut self, dir: &PartitionDir, manifest: &Manifest) -> io::Result<()> {
+    /// Writes the manifest of a closed log without a sync, unless it is unchanged. For a log's first one, see [`install_closed`].
+    pub(crate) fn write_closed(&mut self, dir: &PartitionDir, manifest: &Manifest) -> io::Result<()> {
         let content = manifest.encode();
         if content.last_chunk() == self.opened_crc.as_ref() {
             return Ok(());
         }
         self.retire();
         self.outdated_through = None;
+        if self.exists() {
+            let position = self.progress.lock().length;
+            let file = dir.disk().file(dir.path().join(MANIFEST));
+            // The closing manifest of an earlier shutdown must not pass for this one.
+            let written = file
+                .write_at(position, &content)
+                .or_else(|error| file.set_len(position).and(Err(error)));
+            file.close();
+            return written;
+        }
         let path = dir.path().join(CLOSED_MANIFEST);
         let written = dir.disk().write(&path, &content);
         written.inspect_err(|_| disk::remove_unneeded(&**dir.disk(), &path))
@@ -195,6 +232,7 @@ impl ManifestUpdate {
             } else {
                 disk.rename(&self.staged_path(), &self.dir.path().join(MANIFEST))?;
                 progress.installed = self.number;
+                progress.length = self.content.len() as u64;
             }
             match progress.durable {
                 Some(_) => Ok(()),
@@ -227,14 +265,10 @@ impl ManifestUpdate {
     }
 }
 
-/// The manifest of the log in `dir`, if it has one that counts.
+/// The latest manifest of the log in `dir`, if it has one that counts.
 pub fn read(disk: &dyn Disk, dir: &Path) -> Option<Manifest> {
-    is_guarded(disk, dir).then(|| read_guarded(disk, dir).ok())?
-}
-
-/// Reads a manifest whose guard is known to exist.
-pub(crate) fn read_guarded(disk: &dyn Disk, dir: &Path) -> io::Result<Manifest> {
-    Manifest::decode(&disk.read(&dir.join(MANIFEST))?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    let (_, manifest) = is_guarded(disk, dir).then(|| ManifestFile::open(disk, dir, true))?.ok()?;
+    Some(manifest)
 }
 
 /// Whether the log was last opened by a release that keeps its manifest up to date.
@@ -250,23 +284,8 @@ pub fn remove(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives the manifest of a closed log its name, once the file system has been synced. That saves a sync for each log.
+/// Gives the first manifest of a closed log its name, once the file system has been synced. That saves a sync for each log.
 pub(crate) fn install_closed(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     disk.rename(&dir.join(CLOSED_MANIFEST), &dir.join(MANIFEST))?;
     disk.create_file(&dir.join(MANIFEST_GUARD))
-}
-
-/// Like [`install_closed`] for many logs at a time: each rename frees a block, for which some file systems wait on the disk.
-pub(crate) fn install_all_closed(disk: &dyn Disk, dirs: &[PathBuf]) -> io::Result<()> {
-    let queue = Mutex::new(dirs.iter());
-    let work = || std::iter::from_fn(|| queue.lock().next()).try_for_each(|dir| install_closed(disk, dir));
-    let helpers_max = if disk.scheduler().is_some() { 0 } else { limits::SYNC_THREADS_MAX };
-    thread::scope(|scope| {
-        let helpers = 0..(dirs.len() / limits::SYNCFS_FROM_LOGS).min(helpers_max);
-        let helpers = Vec::from_iter(helpers.filter_map(|_| thread::Builder::new().spawn_scoped(scope, work).ok()));
-        work()?;
-        helpers
-            .into_iter()
-            .try_for_each(|helper| helper.join().expect("a rename does not panic"))
-    })
 }

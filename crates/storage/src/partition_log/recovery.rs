@@ -74,31 +74,33 @@ enum ManifestSource {
 }
 
 impl Evidence {
-    fn gather(dir: &PartitionDir, entries: Vec<DirEntry>, config: &LogConfig, state: OpenState) -> io::Result<Evidence> {
+    fn gather(dir: &PartitionDir, entries: Vec<DirEntry>, config: &LogConfig, state: OpenState) -> io::Result<(Evidence, ManifestFile)> {
         let files = Inventory::take(dir, entries, state.clean_shutdown)?;
         if files.has_manifest && !files.has_guard {
             tracing::info!(dir = %dir.path().display(), guard = file_name::MANIFEST_GUARD,
                 "the manifest has lost its guard file, as after a run of an older release; importing the segments as they are");
             manifest::remove(&**dir.disk(), dir.path())?;
         }
-        let derive = |is_lost| import::derive_manifest(dir, &files, config, state, is_lost);
+        let derive =
+            |is_lost| import::derive_manifest(dir, &files, config, state, is_lost).map(|manifest| (ManifestFile::absent(), manifest));
         // A new log gets its manifest with its first sync.
         let is_expected = files.has_guard && (files.has_manifest || state.recovery_point > Offset::ZERO);
-        let (manifest, source) = match is_expected.then(|| manifest::file::read_guarded(&**dir.disk(), dir.path())) {
+        let ((file, manifest), source) = match is_expected.then(|| ManifestFile::open(&**dir.disk(), dir.path(), state.clean_shutdown)) {
             None => (derive(false)?, ManifestSource::Imported),
-            Some(Ok(manifest)) => (manifest, ManifestSource::Stored),
+            Some(Ok(stored)) => (stored, ManifestSource::Stored),
             Some(Err(error)) if is_sign_of_damage(&error) => {
                 tracing::warn!(dir = %dir.path().display(), %error, "the manifest is missing or corrupt; rebuilding it from the segments and checkpoints");
                 (derive(true)?, ManifestSource::Rebuilt)
             }
             Some(Err(error)) => return Err(error),
         };
-        Ok(Evidence {
+        let evidence = Evidence {
             files,
             manifest,
             source,
             state,
-        })
+        };
+        Ok((evidence, file))
     }
 
     fn synced_end(&self) -> Offset {
@@ -398,8 +400,7 @@ fn load(
     state: OpenState,
     now_ms: i64,
 ) -> io::Result<PartitionLog> {
-    let mut found = Evidence::gather(&dir, entries, &config, state)?;
-    let stored = (found.source == ManifestSource::Stored).then(|| ManifestFile::holding(&found.manifest));
+    let (mut found, manifest_file) = Evidence::gather(&dir, entries, &config, state)?;
     found.files.resolve_swap(&dir, &mut found.manifest)?;
     found.files.remove_unlisted(&dir, &found.manifest)?;
     if mutant_is(Mutant::LostSegmentExpired)
@@ -426,9 +427,7 @@ fn load(
         }));
     }
     let mut log = unread(dir, SegmentList::of(segments), identity, config, now_ms);
-    if let Some(stored) = stored {
-        log.manifest = stored;
-    }
+    log.manifest = manifest_file;
     log.recover(&found)?;
     Ok(log)
 }

@@ -122,7 +122,7 @@ impl PartitionLog {
             segments: self.segments.iter().map(|segment| segment.entry()).collect(),
             ..self.describe(0..self.segments.len(), self.log_end)
         };
-        match self.manifest.stage_closed(&self.dir, &manifest) {
+        match self.manifest.write_closed(&self.dir, &manifest) {
             // The next start recovers the log from its previous manifest.
             Err(error) if Trouble::of(&error) == Some(Trouble::Room) => Ok(()),
             staged => staged,
