@@ -616,6 +616,7 @@ impl ReplicaTable {
             return Ok(replica);
         };
         found.open_state.leader_epoch = Some(assigned.leader_epoch);
+        found.open_state.is_replicated = assigned.replicas.len() > 1;
         let opened = self.open_in(
             (found.dir.clone(), Arc::clone(&directory)),
             identity,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use dohle_protocol::id::{BrokerId, Offset};
 use dohle_storage::disk::Operation;
 use dohle_storage::file_name::{MANIFEST, MANIFEST_GUARD};
-use dohle_storage::{Disk, FaultyDisk, LogDir, LogPositions, OpenState, PartitionLog, RepairNeed};
+use dohle_storage::{Disk, FaultyDisk, LogConfig, LogDir, LogPositions, OpenState, PartitionLog, RepairNeed};
 
 use crate::fixture::*;
 
@@ -281,5 +281,40 @@ fn a_shutdown_neither_replaces_nor_syncs_a_manifest() {
         assert!(log.recovery_point() == END + round && !log.has_unsynced_truncation(), "no recovery");
         assert_eq!(content(&log), expected);
         assert_eq!(content(&start(&restarted.crash(0)).1), expected);
+    }
+}
+
+#[test]
+fn an_imported_replica_takes_a_missing_first_segment_for_lost_unless_a_deletion_explains_it() {
+    for (is_clean, retention_ms, was_deleted, is_lost) in [
+        (true, 1000, false, true),
+        (false, -1, false, true),
+        (false, 1000, false, false),
+        (false, -1, true, false),
+    ] {
+        let disk = stopped(is_clean);
+        dohle_storage::manifest::remove(&disk, Path::new(DIR)).unwrap();
+        let first = files(&disk, ".log").remove(0);
+        remove_segment(&disk, &first);
+        if was_deleted {
+            disk.create_file(&path(&format!("{first}.1.deleted"))).unwrap();
+        }
+        let state = OpenState {
+            is_replicated: true,
+            ..open_dir(&disk).take_logs()[0].open_state
+        };
+        let log = open_with(&arc(&disk), LogConfig { retention_ms, ..small() }, state);
+        assert_eq!([log.log_start_offset() == START, log.has_damage()], [is_lost; 2]);
+    }
+}
+
+#[test]
+fn no_checkpoint_lowers_the_start_offset_in_the_manifest() {
+    for checkpointed in [0, i64::MAX] {
+        let state = OpenState {
+            log_start: Some(Offset(checkpointed)),
+            ..OpenState::default()
+        };
+        assert_eq!(open_with(&arc(&stopped(false)), small(), state).log_start_offset(), START);
     }
 }

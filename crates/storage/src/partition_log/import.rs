@@ -57,7 +57,15 @@ pub(super) fn derive_manifest(
     if let Some(start) = state.log_start.filter(is_before_first) {
         // After a crash, the checkpoint may be older than a deletion.
         let orphan = orphans.iter().copied().rfind(|orphan| state.clean_shutdown && *orphan <= start);
-        bases.extend(orphan.or(has_lost_manifest.then_some(start)));
+        let may_expire = config.compact || config.tiered || config.retention_ms >= 0 || config.retention_bytes >= 0;
+        let is_current = state.clean_shutdown || !may_expire;
+        let is_explained = files.deleted.iter().any(is_before_first);
+        let lost = orphan.or((has_lost_manifest || state.is_replicated && is_current && !is_explained).then_some(start));
+        if lost.is_none() && !is_explained && state.leader_epoch.is_some() {
+            tracing::warn!(dir = %dir.path().display(), checkpointed = start.0, log_start = logs[0].0,
+                "the log has no manifest, and starts after its checkpointed start offset; the earlier records were deleted or are lost");
+        }
+        bases.extend(lost);
     }
     bases.sort_unstable();
     Ok(Manifest {

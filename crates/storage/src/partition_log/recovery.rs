@@ -40,6 +40,8 @@ pub struct OpenState {
     pub was_cleaned: bool,
     /// The partition's current leader epoch.
     pub leader_epoch: Option<LeaderEpoch>,
+    /// Other replicas could repair the log, and would adopt its start offset.
+    pub is_replicated: bool,
 }
 
 /// A log cannot be opened.
@@ -227,6 +229,10 @@ impl PartitionLog {
     /// The log start offset. It lies beyond the end if a crash has lost only deleted records.
     fn find_start(&self, found: &Evidence, intact: bool) -> Offset {
         let start = found.state.log_start.unwrap_or(found.manifest.log_start);
+        // A log that belongs to no topic keeps its own start offset, and may return to an earlier one.
+        let is_binding = found.source == ManifestSource::Stored && !self.identity.topic_id.is_zero();
+        let listed = if is_binding { found.manifest.log_start } else { Offset::ZERO };
+        let start_min = listed.max(self.segments.first_offset());
         // No checksum vouches for the start offset of an imported log.
         let lost_max = if intact || !found.files.has_guard {
             0
@@ -236,9 +242,9 @@ impl PartitionLog {
         if start - self.log_end > lost_max {
             tracing::warn!(dir = %self.dir.path().display(), log_start = start.0, log_end = self.log_end.0,
                 "the checkpointed log start offset is beyond the log end offset; ignoring it");
-            return self.segments.first_offset();
+            return start_min;
         }
-        start.max(self.segments.first_offset())
+        start.max(start_min)
     }
 
     fn report_losses(&mut self, found: &Evidence, start: Offset) -> io::Result<()> {
