@@ -142,7 +142,7 @@ impl ReadView {
                 }
                 Ok(Piece::Refused) => return Ok(None),
                 // The segment ends below the offset: its last batches have been compacted away, or lost.
-                Ok(Piece::End) => check_not_lost(segment, request)?,
+                Ok(Piece::End) => check_not_lost(segment, offset, request.upper_bound)?,
                 Err(error) => return Err(self.explain(error, at, offset)),
             }
         }
@@ -267,10 +267,9 @@ impl ReadView {
 
 /// Fails if a reader that continues after this segment would skip lost records.
 #[cold]
-fn check_not_lost(segment: &Segment, request: ReadRequest) -> Result<(), ReadError> {
+pub(crate) fn check_not_lost(segment: &Segment, offset: Offset, bound: Offset) -> Result<(), ReadError> {
     match segment.loss().map(|loss| loss.offsets) {
-        Some(lost) if !lost.is_empty() && lost.start < request.upper_bound => {
-            let offset = request.offset;
+        Some(lost) if !lost.is_empty() && lost.start < bound => {
             let reason = format!(
                 "the records up to {} are missing because their segment is missing or truncated",
                 lost.end - 1

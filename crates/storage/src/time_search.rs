@@ -7,7 +7,7 @@ use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::record::{DecodeLimits, Record};
 
 use crate::limits;
-use crate::read_view::{ReadError, ReadView};
+use crate::read_view::{ReadError, ReadView, check_not_lost};
 use crate::scan::{Scan, ScanError};
 use crate::segment::Segment;
 
@@ -23,18 +23,26 @@ pub struct TimestampOffset {
 impl ReadView {
     /// The first record at or after the log start whose timestamp is at least `timestamp`, below `bound`.
     pub fn offset_for_timestamp(&self, timestamp: i64, bound: Offset) -> Result<Option<TimestampOffset>, ReadError> {
-        for segment in self.segments.iter().filter(|segment| segment.size() > 0) {
-            if segment.newest()?.is_none_or(|(newest, _)| newest < timestamp) {
-                continue;
+        for (at, segment) in self.segments.iter().enumerate() {
+            if segment.newest()?.is_some_and(|(newest, _)| newest >= timestamp) {
+                let found = self
+                    .search_segment(at, timestamp)
+                    .map_err(|error| ReadError::from_scan(error, segment.base_offset()))?;
+                if let Some(found) = found {
+                    return Ok(Some(found).filter(|found| found.offset < bound));
+                }
             }
-            let found = self
-                .search_segment(segment, timestamp)
-                .map_err(|error| ReadError::from_scan(error, segment.base_offset()))?;
-            if let Some(found) = found {
-                return Ok(Some(found).filter(|found| found.offset < bound));
-            }
+            self.check_none_lost(segment, timestamp, bound)?;
         }
         Ok(None)
+    }
+
+    /// Fails if the segment may have lost a record below `bound` whose timestamp is at least `timestamp`.
+    fn check_none_lost(&self, segment: &Segment, timestamp: i64, bound: Offset) -> Result<(), ReadError> {
+        if segment.is_lost_above(self.log_start) && segment.max_timestamp()?.is_none_or(|newest| newest >= timestamp) {
+            check_not_lost(segment, segment.base_offset().max(self.log_start), bound)?;
+        }
+        Ok(())
     }
 
     /// The first offset of each segment, in ascending order. With `until`, up to the last segment that has no later record.
@@ -70,6 +78,13 @@ impl ReadView {
                 .chain(found)
                 .reduce(|best, found| if found.timestamp > best.timestamp { found } else { best });
         }
+        for segment in self.segments.iter() {
+            // Of equal timestamps, the first wins.
+            let to_win = best.map_or(i64::MIN, |best| {
+                best.timestamp.saturating_add(i64::from(best.offset < segment.base_offset()))
+            });
+            self.check_none_lost(segment, to_win, bound)?;
+        }
         Ok(best.filter(|found| found.offset < bound))
     }
 
@@ -103,13 +118,21 @@ impl ReadView {
             .reduce(|best, found| if found.timestamp > best.timestamp { found } else { best }))
     }
 
-    fn search_segment(&self, segment: &Segment, timestamp: i64) -> Result<Option<TimestampOffset>, ScanError> {
+    fn search_segment(&self, at: usize, timestamp: i64) -> Result<Option<TimestampOffset>, ScanError> {
+        let segment = &self.segments[at];
+        // The last segment may have grown since the view was taken.
+        let end = self.segments.get(at + 1).map_or(Offset(i64::MAX), |next| next.base_offset());
         let from = segment.lookup_time(timestamp)?.max(self.log_start);
         let lookup = segment.lookup(from)?;
         let mut scan = Scan::new(&**segment.log(), lookup.position, segment.size(), segment.base_offset());
-        while let Some((_, batch)) = scan.next_batch()? {
+        while let Some((position, batch)) = scan.next_batch()? {
+            if batch.header.last_offset() < self.log_start {
+                continue;
+            }
+            segment
+                .verify(&batch, end)
+                .map_err(|reason| ScanError::Invalid { position, reason })?;
             if batch.header.max_timestamp >= timestamp
-                && batch.header.last_offset() >= self.log_start
                 && let Some(found) = first_at_or_after(&batch, timestamp, self.log_start)
             {
                 return Ok(Some(found));

@@ -160,3 +160,29 @@ fn cleaning_does_not_hide_that_a_segment_is_missing() {
     log.lock().close_clean().unwrap();
     assert_eq!(reopen_clean(&disk, compacted()).first_missing(), missing);
 }
+
+#[test]
+fn a_search_by_time_fails_if_its_result_may_be_lost_or_corrupt() {
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, small());
+    for time in [10, 30, 20] {
+        append(&mut log, batch(1, 1500, NOW_MS + time));
+    }
+    log.close_clean().unwrap();
+    disk.remove_file(&name(1, "log")).unwrap();
+    let mut log = reopened(&disk, true);
+    let search = |log: &PartitionLog, time: i64| {
+        log.read_view()
+            .offset_for_timestamp(NOW_MS + time, END)
+            .ok()
+            .map(|found| found.unwrap().offset.0)
+    };
+    assert!(log.read_view().max_timestamp_offset(END).is_err());
+    append(&mut log, batch(1, 1500, NOW_MS + 40));
+    assert_eq!(log.read_view().max_timestamp_offset(END).unwrap().unwrap().offset.0, 3);
+    assert_eq!([10, 11, 30, 31].map(|time| search(&log, time)), [Some(0), None, None, Some(3)]);
+    log.delete_records_before(Offset(2));
+    assert_eq!(search(&log, 11), Some(2));
+    disk.tamper(&name(2, "log"), |bytes| bytes[62] ^= 1);
+    assert_eq!(search(&log, 11), None);
+}
