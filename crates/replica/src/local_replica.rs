@@ -268,10 +268,8 @@ impl LocalReplica {
                 return true;
             }
             let failed = state.write_pending_unless_synced(state.storage.settings, assignment.replicas.len());
-            state
-                .storage
-                .set_aside
-                .on_assignment(assignment, state.replica.role().leader_epoch());
+            let known_epoch = state.role().leader_epoch().max(state.storage.log.last_record_epoch());
+            state.storage.set_aside.on_assignment(assignment, known_epoch);
             let assigned = state.replica.assign(&mut state.storage, assignment, clock::steady_ms());
             state.storage.defer_writes_if_safe(state.replica.replica_count());
             let Some(mut assigned) = assigned else {

@@ -22,6 +22,8 @@ pub struct Assignment {
     pub awaits_sync: bool,
     /// The leader may lack committed records, and no follower has joined it since its election.
     pub is_recovering: bool,
+    /// How many of the latest leader epochs are known to have begun with a clean election.
+    pub clean_epochs: i32,
 }
 
 impl Assignment {
@@ -37,6 +39,7 @@ impl Assignment {
             may_be_left_alone: false,
             awaits_sync: false,
             is_recovering: false,
+            clean_epochs: 0,
         }
     }
 }

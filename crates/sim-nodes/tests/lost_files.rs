@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use dohle_sim_nodes::{Cluster, DATA_DIR, simulate, wait_until};
+use dohle_protocol::batch::patch_base_offset;
+use dohle_protocol::id::Offset;
+use dohle_sim_nodes::{Cluster, DATA_DIR, secs, simulate, sleep, wait_until};
 use dohle_storage::Disk;
 
 /// Node 1 is the controller, and the brokers begin at 2.
@@ -84,5 +86,26 @@ fn a_killed_replica_sets_its_records_aside_after_the_others_have_recovered() {
         cluster.restart(2);
         partition.wait_for_isr(&[2, 3, 4]);
         assert!(cluster.log(2).contains("set-aside/t-0/truncated-50-99."));
+    });
+}
+
+#[test]
+fn an_ordinary_failover_sets_nothing_aside() {
+    simulate(|| {
+        let cluster = with_brokers(2);
+        let partition = cluster.topic("t").on(&[2, 3]).create();
+        partition.write([0]);
+        cluster.crash(2);
+        // The leader had appended a second batch, which its follower never got.
+        cluster.disk(2).tamper(&partition.files(2, ".log")[0], |bytes| {
+            let mut batch = bytes.clone();
+            patch_base_offset(&mut batch, Offset(1));
+            bytes.extend(batch);
+        });
+        partition.wait_for_isr(&[3]);
+        partition.write([1]);
+        cluster.restart(2);
+        partition.wait_for_isr(&[2, 3]);
+        assert!(cluster.log(2).contains("it diverges") && !cluster.log(2).contains("set aside"));
     });
 }

@@ -78,6 +78,7 @@ impl<'a> Assignments<'a> {
                 may_be_left_alone: partition.may_leave_alone(self.me),
                 awaits_sync: partition.awaits_sync_of(self.me),
                 is_recovering: partition.recovering,
+                clean_epochs: partition.clean_epochs,
             };
             (index, assignment)
         });

@@ -52,6 +52,8 @@ pub struct PartitionImage {
     pub last_known_elr: Vec<BrokerId>,
     /// Committed records may be missing, see [`PartitionChangeRecord::leader_recovery_state`].
     pub recovering: bool,
+    /// How many of the latest leader epochs are known to have begun with a clean election.
+    pub clean_epochs: i32,
 }
 
 impl TopicImage {
@@ -146,6 +148,7 @@ impl TopicsImage {
             elr: broker_ids(&record.eligible_leader_replicas),
             last_known_elr: broker_ids(&record.last_known_elr),
             recovering: record.leader_recovery_state > 0,
+            clean_epochs: record.clean_epochs,
         };
         self.count_sole_replicas(TopicId(record.topic_id), false, partition.has_sole_replica());
         let topic = self.topic_mut(TopicId(record.topic_id));
@@ -181,6 +184,10 @@ impl TopicsImage {
         if record.leader != NO_LEADER_CHANGE {
             partition.leader = BrokerId(record.leader);
             partition.leader_epoch.0 += 1;
+            partition.clean_epochs = partition.clean_epochs.saturating_add(1);
+        }
+        if partition.recovering {
+            partition.clean_epochs = 0;
         }
         partition.partition_epoch += 1;
         let is_sole = partition.has_sole_replica();
@@ -308,6 +315,7 @@ impl PartitionImage {
             eligible_leader_replicas: raw_ids(&self.elr),
             last_known_elr: raw_ids(&self.last_known_elr),
             leader_recovery_state: self.recovering.into(),
+            clean_epochs: self.clean_epochs,
             ..Default::default()
         }
     }

@@ -35,6 +35,7 @@ fn of_topics() -> Vec<MetadataRecord> {
             eligible_leader_replicas: vec![1],
             last_known_elr: vec![4],
             leader_recovery_state: 1,
+            clean_epochs: 2,
             unknown_tagged_fields: TaggedFields::default(),
         }
         .into(),

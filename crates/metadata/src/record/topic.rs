@@ -41,6 +41,9 @@ pub struct PartitionRecord {
     /// 1: committed records may be missing, see [`PartitionChangeRecord::leader_recovery_state`].
     #[field(versions = "1+", tag = 4)]
     pub leader_recovery_state: i8,
+    /// How many of the latest leader epochs are known to have begun with a clean election. Older releases drop it, which is safe.
+    #[field(versions = "1+", tag = 5)]
+    pub clean_epochs: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 

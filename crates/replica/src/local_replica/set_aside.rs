@@ -22,9 +22,10 @@ pub(super) struct SetAsideState {
 }
 
 impl SetAsideState {
-    /// A replica that was down or cut off has missed elections, and the metadata do not say whether they were clean.
-    pub(super) fn on_assignment(&mut self, assignment: &Assignment, previous_epoch: LeaderEpoch) {
-        self.distrusts_leader |= assignment.is_recovering || assignment.leader_epoch.0 > previous_epoch.0.saturating_add(1);
+    /// `known_epoch` is the latest in which this replica has had a role or a record. It has missed the elections since.
+    pub(super) fn on_assignment(&mut self, assignment: &Assignment, known_epoch: LeaderEpoch) {
+        let elections = assignment.leader_epoch.0.saturating_sub(known_epoch.0);
+        self.distrusts_leader |= assignment.is_recovering || !(0..=assignment.clean_epochs).contains(&elections);
     }
 
     /// The log is the leader's, or a prefix of it.

@@ -40,6 +40,7 @@ impl World {
             may_be_left_alone: known.may_leave_alone(id),
             awaits_sync: known.awaits_sync_of(id),
             is_recovering: known.recovering,
+            clean_epochs: known.clean_epochs,
         };
         let has_new_leader = known.leader_epoch > replica.role().leader_epoch() && known.leader != id && !known.leader.is_none();
         if mutant == Some(Mutant::TruncateToHighWatermark) && has_new_leader && replica.high_watermark() < log.end() {

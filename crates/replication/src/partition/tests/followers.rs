@@ -26,6 +26,7 @@ pub(super) fn of_three(partition_epoch: i32, isr: &[i32]) -> Assignment {
         may_be_left_alone: false,
         awaits_sync: false,
         is_recovering: false,
+        clean_epochs: 0,
     }
 }
 

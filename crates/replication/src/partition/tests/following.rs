@@ -39,6 +39,7 @@ fn led_by(leader: i32, epoch: i32) -> Assignment {
         may_be_left_alone: false,
         awaits_sync: false,
         is_recovering: false,
+        clean_epochs: 0,
     }
 }
 
