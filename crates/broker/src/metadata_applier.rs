@@ -233,6 +233,7 @@ fn carry_out(node: &ReplicaNode, previous: &ClusterImage, change: &MetadataChang
             change_partitions(node, image, &assignments, partitions);
         }
     }
+    node.replicas.sync_new_sole_replicas();
 }
 
 /// A topic's flush policy depends on its configuration and its replicas, but not on leaders or the ISR.

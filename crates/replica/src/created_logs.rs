@@ -3,8 +3,8 @@
 //! At a start the metadata may assign a partition that has no log here. Either the log is lost, or the node was killed before it could create it.
 //! The checkpoints cannot tell which, because they are up to a minute old. This file is appended to before a new log serves requests.
 //!
-//! It is never synced, and decides only what is logged: the controller hears of a missing log in either case. A missing or damaged file
-//! means "unknown".
+//! It is synced only for a partition's sole replica. For the others it decides only what is logged: the controller hears of a missing log
+//! in either case. A missing or damaged file means "unknown".
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -77,6 +77,16 @@ impl CreatedLogs {
         let removed = lines('-', state.logs.extract_if(of_topic, |(_, index)| is_removed(*index)));
         if !removed.is_empty() {
             self.store(&mut state, &removed);
+        }
+    }
+
+    /// Makes the file's content durable. The caller syncs its directory.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        let is_stored = self.state.lock().bytes.is_some();
+        if is_stored {
+            self.disk.file(self.path.clone()).sync_data()
+        } else {
+            Ok(())
         }
     }
 

@@ -10,7 +10,7 @@ mod startup_warnings;
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -104,6 +104,8 @@ pub struct ReplicaTable {
     /// Further logs of partitions of which one is in `found`.
     copies: Mutex<Vec<LogOnDisk>>,
     moves: Moves,
+    /// See [`ReplicaTable::sync_new_sole_replicas`].
+    has_new_sole_replicas: AtomicBool,
     topics: RwLock<Topics>,
 }
 
@@ -146,6 +148,7 @@ impl ReplicaTable {
             retries: Retries::default(),
             copies: Mutex::default(),
             moves: Moves::default(),
+            has_new_sole_replicas: AtomicBool::new(false),
             topics: RwLock::default(),
         }
     }
@@ -261,6 +264,7 @@ impl ReplicaTable {
         self.open_all(assignments, true);
         drop(holds);
         self.update_created(|created| created.reset(assignments.iter().flat_map(TopicAssignment::partition_ids)));
+        self.sync_new_sole_replicas();
         let (found, futures) = (self.found.lock(), self.moves.found.lock());
         let is_unknown = |(log, _): &&LogOnDisk| self.topic(&log.identity.topic).is_none();
         let is_unused = |(log, _): &&LogOnDisk| !self.awaits_retry((log.identity.topic_id, log.identity.partition));
@@ -609,8 +613,14 @@ impl ReplicaTable {
                 assignment,
             );
             let replica = created.inspect_err(|_| self.discard_log(dir, directory, Duration::ZERO))?;
+            let is_sole = assigned.replicas.len() == 1 || assigned.may_be_left_alone;
+            self.has_new_sole_replicas.fetch_or(is_sole, Ordering::AcqRel);
             if at_start {
-                replica.report_missing_log(self.was_created((assignment.id, partition)));
+                let was_created = self.was_created((assignment.id, partition));
+                // A move would wait for a log that has never existed.
+                if !(was_created == Some(false) && is_sole && assigned.isr == [self.services.me]) {
+                    replica.report_missing_log(was_created);
+                }
                 self.resume_move(&replica, None);
             }
             return Ok(replica);

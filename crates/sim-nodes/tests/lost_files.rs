@@ -109,3 +109,43 @@ fn an_ordinary_failover_sets_nothing_aside() {
         assert!(cluster.log(2).contains("it diverges") && !cluster.log(2).contains("set aside"));
     });
 }
+
+#[test]
+fn a_sole_replica_without_records_moves_after_a_power_cut() {
+    for has_created_log in [true, false] {
+        simulate(move || {
+            let cluster = with_brokers(2);
+            cluster.topic("earlier").on(&[2]).create().write([0]);
+            let mut disk = cluster.disk(2).crash_keeping(|_| false);
+            let partition = cluster.topic("t").on(&[2]).create();
+            sleep(secs(1));
+            cluster.crash(2);
+            if has_created_log {
+                disk = cluster.disk(2).crash_keeping(|_| false);
+            }
+            cluster.replace_disk(2, disk);
+            sleep(secs(20));
+            partition.start_move_to(&[3]);
+            cluster.restart(2);
+            partition.wait_for_isr(&[3]);
+            partition.write(0..10);
+        });
+    }
+}
+
+#[test]
+fn a_sole_replica_keeps_its_log_without_both_copies_of_its_topic_id() {
+    simulate(|| {
+        let cluster = with_brokers(1);
+        let partition = cluster.topic("t").on(&[2]).create();
+        partition.write(0..10);
+        cluster.crash(2);
+        let disk = cluster.disk(2).crash_keeping(|_| false);
+        for name in ["t-0/partition.metadata", "t-0/dohle.manifest"] {
+            disk.remove_file(&Path::new(DATA_DIR).join(name)).unwrap();
+        }
+        cluster.replace_disk(2, disk);
+        cluster.restart(2);
+        assert_eq!(partition.read_numbers(), Vec::from_iter(0..10));
+    });
+}

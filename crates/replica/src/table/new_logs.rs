@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dohle_quorum::MetadataVersion;
 use dohle_storage::{Disk, RememberedMetadata, SyncError};
@@ -21,6 +22,21 @@ impl ReplicaTable {
             }
             if let Err(error) = directory.files().remember(remembered) {
                 tracing::warn!(dir = %directory.path().display(), %error, "failed to store the metadata summary for stray log detection");
+            }
+        }
+    }
+
+    /// Makes the folders of new sole replicas durable, and their entries in `created-logs`. No other replica could show whether such a log
+    /// had records. Blocks.
+    pub fn sync_new_sole_replicas(&self) {
+        if self.has_new_sole_replicas.swap(false, Ordering::AcqRel)
+            && let Some(storage) = self.storage.get()
+        {
+            let first = &storage.directories[0];
+            if let Err(SyncError::Failed(error)) = first.disk().sync_dir(first.path()).map_err(SyncError::of_sync) {
+                first.disk().fail(&error);
+            } else if let Err(error) = storage.created.sync() {
+                tracing::warn!(dir = %first.path().display(), %error, "cannot sync the list of created logs");
             }
         }
     }
