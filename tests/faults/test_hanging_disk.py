@@ -12,6 +12,7 @@ import pytest
 
 from harness.cluster import DohleCluster
 from harness.node import BINARY
+from harness.polling import poll
 from harness.ports import free_port
 from harness.power import CAN_BE_CUT, PowerCutDisk
 from harness.stand import Stand
@@ -101,3 +102,18 @@ def test_the_controller_hands_over_and_comes_back_with_its_only_disk(tmp_path: p
         assert status(cluster).returncode != 0
     cluster.wait("the node is healthy", lambda: get(ports[victim.id], "/health")[0] == 200, 60)
     stand.judge()
+
+
+def test_a_start_names_the_disk_that_it_waits_for(tmp_path: pathlib.Path, own: Own) -> None:
+    disk = own(PowerCutDisk(tmp_path / "disk").mount())
+    cluster = own(DohleCluster(tmp_path / "cluster"))
+    node, second = cluster.members[1], disk.mount_point / "data"
+    cluster.write_properties(node, log_dirs=f"{node.data},{second}", log_dir_io_timeout_ms=1000)
+
+    def is_named() -> bool:
+        return any("the start waits for a disk" in line and str(second) in line for line in node.said().splitlines())
+
+    with frozen(disk):
+        node.start(wait=False)
+        poll("the log names the directory", is_named, 60, explain=node.log)
+    poll("the start continues", (second / ".lock").exists, 60, explain=node.log)

@@ -13,7 +13,7 @@ use dohle_quorum::MetadataVersion;
 use dohle_replica::ReplicaNode;
 use dohle_service::{bulk, system};
 use dohle_storage::meta_properties::MetaPropertiesError;
-use dohle_storage::{Disk, LOCK, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR, RESERVE, Responsiveness, WatchConfig};
+use dohle_storage::{Disk, LOCK, LockedDir, LogDir, LogDirError, METADATA_LOG_DIR, RESERVE, Responsiveness, StartupWatch, WatchConfig};
 use tokio::sync::watch;
 
 use crate::spare_workers;
@@ -93,9 +93,21 @@ pub(crate) fn activate<'a>(config: &NodeConfig, dirs: impl Iterator<Item = &'a L
     Ok(())
 }
 
+fn io_timeout(config: &NodeConfig) -> Duration {
+    Duration::from_millis(config.values.number("log.dir.io.timeout.ms") as u64)
+}
+
+/// Logs which disk hangs, until the result is dropped.
+pub(crate) fn watch_startup(config: &NodeConfig, disk: Arc<dyn Disk>) -> Option<StartupWatch> {
+    let started = StartupWatch::start(disk, config.log_dirs.clone(), io_timeout(config));
+    started
+        .inspect_err(|error| tracing::error!(%error, "cannot start the thread that detects a hanging disk"))
+        .ok()
+}
+
 /// Starts the watchdog of each directory. The node cannot go on without the first, so it waits for that one.
 pub(crate) fn watch_disks(node: &ReplicaNode) {
-    let timeout = Duration::from_millis(node.config.values.number("log.dir.io.timeout.ms") as u64);
+    let timeout = io_timeout(&node.config);
     if system::is_simulated() {
         return;
     }

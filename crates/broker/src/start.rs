@@ -19,12 +19,12 @@ use dohle_service::logging::Format;
 use dohle_service::process;
 use dohle_service::ready_file::ReadyFile;
 use dohle_service::signals::{Hangup, Signals};
-use dohle_storage::{LogDirError, RealDisk};
+use dohle_storage::{LogDirError, RealDisk, StartupWatch};
 use thiserror::Error;
 
-use crate::logging;
 use crate::spare_workers::{self, NodeRuntime};
 use crate::{Broker, StartError};
+use crate::{log_directories, logging};
 
 mod check;
 mod container;
@@ -181,8 +181,9 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
         return check::run(arguments, &*companion);
     }
     let (mut config, warnings, secured) = load(&arguments)?;
-    check_cluster_id(&config)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
+    let disk_watch = log_directories::watch_startup(&config, Arc::new(RealDisk::default()));
+    check_cluster_id(&config)?;
     process::raise_open_files_limit();
     let runtime = NodeRuntime::start(config.log_dirs.len()).map_err(MainError::Runtime)?;
     let mut extras = Extras::default();
@@ -219,7 +220,7 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
         if let Some(secured) = secured.clone() {
             tokio::spawn(secured.keep_renewed());
         }
-        serve(config, companion, stop, began, secured, extras).await
+        serve(config, companion, stop, began, secured, extras, disk_watch).await
     });
     if outcome.is_err() || spare_workers::is_any_disk_stalled() {
         // Do not wait for a disk that may hang.
@@ -302,6 +303,7 @@ async fn serve(
     began: Instant,
     secured: Option<Arc<Secured>>,
     extras: Extras,
+    disk_watch: Option<StartupWatch>,
 ) -> Result<(), MainError> {
     let data: Vec<String> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
     let data = data.join(", ");
@@ -314,6 +316,7 @@ async fn serve(
             return Ok(());
         }
     };
+    drop(disk_watch);
     if let Some(secured) = secured.clone() {
         keep_token_current(&broker, secured);
     }

@@ -84,5 +84,5 @@ pub use stored_batches::{StoredBatches, StoredBatchesError};
 pub use sync_target::{SyncError, SyncTarget};
 pub use time_search::TimestampOffset;
 pub use trouble::Trouble;
-pub use watchdog::{Responsiveness, WatchConfig, Watchdog, with_inline_writes};
+pub use watchdog::{Responsiveness, StartupWatch, WatchConfig, Watchdog, with_inline_writes};
 pub use write_buffers::WriteBuffers;

@@ -510,7 +510,7 @@ fn renamed(dir: &Path, suffix: &str) -> PathBuf {
 
 /// Creates a directory such that a power cut does not take it away again, with all that is synced in it: every directory that has got a new
 /// name in it is synced as well.
-fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub(crate) fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let missing = path
         .ancestors()
         .take_while(|dir| !dir.as_os_str().is_empty() && matches!(disk.len(dir), Ok(None)));

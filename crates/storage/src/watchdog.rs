@@ -2,11 +2,12 @@
 
 mod detector;
 mod io_threads;
+mod startup;
 mod watched_disk;
 
 use std::cell::Cell;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock, Weak};
@@ -20,6 +21,7 @@ use detector::Detector;
 pub use detector::Responsiveness;
 use io_threads::IoThreads;
 pub use io_threads::thread_read_bytes;
+pub use startup::StartupWatch;
 pub(crate) use watched_disk::WatchedDisk;
 
 /// The file that a probe writes, syncs and removes.
@@ -191,16 +193,16 @@ impl Watchdog {
     fn is_idle(&self) -> bool {
         !self.is_active.swap(false, Ordering::SeqCst) && self.running.iter().all(|running| running.load(Ordering::SeqCst) == 0)
     }
+}
 
-    fn start_probe(&self) -> Option<JoinHandle<()>> {
-        let (disk, path) = (Arc::clone(&self.disk), self.dir.join(PROBE));
-        let probe = move || {
-            // An error is a response too.
-            let _ = disk.write(&path, b"\n").and_then(|()| disk.file(path.clone()).sync_data());
-            let _ = disk.remove_file(&path);
-        };
-        thread::Builder::new().name("disk-probe".into()).spawn(probe).ok()
-    }
+fn start_probe(disk: &Arc<dyn Disk>, dir: &Path) -> Option<JoinHandle<()>> {
+    let (disk, path) = (Arc::clone(disk), dir.join(PROBE));
+    let probe = move || {
+        // An error is a response too.
+        let _ = disk.write(&path, b"\n").and_then(|()| disk.file(path.clone()).sync_data());
+        let _ = disk.remove_file(&path);
+    };
+    thread::Builder::new().name("disk-probe".into()).spawn(probe).ok()
 }
 
 impl Drop for Watchdog {
@@ -230,7 +232,7 @@ fn watch(watchdog: &Weak<Watchdog>, config: WatchConfig, on_change: &dyn Fn(Resp
             return;
         }
         if probe.is_none() && has_old_calls {
-            probe = watchdog.start_probe();
+            probe = start_probe(&watchdog.disk, &watchdog.dir);
         } else if probe.is_none() && watchdog.is_idle() {
             drop(watchdog);
             thread::park();

@@ -47,7 +47,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("storage/src/watchdog.rs", "thread::"),
     ("storage/src/watchdog/io_threads.rs", "thread::"),
     ("storage/src/journal/background.rs", "thread::"),
-    ("storage/src/manifest/file.rs", "thread::"),
+    ("storage/src/watchdog/startup.rs", "thread::"),
     ("replica/src/table.rs", "thread::"),
     // These own the runtime of a process.
     ("broker/src/start.rs", "block_on"),
