@@ -14,7 +14,7 @@ mod suspected_brokers;
 
 pub use broker_epoch::BrokerEpoch;
 pub use connection_numbers::ConnectionNumbers;
-pub use dohle_storage::Pacer;
+pub use dohle_storage::{Pacer, SendHistory, SendPattern};
 pub use inter_broker::{connect_to_broker, expected_node, inter_broker_address};
 pub use stored_records::{StoredRecords, TruncatedResponse};
 pub use suspected_brokers::SuspectedBrokers;

@@ -33,7 +33,7 @@ use dohle_replication::{
 };
 use dohle_service::clock;
 use dohle_storage::{
-    AppendError, AppendInfo, AppendOrigin, LogError, LogPositions, NewBatch, PartitionLog, SyncState, SyncTarget, Syncable,
+    AppendError, AppendInfo, AppendOrigin, LogError, LogPositions, NewBatch, PartitionLog, SendPattern, SyncState, SyncTarget, Syncable,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -137,6 +137,7 @@ pub struct ProduceContext {
     pub now_ms: i64,
     pub now: Instant,
     pub request_bytes: usize,
+    pub sender: SendPattern,
 }
 
 impl ProduceContext {
@@ -157,6 +158,7 @@ impl ProduceContext {
             now_ms,
             now: Instant::now(),
             request_bytes: 0,
+            sender: SendPattern::Waiting,
         }
     }
 }
@@ -345,7 +347,7 @@ impl LocalReplica {
     ) -> Result<(AppendInfo, bool), ProduceError> {
         let mut effects = Vec::new();
         let appended = self.append_locked(&mut *self.lock_for_request()?, batch.into(), &context, ticket, &mut effects);
-        self.carry_out(effects);
+        self.carry_out_for(context.sender, effects);
         appended
     }
 
@@ -557,9 +559,13 @@ impl LocalReplica {
     }
 
     fn carry_out(self: &Arc<LocalReplica>, effects: Vec<Effect>) {
+        self.carry_out_for(SendPattern::Waiting, effects);
+    }
+
+    fn carry_out_for(self: &Arc<LocalReplica>, sender: SendPattern, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
-                Effect::Sync => self.location.load_full().sync(),
+                Effect::Sync => self.location.load_full().sync(sender),
                 Effect::ProposeIsr(proposal) => self.services.isr_proposals.add(self, proposal),
                 Effect::Fetch => self.queue_fetch(true),
                 effect => complete(effect),

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
-use dohle_storage::{SyncState, Syncable};
+use dohle_storage::{SendPattern, SyncState, Syncable};
 
 use crate::local_replica::LocalReplica;
 use crate::log_directory::LogDirectory;
@@ -29,7 +29,9 @@ impl LogLocation {
     }
 
     /// Queues a sync of everything appended so far. The replica is notified when it completes.
-    pub(crate) fn sync(self: &Arc<LogLocation>) {
-        self.directory.committer().enqueue(Arc::clone(self) as Arc<dyn Syncable>);
+    pub(crate) fn sync(self: &Arc<LogLocation>, sender: SendPattern) {
+        self.directory
+            .committer()
+            .enqueue_from(Arc::clone(self) as Arc<dyn Syncable>, sender);
     }
 }

@@ -5,6 +5,7 @@ mod authorization_cache;
 mod connected_client;
 mod direct_commits;
 mod group_members;
+mod produce_requests;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -30,6 +31,7 @@ pub use connected_client::{ConnectedClients, KnownProducer};
 use direct_commits::DirectCommits;
 pub use group_members::GroupMember;
 use group_members::GroupMembers;
+use produce_requests::ProduceRequests;
 
 /// What a handler may know about the connection that a request came by.
 #[derive(Debug)]
@@ -45,6 +47,7 @@ pub struct ConnectionInfo {
     pub sasl: Option<Arc<SaslSession>>,
     pub authorization_cache: AuthorizationCache,
     pub appends: AppendOrder,
+    pub produce_requests: ProduceRequests,
     /// The broker, with its epoch, that sends its heartbeats by this connection.
     pub heartbeat_sender: Mutex<Option<(BrokerId, i64)>>,
     /// Whether a Raft request has arrived on this connection.
@@ -75,6 +78,7 @@ impl ConnectionInfo {
             principal: Principal::ANONYMOUS,
             authorization_cache: AuthorizationCache::default(),
             appends: AppendOrder::default(),
+            produce_requests: ProduceRequests::default(),
             heartbeat_sender: Mutex::default(),
             has_carried_raft: AtomicBool::new(false),
             is_follower: AtomicBool::new(false),

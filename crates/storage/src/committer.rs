@@ -1,16 +1,20 @@
 //! Group commit: makes the logs of one directory durable, many appends and many logs with one sync.
 //!
-//! By default there is no delay. While a log is being synced, whatever is appended to it waits for the next sync of that log, which begins
-//! as soon as the running one ends: the running sync is the batching window.
+//! While a log is being synced, whatever is appended to it waits for the next sync of that log: the running sync is the batching window.
+//! Only writes to the journal are ever delayed further, as `pacing` decides.
 //!
 //! A log waits in one of two lanes. One thread commits the small appends of all logs with one write to the [`crate::Journal`]. Other threads
 //! sync files, so a large append or a roll does not hold up the small ones.
+
+mod pacing;
+mod send_pattern;
+mod write_limit;
 
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 use std::thread;
 use std::time::Instant;
 
@@ -21,6 +25,9 @@ use crate::limits;
 use crate::log_file::WriteMode;
 use crate::manifest::ManifestUpdate;
 use crate::sync_target::{SyncError, SyncTarget, unless_deleted};
+
+use pacing::{Appends, Pacing, Pause};
+pub use send_pattern::{SendHistory, SendPattern};
 
 /// A log that can be made durable: the cell that guards a [`crate::PartitionLog`].
 pub trait Syncable: Send + Sync {
@@ -50,7 +57,11 @@ pub trait Syncable: Send + Sync {
 
 /// Whether a log waits for a sync, or is being synced.
 #[derive(Debug, Default)]
-pub struct SyncState(AtomicU8);
+pub struct SyncState {
+    phase: AtomicU8,
+    /// The requests since the last sync began, by [`SendPattern`]. They affect only the pacing.
+    requests: [AtomicU32; 3],
+}
 
 const IDLE: u8 = 0;
 const QUEUED: u8 = 1;
@@ -66,17 +77,28 @@ impl SyncState {
             RUNNING => Some(RUNNING_AGAIN),
             _ => None,
         };
-        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, next) == Ok(IDLE)
+        self.phase.fetch_update(Ordering::AcqRel, Ordering::Acquire, next) == Ok(IDLE)
     }
 
-    fn start(&self) {
-        self.0.store(RUNNING, Ordering::Release);
+    /// Adds the requests that this sync covers to `appends`.
+    fn start(&self, appends: &mut Appends) {
+        self.phase.store(RUNNING, Ordering::Release);
+        let take = |pattern: SendPattern| self.requests[pattern as usize].swap(0, Ordering::AcqRel);
+        appends.waiting += take(SendPattern::Waiting);
+        appends.pipelining += take(SendPattern::Pipelining);
+        appends.streaming += take(SendPattern::Streaming);
+    }
+
+    /// Whether the next sync must not wait for a larger batch.
+    fn is_urgent(&self) -> bool {
+        let has = |pattern: SendPattern| self.requests[pattern as usize].load(Ordering::Acquire) > 0;
+        has(SendPattern::Waiting) || has(SendPattern::Pipelining)
     }
 
     /// Tells whether the log has to be put into the queue again.
     fn finish(&self) -> bool {
         let next = |state| Some(if state == RUNNING_AGAIN { QUEUED } else { IDLE });
-        self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, next) == Ok(RUNNING_AGAIN)
+        self.phase.fetch_update(Ordering::AcqRel, Ordering::Acquire, next) == Ok(RUNNING_AGAIN)
     }
 }
 
@@ -95,6 +117,8 @@ struct Shared {
     queue: Mutex<Queue>,
     /// By lane.
     work: [Condvar; 2],
+    /// A log has become urgent. Other logs wake no thread that is batching.
+    urgent: Condvar,
     /// A thread has found nothing to do.
     rest: Condvar,
 }
@@ -154,6 +178,7 @@ impl Committer {
             on_failure: Box::new(on_failure),
             queue: Mutex::default(),
             work: Default::default(),
+            urgent: Condvar::new(),
             rest: Condvar::new(),
         };
         Committer { shared: Arc::new(shared) }
@@ -161,8 +186,18 @@ impl Committer {
 
     /// Asks for a sync of everything appended to the log so far. Returns at once; the log hears of the result.
     pub fn enqueue(&self, log: Arc<dyn Syncable>) {
+        self.enqueue_from(log, SendPattern::Waiting);
+    }
+
+    /// Like [`Committer::enqueue`], for an append whose sender may tolerate a delay.
+    pub fn enqueue_from(&self, log: Arc<dyn Syncable>, sender: SendPattern) {
+        let is_first = log.sync_state().requests[sender as usize].fetch_add(1, Ordering::AcqRel) == 0;
         if log.sync_state().request() {
             self.shared.push(log);
+        } else if is_first && sender != SendPattern::Streaming {
+            // Under the lock, the journal's thread either waits already or has yet to check the log.
+            let _queue = self.shared.queue.lock();
+            self.shared.urgent.notify_one();
         }
     }
 
@@ -228,6 +263,9 @@ impl Shared {
 
     fn push_to(self: &Arc<Self>, lane: Lane, log: Arc<dyn Syncable>) {
         let mut queue = self.queue.lock();
+        if lane == Lane::Journal && log.sync_state().is_urgent() {
+            self.urgent.notify_one();
+        }
         queue.lane(lane).logs.push_back(log);
         self.work[lane as usize].notify_one();
         self.start_thread(queue, lane);
@@ -268,24 +306,44 @@ impl Shared {
     }
 
     fn run(self: Arc<Self>, lane: Lane) {
+        let mut pacing = Pacing::default();
         while let Some(logs) = self.next(lane) {
-            let round = self.begin(lane, logs);
+            let (round, appends) = self.begin(lane, logs);
             let started = Instant::now();
             let result = self.sync(&round);
+            let took = started.elapsed();
             if round.targets.iter().any(|(_, target)| target.is_awaited) {
-                self.disk.record_sync(started.elapsed());
+                self.disk.record_sync(took);
             }
             let journal = round.targets.first().and_then(|(_, target)| target.journal.as_ref());
-            let interval = journal.and_then(|journal| journal.write_interval());
+            let pause = journal.map(|journal| match journal.write_interval() {
+                Some(required) => Pause {
+                    required,
+                    ..Pause::default()
+                },
+                None => pacing.on_write(started, took, appends),
+            });
             self.finish(round, result);
-            if let Some(interval) = interval {
-                #[expect(clippy::disallowed_methods, reason = "a rate limit waits for a time")]
-                thread::sleep(interval.saturating_sub(started.elapsed()));
+            if let Some(pause) = pause {
+                self.pause(started, pause);
             }
         }
     }
 
-    /// The steps of [`Shared::run`], between which the rest of the node may run.
+    /// Waits after a write to the journal that began at `started`.
+    fn pause(&self, started: Instant, pause: Pause) {
+        if !pause.required.is_zero() {
+            #[expect(clippy::disallowed_methods, reason = "a rate limit waits for a time")]
+            thread::sleep(pause.required.saturating_sub(started.elapsed()));
+        }
+        if pause.batching > pause.required {
+            let may_wait = |queue: &mut Queue| !queue.lane(Lane::Journal).logs.iter().any(|log| log.sync_state().is_urgent());
+            self.urgent
+                .wait_while_until(&mut self.queue.lock(), may_wait, started + pause.batching);
+        }
+    }
+
+    /// The steps of [`Shared::run`], between which the rest of the node may run. The scheduler's delays stand for the pauses.
     fn run_simulated(self: &Arc<Self>, lane: Lane) {
         let mut queue = self.queue.lock();
         assert_eq!(queue.holds, 0, "a hold ends before its owner waits");
@@ -295,7 +353,7 @@ impl Shared {
         }
         let logs = queue.take(lane);
         drop(queue);
-        let round = self.begin(lane, logs);
+        let (round, _) = self.begin(lane, logs);
         self.defer(move |shared| {
             let result = shared.sync(&round);
             shared.defer(move |shared| {
@@ -326,11 +384,16 @@ impl Shared {
         Some(queue.take(lane))
     }
 
-    fn begin(self: &Arc<Self>, lane: Lane, logs: Vec<Arc<dyn Syncable>>) -> Round {
+    fn begin(self: &Arc<Self>, lane: Lane, logs: Vec<Arc<dyn Syncable>>) -> (Round, Appends) {
+        let mut appends = Appends::default();
         // From here on, what is appended asks for another sync; what was appended before is in the target.
         for log in &logs {
-            log.sync_state().start();
+            log.sync_state().start(&mut appends);
         }
+        (self.take_targets(lane, logs), appends)
+    }
+
+    fn take_targets(self: &Arc<Self>, lane: Lane, logs: Vec<Arc<dyn Syncable>>) -> Round {
         let failed = self.queue.lock().failed.clone();
         if let Some(error) = failed {
             logs.iter().for_each(|log| log.on_sync_failed(&error));
@@ -421,5 +484,59 @@ impl Shared {
             (self.on_failure)(&error);
         }
         logs.iter().for_each(|log| log.on_sync_failed(&error));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::disk::FaultyDisk;
+
+    #[derive(Default)]
+    struct Queued(SyncState);
+
+    impl Syncable for Queued {
+        fn sync_state(&self) -> &SyncState {
+            &self.0
+        }
+
+        fn take_sync_target(&self) -> Option<SyncTarget> {
+            None
+        }
+
+        fn fits_journal(&self) -> bool {
+            true
+        }
+
+        fn on_synced(&self, _: &SyncTarget) {}
+
+        fn on_sync_failed(&self, _: &io::Error) {}
+    }
+
+    #[test]
+    fn a_waiting_sender_ends_the_batching_whether_its_log_is_queued_or_not() {
+        for is_queued in [false, true] {
+            let committer = Committer::new(Arc::new(FaultyDisk::new()), "/".into(), |_| {});
+            // The thread below stands for that of the journal.
+            committer.shared.queue.lock().lane(Lane::Journal).threads = 1;
+            let shared = Arc::clone(&committer.shared);
+            let (ended, end) = mpsc::channel();
+            let pause = Pause {
+                required: Duration::ZERO,
+                batching: Duration::from_secs(3600),
+            };
+            thread::spawn(move || {
+                shared.pause(Instant::now(), pause);
+                ended.send(())
+            });
+            let streamed = Arc::<Queued>::default();
+            committer.enqueue_from(streamed.clone(), SendPattern::Streaming);
+            assert!(end.recv_timeout(Duration::from_millis(50)).is_err());
+            committer.enqueue(if is_queued { streamed } else { Arc::<Queued>::default() });
+            end.recv_timeout(Duration::from_secs(60)).unwrap();
+        }
     }
 }

@@ -126,7 +126,7 @@ impl Journal {
         (state.phase, state.file_bytes) = (Phase::Unused(0), file_bytes);
     }
 
-    /// Limits the rate of commits, so that more appends share each. 0 means no limit.
+    /// Limits the rate of commits, so that more appends share each. 0 leaves the rate to the committer.
     pub fn limit_writes(&self, per_second: u32) {
         self.state.lock().write_interval = Duration::from_secs(1).checked_div(per_second);
     }

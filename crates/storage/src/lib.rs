@@ -66,7 +66,7 @@ mod write_buffers;
 pub use batch_validator::NewBatch;
 pub use checker::Damage;
 pub use cleaner::{CleanError, CleanerControl, CleanerLimits, CleanerStats, Cleaning, Dirtiness, SharedLog, finish_swaps};
-pub use committer::{Committer, SyncState, Syncable};
+pub use committer::{Committer, SendHistory, SendPattern, SyncState, Syncable};
 pub use dir_disk::{DirDisk, RESERVE};
 pub use disk::{Disk, FaultyDisk, RealDisk};
 pub use io_budget::{IoBudget, LogPosition, Pacer};

@@ -21,7 +21,7 @@ use dohle_replication::{Acks, Sender, SentBatch, TopicRef};
 use dohle_server::{HandlerResponse, RequestContext};
 use dohle_service::clock;
 use dohle_storage::batch_validator::ValidationError;
-use dohle_storage::{AppendError, AppendOrigin, NewBatch};
+use dohle_storage::{AppendError, AppendOrigin, NewBatch, SendPattern};
 use uuid::Uuid;
 
 use crate::handlers::leader_hints::{Leader, LeaderHints};
@@ -44,8 +44,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     if broker.senders.is_watched() {
         node_report::note_sender(broker, ctx, &request);
     }
+    let in_flight = ctx.connection.produce_requests.begin(ctx.request_bytes, ctx.begun);
     let mut turn = ctx.connection.appends.turn().await;
-    let mut produce = Produce::new(broker, ctx, &request);
+    let mut produce = Produce::new(broker, ctx, &request, in_flight.pattern);
     let mut responses = produce.append_all(request.topic_data);
     // A batch waits for the registry at most once, and may need verification before and after that.
     while !produce.unverified.is_empty() || !produce.awaiting_lookup.is_empty() {
@@ -126,7 +127,7 @@ struct Produce<'a> {
 }
 
 impl Produce<'_> {
-    fn new<'a>(broker: &'a Arc<BrokerState>, ctx: &'a RequestContext, request: &ProduceRequest) -> Produce<'a> {
+    fn new<'a>(broker: &'a Arc<BrokerState>, ctx: &'a RequestContext, request: &ProduceRequest, sender: SendPattern) -> Produce<'a> {
         let zstd_allowed = ctx.api_version >= ZSTD_FROM;
         let is_v2 = ctx.api_version >= verification::SECOND_PROTOCOL_FROM;
         let context = match Acks::try_from(request.acks) {
@@ -150,6 +151,12 @@ impl Produce<'_> {
                 now_ms: clock::now_ms(),
                 now: ctx.begun,
                 request_bytes: ctx.request_bytes,
+                // The commit of a transaction waits for its records.
+                sender: if request.transactional_id.is_some() {
+                    SendPattern::Waiting
+                } else {
+                    sender
+                },
             }),
             Err(error) => Err(error),
         };

@@ -21,6 +21,6 @@ pub(super) const JOURNAL_KEYS: &[ConfigKey] = &[
         "log.journal.max.writes.per.second",
         ConfigKind::int_from(0),
         Some("0"),
-        "Maximum rate of commits to each journal, for volumes with an IOPS limit. 1000 adds up to 1 ms of latency. 0: no limit.",
+        "A fixed limit on the rate of commits to each journal, in place of its own pacing. 0: the journal adapts to its clients and its disk.",
     ),
 ];

@@ -130,7 +130,7 @@ impl LocalReplica {
             location
         };
         location.directory.plan_checkpoint(&self.services);
-        location.sync();
+        location.sync(dohle_storage::SendPattern::Waiting);
         if self.inspect(|log| log.config().compact) {
             self.services.cleaner.add(self.this.clone());
         }

@@ -73,6 +73,7 @@ fn append(cell: &Arc<LocalReplica>, now: Instant) -> Result<Offset, ProduceError
         now_ms: 1,
         now,
         request_bytes: 0,
+        sender: SendPattern::Waiting,
     };
     let wait = Arc::new(ProduceWait::default());
     cell.append(batch.build(), context, || wait.ticket(0).into())

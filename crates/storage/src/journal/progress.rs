@@ -11,6 +11,8 @@ pub(super) const SYNCFS_PERCENT: u64 = 75;
 
 /// A pause as a multiple of the sync before it.
 const PAUSE_FACTOR: u32 = 8;
+/// A sync takes several operations of a device's quota, however quick it is.
+const PAUSE_MIN: Duration = Duration::from_millis(15);
 /// The worker does not see the ring fill while it pauses.
 const PAUSE_MAX: Duration = Duration::from_millis(40);
 
@@ -35,7 +37,7 @@ impl Progress {
         let filled = used_percent.checked_sub(BEGIN_PERCENT);
         let is_ahead = filled.is_some_and(|filled| self.done * (END_PERCENT - BEGIN_PERCENT) > self.jobs * filled);
         if is_ahead && self.done < self.jobs {
-            (duration * PAUSE_FACTOR).min(PAUSE_MAX)
+            (duration * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)
         } else {
             Duration::ZERO
         }
@@ -82,6 +84,11 @@ mod tests {
     #[test]
     fn a_checkpoint_that_was_overtaken_does_not_pause() {
         assert_eq!(Progress::new(100).advance(SYNC, 1), Duration::ZERO);
+    }
+
+    #[test]
+    fn quick_syncs_are_spread_too() {
+        assert_eq!(Progress::new(2).advance(Duration::from_micros(100), BEGIN_PERCENT), PAUSE_MIN);
     }
 
     #[test]

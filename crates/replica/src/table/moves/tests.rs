@@ -85,6 +85,7 @@ fn append(replica: &Arc<LocalReplica>, count: usize) {
             now_ms: clock::now_ms(),
             now: Instant::now(),
             request_bytes: 0,
+            sender: dohle_storage::SendPattern::Waiting,
         };
         let wait = Arc::new(ProduceWait::default());
         replica.append(batch.build(), context, || wait.ticket(0).into()).unwrap();

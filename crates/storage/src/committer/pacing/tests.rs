@@ -1,0 +1,271 @@
+//! The pacing against models of devices and clients, in virtual time. Times are in microseconds.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::*;
+use crate::committer::{SendHistory, SendPattern};
+
+const SECOND: u64 = 1_000_000;
+const WRITE: u64 = 200;
+/// What clients and the network add to the latency of a record.
+const ELSEWHERE: u64 = 2_000;
+/// Requests before this time are not measured.
+const WARM_UP: u64 = 5 * SECOND;
+
+/// Takes the start of a write, and returns its end.
+type Device = Box<dyn FnMut(u64) -> u64>;
+
+fn unlimited() -> Device {
+    Box::new(|now| now + WRITE)
+}
+
+/// Like Linux's `blkio`: a write beyond the quota waits for the next slice.
+fn sliced(per_second: u64, slice: u64) -> Device {
+    let (mut current, mut used) = (0, 0);
+    Box::new(move |now| {
+        if now / slice > current || used == per_second * slice / SECOND {
+            (current, used) = ((now / slice).max(current + 1), 0);
+        }
+        used += 1;
+        now.max(current * slice) + WRITE
+    })
+}
+
+/// Holds the tokens of one second. A write that finds none is tried again after `retry`.
+fn token_bucket(per_second: u64, retry: u64) -> Device {
+    let mut full_at = 0;
+    Box::new(move |now| {
+        full_at = now.max(full_at) + SECOND / per_second;
+        now + full_at.saturating_sub(now + SECOND).next_multiple_of(retry) + WRITE
+    })
+}
+
+/// Stalls for 20 ms in every `period`, however little is written.
+fn stalling(period: u64) -> Device {
+    Box::new(move |now| now.max(now / period * period + 20_000) + WRITE)
+}
+
+#[derive(Clone, Copy)]
+enum Client {
+    /// Sends a request about every `gap`, whatever becomes of the others.
+    Open { gap: u64 },
+    /// Sends `burst` requests, and the next ones `think` after the last response.
+    Waiting { burst: u64, think: u64 },
+}
+
+fn open(clients: u64, per_second: u64) -> Vec<Client> {
+    vec![
+        Client::Open {
+            gap: clients * SECOND / per_second
+        };
+        clients as usize
+    ]
+}
+
+#[derive(Debug, Default, PartialEq)]
+struct Outcome {
+    writes: u64,
+    /// Requests of waiting clients.
+    waited: u64,
+    p50: u64,
+    p99: u64,
+}
+
+struct World {
+    origin: Instant,
+    random: u64,
+    /// Each with its history and its requests without a response.
+    clients: Vec<(Client, SendHistory, u64)>,
+    /// The time and the client of each request that is still to come.
+    due: BinaryHeap<Reverse<(u64, usize)>>,
+    queued: Vec<(u64, usize)>,
+    appends: Appends,
+}
+
+impl World {
+    fn at(&self, time: u64) -> Instant {
+        self.origin + Duration::from_micros(time)
+    }
+
+    fn next_request(&self) -> u64 {
+        self.due.peek().map_or(u64::MAX, |next| next.0.0)
+    }
+
+    fn plan(&mut self, index: usize, now: u64) {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        match &mut self.clients[index] {
+            (Client::Open { gap }, ..) => self.due.push(Reverse((now + *gap / 2 + (self.random >> 33) % *gap, index))),
+            (Client::Waiting { burst, think }, _, outstanding) => {
+                *outstanding = *burst;
+                self.due
+                    .extend((0..*burst).map(|number| Reverse((now + *think + number * 30, index))));
+            }
+        }
+    }
+
+    fn receive_until(&mut self, now: u64) {
+        while self.next_request() <= now {
+            let Reverse((time, index)) = self.due.pop().unwrap();
+            let at = self.at(time);
+            match self.clients[index].1.on_request(1024, at) {
+                SendPattern::Waiting => self.appends.waiting += 1,
+                SendPattern::Pipelining => self.appends.pipelining += 1,
+                SendPattern::Streaming => self.appends.streaming += 1,
+            }
+            self.queued.push((time, index));
+            if matches!(self.clients[index].0, Client::Open { .. }) {
+                self.plan(index, time);
+            }
+        }
+    }
+
+    /// Returns whether the client has waited for this.
+    fn respond(&mut self, index: usize, now: u64) -> bool {
+        let at = self.at(now);
+        let (client, history, outstanding) = &mut self.clients[index];
+        history.on_response(at);
+        let has_waited = matches!(client, Client::Waiting { .. });
+        *outstanding -= u64::from(has_waited);
+        if has_waited && *outstanding == 0 {
+            self.plan(index, now);
+        }
+        has_waited
+    }
+}
+
+fn run(mut device: Device, clients: &[Client], seconds: u64, is_paced: bool) -> Outcome {
+    let mut world = World {
+        origin: Instant::now(),
+        random: 1,
+        clients: clients.iter().map(|client| (*client, SendHistory::default(), 0)).collect(),
+        due: BinaryHeap::new(),
+        queued: Vec::new(),
+        appends: Appends::default(),
+    };
+    (0..clients.len()).for_each(|index| world.plan(index, index as u64 * 70));
+    let (mut pacing, mut outcome, mut latencies) = (Pacing::default(), Outcome::default(), Vec::new());
+    let (mut now, mut batch_until) = (0, 0);
+    while now < WARM_UP + seconds * SECOND {
+        world.receive_until(now);
+        if world.queued.is_empty() {
+            now = world.next_request();
+            continue;
+        }
+        if now < batch_until && world.appends.waiting + world.appends.pipelining == 0 {
+            now = world.next_request().min(batch_until);
+            continue;
+        }
+        let (written, appends) = (std::mem::take(&mut world.queued), std::mem::take(&mut world.appends));
+        // No real device is perfectly even.
+        let end = device(now) + if now % SECOND < 1_000 { 2_000 } else { 0 };
+        world.receive_until(end);
+        for (sent, index) in written {
+            outcome.waited += u64::from(world.respond(index, end));
+            latencies.extend((sent > WARM_UP).then_some(end - sent + ELSEWHERE));
+        }
+        outcome.writes += u64::from(now > WARM_UP);
+        let pause = pacing.on_write(world.at(now), Duration::from_micros(end - now), appends);
+        let pause = if is_paced { pause } else { Pause::default() };
+        batch_until = now + pause.batching.as_micros() as u64;
+        now = end.max(now + pause.required.as_micros() as u64);
+    }
+    latencies.sort_unstable();
+    [outcome.p50, outcome.p99] = [50, 99].map(|percent| latencies[latencies.len() * percent / 100]);
+    outcome
+}
+
+/// Without pacing, and with it.
+fn compare(device: impl Fn() -> Device, clients: &[Client], seconds: u64) -> [Outcome; 2] {
+    let outcomes = [false, true].map(|is_paced| run(device(), clients, seconds, is_paced));
+    println!("{} clients: {outcomes:?}", clients.len());
+    outcomes
+}
+
+#[test]
+fn streamed_appends_share_writes_for_at_most_one_interval_of_latency() {
+    for clients in [open(4, 3000), open(500, 3000)] {
+        let [plain, paced] = compare(unlimited, &clients, 10);
+        assert!(paced.writes * 2 < plain.writes && paced.p99 <= plain.p99 + 1_000);
+    }
+}
+
+#[test]
+fn sparse_appends_are_not_delayed() {
+    for clients in [open(1, 1000), open(100, 300)] {
+        let [plain, paced] = compare(unlimited, &clients, 10);
+        assert_eq!(paced, plain);
+    }
+}
+
+#[test]
+fn the_stalls_of_a_limited_device_are_avoided() {
+    let devices: [fn() -> Device; 4] = [
+        || sliced(1500, 100_000),
+        || sliced(700, 100_000),
+        || sliced(400, 50_000),
+        || token_bucket(700, 100_000),
+    ];
+    for device in devices {
+        for clients in [open(4, 3000), open(16, 3000), open(500, 3000), open(2, 8000)] {
+            let [plain, paced] = compare(device, &clients, 60);
+            assert!(plain.p99 > 30_000 && paced.p99 < 8_000);
+        }
+    }
+}
+
+#[test]
+fn long_slices_stall_only_when_the_limit_is_tried_again() {
+    let [plain, paced] = compare(|| sliced(700, SECOND), &open(16, 3000), 200);
+    assert!(paced.p99 * 20 < plain.p99);
+}
+
+#[test]
+fn a_volume_of_3000_operations_a_second_is_nearly_as_quick_as_an_unlimited_one() {
+    // A commit is a write and a flush.
+    let [free, limited] = [unlimited(), sliced(1500, 100_000)].map(|device| run(device, &open(4, 3000), 30, true));
+    assert!(limited.p99 * 2 <= free.p99 * 3, "{free:?} {limited:?}");
+}
+
+#[test]
+fn a_device_that_delays_writes_evenly_paces_them_itself() {
+    let [plain, paced] = compare(|| token_bucket(500, 1), &open(4, 3000), 10);
+    assert!(paced.p99 <= plain.p99 + 100);
+}
+
+#[test]
+fn waiting_clients_are_never_delayed() {
+    let devices: [fn() -> Device; 4] = [unlimited, || sliced(700, 100_000), || token_bucket(700, 1), || stalling(100_000)];
+    for device in devices {
+        for (count, burst, think) in [(1, 1, 50), (1, 3, 50), (1, 16, 500), (2, 1, 100), (16, 1, 5_000)] {
+            let [plain, paced] = compare(device, &vec![Client::Waiting { burst, think }; count], 2);
+            assert_eq!(paced, plain);
+        }
+    }
+}
+
+#[test]
+fn a_waiting_client_keeps_its_rate_beside_streaming_ones() {
+    for think in [50, 500, 3_000] {
+        let clients = [open(4, 3000), vec![Client::Waiting { burst: 1, think }]].concat();
+        let [plain, paced] = compare(unlimited, &clients, 5);
+        assert!(paced.waited * 100 >= plain.waited * 95);
+    }
+}
+
+#[test]
+fn stalls_that_pacing_cannot_prevent_cost_a_waiting_client_little() {
+    for period in [50_000, 100_000, 300_000, 450_000, SECOND] {
+        let clients = [open(4, 3000), vec![Client::Waiting { burst: 1, think: 50 }]].concat();
+        let [plain, paced] = compare(|| stalling(period), &clients, 60);
+        assert!(paced.waited * 100 >= plain.waited * 95);
+    }
+}
+
+#[test]
+fn a_limit_that_is_lifted_is_forgotten() {
+    let mut limited = sliced(400, 100_000);
+    let lifted = Box::new(move |now| if now < WARM_UP { limited(now) } else { now + WRITE });
+    let [free, lifted] = [unlimited(), lifted].map(|device| run(device, &open(4, 3000), 60, true));
+    assert!(lifted.writes * 10 > free.writes * 9, "{free:?} {lifted:?}");
+}
