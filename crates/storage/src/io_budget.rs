@@ -8,7 +8,7 @@ mod rate;
 #[cfg(test)]
 mod tests;
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -17,11 +17,9 @@ use crate::limits;
 pub use pacer::{LogPosition, Pacer};
 use rate::{AdaptiveRate, Window};
 
-/// The budget of one log directory. It is unlimited until background work makes syncs slow.
+/// The budget of one log directory. It is unlimited while no producer waits for syncs.
 #[derive(Debug)]
 pub struct IoBudget {
-    /// Spares readers the lock while there is no limit.
-    may_be_limited: AtomicBool,
     /// Bytes appended in the current window.
     appended_bytes: AtomicU64,
     state: Mutex<State>,
@@ -43,7 +41,6 @@ impl Default for IoBudget {
     fn default() -> IoBudget {
         let now = Instant::now();
         IoBudget {
-            may_be_limited: AtomicBool::new(false),
             appended_bytes: AtomicU64::new(0),
             state: Mutex::new(State {
                 rate: AdaptiveRate::default(),
@@ -68,6 +65,10 @@ impl IoBudget {
     pub fn record_sync(&self, latency: Duration, now: Instant) {
         let mut state = self.state_at(now);
         state.slowest_sync = state.slowest_sync.max(Some(latency));
+        let length = now.saturating_duration_since(state.window_start);
+        if length >= limits::IO_BUDGET_WINDOW_MIN && state.rate.is_overload(latency, state.window_bytes as f64 / length.as_secs_f64()) {
+            self.close_window(&mut state, now);
+        }
     }
 
     /// Records an append, so that background tasks can keep up with the logs.
@@ -85,26 +86,24 @@ impl IoBudget {
         let mut state = self.state_at(now);
         state.window_bytes += bytes;
         state.unreported_bytes += bytes;
-        let cost = Duration::from_secs_f64(bytes as f64 / state.rate.limit()?);
+        let cost = Duration::from_secs_f64(bytes as f64 / state.rate.allowed()?);
         let earliest = now.checked_sub(limits::IO_BUDGET_STEP).unwrap_or(now);
         // Each charge queues behind the earlier ones, so all users take turns.
         state.paid_until = (state.paid_until.max(earliest) + cost).min(now + limits::IO_BUDGET_PAUSE_MAX);
         Some(state.paid_until)
     }
 
-    /// The current limit in bytes per second.
+    /// The limit that slow syncs have caused, in bytes per second.
     pub fn limit(&self) -> Option<f64> {
-        if !self.may_be_limited.load(Relaxed) {
-            return None;
-        }
         self.state_at(Instant::now()).rate.limit()
     }
 
     /// How much to read or write between two pauses, if there is a limit. `unused` is the time since the last pause ended: a distant client
     /// needs larger steps for the same rate.
     pub fn step_bytes(&self, unused: Duration) -> Option<usize> {
-        let bytes = self.limit()? * unused.clamp(limits::IO_BUDGET_STEP, limits::IO_BUDGET_PAUSE_MAX).as_secs_f64();
-        Some((bytes as usize).max(limits::READ_BYTES_MAX))
+        let rate = self.state_at(Instant::now()).rate.allowed()?;
+        let bytes = rate * unused.clamp(limits::IO_BUDGET_STEP, limits::IO_BUDGET_PAUSE_MAX).as_secs_f64();
+        Some((bytes as usize).max(limits::IO_BUDGET_STEP_BYTES_MIN))
     }
 
     /// The bytes charged since the last call, for metrics.
@@ -115,21 +114,24 @@ impl IoBudget {
     /// Closes the current window if it is over.
     fn state_at(&self, now: Instant) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
-        let length = now.saturating_duration_since(state.window_start);
-        if length >= limits::IO_BUDGET_WINDOW {
-            let seconds = length.as_secs_f64();
-            let window = Window {
-                length,
-                slowest_sync: state.slowest_sync.take(),
-                bytes_per_second: std::mem::take(&mut state.window_bytes) as f64 / seconds,
-            };
-            state.rate.update(&window);
-            // A moving average over about one second.
-            let appended = self.appended_bytes.swap(0, Relaxed) as f64 / seconds;
-            state.appended_bytes_per_second += (appended - state.appended_bytes_per_second) * seconds.min(1.0);
-            state.window_start = now;
-            self.may_be_limited.store(state.rate.limit().is_some(), Relaxed);
+        if now >= state.window_start + limits::IO_BUDGET_WINDOW {
+            self.close_window(&mut state, now);
         }
         state
+    }
+
+    fn close_window(&self, state: &mut State, now: Instant) {
+        let length = now - state.window_start;
+        let seconds = length.as_secs_f64();
+        let window = Window {
+            length,
+            slowest_sync: state.slowest_sync.take(),
+            bytes_per_second: std::mem::take(&mut state.window_bytes) as f64 / seconds,
+        };
+        state.rate.update(&window);
+        // A moving average over about one second.
+        let appended = self.appended_bytes.swap(0, Relaxed) as f64 / seconds;
+        state.appended_bytes_per_second += (appended - state.appended_bytes_per_second) * seconds.min(1.0);
+        state.window_start = now;
     }
 }

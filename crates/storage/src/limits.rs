@@ -127,6 +127,12 @@ pub const RESYNC_CANDIDATES_MAX: usize = 1000;
 /// The rate of an I/O budget is adjusted once per window.
 pub const IO_BUDGET_WINDOW: Duration = Duration::from_millis(100);
 
+/// The first slow sync ends a window that has lasted this long.
+pub const IO_BUDGET_WINDOW_MIN: Duration = Duration::from_millis(20);
+
+/// The smallest step of paced work. Linux reads ahead by the size of a read if that exceeds the device's `read_ahead_kb`.
+pub const IO_BUDGET_STEP_BYTES_MIN: usize = 256 << 10;
+
 /// Background work uses this much of the rate at once. Unused rate adds up for as long.
 pub const IO_BUDGET_STEP: Duration = Duration::from_millis(5);
 

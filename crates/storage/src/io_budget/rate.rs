@@ -2,6 +2,9 @@
 //!
 //! No fixed latency suits both NVMe and a network volume, so "slow" is relative to a baseline. That is learned whenever background work is
 //! near the floor or below it. If syncs stay slow there, they have another cause: the baseline follows them, and the rate recovers.
+//!
+//! Slow syncs show only afterwards that the rate was too high. So beside syncs, work that begins is ramped up from a low rate, and a rate
+//! that has caused slow syncs is not tried again soon.
 
 use std::time::Duration;
 
@@ -16,6 +19,13 @@ const RISE_WEIGHT: f64 = 0.5;
 const DECAY_WEIGHT: f64 = 1.0 / 32.0;
 /// An outlier, such as the sync of a whole segment, counts as at most this many times the baseline.
 const OUTLIER_FACTOR: f64 = 4.0;
+/// The ramp starts at this multiple of the floor, grows by this factor in each window, and stays within this multiple of what is used.
+const RAMP_START: f64 = 4.0;
+const RAMP_GROWTH: f64 = 1.5;
+const RAMP_UNUSED_MAX: f64 = 8.0;
+/// A lowered rate is held for this multiple of the slow sync, so that trying higher ones delays less than 1% of the syncs.
+const HOLD_FACTOR: u32 = 200;
+const HOLD_MAX: Duration = Duration::from_secs(5);
 
 /// What happened in one period of observation.
 pub(super) struct Window {
@@ -30,6 +40,12 @@ pub(super) struct Window {
 pub(super) struct AdaptiveRate {
     /// Infinite while there is no limit.
     rate: f64,
+    /// The bound on a sudden rise. Infinite after a window without syncs.
+    ramp: f64,
+    /// The time until `rate` may rise again.
+    hold: Duration,
+    /// A hold has just begun. Syncs may still be slow from the work before it.
+    is_draining: bool,
     floor: f64,
     /// The usual latency of a window's slowest sync, in seconds.
     baseline: f64,
@@ -40,6 +56,9 @@ impl Default for AdaptiveRate {
     fn default() -> AdaptiveRate {
         AdaptiveRate {
             rate: f64::INFINITY,
+            ramp: f64::INFINITY,
+            hold: Duration::ZERO,
+            is_draining: false,
             floor: f64::INFINITY,
             baseline: limits::SYNC_BASELINE_MIN.as_secs_f64(),
             without_syncs: Duration::ZERO,
@@ -48,19 +67,47 @@ impl Default for AdaptiveRate {
 }
 
 impl AdaptiveRate {
+    /// The limit that slow syncs have caused.
     pub(super) fn limit(&self) -> Option<f64> {
         (self.rate < limits::IO_BUDGET_BYTES_PER_SECOND_MAX).then_some(self.rate)
+    }
+
+    /// The rate at which work may run now.
+    pub(super) fn allowed(&self) -> Option<f64> {
+        Some(self.rate.min(self.ramp)).filter(|rate| *rate < limits::IO_BUDGET_BYTES_PER_SECOND_MAX)
+    }
+
+    /// Whether this sync is the first sign that `used` is too much.
+    pub(super) fn is_overload(&self, sync: Duration, used: f64) -> bool {
+        self.hold.is_zero() && self.is_slow(sync) && !self.is_near_floor(used)
+    }
+
+    fn is_slow(&self, sync: Duration) -> bool {
+        sync.as_secs_f64() > self.baseline * SLOW_FACTOR
+    }
+
+    fn is_near_floor(&self, used: f64) -> bool {
+        used.min(self.rate) * DECREASE <= self.floor
     }
 
     pub(super) fn set_floor(&mut self, floor: f64) {
         self.floor = floor;
         self.rate = self.rate.max(floor);
+        self.ramp = self.ramp.max(floor);
     }
 
     pub(super) fn update(&mut self, window: &Window) {
+        self.hold = self.hold.saturating_sub(window.length);
+        // A window ends at the first event after its time, so a long one was mostly idle.
+        self.ramp = if window.slowest_sync.is_some() && window.length < 2 * limits::IO_BUDGET_WINDOW {
+            let grown = (self.ramp * RAMP_GROWTH).min(window.bytes_per_second * RAMP_UNUSED_MAX);
+            grown.max(self.floor * RAMP_START)
+        } else {
+            f64::INFINITY
+        };
         if let Some(slowest) = window.slowest_sync {
             self.without_syncs = Duration::ZERO;
-            self.adapt(slowest.as_secs_f64(), window.bytes_per_second);
+            self.adapt(slowest, window.bytes_per_second);
         } else {
             self.rate *= INCREASE;
         }
@@ -70,21 +117,28 @@ impl AdaptiveRate {
         }
     }
 
-    fn adapt(&mut self, slowest: f64, used: f64) {
-        let is_slow = slowest > self.baseline * SLOW_FACTOR;
+    fn adapt(&mut self, slowest: Duration, used: f64) {
+        let is_slow = self.is_slow(slowest);
+        let is_near_floor = self.is_near_floor(used);
         let used = used.min(self.rate);
-        if used * DECREASE <= self.floor {
-            let ratio = (slowest.max(limits::SYNC_BASELINE_MIN.as_secs_f64()) / self.baseline).min(OUTLIER_FACTOR);
+        if is_near_floor {
+            let ratio = (slowest.max(limits::SYNC_BASELINE_MIN).as_secs_f64() / self.baseline).min(OUTLIER_FACTOR);
             if ratio > 1.0 {
                 self.baseline *= 1.0 + (ratio - 1.0) * RISE_WEIGHT;
             } else if self.limit().is_none() {
                 self.baseline *= ratio.powf(DECAY_WEIGHT);
             }
         }
-        if !is_slow {
+        let was_draining = std::mem::replace(&mut self.is_draining, is_slow && !is_near_floor && self.hold.is_zero());
+        if is_slow {
+            let hold = slowest.saturating_mul(HOLD_FACTOR).clamp(self.hold, HOLD_MAX);
+            // Near the floor, slow syncs have another cause.
+            self.hold = if is_near_floor { Duration::ZERO } else { hold };
+            if used > self.floor && !was_draining {
+                self.rate = (used * DECREASE).max(self.floor);
+            }
+        } else if self.hold.is_zero() {
             self.rate *= INCREASE;
-        } else if used > self.floor {
-            self.rate = (used * DECREASE).max(self.floor);
         }
     }
 }

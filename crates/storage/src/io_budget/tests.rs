@@ -59,11 +59,32 @@ impl Model {
 }
 
 #[test]
-fn nothing_is_limited_while_syncs_are_as_usual_or_absent() {
+fn work_reaches_full_speed_within_a_second_beside_usual_syncs_and_at_once_without_any() {
     for usual in [MS / 10, MS * 20] {
-        assert_eq!(Model::new(1, usual).run(3, |_| Some(usual)), [1000]);
+        let mut model = Model::new(1, usual);
+        model.run(1, |_| Some(usual));
+        assert_eq!(model.run(3, |_| Some(usual)), [1000]);
     }
-    assert_eq!(Model::new(1, MS).run(3, |_| None), [1000]);
+    let mut model = Model::new(1, MS);
+    model.now += 2 * limits::IO_BUDGET_WINDOW;
+    assert_eq!(model.run(3, |_| None), [1000]);
+}
+
+#[test]
+fn readers_that_begin_at_once_delay_less_than_one_sync_in_a_hundred() {
+    for (tasks, capacity) in [(1, 125), (1, 500), (8, 250)] {
+        let (mut model, mut slow_ms, mut peak) = (Model::new(tasks, MS), 0, 0);
+        let rates = model.run(60, |rate| {
+            slow_ms += u32::from(rate > capacity);
+            peak = rate.max(peak);
+            Some(if rate > capacity { MS * 30 } else { MS })
+        });
+        let rate: u64 = rates.iter().sum();
+        assert!(
+            slow_ms < 600 && peak < capacity * 3 / 2 && rate > capacity / 4,
+            "{capacity}: {slow_ms} {peak} {rate}"
+        );
+    }
 }
 
 #[test]
