@@ -63,7 +63,7 @@ use tiering::Restart;
 pub(crate) use transactions::Verified;
 pub use transactions::{MarkerError, PendingVerification, TransactionEnd, TransactionalCommitter};
 
-type Effect = dohle_replication::Effect<AckTicket, FetchTicket>;
+pub(crate) type Effect = dohle_replication::Effect<AckTicket, FetchTicket>;
 
 #[derive(Debug)]
 pub struct LocalReplica {
@@ -611,7 +611,7 @@ impl State {
 /// Carries out an effect that completes a parked request.
 fn complete(effect: Effect) {
     match effect {
-        // No caller has these.
+        // These complete no request.
         Effect::Sync | Effect::ProposeIsr(_) | Effect::Fetch => {}
         Effect::CompleteProduce { parked, outcome } => parked.complete(outcome),
         Effect::WakeFetch { parked } => parked.wake(),
@@ -659,16 +659,19 @@ impl Syncable for LogLocation {
             (effects, synced - before, !state.role().has_asked(), state.left.take())
         };
         local.services.metrics.synced(records);
-        for effect in effects {
-            match effect {
-                // A new leader needs the first fetch of each follower to advance its high watermark.
-                Effect::Fetch => local.queue_fetch(is_first_fetch),
-                effect => complete(effect),
-            }
+        if effects.iter().any(|effect| matches!(effect, Effect::Fetch)) {
+            // A new leader needs the first fetch of each follower to advance its high watermark.
+            local.queue_fetch(is_first_fetch);
         }
+        *self.completed.lock() = effects;
         if let Some(left) = left {
             local.services.schedule.add(Instant::now(), Task::RemoveLeft(left));
         }
+    }
+
+    fn wake_waiters(&self) {
+        let effects = std::mem::take(&mut *self.completed.lock());
+        effects.into_iter().for_each(complete);
     }
 
     fn on_sync_failed(&self, _: &io::Error) {

@@ -5,8 +5,9 @@ use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use dohle_storage::{SendPattern, SyncState, Syncable};
+use parking_lot::Mutex;
 
-use crate::local_replica::LocalReplica;
+use crate::local_replica::{Effect, LocalReplica};
 use crate::log_directory::LogDirectory;
 
 /// Readable without the partition's lock.
@@ -17,6 +18,8 @@ pub(crate) struct LogLocation {
     pub directory: Arc<LogDirectory>,
     pub(super) replica: Weak<LocalReplica>,
     pub(super) sync_state: SyncState,
+    /// The requests that the last sync has completed, until [`Syncable::wake_waiters`].
+    pub(super) completed: Mutex<Vec<Effect>>,
 }
 
 impl LogLocation {
@@ -25,6 +28,7 @@ impl LogLocation {
             directory,
             replica,
             sync_state: SyncState::default(),
+            completed: Mutex::default(),
         })
     }
 

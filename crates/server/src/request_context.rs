@@ -6,6 +6,7 @@ mod connected_client;
 mod direct_commits;
 mod group_members;
 mod produce_requests;
+mod timeouts;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -32,6 +33,7 @@ use direct_commits::DirectCommits;
 pub use group_members::GroupMember;
 use group_members::GroupMembers;
 use produce_requests::ProduceRequests;
+use timeouts::Timeouts;
 
 /// What a handler may know about the connection that a request came by.
 #[derive(Debug)]
@@ -48,6 +50,7 @@ pub struct ConnectionInfo {
     pub authorization_cache: AuthorizationCache,
     pub appends: AppendOrder,
     pub produce_requests: ProduceRequests,
+    pub timeouts: Timeouts,
     /// The broker, with its epoch, that sends its heartbeats by this connection.
     pub heartbeat_sender: Mutex<Option<(BrokerId, i64)>>,
     /// Whether a Raft request has arrived on this connection.
@@ -79,6 +82,7 @@ impl ConnectionInfo {
             authorization_cache: AuthorizationCache::default(),
             appends: AppendOrder::default(),
             produce_requests: ProduceRequests::default(),
+            timeouts: Timeouts::default(),
             heartbeat_sender: Mutex::default(),
             has_carried_raft: AtomicBool::new(false),
             is_follower: AtomicBool::new(false),

@@ -47,8 +47,11 @@ pub trait Syncable: Send + Sync {
         None
     }
 
-    /// The target is durable: hand it back to the log, raise what depends on it, wake who waits. Runs on a thread of the committer.
+    /// The target is durable: hand it back to the log, and raise what depends on it. Runs on a thread of the committer.
     fn on_synced(&self, target: &SyncTarget);
+
+    /// Follows [`Syncable::on_synced`] of all logs that have shared the sync. A fetch that is woken now finds all their records at once.
+    fn wake_waiters(&self) {}
 
     /// The sync failed, now or earlier: nothing more of this directory becomes durable, ever. Trouble that passes is not told: what was written
     /// becomes durable later.
@@ -435,7 +438,10 @@ impl Shared {
 
     fn finish(self: &Arc<Self>, Round { logs, targets }: Round, result: Result<(), SyncError>) {
         match result {
-            Ok(()) => targets.iter().for_each(|(index, target)| logs[*index].on_synced(target)),
+            Ok(()) => {
+                targets.iter().for_each(|(index, target)| logs[*index].on_synced(target));
+                targets.iter().for_each(|(index, _)| logs[*index].wake_waiters());
+            }
             Err(SyncError::Postponed(error)) => {
                 // Before it can be noticed that the trouble is over.
                 self.queue.lock().postponed.extend(logs.iter().cloned());

@@ -91,7 +91,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         }
         pass.drop_records();
         drop(held);
-        wait_to_read_again(&mut pass, bytes_min, deadline).await;
+        wait_to_read_again(ctx, &mut pass, bytes_min, deadline).await;
         pass.add_changed();
     };
     if let Some(meter) = meter {
@@ -102,14 +102,14 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
 }
 
 /// Returns when there are more records, a throttle or a download has ended, or the time is up.
-async fn wait_to_read_again(pass: &mut FetchPass, bytes_min: usize, deadline: Instant) {
+async fn wait_to_read_again(ctx: &RequestContext, pass: &mut FetchPass, bytes_min: usize, deadline: Instant) {
     let until = pass.withheld_until().map_or(deadline, |released| released.min(deadline));
     let downloaded = pass.downloaded();
-    let more = tokio::time::timeout_at(until, wait_for_more(pass, bytes_min));
+    let more = ctx.connection.timeouts.wait_until(until, wait_for_more(pass, bytes_min));
     match downloaded {
-        None => drop(more.await),
+        None => more.await,
         Some(downloaded) => tokio::select! {
-            _ = more => {}
+            () = more => {}
             () = downloaded.notified() => {}
         },
     }

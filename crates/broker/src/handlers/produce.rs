@@ -22,6 +22,7 @@ use dohle_server::{HandlerResponse, RequestContext};
 use dohle_service::clock;
 use dohle_storage::batch_validator::ValidationError;
 use dohle_storage::{AppendError, AppendOrigin, NewBatch, SendPattern};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::handlers::leader_hints::{Leader, LeaderHints};
@@ -71,7 +72,10 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         if produce.context.is_ok_and(|context| context.acks == Acks::All) {
             let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
             // Partitions that are not acknowledged by then are reported as timed out.
-            let _ = tokio::time::timeout(timeout, wait.all_completed()).await;
+            ctx.connection
+                .timeouts
+                .wait_until(Instant::now() + timeout, wait.all_completed())
+                .await;
         } else {
             // The client's timeout covers replication; here only the local disk is waited for.
             wait.all_completed().await;
