@@ -115,7 +115,7 @@ impl MetadataApplier {
                 before = Arc::clone(&image);
                 blocking(&self.node, move |node| carry_out(node, &previous, &change)).await;
                 self.kafka_counters.count_changes(&delta, self.controller.is_active_controller());
-                self.node.fetch_sessions.lock().on_metadata_update();
+                self.node.fetch_sessions.on_metadata_update();
                 self.groups.on_metadata_update(&image, offset, &delta);
                 self.transactions.shards.on_metadata_update(&image, &delta);
                 self.shares.on_metadata_update(&image, &delta);
@@ -138,7 +138,7 @@ impl MetadataApplier {
             return false;
         }
         self.node.services.replica_reports.on_metadata_update(image, self.node.services.me);
-        self.node.fetch_sessions.lock().on_metadata_update();
+        self.node.fetch_sessions.on_metadata_update();
         self.groups.shards.update_leadership(image);
         self.transactions.shards.update_leadership(image);
         self.shares.shards.update_leadership(image);

@@ -18,7 +18,6 @@ use dohle_replication::FetchSessionCache;
 use dohle_server::{Authorizer, ConnectionServices, Quotas, ServerMetrics};
 use dohle_share_runtime::ShareManager;
 use dohle_tier_runtime::TieredStorage;
-use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::metrics::clients::ClientMetrics;
@@ -60,7 +59,7 @@ pub(crate) struct BrokerState {
     pub(crate) transaction_verifier: TransactionVerifier,
     pub(crate) clients: Arc<DisconnectedProducers>,
     pub(crate) takeovers: Takeovers,
-    pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,
+    pub(crate) fetch_sessions: Arc<FetchSessionCache<Arc<FetchWatch>>>,
     pub(crate) connection_services: Arc<ConnectionServices>,
     /// The memory budget for records in responses.
     pub(crate) response_budget: Arc<Semaphore>,

@@ -9,6 +9,7 @@ mod connection_numbers;
 mod inter_broker;
 mod limits;
 pub mod memory;
+mod sharded_metrics;
 mod stored_records;
 mod suspected_brokers;
 
@@ -16,5 +17,6 @@ pub use broker_epoch::BrokerEpoch;
 pub use connection_numbers::ConnectionNumbers;
 pub use dohle_storage::{Pacer, SendHistory, SendPattern};
 pub use inter_broker::{connect_to_broker, expected_node, inter_broker_address};
+pub use sharded_metrics::{ShardedCounter, ShardedHistogram};
 pub use stored_records::{StoredRecords, TruncatedResponse};
 pub use suspected_brokers::SuspectedBrokers;

@@ -42,3 +42,6 @@ pub(crate) const JOIN_TOKEN_RENEWAL: Duration = Duration::from_secs(10 * 60);
 pub(crate) const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
 pub(crate) const JOIN_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The buckets of a sharded histogram. With their lock and their sum they fill 256 bytes.
+pub(crate) const HISTOGRAM_BUCKETS_MAX: usize = 30;

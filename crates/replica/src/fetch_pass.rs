@@ -373,7 +373,7 @@ impl FetchPass {
         if self.plan.watch().is_none() {
             return;
         }
-        let changed = self.broker.fetch_sessions.lock().add_changed(&mut self.plan);
+        let changed = self.broker.fetch_sessions.add_changed(&mut self.plan);
         for (wanted, result) in self.plan.partitions.iter().zip(&mut self.results) {
             result.is_parked &= !changed.contains(&wanted.key);
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use dohle_protocol::id::BrokerId;
+use dohle_storage::ShardedLock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -26,7 +27,7 @@ pub(crate) type FetcherId = (BrokerId, FetcherKind);
 /// Filled by the replicas, drained by the fetchers. Only brokers that are followed have a queue.
 #[derive(Debug, Default)]
 pub(crate) struct FetcherQueues {
-    leaders: Mutex<Leaders>,
+    leaders: ShardedLock<Leaders>,
     leader_added: Notify,
 }
 
@@ -67,30 +68,34 @@ impl FetcherQueues {
     }
 
     fn queue(&self, fetcher: FetcherId) -> Arc<LeaderQueue> {
-        let Leaders { queues, new } = &mut *self.leaders.lock();
-        Arc::clone(queues.entry(fetcher).or_insert_with(|| {
-            let queue = Arc::default();
-            new.push((fetcher, Arc::clone(&queue)));
-            self.leader_added.notify_one();
-            queue
-        }))
+        if let Some(queue) = self.leaders.read().queues.get(&fetcher) {
+            return Arc::clone(queue);
+        }
+        self.leaders.update(|Leaders { queues, new }| {
+            Arc::clone(queues.entry(fetcher).or_insert_with(|| {
+                let queue = Arc::default();
+                new.push((fetcher, Arc::clone(&queue)));
+                self.leader_added.notify_one();
+                queue
+            }))
+        })
     }
 
     /// How many responses the fetchers for a leader have received.
     pub(crate) fn responses_from(&self, leader: BrokerId) -> u64 {
-        let leaders = self.leaders.lock();
+        let leaders = self.leaders.read();
         let queues = leaders.queues.range((leader, FetcherKind::Tail)..=(leader, FetcherKind::CatchUp));
         queues.map(|(_, queue)| queue.responses.load(Ordering::Relaxed)).sum()
     }
 
     /// Drops a queue, so that the next `add` starts a new fetcher.
     pub(crate) fn forget(&self, fetcher: FetcherId) {
-        self.leaders.lock().queues.remove(&fetcher);
+        self.leaders.update(|leaders| leaders.queues.remove(&fetcher));
     }
 
     /// The queues that have been added since the last call.
     pub(crate) fn take_new(&self) -> Vec<(FetcherId, Arc<LeaderQueue>)> {
-        std::mem::take(&mut self.leaders.lock().new)
+        self.leaders.update(|leaders| std::mem::take(&mut leaders.new))
     }
 
     pub(crate) async fn leader_added(&self) {

@@ -10,11 +10,12 @@ pub(crate) mod replication;
 pub(crate) mod strays;
 pub(crate) mod traffic;
 
+use dohle_node::{ShardedCounter, ShardedHistogram};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::metrics::histogram::exponential_buckets;
 use prometheus_client::registry::Registry;
 
 use cleaner::CleanerMetrics;
@@ -46,12 +47,12 @@ pub struct ReplicaMetrics {
     traffic: TrafficMetrics,
     replication: ReplicationMetrics,
     open_transactions: OpenTransactionMetrics,
-    appended_batches: Counter,
-    appended_bytes: Counter,
+    appended_batches: ShardedCounter,
+    appended_bytes: ShardedCounter,
     direct_write_bytes: Counter,
     journal_writes: Counter,
-    syncs: Counter,
-    sync_records: Histogram,
+    syncs: ShardedCounter,
+    sync_records: ShardedHistogram,
     partitions: Gauge,
     offline_log_dirs: Gauge,
     log_bytes: Family<TopicLabels, Gauge>,
@@ -68,12 +69,12 @@ impl Default for ReplicaMetrics {
             traffic: TrafficMetrics::default(),
             replication: ReplicationMetrics::default(),
             open_transactions: OpenTransactionMetrics::default(),
-            appended_batches: Counter::default(),
-            appended_bytes: Counter::default(),
+            appended_batches: ShardedCounter::default(),
+            appended_bytes: ShardedCounter::default(),
             direct_write_bytes: Counter::default(),
             journal_writes: Counter::default(),
-            syncs: Counter::default(),
-            sync_records: Histogram::new(exponential_buckets(1.0, 4.0, 10)),
+            syncs: ShardedCounter::default(),
+            sync_records: ShardedHistogram::new(exponential_buckets(1.0, 4.0, 10)),
             partitions: Gauge::default(),
             offline_log_dirs: Gauge::default(),
             log_bytes: Family::default(),
@@ -147,7 +148,7 @@ impl ReplicaMetrics {
 
     /// One sync of a log has made this many more records durable.
     pub(crate) fn synced(&self, records: i64) {
-        self.syncs.inc();
+        self.syncs.inc_by(1);
         self.sync_records.observe(records as f64);
     }
 

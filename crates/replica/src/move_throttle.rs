@@ -2,7 +2,7 @@
 //!
 //! Only bytes that reduce a replica's lag are counted. So a partition that is written faster than the rate still arrives.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,6 +11,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_node::config::NodeConfig;
 use dohle_protocol::id::BrokerId;
 use dohle_replication::PartitionId;
+use dohle_storage::ShardedLock;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -25,7 +26,7 @@ pub struct MoveThrottle {
     budget: Arc<Throttle>,
     bytes_per_second: Arc<AtomicU64>,
     /// The smallest lag so far, in offsets, of each replica that is arriving here.
-    least_lags: Arc<Mutex<BTreeMap<PartitionId, i64>>>,
+    least_lags: Arc<ShardedLock<BTreeMap<PartitionId, Mutex<i64>>>>,
     /// When the next paused replica may resume.
     next_resume: Option<Instant>,
 }
@@ -39,23 +40,31 @@ impl MoveThrottle {
     pub(crate) fn update(&self, image: &ClusterImage, config: &NodeConfig) {
         let arriving = image.balancer().moves.iter().filter(|(_, change)| change.to.0 == config.node_id);
         let rebuilt = image.balancer().rebuilds_on(BrokerId(config.node_id)).map(|(key, _)| key);
-        let mut lags = self.least_lags.lock();
-        *lags = arriving
-            .map(|(key, _)| *key)
-            .chain(rebuilt)
-            .map(|key| (key, lags.get(&key).copied().unwrap_or(i64::MAX)))
-            .collect();
-        if !lags.is_empty() {
+        let arriving: BTreeSet<PartitionId> = arriving.map(|(key, _)| *key).chain(rebuilt).collect();
+        if !arriving.is_empty() {
             let rate = match self.cluster_rate.load(Ordering::Relaxed) {
                 rate @ 1.. if image.balancer().job.bytes_per_second == 0 => rate,
                 _ => config.balancer(image).bytes_per_second.unsigned_abs(),
             };
             self.bytes_per_second.store(rate, Ordering::Relaxed);
         }
+        self.set_arriving(&arriving);
+    }
+
+    fn set_arriving(&self, arriving: &BTreeSet<PartitionId>) {
+        if self.least_lags.read().keys().eq(arriving) {
+            return;
+        }
+        self.least_lags.update(|lags| {
+            *lags = arriving
+                .iter()
+                .map(|key| (*key, lags.remove(key).unwrap_or(Mutex::new(i64::MAX))))
+                .collect();
+        });
     }
 
     pub(crate) fn applies_to(&self, partition: PartitionId) -> bool {
-        self.least_lags.lock().contains_key(&partition)
+        self.least_lags.read().contains_key(&partition)
     }
 
     /// Counts a response with these offsets. Returns when to check again if the replica has to pause.
@@ -67,13 +76,14 @@ impl MoveThrottle {
         high_watermark: i64,
         now: Instant,
     ) -> Option<Instant> {
-        let mut lags = self.least_lags.lock();
-        let least = lags.get_mut(&partition)?;
+        let lags = self.least_lags.read();
+        let mut least = lags.get(&partition)?.lock();
         let (before, after) = ((*least).min(high_watermark - fetched.start), (high_watermark - fetched.end).max(0));
         if after >= before {
             return None;
         }
         *least = after;
+        drop(least);
         drop(lags);
         let share = (before - after) as f64 / (fetched.end - fetched.start) as f64;
         self.budget
@@ -110,10 +120,8 @@ mod tests {
     #[test]
     fn paused_replicas_resume_one_by_one() {
         let [first, second, other] = [0, 1, 2].map(|index| (TopicId::default(), PartitionIndex(index)));
-        let mut throttle = MoveThrottle {
-            least_lags: Arc::new(Mutex::new([(first, 1), (second, 1)].into())),
-            ..MoveThrottle::default()
-        };
+        let mut throttle = MoveThrottle::default();
+        throttle.set_arriving(&[first, second].into());
         let now = Instant::now();
         let next = now + MOVE_RESUME_INTERVAL;
         assert_eq!(
@@ -129,9 +137,9 @@ mod tests {
             let (partition, begin) = ((TopicId::default(), PartitionIndex(0)), Instant::now());
             let mut throttle = MoveThrottle {
                 bytes_per_second: Arc::new(1_000.into()),
-                least_lags: Arc::new(Mutex::new([(partition, i64::MAX)].into())),
                 ..MoveThrottle::default()
             };
+            throttle.set_arriving(&[partition].into());
             let (mut copied, mut is_paused) = (0, false);
             let arrival_ms = (0..20_000).find(|ms| {
                 let (now, end) = (begin + Duration::from_millis(*ms as u64), 10_000 + ms * written_per_ms);

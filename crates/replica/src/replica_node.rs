@@ -8,7 +8,6 @@ use dohle_node::{BrokerEpoch, SuspectedBrokers};
 use dohle_protocol::id::BrokerId;
 use dohle_quorum::Quorum;
 use dohle_replication::FetchSessionCache;
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::fetch_watch::FetchWatch;
@@ -31,7 +30,7 @@ pub struct ReplicaNode {
     pub volumes: Volumes,
     pub replicas: Arc<ReplicaTable>,
     pub services: Arc<ReplicaServices>,
-    pub fetch_sessions: Arc<Mutex<FetchSessionCache<Arc<FetchWatch>>>>,
+    pub fetch_sessions: Arc<FetchSessionCache<Arc<FetchWatch>>>,
     pub(crate) leader_throttle: Arc<Throttle>,
     pub move_throttle: MoveThrottle,
 }
@@ -59,7 +58,7 @@ impl ReplicaNode {
         let fetch_sessions = FetchSessionCache::new(settings.fetch_sessions_max).with_replica_lag_time(lag_time_ms);
         ReplicaNode {
             config,
-            fetch_sessions: Arc::new(Mutex::new(fetch_sessions)),
+            fetch_sessions: Arc::new(fetch_sessions),
             settings: Arc::new(ArcSwap::from_pointee(settings)),
             settings_changed: Notify::new(),
             quorum,

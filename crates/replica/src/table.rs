@@ -19,8 +19,8 @@ use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_quorum::MetadataVersion;
 use dohle_replication::{Assignment, PartitionId};
 use dohle_service::clock;
-use dohle_storage::{Disk, FoundLog, LogIdentity, LogPositions, OpenState, PartitionLog, SharedLog, manifest};
-use parking_lot::{Mutex, RwLock};
+use dohle_storage::{Disk, FoundLog, LogIdentity, LogPositions, OpenState, PartitionLog, ShardedLock, SharedLog, manifest};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::created_logs::CreatedLogs;
@@ -106,7 +106,7 @@ pub struct ReplicaTable {
     moves: Moves,
     /// See [`ReplicaTable::sync_new_sole_replicas`].
     has_new_sole_replicas: AtomicBool,
-    topics: RwLock<Topics>,
+    topics: ShardedLock<Topics>,
 }
 
 #[derive(Debug)]
@@ -149,7 +149,7 @@ impl ReplicaTable {
             copies: Mutex::default(),
             moves: Moves::default(),
             has_new_sole_replicas: AtomicBool::new(false),
-            topics: RwLock::default(),
+            topics: ShardedLock::default(),
         }
     }
 
@@ -347,12 +347,12 @@ impl ReplicaTable {
 
     fn remove_topic(&self, id: TopicId) {
         self.update_created(|created| created.remove(id, |_| true));
-        let removed = {
-            let mut topics = self.topics.write();
-            let Some(topic) = topics.by_id.remove(&id) else { return };
+        let removed = self.topics.update(|topics| {
+            let topic = topics.by_id.remove(&id)?;
             topics.by_name.remove(&topic.name);
-            topic
-        };
+            Some(topic)
+        });
+        let Some(removed) = removed else { return };
         for directory in self.directories() {
             directory.files().journal().prepare_deletion(&removed.name);
         }
@@ -367,9 +367,8 @@ impl ReplicaTable {
         let partitions: BTreeSet<PartitionIndex> = partitions.iter().copied().collect();
         self.update_created(|created| created.remove(id, |index| partitions.contains(&index)));
         let mut removed = Vec::new();
-        let name = {
-            let mut topics = self.topics.write();
-            let Some(known) = topics.by_id.get(&id) else { return };
+        let name = self.topics.update(|topics| {
+            let known = topics.by_id.get(&id)?;
             let (name, mut slots) = (Arc::clone(&known.name), known.slots.clone());
             for partition in &partitions {
                 let slot = usize::try_from(partition.0).ok().and_then(|index| slots.get_mut(index));
@@ -378,8 +377,9 @@ impl ReplicaTable {
                 }
             }
             topics.insert(name.clone(), id, slots);
-            name
-        };
+            Some(name)
+        });
+        let Some(name) = name else { return };
         self.remove_offline(&name, id, |index| partitions.contains(&index));
         for replica in removed {
             self.delete(&replica, ErrorCode::NotLeaderOrFollower);
@@ -566,7 +566,7 @@ impl ReplicaTable {
             }
             slots[index] = slot;
         }
-        self.topics.write().insert(Arc::clone(&topic.name), topic.id, slots);
+        self.topics.update(|topics| topics.insert(Arc::clone(&topic.name), topic.id, slots));
         // Again, because the ISR sender may have looked before the topic was in the table.
         if topic.partitions.iter().any(|(_, assigned)| assigned.replicas.len() > 1) {
             self.services.isr_proposals.partition_is_replicated();

@@ -10,7 +10,7 @@ use dohle_protocol::id::Offset;
 
 use crate::limits;
 
-/// Bytes in the tail caches of all partitions together.
+/// Bytes in the tail caches of all partitions together. Concurrent appends may each exceed the limit by one batch.
 #[derive(Debug, Default)]
 pub(crate) struct TailBudget {
     used: AtomicUsize,
@@ -67,14 +67,20 @@ impl TailCache {
         } else {
             bytes
         };
+        let before = charge(self.bytes);
+        let of_others = self.budget.used.load(Ordering::Relaxed) - before;
         self.bytes += bytes.len();
-        let mut used = self.budget.used.fetch_add(bytes.len(), Ordering::Relaxed) + bytes.len();
         self.batches.push_back(CachedBatch { base, next, bytes });
-        while (self.bytes > limits::TAIL_CACHE_BYTES_PER_PARTITION || used > self.total_bytes_max())
+        while (self.bytes > limits::TAIL_CACHE_BYTES_PER_PARTITION || of_others + charge(self.bytes) > self.total_bytes_max())
             && let Some(oldest) = self.batches.pop_front()
         {
             self.bytes -= oldest.bytes.len();
-            used = self.budget.used.fetch_sub(oldest.bytes.len(), Ordering::Relaxed) - oldest.bytes.len();
+        }
+        if charge(self.bytes) != before {
+            // The addition wraps, so it also subtracts.
+            self.budget
+                .used
+                .fetch_add(charge(self.bytes).wrapping_sub(before), Ordering::Relaxed);
         }
     }
 
@@ -126,10 +132,15 @@ impl TailCache {
     }
 
     pub(crate) fn clear(&mut self) {
-        self.budget.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.budget.used.fetch_sub(charge(self.bytes), Ordering::Relaxed);
         self.batches = VecDeque::new();
         self.bytes = 0;
     }
+}
+
+/// What a cache of this size takes from the budget. It is rounded up by less than a sixteenth, so that few appends change the shared counter.
+fn charge(bytes: usize) -> usize {
+    bytes.next_multiple_of(bytes.next_power_of_two().div_ceil(32))
 }
 
 impl Drop for TailCache {

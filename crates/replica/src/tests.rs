@@ -126,7 +126,7 @@ fn new_pass(
         partitions,
         forgotten: Vec::new(),
     };
-    let plan = node.fetch_sessions.lock().begin(request, Arc::default, clock::steady_ms()).unwrap();
+    let plan = node.fetch_sessions.begin(request, Arc::default, clock::steady_ms()).unwrap();
     let limits = FetchLimits {
         isolation: if is_follower {
             Isolation::Everything

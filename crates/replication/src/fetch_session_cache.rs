@@ -1,10 +1,14 @@
 //! A broker's fetch sessions: which partitions a request reads, and which of them the response includes.
+//!
+//! Each session has its own lock. Only opening and closing one excludes other requests, and a request without a session takes no lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::fetch::PartitionData;
+use parking_lot::{Mutex, RwLock};
 
 use crate::fetch_session::{FetchPartition, FetchSession, PartitionKey, bytes_max};
 use crate::limits::{
@@ -104,13 +108,16 @@ pub struct FinishedFetch {
     pub is_sent: Option<Vec<bool>>,
 }
 
+type Sessions<W> = BTreeMap<i32, Mutex<FetchSession<W>>>;
+
 #[derive(Debug)]
 pub struct FetchSessionCache<W = ()> {
     slots_max: usize,
     replica_lag_time_ms_max: i64,
-    partitions: usize,
-    evictions: u64,
-    sessions: BTreeMap<i32, FetchSession<W>>,
+    /// The partitions of all sessions. It changes only while `sessions` is locked.
+    partitions: AtomicUsize,
+    evictions: AtomicU64,
+    sessions: RwLock<Sessions<W>>,
 }
 
 impl<W: SessionWatch + Clone> FetchSessionCache<W> {
@@ -118,9 +125,9 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
         FetchSessionCache {
             slots_max,
             replica_lag_time_ms_max: REPLICA_LAG_TIME_MS_MAX,
-            partitions: 0,
-            evictions: 0,
-            sessions: BTreeMap::new(),
+            partitions: AtomicUsize::new(0),
+            evictions: AtomicU64::new(0),
+            sessions: RwLock::default(),
         }
     }
 
@@ -133,27 +140,27 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
     }
 
     /// Call it after a metadata change is applied: it may let a follower into an ISR, or take a client's access away.
-    pub fn on_metadata_update(&mut self) {
-        self.sessions.values_mut().for_each(|session| session.is_outdated = true);
+    pub fn on_metadata_update(&self) {
+        self.sessions.read().values().for_each(|session| session.lock().is_outdated = true);
     }
 
     pub fn len(&self) -> usize {
-        self.sessions.len()
+        self.sessions.read().len()
     }
 
     /// How many sessions have had to make room for new ones.
     pub fn evictions(&self) -> u64 {
-        self.evictions
+        self.evictions.load(Relaxed)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.sessions.is_empty()
+        self.sessions.read().is_empty()
     }
 
     /// Sorts out what a request means. An error applies to the whole request. `new_watch` is for a session that the request may open.
-    pub fn begin(&mut self, request: SessionRequest, new_watch: impl FnOnce() -> W, now_ms: i64) -> Result<FetchPlan<W>, ErrorCode> {
+    pub fn begin(&self, request: SessionRequest, new_watch: impl FnOnce() -> W, now_ms: i64) -> Result<FetchPlan<W>, ErrorCode> {
         if request.session_epoch == INITIAL_EPOCH || request.session_epoch == FINAL_EPOCH {
-            self.remove(request.session_id);
+            self.close(request.session_id);
             let session = match request.session_epoch {
                 FINAL_EPOCH => PlannedSession::None,
                 _ => PlannedSession::New {
@@ -165,14 +172,15 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
             return Ok(FetchPlan::new(request.partitions, session));
         }
         let id = request.session_id;
-        let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        let sessions = self.sessions.read();
+        let mut session = sessions.get(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?.lock();
         if session.epoch != request.session_epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
         if session.uses_topic_ids != request.uses_topic_ids {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        self.partitions -= session.len();
+        let before = session.len();
         for key in &request.forgotten {
             session.forget(key);
         }
@@ -192,28 +200,33 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
                 watch: session.watch.clone(),
             },
         };
-        self.partitions += plan.partitions_read;
+        if plan.partitions_read != before {
+            // The addition wraps, so it also subtracts.
+            self.partitions.fetch_add(plan.partitions_read.wrapping_sub(before), Relaxed);
+        }
+        drop(session);
+        drop(sessions);
         if plan.is_about_nothing() {
-            self.remove(id);
+            self.close(id);
             return Ok(FetchPlan::new(Vec::new(), PlannedSession::None));
         }
-        if self.partitions > FETCH_SESSION_PARTITIONS_MAX {
+        if plan.partitions_read > before && self.partitions.load(Relaxed) > FETCH_SESSION_PARTITIONS_MAX {
             // The client opens a new session, which evicts others if it may.
-            self.remove(id);
+            self.close(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         Ok(plan)
     }
 
     /// Adds to a plan what has changed since it was made. Returns all that has, and is to be looked at once more.
-    pub fn add_changed(&mut self, plan: &mut FetchPlan<W>) -> BTreeSet<Arc<PartitionKey>> {
+    pub fn add_changed(&self, plan: &mut FetchPlan<W>) -> BTreeSet<Arc<PartitionKey>> {
         let changed = plan.watch().map(W::take_changed).unwrap_or_default();
-        let session = match &plan.session {
-            PlannedSession::Existing { id, .. } => self.sessions.get_mut(id),
-            // It has all partitions.
-            PlannedSession::New { .. } | PlannedSession::None => None,
+        // Any other plan has all partitions.
+        let PlannedSession::Existing { id, .. } = &plan.session else {
+            return changed;
         };
-        let Some(session) = session.filter(|_| !changed.is_empty()) else {
+        let sessions = self.sessions.read();
+        let Some(mut session) = sessions.get(id).filter(|_| !changed.is_empty()).map(Mutex::lock) else {
             return changed;
         };
         session.open_changed(&changed);
@@ -227,7 +240,7 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
     }
 
     /// Decides what is sent. `new_id` is a random number for a session that may be created now.
-    pub fn finish(&mut self, plan: &FetchPlan<W>, responses: &[PartitionData], new_id: i32, now_ms: i64) -> FinishedFetch {
+    pub fn finish(&self, plan: &FetchPlan<W>, responses: &[PartitionData], new_id: i32, now_ms: i64) -> FinishedFetch {
         assert_eq!(plan.partitions.len(), responses.len(), "one response for each planned partition");
         let all = |session_id| FinishedFetch { session_id, is_sent: None };
         let is_watched = plan.watched.iter().copied().chain(std::iter::repeat(false));
@@ -246,8 +259,8 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
                 }
                 all(if self.insert(new_id, session, now_ms) { new_id } else { NO_SESSION })
             }
-            PlannedSession::Existing { id, .. } => match self.sessions.get_mut(id) {
-                Some(session) => {
+            PlannedSession::Existing { id, .. } => match self.sessions.read().get(id).map(Mutex::lock) {
+                Some(mut session) => {
                     let is_sent = planned.map(|((wanted, response), is_watched)| session.learn(&wanted.key, response, is_watched));
                     FinishedFetch {
                         session_id: *id,
@@ -260,21 +273,22 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
         }
     }
 
-    fn insert(&mut self, id: i32, session: FetchSession<W>, now_ms: i64) -> bool {
-        let is_possible = id > NO_SESSION && !self.sessions.contains_key(&id) && self.make_room(&session, now_ms);
+    fn insert(&self, id: i32, session: FetchSession<W>, now_ms: i64) -> bool {
+        let sessions = &mut *self.sessions.write();
+        let is_possible = id > NO_SESSION && !sessions.contains_key(&id) && self.make_room(sessions, &session, now_ms);
         if is_possible {
-            self.partitions += session.len();
-            self.sessions.insert(id, session);
+            self.partitions.fetch_add(session.len(), Relaxed);
+            sessions.insert(id, Mutex::new(session));
         }
         is_possible
     }
 
     /// Frees a slot and enough partitions for `new`, or evicts nothing. The least recently used sessions go first: old ones, and for a follower
     /// also those of consumers, and those that a follower has abandoned.
-    fn make_room(&mut self, new: &FetchSession<W>, now_ms: i64) -> bool {
+    fn make_room(&self, sessions: &mut Sessions<W>, new: &FetchSession<W>, now_ms: i64) -> bool {
         let slots_max = self.slots_max;
         let fits = |slots: usize, partitions: usize| slots < slots_max && partitions + new.len() <= FETCH_SESSION_PARTITIONS_MAX;
-        let (mut slots, mut partitions) = (self.sessions.len(), self.partitions);
+        let (mut slots, mut partitions) = (sessions.len(), self.partitions.load(Relaxed));
         if fits(slots, partitions) {
             return true;
         }
@@ -283,7 +297,8 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
             (true, false) => true,
             (false, _) => now_ms - session.last_used_ms > FETCH_SESSION_EVICTABLE_AFTER_MS,
         };
-        let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
+        let all = sessions.iter_mut().map(|(id, session)| (id, &*session.get_mut()));
+        let evictable = all.filter(|(_, session)| is_evictable(session));
         let mut evictable: Vec<_> = evictable.map(|(id, session)| (session.last_used_ms, *id, session.len())).collect();
         evictable.sort_unstable();
         let last = evictable.iter().position(|(_, _, len)| {
@@ -291,14 +306,20 @@ impl<W: SessionWatch + Clone> FetchSessionCache<W> {
             fits(slots, partitions)
         });
         let Some(last) = last else { return false };
-        evictable[..=last].iter().for_each(|(_, id, _)| self.remove(*id));
-        self.evictions += last as u64 + 1;
+        evictable[..=last].iter().for_each(|(_, id, _)| self.remove(sessions, *id));
+        self.evictions.fetch_add(last as u64 + 1, Relaxed);
         true
     }
 
-    fn remove(&mut self, id: i32) {
-        if let Some(session) = self.sessions.remove(&id) {
-            self.partitions -= session.len();
+    fn close(&self, id: i32) {
+        if id != NO_SESSION {
+            self.remove(&mut self.sessions.write(), id);
+        }
+    }
+
+    fn remove(&self, sessions: &mut Sessions<W>, id: i32) {
+        if let Some(session) = sessions.remove(&id) {
+            self.partitions.fetch_sub(session.into_inner().len(), Relaxed);
         }
     }
 }

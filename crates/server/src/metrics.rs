@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use dohle_node::{ShardedCounter, ShardedHistogram};
 use dohle_protocol::{ApiKey, ErrorCode};
 use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::metrics::histogram::exponential_buckets;
 use prometheus_client::registry::{Registry, Unit};
 
 pub use latencies::Latencies;
@@ -50,12 +51,12 @@ pub struct ServerMetrics {
     pub quotas: QuotaMetrics,
     /// Each API's series of `requests` and `request_seconds`, in the order of [`ApiKey::ALL`]. Cached on first use, because every request
     /// updates them.
-    completed: Box<[OnceLock<(Counter, Histogram)>]>,
-    requests: Family<ApiLabels, Counter>,
-    request_seconds: Family<ApiLabels, Histogram>,
+    completed: Box<[OnceLock<(ShardedCounter, ShardedHistogram)>]>,
+    requests: Family<ApiLabels, ShardedCounter>,
+    request_seconds: Family<ApiLabels, ShardedHistogram>,
     errors: Family<ErrorLabels, Counter>,
-    received_bytes: Counter,
-    sent_bytes: Counter,
+    received_bytes: ShardedCounter,
+    sent_bytes: ShardedCounter,
     connections: Gauge,
     connections_by_listener: Mutex<BTreeMap<String, ListenerMetrics>>,
 }
@@ -68,10 +69,10 @@ impl Default for ServerMetrics {
             completed: ApiKey::ALL.iter().map(|_| OnceLock::new()).collect(),
             requests: Family::default(),
             // 50 microseconds to 26 seconds.
-            request_seconds: Family::new_with_constructor(|| Histogram::new(exponential_buckets(50e-6, 2.0, 20))),
+            request_seconds: Family::new_with_constructor(|| ShardedHistogram::new(exponential_buckets(50e-6, 2.0, 20))),
             errors: Family::default(),
-            received_bytes: Counter::default(),
-            sent_bytes: Counter::default(),
+            received_bytes: ShardedCounter::default(),
+            sent_bytes: ShardedCounter::default(),
             connections: Gauge::default(),
             connections_by_listener: Mutex::default(),
         }
@@ -110,7 +111,7 @@ impl ServerMetrics {
                 self.request_seconds.get_or_create_owned(&labels),
             )
         });
-        requests.inc();
+        requests.inc_by(1);
         seconds.observe(elapsed.as_secs_f64());
     }
 

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::limits;
+use crate::sharded::Sharded;
 pub use pacer::{LogPosition, Pacer};
 use rate::{AdaptiveRate, Window};
 
@@ -21,7 +22,7 @@ use rate::{AdaptiveRate, Window};
 #[derive(Debug)]
 pub struct IoBudget {
     /// Bytes appended in the current window.
-    appended_bytes: AtomicU64,
+    appended_bytes: Sharded<AtomicU64>,
     state: Mutex<State>,
 }
 
@@ -41,7 +42,7 @@ impl Default for IoBudget {
     fn default() -> IoBudget {
         let now = Instant::now();
         IoBudget {
-            appended_bytes: AtomicU64::new(0),
+            appended_bytes: Sharded::default(),
             state: Mutex::new(State {
                 rate: AdaptiveRate::default(),
                 window_start: now,
@@ -74,7 +75,7 @@ impl IoBudget {
     /// Records an append, so that background tasks can keep up with the logs.
     #[inline]
     pub fn record_append(&self, bytes: usize) {
-        self.appended_bytes.fetch_add(bytes as u64, Relaxed);
+        self.appended_bytes.local().fetch_add(bytes as u64, Relaxed);
     }
 
     /// Charges background I/O. Returns when its owner may continue, or `None` if there is no limit.
@@ -130,7 +131,7 @@ impl IoBudget {
         };
         state.rate.update(&window);
         // A moving average over about one second.
-        let appended = self.appended_bytes.swap(0, Relaxed) as f64 / seconds;
+        let appended = self.appended_bytes.iter().map(|bytes| bytes.swap(0, Relaxed)).sum::<u64>() as f64 / seconds;
         state.appended_bytes_per_second += (appended - state.appended_bytes_per_second) * seconds.min(1.0);
         state.window_start = now;
     }

@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use dohle_protocol::id::Offset;
@@ -60,6 +61,8 @@ pub struct Journal {
     ring: Mutex<Option<Ring>>,
     /// Never locked during I/O.
     state: Mutex<State>,
+    /// Whether the phase is `Open`. Appends read it without the lock.
+    is_open: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -115,6 +118,7 @@ impl Journal {
             dir: dir.to_owned(),
             ring: Mutex::default(),
             state: Mutex::default(),
+            is_open: AtomicBool::new(false),
         })
     }
 
@@ -138,7 +142,7 @@ impl Journal {
 
     /// Whether the journal accepts appends.
     pub fn is_open(&self) -> bool {
-        self.state.lock().phase == Phase::Open
+        self.is_open.load(Ordering::Acquire)
     }
 
     /// The number of writes since the last call.
@@ -207,6 +211,7 @@ impl Journal {
     pub fn close(&self) -> io::Result<()> {
         let mut ring = self.lock_ring()?;
         self.state.lock().phase = Phase::Off;
+        self.is_open.store(false, Ordering::Release);
         self.sync_file_system()?;
         // Closed first, so that removing the file frees its space.
         *ring = None;

@@ -177,3 +177,6 @@ pub const TRUNCATION_SYNC_BYTES_MAX: u64 = 1 << 20;
 
 /// Bytes that are copied at a time when records are set aside.
 pub const SET_ASIDE_STEP_BYTES: u64 = 1 << 20;
+
+/// The parts of a counter or a lock that all threads use. More threads share them.
+pub(crate) const SHARDS: usize = 32;

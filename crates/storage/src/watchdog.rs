@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use crate::disk::Disk;
 use crate::limits::{DISK_CALL_WAIT_STEP, WATCHDOG_TICK};
+use crate::sharded::Sharded;
 
 use detector::Detector;
 pub use detector::Responsiveness;
@@ -46,7 +47,7 @@ pub struct Watchdog {
     started: OnceLock<(WatchConfig, Thread)>,
     responsiveness: AtomicU8,
     /// Running calls by generation. New calls join the current one, which changes only when the other is empty. So no call reads a clock.
-    running: [AtomicUsize; 2],
+    running: Sharded<[AtomicUsize; 2]>,
     generation: AtomicUsize,
     /// A call has begun since the last tick. Without calls the thread sleeps.
     is_active: AtomicBool,
@@ -136,7 +137,7 @@ impl Watchdog {
 
     fn begin_call(&self) -> Option<RunningCall<'_>> {
         let (_, thread) = self.started.get()?;
-        let running = &self.running[self.generation.load(Ordering::SeqCst)];
+        let running = &self.running.local()[self.generation.load(Ordering::SeqCst)];
         running.fetch_add(1, Ordering::SeqCst);
         if !self.is_active.load(Ordering::SeqCst) {
             self.is_active.store(true, Ordering::SeqCst);
@@ -182,7 +183,7 @@ impl Watchdog {
     /// Begins a new generation, unless calls of the previous one are still running. Returns whether any are.
     fn has_old_calls(&self) -> bool {
         let previous = 1 - self.generation.load(Ordering::SeqCst);
-        let has_any = self.running[previous].load(Ordering::SeqCst) > 0;
+        let has_any = self.running.iter().any(|running| running[previous].load(Ordering::SeqCst) > 0);
         if !has_any {
             self.generation.store(previous, Ordering::SeqCst);
         }
@@ -191,18 +192,23 @@ impl Watchdog {
 
     /// If this is true, the next call unparks the thread.
     fn is_idle(&self) -> bool {
-        !self.is_active.swap(false, Ordering::SeqCst) && self.running.iter().all(|running| running.load(Ordering::SeqCst) == 0)
+        !self.is_active.swap(false, Ordering::SeqCst) && self.running.iter().flatten().all(|running| running.load(Ordering::SeqCst) == 0)
+    }
+
+    fn start_probe(&self) -> Option<JoinHandle<()>> {
+        let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
+        thread::Builder::new()
+            .name("disk-probe".into())
+            .spawn(move || probe_disk(&*disk, &dir))
+            .ok()
     }
 }
 
-fn start_probe(disk: &Arc<dyn Disk>, dir: &Path) -> Option<JoinHandle<()>> {
-    let (disk, path) = (Arc::clone(disk), dir.join(PROBE));
-    let probe = move || {
-        // An error is a response too.
-        let _ = disk.write(&path, b"\n").and_then(|()| disk.file(path.clone()).sync_data());
-        let _ = disk.remove_file(&path);
-    };
-    thread::Builder::new().name("disk-probe".into()).spawn(probe).ok()
+/// Returns when the disk has responded. An error is a response too.
+fn probe_disk(disk: &dyn Disk, dir: &Path) {
+    let path = dir.join(PROBE);
+    let _ = disk.write(&path, b"\n").and_then(|()| disk.file(path.clone()).sync_data());
+    let _ = disk.remove_file(&path);
 }
 
 impl Drop for Watchdog {
@@ -232,7 +238,7 @@ fn watch(watchdog: &Weak<Watchdog>, config: WatchConfig, on_change: &dyn Fn(Resp
             return;
         }
         if probe.is_none() && has_old_calls {
-            probe = start_probe(&watchdog.disk, &watchdog.dir);
+            probe = watchdog.start_probe();
         } else if probe.is_none() && watchdog.is_idle() {
             drop(watchdog);
             thread::park();

@@ -13,6 +13,7 @@ const NODE: Layers = &[
     ("config", &["memory"]),
     ("broker_epoch", &[]),
     ("connection_numbers", &[]),
+    ("sharded_metrics", &[]),
     ("stored_records", &[]),
     ("suspected_brokers", &[]),
     ("inter_broker", &["config"]),

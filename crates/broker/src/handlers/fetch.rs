@@ -58,7 +58,7 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
         origin,
     };
     let session = session_request(&request, ctx.api_version);
-    let planned = broker.fetch_sessions.lock().begin(session, Arc::default, clock::steady_ms());
+    let planned = broker.fetch_sessions.begin(session, Arc::default, clock::steady_ms());
     let plan = match planned {
         Ok(plan) => plan,
         Err(error) => {
@@ -249,7 +249,7 @@ fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> 
     } else {
         0
     };
-    let finished = broker.fetch_sessions.lock().finish(&plan, &answers, new_id, now_ms);
+    let finished = broker.fetch_sessions.finish(&plan, &answers, new_id, now_ms);
     let errors = answers.iter().map(|answer| answer.error_code);
     broker.kafka_counters.count_fetch(&broker.replicas, &plan.partitions, errors);
     if let Some(is_sent) = &finished.is_sent {

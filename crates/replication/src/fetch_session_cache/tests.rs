@@ -58,7 +58,7 @@ fn partitions<W>(plan: &FetchPlan<W>) -> Vec<i32> {
 
 /// A cache with one session 7 of partitions 0, 1 and 2, each told of high watermark 10.
 fn opened(slots: usize) -> FetchSessionCache {
-    let mut cache = FetchSessionCache::new(slots);
+    let cache = FetchSessionCache::new(slots);
     let plan = cache.begin(request(0, 0, &[0, 1, 2], &[]), || (), 0).unwrap();
     let finished = cache.finish(&plan, &[answer(10), answer(10), answer(10)], 7, 0);
     assert_eq!(
@@ -73,7 +73,7 @@ fn opened(slots: usize) -> FetchSessionCache {
 
 #[test]
 fn trap_32_an_incremental_answer_holds_only_what_is_new() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let plan = cache.begin(request(7, 1, &[], &[]), || (), 0).unwrap();
     assert_eq!(partitions(&plan), [0, 1, 2]);
     let finished = cache.finish(&plan, &[with_records(10), answer(11), answer(10)], 9, 0);
@@ -97,7 +97,7 @@ fn trap_32_an_incremental_answer_holds_only_what_is_new() {
 
 #[test]
 fn trap_32_an_error_is_always_sent_and_so_is_the_answer_after_it() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let failed = || PartitionData {
         error_code: ErrorCode::NotLeaderOrFollower.code(),
         high_watermark: -1,
@@ -122,8 +122,8 @@ fn a_follower_is_told_the_log_start_offset_until_it_reports_it() {
         ..answer(10)
     }];
     for is_follower in [true, false] {
-        let mut cache = FetchSessionCache::new(10);
-        let mut is_sent = |session_id, epoch, log_start| {
+        let cache = FetchSessionCache::new(10);
+        let is_sent = |session_id, epoch, log_start| {
             let mut request = SessionRequest {
                 is_follower,
                 ..request(session_id, epoch, &[0], &[])
@@ -140,7 +140,7 @@ fn a_follower_is_told_the_log_start_offset_until_it_reports_it() {
 
 #[test]
 fn trap_32_partitions_come_and_go() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let plan = cache.begin(request(7, 1, &[5, 1], &[0]), || (), 0).unwrap();
     assert_eq!(partitions(&plan), [1, 2, 5]);
     let finished = cache.finish(&plan, &[answer(10), answer(10), answer(0)], 9, 0);
@@ -153,7 +153,7 @@ fn trap_32_partitions_come_and_go() {
 
 #[test]
 fn w23_trap_32_a_session_that_is_not_there_and_an_epoch_that_is_not_due() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     assert_eq!(
         cache.begin(request(8, 1, &[], &[]), || (), 0).unwrap_err(),
         ErrorCode::FetchSessionIdNotFound
@@ -176,15 +176,15 @@ fn w23_trap_32_a_session_that_is_not_there_and_an_epoch_that_is_not_due() {
 
 #[test]
 fn trap_32_epochs_wrap_to_one() {
-    let mut cache = opened(10);
-    cache.sessions.get_mut(&7).unwrap().epoch = i32::MAX;
+    let cache = opened(10);
+    cache.sessions.read()[&7].lock().epoch = i32::MAX;
     cache.begin(request(7, i32::MAX, &[], &[]), || (), 0).unwrap();
-    assert_eq!(cache.sessions[&7].epoch, 1);
+    assert_eq!(cache.sessions.read()[&7].lock().epoch, 1);
 }
 
 #[test]
 fn trap_32_a_full_request_closes_the_session_that_it_names() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let plan = cache.begin(request(7, -1, &[3], &[]), || (), 0).unwrap();
     assert!(cache.is_empty());
     assert_eq!(
@@ -196,7 +196,7 @@ fn trap_32_a_full_request_closes_the_session_that_it_names() {
     );
     assert!(cache.is_empty());
 
-    let mut cache = opened(10);
+    let cache = opened(10);
     let plan = cache.begin(request(7, 0, &[3], &[]), || (), 0).unwrap();
     assert_eq!(cache.finish(&plan, &[answer(1)], 9, 0).session_id, 9);
     assert_eq!(cache.len(), 1);
@@ -204,9 +204,9 @@ fn trap_32_a_full_request_closes_the_session_that_it_names() {
 
 #[test]
 fn a_session_evicted_while_its_fetch_waits_is_answered_in_full() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let plan = cache.begin(request(7, 1, &[], &[]), || (), 0).unwrap();
-    cache.remove(7);
+    cache.close(7);
     let finished = cache.finish(&plan, &[answer(10), answer(10), answer(10)], 9, 0);
     assert_eq!(
         finished,
@@ -219,8 +219,8 @@ fn a_session_evicted_while_its_fetch_waits_is_answered_in_full() {
 
 #[test]
 fn slots_are_limited_and_only_old_sessions_are_evicted() {
-    let mut cache = opened(1);
-    let open = |cache: &mut FetchSessionCache, is_follower, new_id, now_ms| {
+    let cache = opened(1);
+    let open = |cache: &FetchSessionCache, is_follower, new_id, now_ms| {
         let plan = cache
             .begin(
                 SessionRequest {
@@ -233,27 +233,27 @@ fn slots_are_limited_and_only_old_sessions_are_evicted() {
             .unwrap();
         cache.finish(&plan, &[answer(1)], new_id, now_ms).session_id
     };
-    assert_eq!(open(&mut cache, false, 8, FETCH_SESSION_EVICTABLE_AFTER_MS), 0, "the slot is taken");
-    assert_eq!(open(&mut cache, false, 8, FETCH_SESSION_EVICTABLE_AFTER_MS + 1), 8);
+    assert_eq!(open(&cache, false, 8, FETCH_SESSION_EVICTABLE_AFTER_MS), 0, "the slot is taken");
+    assert_eq!(open(&cache, false, 8, FETCH_SESSION_EVICTABLE_AFTER_MS + 1), 8);
     assert_eq!(
-        open(&mut cache, true, 9, FETCH_SESSION_EVICTABLE_AFTER_MS + 1),
+        open(&cache, true, 9, FETCH_SESSION_EVICTABLE_AFTER_MS + 1),
         9,
         "a follower takes the place of a consumer"
     );
-    assert_eq!(open(&mut cache, true, 10, FETCH_SESSION_EVICTABLE_AFTER_MS + 2), 0);
-    assert_eq!(cache.partitions, 1);
+    assert_eq!(open(&cache, true, 10, FETCH_SESSION_EVICTABLE_AFTER_MS + 2), 0);
+    assert_eq!(cache.partitions.load(Relaxed), 1);
 }
 
 #[test]
 fn remembered_partitions_are_limited() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let many: Vec<i32> = (0..FETCH_SESSION_PARTITIONS_MAX as i32 + 1).collect();
     assert_eq!(
         cache.begin(request(7, 1, &many, &[]), || (), 0).unwrap_err(),
         ErrorCode::FetchSessionIdNotFound
     );
     assert!(cache.is_empty());
-    assert_eq!(cache.partitions, 0);
+    assert_eq!(cache.partitions.load(Relaxed), 0);
     let plan = cache.begin(request(0, 0, &many, &[]), || (), 0).unwrap();
     let answers: Vec<PartitionData> = many.iter().map(|_| answer(0)).collect();
     assert_eq!(cache.finish(&plan, &answers, 8, 0).session_id, 0);
@@ -261,7 +261,7 @@ fn remembered_partitions_are_limited() {
 
 #[test]
 fn nothing_is_left_of_a_partition_that_has_left_the_session() {
-    let mut cache = opened(10);
+    let cache = opened(10);
     let mut waiting = cache.begin(request(7, 1, &[], &[]), || (), 0).unwrap();
     assert!(waiting.forgotten.is_empty());
     let plan = cache.begin(request(7, 2, &[], &[1]), || (), 0).unwrap();
@@ -272,7 +272,7 @@ fn nothing_is_left_of_a_partition_that_has_left_the_session() {
     let plan = cache.begin(request(7, 3, &[], &[]), || (), 0).unwrap();
     assert_eq!(plan.forgotten, [key(1)]);
     let plan = cache.begin(request(7, 4, &[], &[]), || (), 0).unwrap();
-    assert_eq!((plan.forgotten, cache.sessions[&7].len()), (vec![], 2));
+    assert_eq!((plan.forgotten, cache.sessions.read()[&7].lock().len()), (vec![], 2));
 }
 
 /// Tells what a test has put in.
@@ -291,7 +291,7 @@ fn a_request_is_about_what_has_changed_and_now_and_then_about_everything() {
     let change = |partition| {
         told.0.lock().unwrap().insert(Arc::new(key(partition)));
     };
-    let mut cache: FetchSessionCache<Told> = FetchSessionCache::new(10);
+    let cache: FetchSessionCache<Told> = FetchSessionCache::new(10);
     let mut plan = cache.begin(request(0, 0, &[0, 1, 2, 3], &[]), || told.clone(), 0).unwrap();
     // The last one could not be watched.
     plan.watched = vec![true, true, true, false];
@@ -325,7 +325,7 @@ fn a_request_is_about_what_has_changed_and_now_and_then_about_everything() {
 }
 
 /// Opens a session of `count` idle partitions. Returns its id, 0 if there is no room.
-fn open_many(cache: &mut FetchSessionCache, count: i32, is_follower: bool, new_id: i32, now_ms: i64) -> i32 {
+fn open_many(cache: &FetchSessionCache, count: i32, is_follower: bool, new_id: i32, now_ms: i64) -> i32 {
     let request = SessionRequest {
         is_follower,
         ..request(0, 0, &Vec::from_iter(0..count), &[])
@@ -336,8 +336,8 @@ fn open_many(cache: &mut FetchSessionCache, count: i32, is_follower: bool, new_i
 }
 
 /// The partitions that an empty request of session 7 reads.
-fn idle_round(cache: &mut FetchSessionCache, now_ms: i64) -> Vec<i32> {
-    let epoch = cache.sessions[&7].epoch;
+fn idle_round(cache: &FetchSessionCache, now_ms: i64) -> Vec<i32> {
+    let epoch = cache.sessions.read()[&7].lock().epoch;
     let mut plan = cache.begin(request(7, epoch, &[], &[]), || (), now_ms).unwrap();
     plan.watched = vec![true; plan.partitions.len()];
     cache.finish(&plan, &vec![answer(0); plan.partitions.len()], 0, now_ms);
@@ -346,49 +346,49 @@ fn idle_round(cache: &mut FetchSessionCache, now_ms: i64) -> Vec<i32> {
 
 #[test]
 fn a_large_idle_session_is_rechecked_in_turns_and_whole_after_a_metadata_change() {
-    let mut cache = FetchSessionCache::new(10);
-    open_many(&mut cache, 20_005, true, 7, 0);
+    let cache = FetchSessionCache::new(10);
+    open_many(&cache, 20_005, true, 7, 0);
     assert_eq!(
-        idle_round(&mut cache, 500).len(),
+        idle_round(&cache, 500).len(),
         20_005,
         "the metadata may have changed while it was opened"
     );
     for round in 0..2 {
         let mut seen = BTreeSet::new();
         for step in 0..10 {
-            let read = idle_round(&mut cache, 1000 + 5000 * round + 500 * step);
+            let read = idle_round(&cache, 1000 + 5000 * round + 500 * step);
             assert_eq!(read.len(), 2001);
             seen.extend(read);
         }
         assert_eq!(seen.len(), 20_005);
     }
     cache.on_metadata_update();
-    let read = [10_999, 11_000, 11_500, 12_500, 20_000].map(|now_ms| idle_round(&mut cache, now_ms).len());
+    let read = [10_999, 11_000, 11_500, 12_500, 20_000].map(|now_ms| idle_round(&cache, now_ms).len());
     assert_eq!(read, [0, 20_005, 2001, 4001, 20_005], "a slow client gets larger steps");
 }
 
 #[test]
 fn a_short_lag_time_has_all_partitions_rechecked_at_every_step() {
-    let mut cache = FetchSessionCache::new(10).with_replica_lag_time(2000);
-    open_many(&mut cache, 3000, true, 7, 0);
-    assert_eq!([500, 1000].map(|now_ms| idle_round(&mut cache, now_ms).len()), [3000, 3000]);
+    let cache = FetchSessionCache::new(10).with_replica_lag_time(2000);
+    open_many(&cache, 3000, true, 7, 0);
+    assert_eq!([500, 1000].map(|now_ms| idle_round(&cache, now_ms).len()), [3000, 3000]);
 }
 
 #[test]
 fn abandoned_sessions_and_consumers_make_room_for_the_partitions_of_a_follower() {
     let third = FETCH_SESSION_PARTITIONS_MAX as i32 / 3;
-    let mut cache = FetchSessionCache::new(10);
+    let cache = FetchSessionCache::new(10);
     for (id, is_follower) in [(1, true), (2, true), (3, false)] {
-        assert_eq!(open_many(&mut cache, third, is_follower, id, i64::from(id)), id);
+        assert_eq!(open_many(&cache, third, is_follower, id, i64::from(id)), id);
     }
-    let ids = |cache: &FetchSessionCache| Vec::from_iter(cache.sessions.keys().copied());
-    assert_eq!(open_many(&mut cache, third, false, 4, 4), 0);
-    assert_eq!(open_many(&mut cache, 2 * third, true, 4, 4), 0);
+    let ids = |cache: &FetchSessionCache| Vec::from_iter(cache.sessions.read().keys().copied());
+    assert_eq!(open_many(&cache, third, false, 4, 4), 0);
+    assert_eq!(open_many(&cache, 2 * third, true, 4, 4), 0);
     assert_eq!(ids(&cache), [1, 2, 3], "nothing is evicted in vain");
-    assert_eq!(open_many(&mut cache, third, true, 4, 4), 4);
+    assert_eq!(open_many(&cache, third, true, 4, 4), 4);
     // Each restart of a follower leaves a session behind.
-    assert_eq!(open_many(&mut cache, third, true, 5, FOLLOWER_SESSION_EVICTABLE_AFTER_MS + 5), 5);
+    assert_eq!(open_many(&cache, third, true, 5, FOLLOWER_SESSION_EVICTABLE_AFTER_MS + 5), 5);
     assert_eq!(ids(&cache), [2, 4, 5]);
-    assert_eq!(open_many(&mut cache, 2 * third, false, 6, FETCH_SESSION_EVICTABLE_AFTER_MS + 5), 6);
+    assert_eq!(open_many(&cache, 2 * third, false, 6, FETCH_SESSION_EVICTABLE_AFTER_MS + 5), 6);
     assert_eq!(ids(&cache), [5, 6]);
 }

@@ -4,6 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -169,6 +170,7 @@ impl Journal {
             Ok(false) => self.state.lock().jobs.push_back(Job::Create),
             Ok(true) => {
                 self.state.lock().phase = Phase::Open;
+                self.is_open.store(true, Ordering::Release);
                 tracing::info!(%dir, "created the journal for small appends");
             }
             Err(error) => {

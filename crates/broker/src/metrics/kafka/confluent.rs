@@ -187,7 +187,7 @@ fn broker(scrape: &Scrape<'_>, page: &mut Page) {
     };
     let strays = node.stray_gauges();
     let (sessions, evictions) = {
-        let cache = node.fetch_sessions.lock();
+        let cache = &node.fetch_sessions;
         (cache.len(), cache.evictions())
     };
     page.series(&[])
