@@ -8,9 +8,9 @@ replicas: 3
 scaleDown:
   # How long an upgrade waits for the drain. Give helm a longer --timeout.
   timeoutSeconds: 240
-  # Rejects `kubectl scale`, which would skip the drain. Needs Kubernetes 1.30, and the permission to create
-  # a ValidatingAdmissionPolicy.
-  admissionPolicy: false
+  # Rejects every other way to lower `replicas`, such as `kubectl scale` or `--no-hooks`. It takes effect from Kubernetes 1.30,
+  # and needs the permissions to create a ValidatingAdmissionPolicy and a Role.
+  admissionPolicy: true
 # The first nodes are also controllers. This cannot be changed after the installation.
 controllers: 3
 
@@ -18,6 +18,23 @@ controllers: 3
 secretName: ""
 # Set this instead to accept every client in plaintext.
 plaintext: false
+
+tls:
+  # More names or addresses for the certificates that the nodes generate. Those of the Services and the pods are always there.
+  extraNames: []
+  # A Secret with your own tls.crt and tls.key, for all nodes.
+  secretName: ""
+  # A Secret whose ca.crt the nodes trust, beside their own authority. Empty: the one above.
+  caSecretName: ""
+
+# The Service NAME-bootstrap, which leads to any node that is ready.
+service:
+  annotations: {}
+# On ports 8081 and 8080 of that Service. With a Secret they use HTTPS, and the cluster's users.
+schemaRegistry:
+  enabled: false
+console:
+  enabled: false
 
 # A listener for clients outside Kubernetes, secured like the internal one. Each pod gets a Service.
 external:
@@ -32,11 +49,31 @@ external:
   firstNodePort: 31090
   # For each Service. {ordinal} is replaced here too.
   annotations: {}
+  # A Secret with tls.crt and tls.key for this listener alone. Any authority may have signed it.
+  tlsSecretName: ""
 
 # More lines for server.properties, such as `num.partitions: 6`.
 config: {}
 # More environment variables, as in a pod's spec.
 env: []
+# More volumes, as in a pod's spec. The job that checks the configuration mounts them too.
+extraVolumes: []
+extraVolumeMounts: []
+
+# The jobs that run before and after an upgrade or a rollback.
+hooks:
+  # Validates the configuration first. Turn it off if the same upgrade creates a Secret or a volume that the nodes need.
+  checkConfig: true
+  # For a network policy, or to keep a service mesh from adding a container that never ends.
+  podLabels: {}
+  podAnnotations: {}
+
+# The nodes never call the Kubernetes API. An account gives them an identity in your cloud, for tiered storage.
+serviceAccount:
+  create: false
+  # Empty: the release's name if it is created, and otherwise the namespace's default account.
+  name: ""
+  annotations: {}
 
 # The pod label that becomes broker.rack. Kubernetes 1.35 and later copy this one from the node. Empty: no racks.
 rackLabel: topology.kubernetes.io/zone
@@ -52,6 +89,7 @@ metrics:
     endpoint: {}
 
 storage:
+  # If you raise this later, the upgrade stops and prints the commands that grow the volumes.
   size: 100Gi
   # Empty: the default class.
   className: ""
@@ -66,6 +104,8 @@ clusterDomain: cluster.local
 # A pod uses up to two thirds of this to wait until it can stop without blocking writes.
 terminationGracePeriodSeconds: 180
 podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 9092

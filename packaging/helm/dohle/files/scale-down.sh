@@ -3,7 +3,7 @@
 # `unregister` runs afterwards.
 set -euo pipefail
 phase=$1
-: "${REPLICAS:?}" "${NAME:?}" "${DOMAIN:?}" "${TIMEOUT_S:?}" "${IS_SHRINKING:?}"
+: "${REPLICAS:?}" "${NAME:?}" "${DOMAIN:?}" "${TIMEOUT_S:?}"
 
 fail() {
     echo "$*" >&2
@@ -12,8 +12,9 @@ fail() {
 
 if [ -d /etc/dohle/secrets ]; then
     export DOHLE_COMMAND_CONFIG=/dev/shm/admin.properties
+    awk 1 /etc/dohle/secrets/*.pem >/dev/shm/trusted.pem
     login="org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\""
-    printf '%s\n' security.protocol=SASL_SSL sasl.mechanism=PLAIN ssl.truststore.{type=PEM,location=/etc/dohle/secrets/authority.pem} \
+    printf '%s\n' security.protocol=SASL_SSL sasl.mechanism=PLAIN ssl.truststore.{type=PEM,location=/dev/shm/trusted.pem} \
         "sasl.jaas.config=$login password=\"$(</etc/dohle/secrets/admin.password)\";" >$DOHLE_COMMAND_CONFIG
 fi
 
@@ -24,7 +25,7 @@ surplus() {
 }
 
 if ! brokers=$(surplus .); then
-    if [ "$IS_SHRINKING" = true ] || nc -z "$NAME-$REPLICAS.$DOMAIN" 9092 2>/dev/null; then
+    if [ "${INSTALLED_REPLICAS:-0}" -gt "$REPLICAS" ] || nc -z "$NAME-$REPLICAS.$DOMAIN" 9092 2>/dev/null; then
         fail "Cannot $phase the brokers above $REPLICAS, because the cluster does not respond."
     fi
     # This upgrade may be what repairs the cluster.
@@ -49,3 +50,9 @@ for id in $brokers; do
         fail "Refusing to scale down to $REPLICAS: broker $id still has replicas. The drain continues, so repeat the upgrade later." \
             "To keep the brokers, run \`dohle cluster drain --cancel --id ID\` for each."
 done
+
+# An upgrade that removes no broker does not depend on the Kubernetes API.
+if [ -d /etc/dohle/api ]; then
+    dohle allow-scale-down --namespace "${NAMESPACE:?}" --statefulset "$NAME" --replicas "$REPLICAS" --credentials /etc/dohle/api ||
+        [ -z "$brokers" ]
+fi

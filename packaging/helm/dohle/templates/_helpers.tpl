@@ -1,3 +1,5 @@
+{{/* Newer values are read as (.Values.a).b, because `helm upgrade --reuse-values` leaves out their defaults. */}}
+
 {{/* Short enough for the labels that a StatefulSet derives from it. */}}
 {{- define "dohle.name" -}}
 {{ ternary .Release.Name (printf "%s-dohle" .Release.Name) (contains "dohle" .Release.Name) | trunc 52 | trimSuffix "-" }}
@@ -8,7 +10,8 @@
 {{ include "dohle.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{- define "dohle.bootstrap" -}}
+{{/* For the hooks, which must also reach nodes that are not ready. */}}
+{{- define "dohle.controllerPods" -}}
 {{ range until (int .Values.controllers) }}{{ if . }},{{ end }}{{ include "dohle.name" $ }}-{{ . }}.{{ include "dohle.domain" $ }}:9092{{ end }}
 {{- end }}
 
@@ -20,6 +23,9 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 imagePullSecrets: {{- toYaml .Values.imagePullSecrets | nindent 2 }}
 nodeSelector: {{- toYaml .Values.nodeSelector | nindent 2 }}
 tolerations: {{- toYaml .Values.tolerations | nindent 2 }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{- end }}
 
 {{- define "dohle.containerSettings" -}}
@@ -41,40 +47,50 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{- define "dohle.properties" -}}
-{{- $voters := list }}
-{{- range until (int .Values.controllers) }}
-{{- $voters = append $voters (printf "%d@%s-%d.%s:9093" (add1 .) (include "dohle.name" $) . (include "dohle.domain" $)) }}
+{{/* What follows the name in the metadata of a resource. */}}
+{{- define "dohle.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels: {{- include "dohle.labels" . | nindent 2 }}
 {{- end }}
-{{- $fixed := dict "controller.quorum.voters" (join "," $voters) "log.dirs" "/var/lib/dohle/dohle-data" "metrics.listener" "0.0.0.0:9404" }}
-{{- range concat (keys $fixed) (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners") }}
-{{- if hasKey $.Values.config . }}{{ fail (printf "config.%s cannot be set: the chart derives it" .) }}{{ end }}
+
+{{/* A YAML block for a command or a variable, in which Kubernetes would otherwise expand $(NAME) and $$. */}}
+{{- define "dohle.literal" -}}
+|
+{{- trim . | replace "$" "$$" | nindent 2 }}
 {{- end }}
-{{- /* A later change of `replicas` leaves these alone. */}}
-{{- $factor := min 3 .Values.controllers }}
-{{- $settings := dict "default.replication.factor" $factor "min.insync.replicas" (min 2 $factor) "metrics.kafka.names" "jmx" }}
-{{- range list "offsets.topic" "transaction.state.log" "share.coordinator.state.topic" }}
-{{- $_ := set $settings (printf "%s.replication.factor" .) $factor }}
+
+{{/* All DNS names of a Service, separated by commas. Takes the root and the end of the Service's name. */}}
+{{- define "dohle.serviceNames" -}}
+{{- $root := first . }}
+{{- $name := printf "%s-%s" (include "dohle.name" $root) (last .) }}
+{{- $qualified := printf "%s.%s" $name $root.Release.Namespace }}
+{{- $name }},{{ $qualified }},{{ $qualified }}.svc,{{ $qualified }}.svc.{{ $root.Values.clusterDomain }}
 {{- end }}
-{{- /* New pods fill by themselves. An existing release keeps its mode. */}}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (include "dohle.name" .) | dig "data" "server.properties" "" }}
-{{- if or (not $installed) (contains "cluster.balancer.mode=continuous" $installed) }}
-{{- $_ := set $settings "cluster.balancer.mode" "continuous" }}
+
+{{/* The ports for clients in the Kubernetes cluster, by name. */}}
+{{- define "dohle.clientPorts" -}}
+kafka: 9092
+{{- if (.Values.schemaRegistry).enabled }}
+registry: 8081
 {{- end }}
-{{- if .Values.rackLabel }}
-{{- $_ := set $settings "replica.selector.class" "org.apache.kafka.common.replica.RackAwareReplicaSelector" }}
+{{- if (.Values.console).enabled }}
+console: 8080
 {{- end }}
-{{- if .Values.plaintext }}
-{{- $_ := set $settings "controller.listener.names" "CONTROLLER" }}
-{{- if .Values.external.type }}
-{{- $_ := set $settings "listener.security.protocol.map" "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,EXTERNAL:PLAINTEXT" }}
 {{- end }}
-{{- else if not .Values.metrics.authentication }}
-{{- $_ := set $settings "metrics.security.listener.name" "" }}
+
+{{- define "dohle.installedWith" -}}
+controllers={{ int .Values.controllers }} plaintext={{ .Values.plaintext }}
 {{- end }}
-{{- range $key, $value := merge $fixed .Values.config }}{{ $_ := set $settings $key $value }}{{ end }}
-{{- range $key, $value := $settings }}
-{{- /* Helm reads numbers as floats, and would print 1e+09. */}}
-{{ $key }}={{ kindIs "string" $value | ternary (toString $value | replace "\\" "\\\\" | replace "\n" "\\n") (toJson $value) }}
+
+{{- define "dohle.caSecret" -}}
+{{ (.Values.tls).caSecretName | default (.Values.tls).secretName | default "" }}
 {{- end }}
+
+{{- define "dohle.serviceAccount" -}}
+{{ (.Values.serviceAccount).name | default (empty (.Values.serviceAccount).create | ternary "default" (include "dohle.name" .)) }}
+{{- end }}
+
+{{/* Empty without the admission policy. */}}
+{{- define "dohle.hasPolicy" -}}
+{{ if and .Values.scaleDown.admissionPolicy (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}true{{ end }}
 {{- end }}

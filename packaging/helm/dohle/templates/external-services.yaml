@@ -16,7 +16,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $pod }}-ext
-  labels: {{- include "dohle.labels" $ | nindent 4 }}
+  {{- include "dohle.metadata" $ | nindent 2 }}
   annotations: {{ toJson $external.annotations | replace "{ordinal}" (toString $ordinal) }}
 spec:
   type: {{ $external.type }}

@@ -2,7 +2,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "dohle.name" . }}
-  labels: {{- include "dohle.labels" . | nindent 4 }}
+  {{- include "dohle.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

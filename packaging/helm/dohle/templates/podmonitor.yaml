@@ -8,6 +8,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- merge (include "dohle.labels" . | fromYaml) $monitor.labels | toYaml | nindent 4 }}
 spec:
   selector:

@@ -1,57 +1,54 @@
 {{- /* Always rendered: a rollback runs the hooks of its target, and `lookup` finds nothing under `helm template`. */}}
 {{- $name := include "dohle.name" . }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 }}
+{{- $deadline := add .Values.scaleDown.timeoutSeconds .Values.terminationGracePeriodSeconds 60 }}
 {{- range $phase, $when := dict "drain" "pre" "unregister" "post" }}
+{{- $callsApi := and (eq $phase "drain") (include "dohle.hasPolicy" $) }}
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ $name }}-{{ $phase }}
-  labels: {{- include "dohle.labels" $ | nindent 4 }}
-  annotations:
-    helm.sh/hook: {{ $when }}-upgrade,{{ $when }}-rollback
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  backoffLimit: 0
-  activeDeadlineSeconds: {{ add $.Values.scaleDown.timeoutSeconds $.Values.terminationGracePeriodSeconds 60 }}
-  template:
-    metadata:
-      # Not the nodes' labels, which the Services and the disruption budget select.
-      labels:
-        app.kubernetes.io/name: dohle-scale-down
-        app.kubernetes.io/instance: {{ $.Release.Name | quote }}
-    spec:
-      restartPolicy: Never
-      {{- include "dohle.podSettings" $ | nindent 6 }}
-      containers:
-        - name: {{ $phase }}
-          {{- include "dohle.containerSettings" $ | nindent 10 }}
+{{ include "dohle.job" (dict "root" $ "name" $phase "when" $when "weight" 0 "deadline" $deadline) }}
           command:
             - /bin/bash
             - -c
-            - |
-              {{- $.Files.Get "files/scale-down.sh" | trim | nindent 14 }}
+            - {{ $.Files.Get "files/scale-down.sh" | include "dohle.literal" | indent 12 | trim }}
             - scale-down.sh
             - {{ $phase }}
           env:
-            - { name: DOHLE_BOOTSTRAP_SERVER, value: {{ include "dohle.bootstrap" $ | quote }} }
+            - { name: DOHLE_BOOTSTRAP_SERVER, value: {{ include "dohle.controllerPods" $ | quote }} }
             - { name: NAME, value: {{ quote $name }} }
+            - { name: NAMESPACE, value: {{ quote $.Release.Namespace }} }
             - { name: DOMAIN, value: {{ include "dohle.domain" $ | quote }} }
             - { name: REPLICAS, value: {{ int $.Values.replicas | quote }} }
-            - { name: IS_SHRINKING, value: {{ gt (int $running) (int $.Values.replicas) | quote }} }
             - { name: TIMEOUT_S, value: {{ int $.Values.scaleDown.timeoutSeconds | quote }} }
-          resources:
-            requests: { cpu: 10m, memory: 64Mi }
-            limits: { cpu: "1", memory: 512Mi }
-      {{- with $.Values.secretName }}
+            - name: INSTALLED_REPLICAS
+              valueFrom: { configMapKeyRef: { name: {{ $name }}-cluster, key: replicas, optional: true } }
+          {{- if or $callsApi $.Values.secretName }}
           volumeMounts:
+            {{- if $callsApi }}
+            - { name: api, mountPath: /etc/dohle/api, readOnly: true }
+            {{- end }}
+            {{- if $.Values.secretName }}
             - { name: secrets, mountPath: /etc/dohle/secrets, readOnly: true }
+            {{- end }}
       volumes:
+        {{- if $callsApi }}
+        - name: api
+          projected:
+            sources:
+              - serviceAccountToken: { path: token }
+              - configMap: { name: kube-root-ca.crt }
+        {{- end }}
+        {{- with $.Values.secretName }}
         - name: secrets
-          secret:
-            secretName: {{ quote . }}
-            items:
-              - { key: admin.password, path: admin.password }
-              - { key: authority.pem, path: authority.pem }
-      {{- end }}
+          projected:
+            sources:
+              - secret:
+                  name: {{ quote . }}
+                  items:
+                    - { key: admin.password, path: admin.password }
+                    - { key: authority.pem, path: authority.pem }
+              {{- with include "dohle.caSecret" $ }}
+              # The upgrade may be what creates it.
+              - secret: { name: {{ quote . }}, optional: true, items: [{ key: ca.crt, path: ca.pem }] }
+              {{- end }}
+        {{- end }}
+          {{- end }}
 {{- end }}

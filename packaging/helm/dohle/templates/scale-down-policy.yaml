@@ -1,4 +1,4 @@
-{{- if .Values.scaleDown.admissionPolicy }}
+{{- if include "dohle.hasPolicy" . }}
 {{- $policy := printf "%s.%s.scale-down" (include "dohle.name" .) .Release.Namespace }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -14,12 +14,31 @@ spec:
       - apiGroups: [apps]
         apiVersions: [v1]
         operations: [UPDATE]
-        resources: [statefulsets/scale]
+        resources: [statefulsets, statefulsets/scale]
         resourceNames: [{{ include "dohle.name" . }}]
+  variables:
+    - { name: isScale, expression: "request.kind.kind == 'Scale'" }
+    - { name: pods, expression: "object.spec.?replicas.orValue(0)" }
+    - { name: oldPods, expression: "oldObject.spec.?replicas.orValue(0)" }
+    # Zero pods stop the whole cluster, which needs no drain and keeps its size.
+    - name: brokers
+      expression: "variables.pods > 0 ? variables.pods : int(object.metadata.?annotations[?'dohle/replicas'].orValue('0'))"
+    - name: oldBrokers
+      expression: "variables.oldPods > 0 ? variables.oldPods : int(oldObject.metadata.?annotations[?'dohle/replicas'].orValue('0'))"
   validations:
-    # Zero stops the whole cluster, which needs no drain.
-    - expression: "!has(object.spec.replicas) || object.spec.replicas == 0 || object.spec.replicas == {{ int .Values.replicas }}"
+    # A Scale has no annotations.
+    - expression: >-
+        !variables.isScale || variables.pods == 0 || variables.pods == variables.oldPods ||
+        variables.oldPods == 0 && variables.pods >= {{ int .Values.replicas }}
       message: change `replicas` with helm upgrade, which drains brokers before it removes them
+    # The drain hook writes this annotation.
+    - expression: >-
+        variables.isScale || variables.brokers >= variables.oldBrokers ||
+        oldObject.metadata.?annotations[?'dohle/drained'].orValue('') ==
+        'generation=' + string(oldObject.metadata.generation) + ' replicas=' + string(variables.brokers)
+      message: >-
+        the last brokers have not been drained. Use helm with its hooks, or apply this again when a new job
+        {{ include "dohle.name" . }}-drain has completed
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,4 +1,6 @@
-{{- $annotations := dict "checksum/config" (include (print .Template.BasePath "/configmap.yaml") . | sha256sum) }}
+{{- include "dohle.checkValues" . }}
+{{- include "dohle.checkInstalled" . }}
+{{- $annotations := dict }}
 {{- if or .Values.plaintext (not .Values.metrics.authentication) }}
 {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9404") }}
 {{- end }}
@@ -6,7 +8,10 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "dohle.name" . }}
-  labels: {{- include "dohle.labels" . | nindent 4 }}
+  {{- include "dohle.metadata" . | nindent 2 }}
+  annotations:
+    # The size of the cluster, also while it is scaled to zero.
+    dohle/replicas: {{ int .Values.replicas | quote }}
 spec:
   serviceName: {{ include "dohle.name" . }}-nodes
   replicas: {{ int .Values.replicas }}
@@ -18,10 +23,11 @@ spec:
     matchLabels: {{- include "dohle.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "dohle.labels" . | nindent 8 }}
+      labels: {{- merge (include "dohle.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations: {{- merge (deepCopy .Values.podAnnotations) $annotations | toYaml | nindent 8 }}
     spec:
       {{- include "dohle.podSettings" . | nindent 6 }}
+      serviceAccountName: {{ include "dohle.serviceAccount" . | quote }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       {{- if .Values.oneNodePerHost }}
       affinity:
@@ -40,30 +46,15 @@ spec:
       containers:
         - name: dohle
           {{- include "dohle.containerSettings" . | nindent 10 }}
-          command: [/bin/bash, /etc/dohle/config/start.sh]
-          env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            {{- with .Values.rackLabel }}
-            - name: RACK
-              valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ . }}']" } }
-            {{- end }}
-            {{- if and .Values.external.type (not .Values.external.host) }}
-            - name: HOST_IP
-              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
-            {{- end }}
-            # For the tools in `kubectl exec`.
-            - name: DOHLE_BOOTSTRAP_SERVER
-              value: localhost:9092
-            {{- if .Values.secretName }}
-            - name: DOHLE_COMMAND_CONFIG
-              value: /var/lib/dohle/dohle-data/security/admin.properties
-            {{- end }}
-            {{- with .Values.env }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          command:
+            - /bin/bash
+            - -c
+            - {{ include "dohle.startScript" . | include "dohle.literal" | indent 12 | trim }}
+          env: {{- include "dohle.nodeEnv" . | nindent 12 }}
           ports:
-            - { name: kafka, containerPort: 9092 }
+            {{- range $name, $port := include "dohle.clientPorts" . | fromYaml }}
+            - { name: {{ $name }}, containerPort: {{ $port }} }
+            {{- end }}
             - { name: controller, containerPort: 9093 }
             - { name: metrics, containerPort: 9404 }
             {{- if .Values.external.type }}
@@ -71,7 +62,14 @@ spec:
             {{- end }}
           # An hour for log recovery, or for a majority of the controllers to start.
           startupProbe:
-            tcpSocket: { port: kafka }
+            exec:
+              command:
+                - /bin/bash
+                - -c
+                - {{ .Files.Get "files/started.sh" | include "dohle.literal" | indent 16 | trim }}
+                - started.sh
+                - {{ include "dohle.domain" . }}
+            timeoutSeconds: 60
             periodSeconds: 2
             failureThreshold: 1800
           # Not /health: all nodes fail that when the majority is lost, and restarting them does not help.
@@ -90,21 +88,18 @@ spec:
                 command:
                   - /bin/bash
                   - -c
-                  - dohle cluster can-stop --accept-unavoidable --id $((${POD_NAME##*-} + 1)) --wait-ms {{ div (mul .Values.terminationGracePeriodSeconds 2000) 3 }}
+                  - |
+                    {{- .Files.Get "files/pre-stop.sh" | trim | nindent 20 }}
+                  - pre-stop.sh
+                  - {{ div (mul .Values.terminationGracePeriodSeconds 2000) 3 | quote }}
+                  - {{ include "dohle.serviceNames" (list . "ready") | splitList "," | last }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - { name: data, mountPath: /var/lib/dohle }
-            - { name: config, mountPath: /etc/dohle/config, readOnly: true }
-            {{- if .Values.secretName }}
-            - { name: secrets, mountPath: /etc/dohle/secrets, readOnly: true }
-            {{- end }}
+            - { name: cluster, mountPath: /etc/dohle/cluster, readOnly: true }
+            {{- include "dohle.nodeMounts" . | nindent 12 }}
       volumes:
-        - name: config
-          configMap: { name: {{ include "dohle.name" . }} }
-        {{- with .Values.secretName }}
-        - name: secrets
-          secret: { secretName: {{ quote . }} }
-        {{- end }}
+        - { name: cluster, configMap: { name: {{ include "dohle.name" . }}-cluster } }
+        {{- include "dohle.nodeVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
