@@ -1,0 +1,298 @@
+"""The life of the Helm chart on a real Kubernetes cluster of three machines, and the mistakes that operators make."""
+
+import contextlib
+import itertools
+import json
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from releases import CHART, DEFAULTS, WAIT_S, Release, running_cluster
+
+from harness.certificates import Authority
+from harness.node import ROOT
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+
+RELEASE_0_4_0 = "58bdb79"
+# The replicas stay where a test puts them.
+SMALL = r"plaintext=true,controllers=1,config.cluster\.balancer\.mode=heal"
+NUMBERS = itertools.count()
+WRITER = """
+for ((n = 1; ; n++)); do echo $n; [ ! -e /dev/shm/stop ] || break; sleep 0.5; done | tee /dev/shm/sent |
+    dohle console-producer --topic steady && tail -1 /dev/shm/sent
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory, image_archive: Path) -> Iterator[Path]:
+    with running_cluster(tmp_path_factory.mktemp("kubernetes"), image_archive, nodes=3) as folder:
+        yield folder
+
+
+@pytest.fixture
+def release(cluster: Path) -> Iterator[Release]:
+    made = Release(cluster, f"events-{next(NUMBERS)}")
+    yield made
+    made.remove()
+
+
+@pytest.fixture
+def secrets(release: Release, packages: Path, tmp_path: Path) -> Path:
+    """The files of the Secret `dohle`."""
+    release.run(packages / "dohle", "generate-secrets", tmp_path / "secrets")
+    release.kubectl("create", "secret", "generic", "dohle", f"--from-file={tmp_path / 'secrets'}")
+    return tmp_path / "secrets"
+
+
+@contextlib.contextmanager
+def steady_writes(release: Release, service: str) -> Iterator[None]:
+    """A pod writes numbers meanwhile. No write may fail, and each must be there once."""
+    release.sh("dohle topics --create --topic steady")
+    node = release.get("pod/dohle-0")["spec"]
+    env = {"LOGIN": release.sh("cat $DOHLE_COMMAND_CONFIG"), "DOHLE_COMMAND_CONFIG": "/dev/shm/login"}
+    env["DOHLE_BOOTSTRAP_SERVER"] = f"{service}.{release.domain}:9092"
+    container = {key: node["containers"][0][key] for key in ("name", "image", "imagePullPolicy", "securityContext")}
+    container["command"] = ["bash", "-ec", f'echo "$LOGIN" >/dev/shm/login{WRITER}']
+    container["env"] = [{"name": name, "value": value} for name, value in env.items()]
+    spec = {"containers": [container], "securityContext": node["securityContext"], "restartPolicy": "Never"}
+    release.kubectl("create", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "writer"}, "spec": spec}))
+    assert release.read("steady") == ["1"]
+    yield
+    release.kubectl("exec", "writer", "--", "touch", "/dev/shm/stop", fails=None)
+    release.until("the writer ends", lambda: release.get("pod/writer")["status"]["phase"] != "Running")
+    log = release.kubectl("logs", "writer")
+    assert release.get("pod/writer")["status"]["phase"] == "Succeeded", log
+    [count] = [int(line) for line in log.splitlines() if line.isdigit()]
+    assert release.read("steady", count) == [str(number + 1) for number in range(count)]
+
+
+def roll(release: Release, values: str, *flags: str) -> None:
+    before = release.pods()
+    release.upgrade(values, *flags)
+    release.wait_for_rollout()
+    assert not before.items() & release.pods().items()
+
+
+def test_a_secure_cluster_survives_a_roll_a_lost_volume_and_a_reinstall(release: Release, secrets: Path) -> None:
+    release.install("secretName=dohle")
+    endpoints = release.sh("dohle cluster list-endpoints")
+    assert all(f"zone-{number}" in endpoints for number in (1, 2, 3)), endpoints
+    release.sh("dohle topics --list --command-config /dev/null", fails=True)
+    # No pod may wait for this topic, which cannot stay writable.
+    release.create_topic("narrow", "2:3")
+    cluster_id = release.sh("dohle cluster cluster-id")
+
+    with steady_writes(release, "dohle-bootstrap"):
+        roll(release, r"config.log\.retention\.hours=24")
+        assert "log.retention.hours=24" in release.sh("dohle configs --describe --broker 1 --all")
+        # The first node has no special role: with an empty disk it rejoins, and does not found another cluster.
+        volume = release.get("pvc/data-dohle-0")["spec"]["volumeName"]
+        release.kubectl("delete", "pvc/data-dohle-0", "pod/dohle-0")
+        release.wait_for_rollout()
+        assert release.get("pvc/data-dohle-0")["spec"]["volumeName"] != volume
+        assert release.sh("dohle cluster cluster-id") == cluster_id
+    assert "FailedPreStopHook" not in release.kubectl("get", "events")
+
+    # A second pod waits for the first, which has nowhere to start. Only the uninstall ends that wait.
+    release.kubectl("cordon", "--selector=kubernetes.io/hostname")
+    try:
+        release.kubectl("delete", "pod/dohle-2")
+        release.kubectl("delete", "pod/dohle-1", "--timeout=20s", fails=True)
+        release.sh("echo more | dohle console-producer --topic steady")
+        release.helm("uninstall")
+        release.wait_for_stop()
+    finally:
+        release.kubectl("uncordon", "--selector=kubernetes.io/hostname")
+    assert "controllers=3" in release.helm("install", CHART, f"--set={DEFAULTS},secretName=dohle,controllers=1", fails=True)
+    release.install("secretName=dohle")
+    assert release.read("narrow") == ["narrow"]
+    release.scale(0)
+    release.wait_for_stop()
+
+
+def test_the_chart_of_0_4_0_is_upgraded_and_rolled_back_under_writes(release: Release, secrets: Path, tmp_path: Path) -> None:
+    old = tmp_path / "dohle.tgz"
+    subprocess.run(["git", "archive", "--prefix=dohle/", f"--output={old}", f"{RELEASE_0_4_0}:packaging/helm/dohle"], cwd=ROOT, check=True)
+    release.install("secretName=dohle", chart=old)
+    configuration = release.get("configmap/dohle")["data"]
+    release.helm("upgrade", CHART, "--reuse-values", "--dry-run=server")
+    with steady_writes(release, "dohle-0.dohle-nodes"):
+        roll(release, r"config.log\.retention\.hours=24")
+        assert release.get("configmap/dohle")["data"] == configuration
+        release.sh("grep cluster.balancer.mode=continuous /etc/dohle/config/server.properties")
+        release.sh("dohle topics --list --bootstrap-server dohle-bootstrap:9092 --command-config $DOHLE_COMMAND_CONFIG")
+        pods = release.pods()
+        release.upgrade("replicas=3")
+        assert "NotFound" in release.kubectl("get", "configmap/dohle", fails=True)
+        assert release.pods() == pods
+        release.helm("rollback", "1")
+        release.wait_for_rollout()
+
+
+def test_scaling_down_drains_first_or_is_refused(release: Release, secrets: Path) -> None:
+    release.install("secretName=dohle,controllers=1,replicas=1")
+    first = release.pods()
+    release.upgrade("replicas=3")
+    release.wait_for_rollout()
+    release.create_topic("wide", "1:3")
+    release.create_topic("orders", "3")
+    assert "Refusing to scale down to 1" in release.upgrade("replicas=1", fails=True)
+    # The refusal has left no broker draining.
+    release.sh("dohle topics --create --topic all --replication-factor 3; dohle topics --delete --topic 'all|wide'")
+    release.upgrade("replicas=2")
+    release.helm("rollback", "1")
+    release.until("only the first pod is left, without a restart", lambda: release.pods() == first)
+    assert release.read("orders") == ["orders"]
+    assert len(release.sh("dohle cluster list-endpoints --include-fenced-brokers").splitlines()) == 2
+
+    # The volumes of drained brokers do not prevent a reinstall, and take replicas again.
+    release.helm("uninstall")
+    release.wait_for_stop()
+    release.install("secretName=dohle,controllers=1,replicas=2")
+    release.create_topic("again", "2:1")
+
+
+def assert_shortcuts_are_refused(release: Release) -> None:
+    assert "helm upgrade" in release.scale(1, fails=True)
+    assert "not been drained" in release.kubectl("patch", "statefulset/dohle", '--patch={"spec": {"replicas": 1}}', fails=True)
+    assert "drained" in release.upgrade("replicas=1", "--no-hooks", fails=True)
+    assert "not been drained" in release.helm("rollback", "1", "--no-hooks", fails=True)
+
+
+def test_no_shortcut_shrinks_a_running_stopped_or_uninstalled_cluster(release: Release) -> None:
+    release.install(f"{SMALL},replicas=1")
+    release.upgrade("replicas=2")
+    release.wait_for_rollout()
+    release.create_topic("orders", "2")
+    assert_shortcuts_are_refused(release)
+    # A refused change must not prepare the way for another.
+    assert "helm upgrade" in release.scale(1, fails=True)
+    release.upgrade("replicas=2")
+
+    release.scale(0)
+    release.wait_for_stop()
+    assert "Start it with replicas=2" in release.upgrade("replicas=1", fails=True)
+    assert "does not respond" in release.helm("rollback", "1", fails=True)
+    assert_shortcuts_are_refused(release)
+    release.upgrade("replicas=2")
+    release.wait_for_rollout()
+
+    release.helm("uninstall")
+    release.wait_for_stop()
+    for _ in ("with the record of the cluster", "without it"):
+        assert "Start it with replicas=2" in release.helm("install", CHART, f"--set={DEFAULTS},{SMALL},replicas=1", fails=True)
+        release.kubectl("delete", "configmap/dohle-cluster", "--ignore-not-found")
+
+    # Nothing can refuse rendered manifests on old volumes.
+    release.apply(f"{SMALL},replicas=1", "--no-hooks")
+    release.until("the probe names the missing broker", lambda: "Set replicas=2" in release.kubectl("describe", "pod/dohle-0", fails=None))
+    assert not release.get("statefulset/dohle")["status"].get("readyReplicas")
+    release.apply(f"{SMALL},replicas=2", "--no-hooks")
+    release.wait_for_rollout()
+
+    assert "not been drained" in release.apply(f"{SMALL},replicas=1", fails=True)
+    release.kubectl("wait", "job/dohle-drain", "--for=condition=Complete", f"--timeout={WAIT_S}s")
+    release.apply(f"{SMALL},replicas=1")
+    release.kubectl("wait", "job/dohle-unregister", "--for=condition=Complete", f"--timeout={WAIT_S}s")
+    assert release.read("orders") == ["orders"]
+
+
+def test_a_mistyped_setting_changes_nothing_and_without_hooks_only_one_pod(release: Release) -> None:
+    release.install(f"{SMALL},replicas=2")
+    assert "Invalid value" in release.upgrade(r"config.log\.retention\.hours=7d", fails=True)
+    assert "did you mean num.partitions" in release.upgrade(r"config.num\.partition=2", fails=True)
+    assert "Invalid value" in release.helm("rollback", "2", fails=True)
+    assert release.get("statefulset/dohle")["metadata"]["generation"] == 1
+
+    release.upgrade(r"config.log\.retention\.hours=7d", "--no-hooks")
+    release.until("the last pod fails", lambda: "Invalid value" in release.kubectl("logs", "dohle-1", fails=None))
+    release.sh("kill 1", fails=None)
+    restarted = {"restartCount": 1, "ready": True}
+    release.until("the other restarts", lambda: restarted.items() <= release.get("pod/dohle-0")["status"]["containerStatuses"][0].items())
+    release.helm("rollback", "1")
+    release.wait_for_rollout()
+
+
+def test_the_printed_commands_grow_the_volumes_without_a_restart(release: Release) -> None:
+    release.install(f"{SMALL},replicas=1")
+    pods = release.pods()
+    assert "cannot shrink" in release.upgrade("storage.size=100G", fails=True)
+    assert "cannot be changed" in release.upgrade("storage.className=fast", fails=True)
+    refusal = release.upgrade("storage.size=1024Gi", fails=True)
+    release.run("sh", "-ec", "\n".join(line for line in refusal.splitlines() if line.startswith("  kubectl")))
+    release.upgrade("storage.size=1024Gi")
+    release.upgrade("replicas=2")
+    release.wait_for_rollout()
+    assert [claim["spec"]["resources"]["requests"]["storage"] for claim in release.get("pvc")["items"]] == ["1Ti", "1Ti"]
+    assert pods.items() <= release.pods().items()
+
+
+def test_an_upgrade_adds_an_account_labels_a_volume_and_a_priority(release: Release, tmp_path: Path) -> None:
+    release.install(f"{SMALL},replicas=1")
+    release.kubectl("create", "priorityclass", "events", "--value=1000")
+    release.kubectl("create", "secret", "generic", "extra", "--from-literal=settings=count=7")
+    config = {"config.providers": "file", "config.providers.file.class": "org.apache.kafka.common.config.provider.FileConfigProvider"}
+    values = {
+        "serviceAccount": {"create": True, "annotations": {"role": "tiering"}},
+        "extraVolumes": [{"name": "extra", "secret": {"secretName": "extra"}}],
+        "extraVolumeMounts": [{"name": "extra", "mountPath": "/etc/extra"}],
+        "config": config | {"num.partitions": "${file:/etc/extra/settings:count}", "rest.id": "$$ $(POD_NAME) `id` 'a' %s"},
+    }
+    (tmp_path / "values.json").write_text(json.dumps(values))
+    roll(release, "podLabels.team=data,priorityClassName=events", f"--values={tmp_path / 'values.json'}")
+    pod = release.get("pod/dohle-0")
+    assert (pod["metadata"]["labels"]["team"], pod["spec"]["priority"], pod["spec"]["serviceAccountName"]) == ("data", 1000, "dohle")
+    assert release.get("serviceaccount/dohle")["metadata"]["annotations"]["role"] == "tiering"
+    assert "PartitionCount: 7" in release.sh("dohle topics --create --topic t; dohle topics --describe --topic t")
+    assert "rest.id=$$ $(POD_NAME) `id` 'a' %s\n" in release.sh("cat /etc/dohle/config/server.properties")
+
+
+def create_tls_secret(release: Release, name: str, authority: Authority, hosts: list[str]) -> None:
+    authority.sign(name, ",".join(f"DNS:{host}" for host in hosts))
+    files = {"tls.crt": authority.folder / f"{name}.crt", "tls.key": authority.folder / f"{name}.key", "ca.crt": authority.path}
+    release.kubectl("create", "secret", "generic", name, *(f"--from-file={key}={path}" for key, path in files.items()))
+
+
+def assert_certificate(release: Release, address: str, name: str, authority: str | Path) -> None:
+    release.run("openssl", "s_client", "-connect", address, "-verify_hostname", name, "-CAfile", authority, "-verify_return_error")
+
+
+def test_certificates_name_the_services_and_are_replaced_by_own_ones(release: Release, secrets: Path, tmp_path: Path) -> None:
+    bootstrap = f"dohle-bootstrap.{release.domain}"
+    nodes = f"dohle-nodes.{release.domain}"
+    # There is no load balancer, so the outside names are those of its Services.
+    external = f"--set-literal=external.host=dohle-{{ordinal}}-ext.{release.domain}"
+    ports = "external.type=LoadBalancer,schemaRegistry.enabled=true,console.enabled=true"
+    release.install(f"secretName=dohle,controllers=1,replicas=2,{ports},tls.extraNames[0]=kafka.example", external)
+    for name in (bootstrap, f"dohle-bootstrap.{release.namespace}.svc", nodes, f"dohle-1.{nodes}", "kafka.example"):
+        assert_certificate(release, f"dohle-0.{nodes}:9092", name, secrets / "authority.pem")
+    anonymous = f"--bootstrap-server dohle-0-ext.{release.domain}:9094"
+    release.sh(f"dohle topics {anonymous} --list", fails=True)
+    assert "dohle-1-ext" in release.sh(f"dohle cluster list-endpoints {anonymous} --command-config $DOHLE_COMMAND_CONFIG")
+    release.create_topic("orders", "1:2")
+
+    company = Authority(tmp_path, "company")
+    public = Authority(tmp_path, "public")
+    create_tls_secret(release, "own", company, [bootstrap, f"*.{nodes}"])
+    create_tls_secret(release, "partial", company, [f"dohle-0.{nodes}"])
+    create_tls_secret(release, "outside", public, [f"*.{release.domain}"])
+    no_names = "--set-json=tls.extraNames=[]"
+    assert "tls.caSecretName=own" in release.upgrade("tls.secretName=own", no_names, fails=True)
+    roll(release, "tls.caSecretName=own,external.tlsSecretName=outside", no_names)
+    assert f"must name dohle-1.{nodes}" in release.upgrade("tls.secretName=partial", fails=True)
+    roll(release, "tls.secretName=own")
+    assert "keep tls.caSecretName=own" in release.upgrade("tls.secretName=,tls.caSecretName=", fails=True)
+
+    assert_certificate(release, f"{bootstrap}:9092", bootstrap, company.path)
+    assert_certificate(release, f"dohle-1-ext.{release.domain}:9094", f"dohle-1-ext.{release.domain}", public.path)
+    assert release.read("orders") == ["orders"]
+    curl = ["curl", "-fsS", "--cacert", company.path]
+    assert "401" in release.run(*curl, f"https://{bootstrap}:8081/subjects", fails=True)
+    curl += ["--user", f"admin:{(secrets / 'admin.password').read_text().strip()}"]
+    assert release.run(*curl, f"https://{bootstrap}:8081/subjects") == "[]"
+    schema = json.dumps({"schema": '"string"'})
+    release.run(*curl, "--json", schema, f"https://{bootstrap}:8081/subjects/orders-value/versions")
+    console = [*curl, "--header", "X-Dohle-Console: 1", f"https://{bootstrap}:8080/api/schemas"]
+    release.until("the console shows the subject", lambda: "orders-value" in release.run(*console))
