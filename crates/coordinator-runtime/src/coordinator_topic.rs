@@ -1,7 +1,6 @@
 //! Creates a coordinator's internal topic on the first coordinator lookup.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use dohle_controller_client::ControllerClient;
 use dohle_controller_client::limits::CONTROLLER_TIMEOUT_MAX;
@@ -10,6 +9,8 @@ use dohle_node::config::{CoordinatorTopicSettings, Settings};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use dohle_replica::ReplicaNode;
+use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -18,8 +19,8 @@ pub(super) struct CoordinatorTopic {
     settings: fn(&Settings) -> &CoordinatorTopicSettings,
     node: Arc<ReplicaNode>,
     controller: Arc<ControllerClient>,
-    /// A CreateTopics request is in flight.
-    is_creating: AtomicBool,
+    /// When the CreateTopics request in flight was sent.
+    pub(super) creating_since: watch::Sender<Option<Instant>>,
 }
 
 impl CoordinatorTopic {
@@ -34,19 +35,24 @@ impl CoordinatorTopic {
             settings,
             node,
             controller,
-            is_creating: AtomicBool::new(false),
+            creating_since: watch::Sender::new(None),
         }
     }
 
     /// Starts creating the topic in the background, unless that is in progress.
     pub(super) fn create_later(self: &Arc<CoordinatorTopic>, tasks: &TaskTracker, stop: &CancellationToken) {
-        if stop.is_cancelled() || self.is_creating.swap(true, Ordering::AcqRel) {
+        let begin = |since: &mut Option<Instant>| {
+            let is_first = since.is_none();
+            since.get_or_insert_with(Instant::now);
+            is_first
+        };
+        if stop.is_cancelled() || !self.creating_since.send_if_modified(begin) {
             return;
         }
         let (topic, stop) = (Arc::clone(self), stop.clone());
         tasks.spawn(async move {
             stop.run_until_cancelled(topic.create()).await;
-            topic.is_creating.store(false, Ordering::Release);
+            topic.creating_since.send_replace(None);
         });
     }
 

@@ -92,3 +92,7 @@ pub(crate) const SHARE_STATE_WAITING_MAX: usize = 100_000;
 /// Back-off before a share state operation is retried.
 pub(crate) const SHARE_STATE_BACKOFF_MIN: Duration = Duration::from_millis(2);
 pub(crate) const SHARE_STATE_BACKOFF_MAX: Duration = Duration::from_millis(250);
+
+/// How long FindCoordinator waits for the creation of an internal topic, and how often it checks whether the empty shards are loaded.
+pub(crate) const NEW_TOPIC_WAIT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const NEW_TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(1);

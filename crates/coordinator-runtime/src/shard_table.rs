@@ -13,6 +13,7 @@ use dohle_replica::ReplicaNode;
 use parking_lot::RwLock;
 
 use crate::coordinator_topic::CoordinatorTopic;
+use crate::limits;
 use crate::pending_reply::PendingReply;
 use crate::shard_runtime::Shard;
 use crate::shard_services::{Environment, ShardServices};
@@ -69,6 +70,29 @@ impl<M: Machine> ShardTable<M> {
         let is_ready = |id: BrokerId| id != self.node.services.me || self.shards.read().led.contains_key(&partition);
         let leader = leader.filter(|leader| is_ready(leader.id));
         leader.map(|leader| leader.id).ok_or(ErrorCode::CoordinatorNotAvailable)
+    }
+
+    /// Creates the topic if there is none, and waits for that and for this broker's new shards. The time limit counts from the start of
+    /// the creation, so an unreachable controller does not delay every request.
+    pub async fn wait_for_new_topic(&self) {
+        if self.node.quorum.image().topic(self.topic.name).is_none() {
+            self.topic.create_later(&self.services.tasks, &self.services.stop);
+        }
+        let mut creating_since = self.topic.creating_since.subscribe();
+        let Some(began) = *creating_since.borrow() else { return };
+        let loaded = async {
+            drop(creating_since.wait_for(Option::is_none).await);
+            while !self.services.stop.is_cancelled() && !self.is_loaded() {
+                tokio::time::sleep(limits::NEW_TOPIC_POLL_INTERVAL).await;
+            }
+        };
+        // After a timeout the client gets a retriable error.
+        let _ = tokio::time::timeout_at(began + limits::NEW_TOPIC_WAIT_MAX, loaded).await;
+    }
+
+    fn is_loaded(&self) -> bool {
+        self.all_led()
+            .is_ok_and(|shards| shards.iter().all(|shard| shard.inspect(|_| ()).is_some()))
     }
 
     /// Called after this broker has applied a metadata change.

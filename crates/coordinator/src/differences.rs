@@ -14,6 +14,7 @@ pub enum Difference {
     DescribeAsClassic,
     DisconnectedMembers,
     DynamicLeaderRebalance,
+    EagerCoordinator,
     EagerShareState,
     EarlyAbort,
     EarlyAbortJava,
@@ -93,6 +94,18 @@ pub const ROWS: &[Row] = &[
         test: (
             "tests/cluster/test_controller_settings.py",
             "test_leader_rebalancing_is_dynamic_only_with_the_difference",
+        ),
+    },
+    Row {
+        difference: Difference::EagerCoordinator,
+        name: "eager-coordinator",
+        is_default: true,
+        kafka: "The first FindCoordinator of a cluster gets COORDINATOR_NOT_AVAILABLE, while the internal topic is created.",
+        dohle: "It waits for the topic, for up to 5 s.",
+        reason: "librdkafka asks again only after a second.",
+        test: (
+            "tests/embedded/test_first_group.py",
+            "test_the_first_lookup_of_a_coordinator_succeeds",
         ),
     },
     Row {

@@ -1,8 +1,9 @@
 //! FindCoordinator: the broker that coordinates a group, a transactional id or a share partition. The first request creates the internal
-//! topic; until it exists the error is `COORDINATOR_NOT_AVAILABLE`, and clients retry.
+//! topic, and waits for it. If that takes long, the error is `COORDINATOR_NOT_AVAILABLE`, and clients retry.
 
 use std::sync::Arc;
 
+use dohle_coordinator::differences::Difference;
 use dohle_coordinator_runtime::{GroupProtocol, ShareKey};
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::Endpoint;
@@ -25,6 +26,15 @@ const SHARE_FROM: i16 = 6;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let key_type = request.key_type;
+    // Authorization may have removed all keys.
+    let has_key = ctx.api_version < BATCHES_FROM || !request.coordinator_keys.is_empty();
+    if has_key && broker.settings.load().differences.has(Difference::EagerCoordinator) {
+        match key_type {
+            GROUP => broker.groups.shards.wait_for_new_topic().await,
+            TRANSACTION => broker.transactions.shards.wait_for_new_topic().await,
+            _ => {}
+        }
+    }
     if ctx.api_version >= BATCHES_FROM {
         let keys = request.coordinator_keys.into_iter();
         return FindCoordinatorResponse {

@@ -18,7 +18,7 @@ async fn trap_41_the_topic_of_groups_is_created_when_somebody_looks_for_a_coordi
     let broker = TestBroker::start_with(&[("offsets.topic.num.partitions", "3")]).await;
     let mut client = broker.connect().await;
     assert_eq!(committed(&mut client, "g").await, Err(ErrorCode::NotCoordinator));
-    assert_eq!(find(&mut client, "g").await, ErrorCode::CoordinatorNotAvailable);
+    assert_eq!(find(&mut client, "g").await, ErrorCode::None);
     ready(&broker).await;
     let request = MetadataRequest {
         topics: Some(vec![MetadataRequestTopic {
