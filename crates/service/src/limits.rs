@@ -25,3 +25,7 @@ pub(crate) const HEADERS_MAX: usize = 100;
 
 /// Default time for which a client may read nothing of a response.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often a process checks that its parent is alive, where the kernel does not tell it.
+#[cfg(not(target_os = "linux"))]
+pub(crate) const PARENT_POLL_INTERVAL: Duration = Duration::from_millis(200);

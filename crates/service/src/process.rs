@@ -4,12 +4,19 @@ use std::io;
 
 use rustix::process::{Pid, Resource, Rlimit, getppid, getrlimit, setrlimit};
 
-/// On Linux, has the kernel send SIGHUP when the parent process exits. Returns `false` if `parent` has exited already.
+/// Arranges for SIGHUP when the parent process exits. Returns `false` if `parent` has exited already.
 ///
 /// SIGTERM would not do: the kernel sends the signal once for each of the parent's threads, and a second SIGTERM forces an immediate exit.
 pub fn hang_up_when_parent_exits(parent: i32) -> io::Result<bool> {
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::HUP))?;
+    #[cfg(not(target_os = "linux"))]
+    std::thread::Builder::new().spawn(move || {
+        while getppid().map(Pid::as_raw_pid) == Some(parent) {
+            std::thread::park_timeout(crate::limits::PARENT_POLL_INTERVAL);
+        }
+        rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::HUP)
+    })?;
     Ok(getppid().map(Pid::as_raw_pid) == Some(parent))
 }
 
