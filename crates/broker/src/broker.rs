@@ -48,6 +48,7 @@ use crate::metrics::process::Process;
 use crate::metrics::senders::Senders;
 use crate::metrics_exporter::Exporter;
 use crate::state::BrokerState;
+use crate::test_node;
 use crate::zookeeper::{self, ThisNode};
 
 /// A running node. Dropping it without [`Broker::shutdown`] is like a crash.
@@ -463,6 +464,11 @@ impl Drop for Broker {
 
 impl TaskGroup {
     fn accept(&self, listener: BoundListener, state: &Arc<BrokerState>) -> Result<(), ListenError> {
+        if !listener.listener.is_controller
+            && let Some(injector) = test_node::fault_injector(state)
+        {
+            return acceptor::serve(listener, &injector, &state.connection_services, &self.stop, &self.tasks);
+        }
         acceptor::serve(listener, state, &state.connection_services, &self.stop, &self.tasks)
     }
 

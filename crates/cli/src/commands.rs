@@ -40,6 +40,7 @@ pub(crate) mod status;
 pub(crate) mod storage;
 pub(crate) mod streams_groups;
 pub(crate) mod support_bundle;
+pub(crate) mod test_cluster;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 pub(crate) mod waste;

@@ -18,7 +18,7 @@ const SERVERS: [(&str, &str); 5] = [
 
 /// The first group begins with the servers. The last one takes the tools that no group names.
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("Run servers", &["dev", "server-stop", "zookeeper"]),
+    ("Run servers", &["dev", "test-cluster", "server-stop", "zookeeper"]),
     (
         "Topics and records",
         &[

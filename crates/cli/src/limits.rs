@@ -35,9 +35,6 @@ pub(crate) const PARTITIONS_PER_ANSWER: i32 = 2000;
 /// Partitions whose producers are asked about in one request.
 pub(crate) const PARTITIONS_ASKED_AT_ONCE: usize = 500;
 
-/// Nodes that `dev` runs.
-pub(crate) const DEV_NODES_MAX: i64 = 9;
-
 /// Lines of nodes that wait to be printed by `dev`; a node that says more waits.
 pub(crate) const DEV_LINES_AHEAD: usize = 1024;
 

@@ -20,6 +20,7 @@ mod variables;
 
 pub(crate) use store::Store;
 use variables::Variables;
+pub(crate) use variables::variable_names;
 
 const FLAG: &str = "--profile";
 /// Set by the scripts in `bin/`.

@@ -215,6 +215,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::dev::run,
     },
     Tool {
+        name: "test-cluster",
+        about: "run a temporary cluster for a test, with faults on demand",
+        run: commands::test_cluster::run,
+    },
+    Tool {
         name: "sim",
         about: "replay a simulated run by its seed",
         run: commands::sim::run,

@@ -10,6 +10,7 @@ mod git_head;
 mod host_names;
 mod listed_arguments;
 mod schema_registry;
+mod test_node;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         Command::RestStart(rest) => dohle_rest::main_start(rest.iter().cloned()),
         Command::Agent(rest) => dohle_agent::main_agent(rest.iter().cloned()),
         Command::FlumeNg(rest) => dohle_agent::main_flume_ng(rest.iter().cloned()),
+        Command::TestNode(rest) => test_node::run(rest),
         Command::Tool => dohle_cli::run(arguments),
     }
 }
@@ -93,6 +95,7 @@ enum Command<'a> {
     Agent(&'a [OsString]),
     /// As Flume's script is called.
     FlumeNg(&'a [OsString]),
+    TestNode(&'a [OsString]),
     Tool,
 }
 
@@ -112,6 +115,7 @@ fn command(arguments: &[OsString]) -> Command<'_> {
     match (word(1), word(2)) {
         (Some("start" | "server-start"), _) => Command::Start(&arguments[2..]),
         (Some("rest"), Some("start")) => Command::RestStart(&arguments[3..]),
+        (Some("test-node"), _) => Command::TestNode(&arguments[2..]),
         (Some("adopt"), _) => Command::Adopt(&arguments[2..]),
         (Some("restore"), _) => Command::Restore(&arguments[2..]),
         (Some("agent"), _) => Command::Agent(&arguments[2..]),

@@ -44,6 +44,42 @@ pub async fn run(broker: Arc<ReplicaNode>, stop: CancellationToken) {
     cleaner.work().await;
 }
 
+/// Rolls the local replicas of a topic, and cleans them to their ends whatever their dirty ratio. For test clusters.
+pub async fn compact_now(broker: &Arc<ReplicaNode>, topic: &str, timeout: Duration) -> Result<(), String> {
+    let deadline = Instant::now() + timeout;
+    let Some(replicas) = broker.replicas.topic(topic) else {
+        return Ok(());
+    };
+    let replicas: Vec<Arc<LocalReplica>> = replicas.replicas().cloned().collect();
+    for replica in replicas {
+        if replica.inspect(|log| !log.config().compact || log.config().tiered) {
+            return Err(format!("{topic} must have cleanup.policy=compact, and no tiered storage"));
+        }
+        let (active, end) = replica.inspect(|log| (log.active_base_offset(), log.log_end_offset()));
+        let is_clean = || replica.inspect(|log| log.log_start_offset() >= end || log.cleaned_to() >= Some(end));
+        while !is_clean() {
+            if Instant::now() >= deadline {
+                let causes = "an open transaction, min.compaction.lag.ms or missing replicas hold it back";
+                return Err(format!("{topic}-{} was not compacted in time: {causes}", replica.partition.0));
+            }
+            let throttle = CleanerThrottle {
+                broker: Arc::clone(broker),
+                stop: CancellationToken::new(),
+                free_from: Mutex::new(Instant::now()),
+            };
+            let replica = Arc::clone(&replica);
+            let round = system::spawn_blocking(move || {
+                replica
+                    .roll_segment(active)
+                    .map(|()| drop(clean(&throttle.broker, &throttle, replica)))
+            });
+            round.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+            tokio::time::sleep(limits::COMPACT_NOW_RETRY_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
 struct Cleaner {
     broker: Arc<ReplicaNode>,
     throttle: Arc<CleanerThrottle>,

@@ -67,6 +67,9 @@ pub(crate) const CLEANER_RECHECK_MAX: Duration = Duration::from_secs(24 * 60 * 6
 /// How often the throttled log cleaner checks for shutdown.
 pub(crate) const CLEANER_SLEEP_MAX: Duration = Duration::from_millis(100);
 
+/// How often a compaction on request checks whether the rolled segment is synced and replicated.
+pub(crate) const COMPACT_NOW_RETRY_INTERVAL: Duration = Duration::from_millis(5);
+
 /// The recovery points are checkpointed within this time after a segment roll.
 pub(crate) const CHECKPOINT_AFTER_ROLL: Duration = Duration::from_secs(1);
 

@@ -59,6 +59,8 @@ pub struct ConnectionInfo {
     pub is_follower: AtomicBool,
     pub client: Arc<ConnectedClient>,
     pub mute: Arc<Mute>,
+    /// Keeps further requests from being read. A request in flight sets it, and clears it as it finishes.
+    pub is_paused: AtomicBool,
     /// Paces the connection's cold reads.
     pub pacer: Arc<Pacer>,
     pub direct_commits: DirectCommits,
@@ -88,6 +90,7 @@ impl ConnectionInfo {
             is_follower: AtomicBool::new(false),
             client: Arc::default(),
             mute: Arc::default(),
+            is_paused: AtomicBool::new(false),
             pacer: Arc::default(),
             direct_commits: DirectCommits::default(),
             group_members: GroupMembers::default(),

@@ -375,7 +375,7 @@ impl PartitionTask {
         let Some(first) = &self.first_upload else { return Ok(due) };
         if let Some(active) = tiers.segments.last().filter(|active| active.base_offset < first.until) {
             let (replica, base_offset) = (Arc::clone(replica), active.base_offset);
-            blocking(move || replica.roll_for_upload(base_offset)).await?;
+            blocking(move || replica.roll_segment(base_offset)).await?;
         }
         Ok(next_upload(first.chain.pointer(), &log, &at_once, now_ms))
     }
@@ -413,7 +413,7 @@ impl PartitionTask {
             return Ok(());
         }
         let replica = Arc::clone(replica);
-        Ok(blocking(move || replica.roll_for_upload(base_offset)).await?)
+        Ok(blocking(move || replica.roll_segment(base_offset)).await?)
     }
 
     async fn upload(&mut self, replica: &Arc<LocalReplica>, epoch: LeaderEpoch, tiers: &Tiers, upload: Upload) -> Result<(), TierError> {

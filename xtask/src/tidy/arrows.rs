@@ -324,6 +324,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-broker",
         &[
+            "dohle-faults",
             "dohle-mirror-runtime",
             "dohle-container",
             "dohle-backup-runtime",
@@ -354,6 +355,11 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-registry-client",
         &["dohle-client", "dohle-protocol", "dohle-schema", "dohle-tls"],
     ),
+    ("dohle-faults", &["dohle-protocol", "dohle-text"]),
+    (
+        "dohle-supervisor",
+        &["dohle-client", "dohle-faults", "dohle-protocol", "dohle-service"],
+    ),
     ("dohle-agent-config", &["dohle-text"]),
     (
         "dohle-hbase-client",
@@ -382,6 +388,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle-cli",
         &[
+            "dohle-supervisor",
             "dohle-kerberos",
             "dohle-balancer",
             "dohle-mirror",
@@ -419,6 +426,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     (
         "dohle",
         &[
+            "dohle-supervisor",
             "dohle-adopt",
             "dohle-agent",
             "dohle-broker",

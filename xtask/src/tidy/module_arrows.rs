@@ -44,6 +44,7 @@ const BROKER: Layers = &[
     ("state", &["metrics"]),
     ("handlers", &["logging", "endpoints", "metrics", "offsets_compaction", "state"]),
     ("dispatch", &["state", "handlers"]),
+    ("test_node", &["state"]),
     ("apis_page", &["dispatch"]),
     ("metrics_exporter", &["metrics", "metadata_applier", "state"]),
     ("http", &["metrics_exporter"]),
@@ -59,9 +60,10 @@ const BROKER: Layers = &[
             "state",
             "metrics_exporter",
             "http",
+            "test_node",
         ],
     ),
-    ("start", &["logging", "spare_workers", "broker"]),
+    ("start", &["log_directories", "logging", "spare_workers", "broker"]),
 ];
 
 pub(super) fn check(sources: &[Source]) -> Vec<String> {

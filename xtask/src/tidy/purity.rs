@@ -16,6 +16,7 @@ const PURE: &[&str] = &[
     "crates/balancer/src",
     "crates/replication/src",
     "crates/mirror/src",
+    "crates/faults/src",
     "crates/coordinator/src",
     "crates/coordinator-json/src",
     "crates/share/src",

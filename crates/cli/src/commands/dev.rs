@@ -5,23 +5,24 @@ mod ports;
 mod sample_traffic;
 
 use std::ffi::OsString;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Write};
 use std::ops::RangeInclusive;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
-use std::thread;
+use std::process::{Command, ExitCode};
 
 use anyhow::Context;
 use clap::Parser;
+use dohle_service::host_port;
+use dohle_service::ready_file::{self, ReadyFile};
+use dohle_supervisor::limits::NODES_MAX;
+use dohle_supervisor::{Event, Layout, NodePorts, Process};
 use futures_util::FutureExt;
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use tokio::sync::mpsc;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::block_on;
-use crate::limits::{DEV_LINES_AHEAD, DEV_NODES_MAX};
-use crate::process_handle::ProcessHandle;
+use crate::limits::DEV_LINES_AHEAD;
 use crate::stop_signal::{Asked, stop_signal};
 use http_ports::HttpPorts;
 
@@ -30,7 +31,7 @@ use http_ports::HttpPorts;
 #[command(name = "dohle dev", version)]
 struct DevArgs {
     /// Number of nodes; each is a broker and a controller
-    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=DEV_NODES_MAX))]
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=NODES_MAX))]
     nodes: u16,
     /// Data directory; node 1 uses the subdirectory node-1, and so on
     #[arg(long, value_name = "DIR", default_value = "./dohle-dev")]
@@ -73,6 +74,19 @@ impl DevArgs {
         self.port..=self.port + (2 * self.nodes - 1)
     }
 
+    fn layout(&self) -> Layout {
+        let ports = self.kafka_ports().step_by(2).map(|clients| NodePorts {
+            clients,
+            controller: clients + 1,
+        });
+        Layout {
+            host: "localhost",
+            listen_host: listen_host(),
+            ports: ports.collect(),
+            data_dir: self.data_dir.clone(),
+        }
+    }
+
     fn sets(&self, key: &str) -> bool {
         let mut pairs = self.settings.iter().filter_map(|setting| setting.split_once('='));
         pairs.any(|(name, _)| name.trim() == key)
@@ -82,22 +96,16 @@ impl DevArgs {
 /// Stands for keeper among the numbers of nodes.
 const KEEPER: u16 = 0;
 
-/// What a node has done.
-enum Event {
-    Line(u16, String),
-    Ended(u16, ExitStatus),
-}
-
 struct Node {
     number: u16,
-    /// A descriptor means the same process for ever, a number may be given to another.
-    process: ProcessHandle,
+    process: Process,
     is_ready: bool,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, |args: &DevArgs| {
         check(args)?;
+        ReadyFile::remove_stale();
         check_ports(args)?;
         let http = HttpPorts::choose(args)?;
         block_on(dev(args, &http))
@@ -158,20 +166,17 @@ async fn dev(args: &DevArgs, http: &HttpPorts) -> anyhow::Result<ExitCode> {
     let mut code = ExitCode::SUCCESS;
     let mut stopping = false;
     let mut announced = false;
+    let mut ready: Option<ReadyFile> = None;
     let mut stop = std::pin::pin!(stop_signal(Asked::Once));
-    let mut traffic = sample_traffic::run(bootstrap_servers(args), http.registry_urls()).boxed_local();
+    let mut traffic = sample_traffic::run(args.layout().bootstrap_servers(), http.registry_urls()).boxed_local();
     // Ends when the last node has ended.
     loop {
         tokio::select! {
             event = received.recv() => match event {
                 None => return Ok(code),
-                Some(Event::Line(number, line)) => {
-                    say(&format!("{} | {line}", name(number)));
-                    if (line.starts_with("dohle node ") || line.starts_with("dohle keeper ")) && line.contains(" is ready ") {
-                        nodes.iter_mut().filter(|node| node.number == number).for_each(|node| node.is_ready = true);
-                    }
-                }
-                Some(Event::Ended(number, status)) => {
+                Some((number, Event::Line(line))) => say(&format!("{} | {line}", name(number))),
+                Some((number, Event::Ready)) => nodes.iter_mut().filter(|node| node.number == number).for_each(|node| node.is_ready = true),
+                Some((number, Event::Exited(status))) => {
                     let place = nodes.iter().position(|node| node.number == number);
                     let ended = nodes.swap_remove(place.expect("a node ends once"));
                     say(&format!("{} exited: {status}", name(number)));
@@ -191,10 +196,12 @@ async fn dev(args: &DevArgs, http: &HttpPorts) -> anyhow::Result<ExitCode> {
                 // Who does not wait for an orderly end says so a second time.
                 signal_all(&nodes, if stopping { Signal::KILL } else { Signal::TERM });
                 stopping = true;
+                drop(ready.take());
             }
         }
         let all_are_ready = nodes.len() == usize::from(args.nodes) + usize::from(args.keeper) && nodes.iter().all(|node| node.is_ready);
         if all_are_ready && !announced && !stopping {
+            ready = ReadyFile::create();
             announce(args, http);
             announced = true;
         }
@@ -211,8 +218,13 @@ fn announce(args: &DevArgs, http: &HttpPorts) {
     say(&format!(
         "{} nodes are ready at {}{keeper}; Ctrl-C stops them",
         args.nodes,
-        bootstrap_servers(args)
+        args.layout().bootstrap_servers()
     ));
+}
+
+/// The host of the listeners for clients. In a container it is not the advertised one.
+fn listen_host() -> String {
+    host_port::default_listen_host().unwrap_or_else(|| "localhost".to_owned())
 }
 
 fn name(number: u16) -> String {
@@ -234,8 +246,9 @@ fn configure_keeper(args: &DevArgs) -> anyhow::Result<()> {
     std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
     let data = std::path::absolute(&folder)?.to_string_lossy().replace('\\', "\\\\");
     let text = format!(
-        "dataDir={data}\nclientPort={}\nclientPortAddress=localhost\nadmin.enableServer=false\n",
-        args.keeper_port
+        "dataDir={data}\nclientPort={}\nclientPortAddress={}\nadmin.enableServer=false\n",
+        args.keeper_port,
+        listen_host()
     );
     std::fs::write(&file, text).with_context(|| file.display().to_string())
 }
@@ -245,41 +258,15 @@ fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-fn bootstrap_servers(args: &DevArgs) -> String {
-    let servers = (1..=args.nodes).map(|number| format!("localhost:{}", port(args, number)));
-    servers.collect::<Vec<_>>().join(",")
-}
-
-fn port(args: &DevArgs, number: u16) -> u16 {
-    args.port + 2 * (number - 1)
-}
-
 /// As somebody would type them; what the user sets comes last, and wins.
 fn start_arguments(args: &DevArgs, http: &HttpPorts, number: u16) -> Vec<OsString> {
     if number == KEEPER {
         return vec!["zookeeper".into(), "start".into(), keeper_file(args).into()];
     }
-    let voters = (1..=args.nodes).map(|voter| format!("{voter}@localhost:{}", port(args, voter) + 1));
-    let voters = voters.collect::<Vec<_>>().join(",");
-    let (clients, controller) = (port(args, number), port(args, number) + 1);
-    let replicas = args.nodes.min(3);
-    let mut settings = vec![
-        format!("node.id={number}"),
-        "process.roles=broker,controller".to_owned(),
-        format!("listeners=PLAINTEXT://localhost:{clients},CONTROLLER://localhost:{controller}"),
-        format!("advertised.listeners=PLAINTEXT://localhost:{clients}"),
-        "controller.listener.names=CONTROLLER".to_owned(),
-        format!("controller.quorum.voters={voters}"),
-        format!("default.replication.factor={replicas}"),
-        format!("min.insync.replicas={}", if replicas > 2 { 2 } else { 1 }),
-    ];
-    settings.extend(http.settings(number));
-    settings.extend(args.settings.iter().cloned());
-    let mut arguments: Vec<OsString> = vec!["start".into(), "--data-dir".into()];
-    arguments.push(args.data_dir.join(format!("node-{number}")).into());
-    for setting in settings {
-        arguments.extend(["--set".into(), setting.into()]);
-    }
+    let mut settings = Vec::from_iter(http.settings(number));
+    settings.extend_from_slice(&args.settings);
+    let mut arguments = args.layout().start_arguments(number, settings);
+    arguments.insert(0, "start".into());
     arguments
 }
 
@@ -293,27 +280,14 @@ fn command_line(arguments: &[OsString]) -> String {
     format!("dohle {}", quoted.collect::<Vec<_>>().join(" "))
 }
 
-fn start(number: u16, command: &mut Command, events: &mpsc::Sender<Event>) -> anyhow::Result<Node> {
-    // In a group of its own: Ctrl-C reaches this process only, which then stops the nodes, once. If this process is killed, they stop as well:
-    // the system tells them when the thread that starts them has ended, which is the main one.
-    command
-        .arg(format!("--end-with-parent={}", std::process::id()))
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut child = command.spawn().with_context(|| format!("{} cannot be started", name(number)))?;
-    let process = ProcessHandle::open(Pid::from_child(&child))?;
-    let readers = [
-        forward(number, child.stdout.take(), events.clone()),
-        forward(number, child.stderr.take(), events.clone()),
-    ];
+/// The node stops gracefully if this process is killed. Call it on the main thread: on Linux the node follows the thread that starts it.
+fn start(number: u16, command: &mut Command, events: &mpsc::Sender<(u16, Event)>) -> anyhow::Result<Node> {
+    command.arg(format!("--end-with-parent={}", std::process::id()));
+    command.env_remove(ready_file::VARIABLE);
     let events = events.clone();
-    thread::spawn(move || {
-        let last = await_end(&mut child, readers);
-        // Nobody listens when this process ends itself.
-        last.map(|status| events.blocking_send(Event::Ended(number, status)))
-    });
+    // Nobody listens when this process ends itself.
+    let report = move |event: Event| drop(events.blocking_send((number, event)));
+    let process = Process::spawn(command, Box::new(report)).with_context(|| format!("{} cannot be started", name(number)))?;
     Ok(Node {
         number,
         process,
@@ -321,32 +295,8 @@ fn start(number: u16, command: &mut Command, events: &mpsc::Sender<Event>) -> an
     })
 }
 
-/// What it said last comes before its end.
-fn await_end(child: &mut Child, readers: [thread::JoinHandle<()>; 2]) -> io::Result<ExitStatus> {
-    for reader in readers {
-        // A panic of a reader has been printed.
-        let _ = reader.join();
-    }
-    child.wait()
-}
-
-fn forward(number: u16, stream: Option<impl Read + Send + 'static>, events: mpsc::Sender<Event>) -> thread::JoinHandle<()> {
-    thread::spawn(move || {
-        let Some(stream) = stream else { return };
-        for line in BufReader::new(stream).split(b'\n').map_while(Result::ok) {
-            let line = String::from_utf8_lossy(&line).into_owned();
-            if events.blocking_send(Event::Line(number, line)).is_err() {
-                return;
-            }
-        }
-    })
-}
-
 fn signal_all(nodes: &[Node], signal: Signal) {
-    for node in nodes {
-        // It may have ended by itself.
-        let _ = node.process.signal(signal);
-    }
+    nodes.iter().for_each(|node| node.process.signal(signal));
 }
 
 #[cfg(test)]
@@ -378,7 +328,7 @@ mod tests {
              --set console.listener=localhost:2 --set metrics.listener=localhost:5 \
              --set schema.registry.listeners=http://localhost:8 --set num.partitions=7"
         );
-        assert_eq!(bootstrap_servers(&args), "localhost:1000,localhost:1002,localhost:1004");
+        assert_eq!(args.layout().bootstrap_servers(), "localhost:1000,localhost:1002,localhost:1004");
     }
 
     #[test]

@@ -17,13 +17,17 @@ const PASSWORD: &str = "DOHLE_SASL_PASSWORD";
 const CA_FILE: &str = "DOHLE_CA_FILE";
 const SETTINGS: [&str; 5] = [PROTOCOL, MECHANISM, USERNAME, PASSWORD, CA_FILE];
 
+pub(crate) fn variable_names() -> impl Iterator<Item = &'static str> {
+    [SERVER, PROFILE, COMMAND_CONFIG].into_iter().chain(SETTINGS)
+}
+
 /// Those that are set and not empty.
 pub(super) struct Variables(BTreeMap<&'static str, String>);
 
 impl Variables {
     pub(super) fn read(look_up: impl Fn(&str) -> Option<OsString>) -> anyhow::Result<Variables> {
         let mut values = BTreeMap::new();
-        for name in [SERVER, PROFILE, COMMAND_CONFIG].into_iter().chain(SETTINGS) {
+        for name in variable_names() {
             if let Some(value) = look_up(name).filter(|value| !value.is_empty()) {
                 values.insert(name, value.into_string().map_err(|_| anyhow!("{name} is not UTF-8"))?);
             }

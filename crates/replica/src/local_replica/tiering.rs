@@ -259,8 +259,8 @@ impl LocalReplica {
         }))
     }
 
-    /// Closes the active segment if it still begins at `base_offset`, so that it can be uploaded. Blocks.
-    pub fn roll_for_upload(self: &Arc<LocalReplica>, base_offset: Offset) -> Result<(), LogError> {
+    /// Closes the active segment if it still begins at `base_offset`, so that it can be uploaded or compacted. Blocks.
+    pub fn roll_segment(self: &Arc<LocalReplica>, base_offset: Offset) -> Result<(), LogError> {
         let mut state = self.lock();
         let is_active = state
             .storage

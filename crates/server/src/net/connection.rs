@@ -236,6 +236,7 @@ impl<S: Service> Connection<S> {
     fn has_room(&self) -> bool {
         self.ending.is_none()
             && self.muted.is_none()
+            && !(S::PAUSES_CONNECTIONS && self.info.is_paused.load(Ordering::Relaxed))
             && self.in_flight.len() < limits::IN_FLIGHT_PER_CONNECTION_MAX
             && self.outgoing.len() + self.finished_bytes < limits::UNWRITTEN_BYTES_MAX
     }

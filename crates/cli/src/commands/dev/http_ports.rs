@@ -1,6 +1,8 @@
 //! Chooses the console, metrics, schema registry and REST proxy ports of the nodes.
 
-use super::{DevArgs, ports, say};
+use dohle_service::host_port;
+
+use super::{DevArgs, listen_host, ports, say};
 use crate::arguments::usage;
 
 /// The first port of each kind, unless a flag or another program says otherwise. Keeper's admin server has 8080.
@@ -75,9 +77,12 @@ impl HttpPorts {
             ("schema.registry.listeners=http://", &self.registries),
             ("rest.listeners=http://", &self.rest),
         ];
+        let host = host_port::bracket(&listen_host());
+        let advertises_rest = number == 1 && !self.rest.is_empty() && host != "localhost";
         kinds
             .into_iter()
-            .filter_map(move |(start, ports)| Some(format!("{start}localhost:{}", ports.get(usize::from(number - 1))?)))
+            .filter_map(move |(start, ports)| Some(format!("{start}{host}:{}", ports.get(usize::from(number - 1))?)))
+            .chain(advertises_rest.then(|| "rest.host.name=localhost".to_owned()))
     }
 
     /// The value of `schema.registry.url` for a client of this cluster.

@@ -1,0 +1,48 @@
+//! `dohle test-cluster`: a temporary cluster that lives as long as a command, or as its standard input.
+//!
+//! The packages for Python, Java and Node.js only pass JSON lines, so all logic is here. `requests.rs` lists what a test can ask for.
+
+mod cluster;
+mod command;
+mod faults;
+mod groups;
+mod json_lines;
+mod node;
+mod partitions;
+mod records;
+mod requests;
+mod settings;
+mod wait;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use dohle_service::signals::{Hangup, Signals};
+
+#[derive(Debug)]
+pub struct Options<'a> {
+    pub nodes: u16,
+    /// A file for `dohle apply`.
+    pub apply: Option<&'a Path>,
+    /// Each is `KEY=VALUE`.
+    pub settings: &'a [String],
+    /// A program and its arguments. If it is empty, requests are read from standard input.
+    pub command: &'a [OsString],
+    /// The environment variables that the command does not inherit.
+    pub removed_variables: &'a [&'a str],
+}
+
+/// Returns when the nodes and their directory are gone.
+pub fn run(options: &Options<'_>) -> anyhow::Result<ExitCode> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let outcome = runtime.block_on(async {
+        let mut signals = Signals::listen(Hangup::ReceiveUnlessIgnored)?;
+        match options.command.split_first() {
+            Some((program, arguments)) => Box::pin(command::run(options, program, arguments, &mut signals)).await,
+            None => Box::pin(json_lines::serve(options, &mut signals)).await,
+        }
+    });
+    runtime.shutdown_background();
+    outcome
+}
