@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
+use dohle_schema::avro_container::{put_bytes, put_long};
 
 use crate::event::Event;
 
@@ -41,24 +42,9 @@ pub(crate) fn decode(input: &mut Bytes) -> Option<Event> {
     Some(Event { headers, body })
 }
 
-pub(crate) fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
-    put_long(bytes.len() as i64, out);
-    out.put_slice(bytes);
-}
-
 pub(crate) fn take_bytes(input: &mut Bytes) -> Option<Bytes> {
     let length = usize::try_from(take_long(input)?).ok()?;
     (length <= input.len()).then(|| input.split_to(length))
-}
-
-/// Avro's `long`: zigzag, then seven bits in each byte, the lowest first.
-pub(crate) fn put_long(value: i64, out: &mut Vec<u8>) {
-    let mut rest = (value << 1 ^ value >> 63) as u64;
-    while rest >= 0x80 {
-        out.push(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.push(rest as u8);
 }
 
 pub(crate) fn take_long(input: &mut Bytes) -> Option<i64> {

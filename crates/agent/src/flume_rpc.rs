@@ -5,8 +5,9 @@
 //! peer's as our own.
 
 use bytes::{Buf, Bytes, BytesMut};
+use dohle_schema::avro_container::{put_bytes, put_long};
 
-use crate::avro_event::{self, put_bytes, put_long, take_bytes, take_long};
+use crate::avro_event::{self, take_bytes, take_long};
 use crate::event::Event;
 use crate::limits::{CALL_BUFFERS_MAX, CALL_BYTES_MAX, CALL_EVENTS_MAX};
 

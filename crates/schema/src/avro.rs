@@ -1,6 +1,7 @@
 //! Avro schemas and data. The stored text and the compatibility verdicts are those of Apache Avro's Java library.
 
 mod compatibility;
+pub mod container;
 mod decode;
 mod defaults;
 mod encode;
@@ -13,7 +14,9 @@ mod template;
 mod tests;
 mod types;
 
+use crate::typed::{Shape, Typed};
 use crate::{Comparison, DataError, JsonStyle, Referenced, SchemaError, Strictness, json};
+pub(crate) use logical::show_decimal;
 use std::collections::BTreeSet;
 use types::{TypeId, Types};
 
@@ -80,6 +83,15 @@ impl AvroSchema {
 
     pub(crate) fn decode(&self, payload: &[u8], style: JsonStyle) -> Result<String, DataError> {
         decode::read::<true>(self, payload, style)
+    }
+
+    pub(crate) fn read<'a>(&'a self, shape: &Shape, mut payload: &'a [u8]) -> Result<Typed<'a>, DataError> {
+        let value = self.take(shape, &mut payload)?;
+        decode::expect_end(payload)?;
+        Ok(Typed {
+            value,
+            has_undeclared: false,
+        })
     }
 
     pub(crate) fn encode(&self, json: &str, style: JsonStyle) -> Result<Vec<u8>, DataError> {

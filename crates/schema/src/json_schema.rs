@@ -13,15 +13,20 @@ mod meta_schema;
 mod node;
 mod pattern;
 mod resources;
+mod shape;
 mod template;
 #[cfg(test)]
 mod tests;
+pub(crate) mod typed;
 mod uri;
 mod validate;
 
+use crate::budget::Budget;
 use crate::error::excerpt;
 use crate::json::{self, Document, Value};
 use crate::limits::JSON_VALUES_MAX;
+use crate::mismatch::Mismatch;
+use crate::typed::Shape;
 use crate::{Comparison, DataError, Formats, Policy, Referenced, SchemaError, Strictness};
 use node::Graph;
 use std::collections::BTreeSet;
@@ -83,6 +88,10 @@ impl JsonSchema {
     /// Data is shown even if it does not match the schema: serializers do not validate by default.
     pub(crate) fn decode(payload: &[u8]) -> Result<String, DataError> {
         Ok(parse_data(payload, usize::MAX)?.root().to_json())
+    }
+
+    pub(crate) fn shape(&self, budget: &mut Budget) -> Result<Shape, Mismatch> {
+        shape::of(&self.graph, budget)
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>, DataError> {

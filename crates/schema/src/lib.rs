@@ -25,7 +25,9 @@ pub mod message_pack;
 mod mismatch;
 mod protobuf;
 mod schema;
+pub mod typed;
 
+pub use avro::container as avro_container;
 pub use error::{DataError, SchemaError};
 pub use protobuf::wire as protobuf_wire;
 pub use schema::{Comparison, Formats, JsonStyle, Policy, Referenced, Schema, SchemaType, Strictness, Template};

@@ -149,3 +149,12 @@ pub const PROTOBUF_FINDINGS_MAX: usize = 100;
 
 /// MessagePack's arrays and maps within each other.
 pub const MESSAGE_PACK_DEPTH_MAX: usize = 100;
+
+/// Structs, lists and maps within each other in a shape. What lies deeper is JSON text.
+pub const SHAPE_DEPTH_MAX: usize = 16;
+
+/// Steps to find the shape of a schema. A type takes one each time that it is used, and long names and descriptions take more.
+pub const SHAPE_STEPS_MAX: usize = 200_000;
+
+/// The typed values of one record, nulls included. Each takes 32 bytes.
+pub const TYPED_VALUES_MAX: usize = 2_000_000;

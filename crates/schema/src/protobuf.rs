@@ -25,6 +25,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod to_json;
+mod typed;
 mod well_known;
 pub mod wire;
 
@@ -37,6 +38,7 @@ use self::ast::{File, package_scope, shown};
 use self::linker::Linker;
 use self::pool::{MessageType, Pool};
 use self::record::{Record, Unknown};
+pub(crate) use self::well_known::parse_timestamp;
 use crate::limits::{SCHEMA_BYTES_MAX, TEMPLATES_MAX};
 use crate::{Comparison, DataError, Referenced, SchemaError, Strictness, Template, json};
 

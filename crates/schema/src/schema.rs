@@ -1,10 +1,12 @@
 //! A parsed schema of any of the three formats.
 
 use crate::avro::AvroSchema;
+use crate::budget::Budget;
 use crate::error::{DataError, SchemaError, excerpt};
-use crate::json_schema::JsonSchema;
-use crate::limits::{REFERENCED_BYTES_MAX, SCHEMA_BYTES_MAX};
+use crate::json_schema::{self, JsonSchema};
+use crate::limits::{JSON_DEPTH_MAX, REFERENCED_BYTES_MAX, SCHEMA_BYTES_MAX, SHAPE_STEPS_MAX};
 use crate::protobuf::ProtobufSchema;
+use crate::typed::{Shape, Typed};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
@@ -227,6 +229,40 @@ impl Schema {
             Format::Avro(schema) => schema.decode(payload, style),
             Format::Protobuf(schema) => schema.decode(payload),
             Format::Json(_) => JsonSchema::decode(payload),
+        }
+    }
+
+    /// The start of `payload` that selects a Protobuf message, and with it the shape. Empty for the other formats.
+    pub fn message_indexes<'a>(&self, payload: &'a [u8]) -> Result<&'a [u8], DataError> {
+        match &self.0 {
+            Format::Protobuf(schema) => schema.message_indexes(payload),
+            Format::Avro(_) | Format::Json(_) => Ok(&[]),
+        }
+    }
+
+    /// The shape of the values. For Protobuf it is that of the message in `payload`, or else of the first message.
+    pub fn shape(&self, payload: Option<&[u8]>) -> Result<Shape, DataError> {
+        let budget = &mut Budget::new(SHAPE_STEPS_MAX, JSON_DEPTH_MAX);
+        let shape = match &self.0 {
+            Format::Avro(schema) => schema.shape(budget),
+            Format::Protobuf(schema) => schema.shape(payload.unwrap_or(&[0]), budget),
+            Format::Json(schema) => schema.shape(budget),
+        };
+        shape.map_err(|error| {
+            if error.is_limit() {
+                DataError::limit("the schema is too large when each use of a type is written out")
+            } else {
+                error.into()
+            }
+        })
+    }
+
+    /// The data as typed values. `shape` is what [`Schema::shape`] returns for this payload.
+    pub fn read<'a>(&'a self, shape: &Shape, payload: &'a [u8]) -> Result<Typed<'a>, DataError> {
+        match &self.0 {
+            Format::Avro(schema) => schema.read(shape, payload),
+            Format::Protobuf(schema) => schema.read(shape, payload),
+            Format::Json(_) => json_schema::typed::read(shape, payload),
         }
     }
 

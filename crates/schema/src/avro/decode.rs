@@ -1,5 +1,7 @@
 //! Avro's binary encoding to JSON. Without `JSON`, the same walk only validates, and allocates nothing.
 
+mod typed;
+
 use super::AvroSchema;
 use super::parse::java_double;
 use super::types::{Kind, Record, Type, TypeId, Types};
@@ -23,8 +25,12 @@ pub(super) fn read<const JSON: bool>(schema: &AvroSchema, payload: &[u8], style:
         out: String::new(),
     };
     decoder.value(schema.root, 0)?;
-    match decoder.input.len() {
-        0 => Ok(decoder.out),
+    expect_end(decoder.input).map(|()| decoder.out)
+}
+
+pub(super) fn expect_end(rest: &[u8]) -> std::result::Result<(), DataError> {
+    match rest.len() {
+        0 => Ok(()),
         left => Err(DataError::new(format!("the value ends {left} bytes before the data does"))),
     }
 }
@@ -78,19 +84,12 @@ impl<'a, const JSON: bool> Decoder<'a, JSON> {
         Ok(())
     }
 
-    /// An array or a map: blocks with a count each, which is negative if the block's size follows.
+    /// An array or a map: blocks of items, up to an empty one.
     fn blocks(&mut self, element: TypeId, is_map: bool, depth: usize) -> Result<()> {
         self.put(if is_map { "{" } else { "[" });
         let mut index = 0;
-        loop {
-            let count = self.long()?;
-            if count == 0 {
-                break;
-            }
-            if count < 0 {
-                self.long()?;
-            }
-            for _ in 0..count.unsigned_abs() {
+        while let count @ 1.. = self.block_count()? {
+            for _ in 0..count {
                 self.put(if index == 0 { "" } else { "," });
                 if is_map {
                     let key = self.string()?;
@@ -108,16 +107,12 @@ impl<'a, const JSON: bool> Decoder<'a, JSON> {
 
     fn scalar(&mut self, this: &Type) -> Result<()> {
         match &this.kind {
-            Kind::Boolean => match self.array()? {
-                [0] => self.put("false"),
-                [1] => self.put("true"),
-                [other] => return Err(Mismatch::new(format!("a boolean is 0 or 1, not {other}"))),
-            },
+            Kind::Boolean => {
+                let value = self.boolean()?;
+                self.put(if value { "true" } else { "false" });
+            }
             Kind::Int | Kind::Long => {
-                let number = self.long()?;
-                if matches!(this.kind, Kind::Int) && i32::try_from(number).is_err() {
-                    return Err(Mismatch::new(format!("{number} is out of the range of an int")));
-                }
+                let number = self.integer(&this.kind)?;
                 self.put_integer(this, number);
             }
             Kind::Float => {
@@ -170,6 +165,30 @@ impl<'a, const JSON: bool> Decoder<'a, JSON> {
             }
         }
         Err(Mismatch::new("a number has more than 64 bits"))
+    }
+
+    fn integer(&mut self, kind: &Kind) -> Result<i64> {
+        let number = self.long()?;
+        if matches!(kind, Kind::Int) && i32::try_from(number).is_err() {
+            return Err(Mismatch::new(format!("{number} is out of the range of an int")));
+        }
+        Ok(number)
+    }
+
+    fn boolean(&mut self) -> Result<bool> {
+        match self.array()? {
+            [byte @ (0 | 1)] => Ok(byte == 1),
+            [other] => Err(Mismatch::new(format!("a boolean is 0 or 1, not {other}"))),
+        }
+    }
+
+    /// The number of items in the next block. It is written as a negative number if the block's size follows.
+    fn block_count(&mut self) -> Result<u64> {
+        let count = self.long()?;
+        if count < 0 {
+            self.long()?;
+        }
+        Ok(count.unsigned_abs())
     }
 
     fn index(&mut self, count: usize, what: &str) -> Result<usize> {

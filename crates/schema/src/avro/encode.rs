@@ -1,6 +1,7 @@
 //! JSON to Avro's binary encoding. A missing field gets its default; an unknown field is refused, for its value would be lost.
 
 use super::AvroSchema;
+use super::container::{put_bytes, put_long};
 use super::parse::parse_double;
 use super::types::{Kind, Record, Type, TypeId, Types};
 use crate::budget::Budget;
@@ -215,17 +216,11 @@ impl Encoder<'_> {
     }
 
     fn long(&mut self, number: i64) {
-        let mut zigzag = ((number << 1) ^ (number >> 63)) as u64;
-        while zigzag >= 0x80 {
-            self.out.push(zigzag as u8 | 0x80);
-            zigzag >>= 7;
-        }
-        self.out.push(zigzag as u8);
+        put_long(number, &mut self.out);
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
-        self.long(bytes.len() as i64);
-        self.out.extend_from_slice(bytes);
+        put_bytes(bytes, &mut self.out);
     }
 }
 

@@ -157,7 +157,7 @@ fn negate(bytes: &mut [u8]) {
     }
 }
 
-fn show_decimal(bytes: &[u8], scale: usize) -> Option<String> {
+pub(crate) fn show_decimal(bytes: &[u8], scale: usize) -> Option<String> {
     let negative = *bytes.first().filter(|_| bytes.len() <= AVRO_DECIMAL_DIGITS_MAX / 2)? >= 0x80;
     let mut magnitude = bytes.to_vec();
     if negative {

@@ -81,6 +81,21 @@ impl<'a> Document<'a> {
         self.item(0, 0)
     }
 
+    /// The characters of a string of this document. They can outlive the index.
+    pub(crate) fn string(&self, item: Item<'_>) -> Cow<'a, str> {
+        let Token { start, end } = item.token();
+        let text = &self.text[start as usize..end as usize];
+        if !text.contains('\\') {
+            return Cow::Borrowed(&text[1..text.len() - 1]);
+        }
+        let mut parser = Parser {
+            text,
+            at: 0,
+            comments: false,
+        };
+        parser.string().expect("the string was parsed before")
+    }
+
     fn item(&self, index: u32, depth: u16) -> Item<'_> {
         let kind = match self.text.as_bytes()[self.tokens[index as usize].start as usize] {
             b'n' => Kind::Null,
@@ -125,18 +140,10 @@ impl<'a> Item<'a> {
 
     /// The characters of a string, or any other value as compact JSON.
     pub fn text(self) -> Cow<'a, str> {
-        let text = self.spelling();
         match self.kind {
-            Kind::String if text.contains('\\') => Parser {
-                text,
-                at: 0,
-                comments: false,
-            }
-            .string()
-            .expect("the string was parsed before"),
-            Kind::String => Cow::Borrowed(&text[1..text.len() - 1]),
+            Kind::String => self.document.string(self),
             Kind::Array | Kind::Object => Cow::Owned(self.to_json()),
-            _ => Cow::Borrowed(text),
+            _ => Cow::Borrowed(self.spelling()),
         }
     }
 

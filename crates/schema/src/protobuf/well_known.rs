@@ -43,7 +43,8 @@ pub(super) fn timestamp_text(seconds: i64, nanos: i32) -> Option<String> {
     ))
 }
 
-pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
+/// The seconds since 1970 and the nanoseconds of a time in RFC 3339.
+pub(crate) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let pieces = jiff::fmt::temporal::Pieces::parse(text).ok()?;
     let time = pieces.time()?;
     let local = pieces.date().at(time.hour(), time.minute(), time.second(), 0);

@@ -2,11 +2,12 @@
 
 use std::io;
 
+use dohle_schema::avro_container::{self, SyncMarker};
 use flate2::write::DeflateEncoder;
 use flate2::{Compression, Crc};
 
 use super::codec::{Codec, filled};
-use crate::avro_event::{encode, put_bytes, put_long};
+use crate::avro_event::encode;
 use crate::event::Event;
 use crate::settings::Settings;
 
@@ -18,7 +19,7 @@ pub(in crate::sinks) struct AvroFile {
     codec: &'static str,
     /// A block ends when it has this many bytes before compression.
     block_bytes: usize,
-    sync: [u8; 16],
+    sync: SyncMarker,
 }
 
 impl AvroFile {
@@ -35,16 +36,11 @@ impl AvroFile {
     }
 
     pub(super) fn write<'a>(&self, events: impl Iterator<Item = &'a Event>, is_first: bool) -> io::Result<Vec<u8>> {
-        let mut content = Vec::new();
-        if is_first {
-            content.extend_from_slice(b"Obj\x01");
-            put_long(2, &mut content);
-            for text in ["avro.schema", SCHEMA, "avro.codec", self.codec] {
-                put_bytes(text.as_bytes(), &mut content);
-            }
-            put_long(0, &mut content);
-            content.extend_from_slice(&self.sync);
-        }
+        let mut content = if is_first {
+            avro_container::header(SCHEMA, self.codec, &[], &self.sync)
+        } else {
+            Vec::new()
+        };
         let mut events = events.peekable();
         while events.peek().is_some() {
             let (mut block, mut count) = (Vec::new(), 0);
@@ -52,9 +48,7 @@ impl AvroFile {
                 encode(event, &mut block);
                 count += 1;
             }
-            put_long(count, &mut content);
-            put_bytes(&self.compress(block)?, &mut content);
-            content.extend_from_slice(&self.sync);
+            avro_container::put_block(count, &self.compress(block)?, &self.sync, &mut content);
         }
         Ok(content)
     }
