@@ -1,0 +1,277 @@
+//! Finds the column for each field of a record's schema, and adds or widens columns where it must.
+//!
+//! Fields are matched by name, so the table's schema is the only state. New columns go to the end of their struct, which keeps earlier
+//! [`Binding`]s valid.
+
+use std::collections::BTreeMap;
+
+use dohle_schema::Schema;
+use dohle_schema::typed::{Member, Primitive, Shape};
+
+use crate::error::{FormatError, Result};
+use crate::kafka_columns;
+use crate::limits::FIELDS_MAX;
+use crate::types::{Field, TableSchema, Type};
+
+/// The metadata columns that query engines add to every table.
+const METADATA_COLUMNS: [&str; 7] = [
+    "_file",
+    "_pos",
+    "_deleted",
+    "_spec_id",
+    "_partition",
+    "_row_id",
+    "_last_updated_sequence_number",
+];
+/// Stands in for the fields of a struct that has none, which Parquet cannot store. It is true.
+const PLACEHOLDER: &str = "_present";
+
+/// Where the values of a field come from.
+#[derive(Debug, Clone)]
+pub(crate) enum Binding {
+    /// The record's schema lacks the field.
+    Null,
+    Placeholder,
+    /// The index of a part of the enclosing value, and the bindings of the field's own fields.
+    Part(usize, Vec<Binding>),
+}
+
+impl TableSchema {
+    /// The schema of a new table, which has only the `kafka_` columns.
+    pub fn kafka() -> Self {
+        let mut schema = Self::default();
+        schema
+            .bind(&mut 0, &kafka_columns::members(), &[])
+            .expect("an empty table has no conflicting column");
+        schema
+    }
+
+    /// Adds and widens columns for the records of `source`. `payload` selects a Protobuf message other than the first.
+    pub fn evolve(&mut self, last_column_id: &mut i32, source: &Schema, payload: Option<&[u8]>) -> Result<()> {
+        self.bind_value(last_column_id, &source.shape(payload)?, None).map(drop)
+    }
+
+    /// Like [`Self::bind`], for a record's value. One that is no struct has the single column `value`.
+    pub(crate) fn bind_value(&mut self, last_id: &mut i32, shape: &Shape, partition_field: Option<&str>) -> Result<Vec<Binding>> {
+        let kafka = kafka_columns::members();
+        let reserved = Vec::from_iter(
+            kafka
+                .iter()
+                .map(|member| member.name.as_str())
+                .chain(METADATA_COLUMNS)
+                .chain(partition_field),
+        );
+        match shape {
+            Shape::Struct(shape) => self.bind(last_id, &shape.members, &reserved),
+            other => self.bind(last_id, &[Member::new("value", other.clone())], &reserved),
+        }
+    }
+
+    /// Gives each member a column whose name is not `reserved`, and returns the binding of each column. An error changes nothing.
+    pub(crate) fn bind(&mut self, last_id: &mut i32, members: &[Member], reserved: &[&str]) -> Result<Vec<Binding>> {
+        let mut fields = self.fields.clone();
+        let mut evolution = Evolution {
+            last_id: self.highest_field_id().max(*last_id),
+            field_count: self.all_fields().len(),
+        };
+        let bindings = evolution.bind_members(&mut fields, members, reserved, "")?;
+        self.fields = fields;
+        *last_id = evolution.last_id;
+        Ok(bindings)
+    }
+}
+
+struct Evolution {
+    last_id: i32,
+    field_count: usize,
+}
+
+impl Evolution {
+    fn bind_members(&mut self, fields: &mut Vec<Field>, members: &[Member], reserved: &[&str], prefix: &str) -> Result<Vec<Binding>> {
+        let mut names = Names::new(fields, reserved);
+        let columns = names.assign(fields, members);
+        let mut bindings = vec![Binding::Null; fields.len()];
+        for (index, member) in members.iter().enumerate().filter(|(_, member)| member.shape != Shape::Null) {
+            let column = columns[index].unwrap_or(fields.len());
+            if column == fields.len() {
+                let field = self.new_field(&names.add(&member.name)?, &member.shape)?;
+                fields.push(Field {
+                    doc: member.doc.clone(),
+                    ..field
+                });
+                bindings.push(Binding::Null);
+            }
+            bindings[column] = self.bind_field(&mut fields[column], index, &member.shape, prefix)?;
+        }
+        Ok(bindings)
+    }
+
+    fn bind_field(&mut self, field: &mut Field, index: usize, shape: &Shape, prefix: &str) -> Result<Binding> {
+        let path = format!("{prefix}{}", field.name);
+        let prefix = format!("{path}.");
+        if let Type::Primitive(column) = &mut field.kind
+            && let Some(common) = primitive(shape).and_then(|source| common_type(*column, source))
+        {
+            *column = common;
+            return Ok(Binding::Part(index, Vec::new()));
+        }
+        let children = match (&mut field.kind, shape) {
+            (_, Shape::Null) => return Ok(Binding::Null),
+            (Type::Struct(fields), Shape::Struct(shape)) => {
+                let mut bindings = self.bind_members(fields, &shape.members, &[PLACEHOLDER], &prefix)?;
+                if fields.is_empty() {
+                    fields.push(self.new_field(PLACEHOLDER, &Shape::Primitive(Primitive::Boolean))?);
+                    bindings.push(Binding::Null);
+                }
+                if let Some(at) = fields.iter().position(|field| field.name == PLACEHOLDER) {
+                    bindings[at] = Binding::Placeholder;
+                }
+                bindings
+            }
+            (Type::List(element), Shape::List(shape)) => vec![self.bind_field(element, 0, shape, &prefix)?],
+            (Type::Map(entry), Shape::Map(shapes)) => {
+                // Iceberg allows no change of a key's type, so only a copy is widened. A key that does not fit makes an error row.
+                let key = self.bind_field(&mut entry[0].clone(), 0, &shapes[0], &prefix)?;
+                vec![key, self.bind_field(&mut entry[1], 1, &shapes[1], &prefix)?]
+            }
+            (column, _) => {
+                let source = self.new_field("", shape)?.kind;
+                return Err(FormatError::Incompatible(format!(
+                    "the column {path:?} has the type {column}, and the record's schema needs {source}"
+                )));
+            }
+        };
+        Ok(Binding::Part(index, children))
+    }
+
+    /// An optional field. Its structs are empty until they are bound.
+    fn new_field(&mut self, name: &str, shape: &Shape) -> Result<Field> {
+        if self.field_count >= FIELDS_MAX || self.last_id == i32::MAX {
+            return Err(FormatError::Incompatible(format!(
+                "the table would have more than {FIELDS_MAX} fields"
+            )));
+        }
+        self.field_count += 1;
+        self.last_id += 1;
+        let id = self.last_id;
+        let kind = match shape {
+            Shape::Struct(_) => Type::Struct(Vec::new()),
+            Shape::List(element) => Type::List(Box::new(self.new_field("element", element)?)),
+            Shape::Map(shapes) => {
+                let key = Field {
+                    required: true,
+                    ..self.new_field("key", &shapes[0])?
+                };
+                Type::Map(Box::new([key, self.new_field("value", &shapes[1])?]))
+            }
+            Shape::Primitive(primitive) => Type::Primitive(*primitive),
+            Shape::Json | Shape::Null => Type::Primitive(Primitive::String),
+        };
+        Ok(Field {
+            id,
+            name: name.to_owned(),
+            required: false,
+            kind,
+            doc: None,
+        })
+    }
+}
+
+fn primitive(shape: &Shape) -> Option<Primitive> {
+    match shape {
+        Shape::Primitive(primitive) => Some(*primitive),
+        Shape::Json => Some(Primitive::String),
+        _ => None,
+    }
+}
+
+/// The type that a column needs for values of `source`, if Iceberg can promote it to that. Whether a value fits is checked for each row.
+fn common_type(column: Primitive, source: Primitive) -> Option<Primitive> {
+    use Primitive::{Binary, Decimal, Double, Fixed, Float, Int, Long, String};
+    match (column, source) {
+        (Int, Long) | (Float, Double) => Some(source),
+        (
+            Decimal { precision, scale },
+            Decimal {
+                precision: needed,
+                scale: same,
+            },
+        ) if scale == same => Some(Decimal {
+            precision: precision.max(needed),
+            scale,
+        }),
+        (Int | Long, Decimal { scale: 0, .. }) => Some(Long),
+        (Long | Float | Double | Decimal { scale: 0, .. }, Int | Long)
+        | (Double, Float)
+        | (Binary, String | Fixed(_))
+        | (String, Binary) => Some(column),
+        _ => (column == source).then_some(column),
+    }
+}
+
+/// The names in one struct, in lower case because most engines ignore case. Each has its column's index until a member takes it.
+struct Names(BTreeMap<String, Option<usize>>);
+
+impl Names {
+    fn new(fields: &[Field], reserved: &[&str]) -> Self {
+        let mut names = BTreeMap::new();
+        names.extend(
+            fields
+                .iter()
+                .enumerate()
+                .map(|(index, field)| (field.name.to_lowercase(), Some(index))),
+        );
+        names.extend(reserved.iter().map(|name| (name.to_lowercase(), None)));
+        Self(names)
+    }
+
+    /// The existing column of each member. Each rule is tried for all members before the next, so that their order does not matter.
+    fn assign(&mut self, fields: &[Field], members: &[Member]) -> Vec<Option<usize>> {
+        let mut columns = vec![None; members.len()];
+        let mut apply = |rule: &mut dyn FnMut(&Member) -> Option<usize>| {
+            for (column, member) in columns.iter_mut().zip(members) {
+                *column = column.or_else(|| rule(member));
+            }
+        };
+        apply(&mut |member| self.take(&suffixed(&member.name)));
+        apply(&mut |member| {
+            self.0
+                .get_mut(&member.name.to_lowercase())?
+                .take_if(|column| fields[*column].name == member.name)
+        });
+        apply(&mut |member| self.take(&column_name(&member.name)));
+        apply(&mut |member| member.aliases.iter().find_map(|alias| self.take(&column_name(alias))));
+        columns
+    }
+
+    fn take(&mut self, name: &str) -> Option<usize> {
+        self.0.get_mut(&name.to_lowercase())?.take()
+    }
+
+    /// The name of a new column for a field.
+    fn add(&mut self, field: &str) -> Result<String> {
+        let free = [column_name(field), suffixed(field)]
+            .into_iter()
+            .find(|name| !self.0.contains_key(&name.to_lowercase()));
+        let name =
+            free.ok_or_else(|| FormatError::Incompatible(format!("other columns have the names that the field {field:?} could get")))?;
+        self.0.insert(name.to_lowercase(), None);
+        Ok(name)
+    }
+}
+
+/// Iceberg cannot tell a dot in a name from one that leads into a struct.
+fn column_name(field: &str) -> String {
+    if field.is_empty() {
+        "_".to_owned()
+    } else {
+        field.replace('.', "_")
+    }
+}
+
+/// The column of a field whose own name is taken. Existing tables depend on this function.
+fn suffixed(field: &str) -> String {
+    let mut checksum = flate2::Crc::new();
+    checksum.update(field.as_bytes());
+    format!("{}_{:04x}", column_name(field), checksum.sum() & 0xffff)
+}

@@ -1,0 +1,37 @@
+//! Limits and sizes of schemas, rows and files.
+
+/// The fields of a table, nested ones included, beyond which none is added.
+pub(crate) const FIELDS_MAX: usize = 10_000;
+
+/// Structs, lists and maps within each other in a table's schema. Each takes up to two definition levels, which must fit in a byte.
+pub(crate) const NESTING_MAX: usize = 40;
+
+/// The bytes by which one row may exceed its record. Each item of a list takes two bytes for each of its columns, even if they are null.
+pub(crate) const ROW_GROWTH_BYTES_MAX: usize = 64 << 20;
+
+/// The schemas and Protobuf messages whose columns a writer remembers.
+pub(crate) const PLANS_MAX: usize = 256;
+
+/// Buffered rows become a row group when they take this much memory.
+pub(crate) const ROW_GROUP_BYTES: usize = 32 << 20;
+
+/// The memory for the decoded columns of a row group that is read.
+pub(crate) const READ_ROW_GROUP_BYTES_MAX: usize = 256 << 20;
+
+/// Values that are passed to or from the Parquet library at once.
+pub(crate) const BATCH_VALUES: usize = 1024;
+
+/// A column's dictionary is abandoned at this size. For values that rarely repeat it only costs time and space.
+pub(crate) const DICTIONARY_BYTES_MAX: usize = 64 << 10;
+
+/// The first columns of a table, for which manifests have metrics. This is Iceberg's default.
+pub(crate) const METRICS_COLUMNS_MAX: usize = 100;
+
+/// The characters of a string, or the bytes of a binary value, in a bound. This is Iceberg's default.
+pub(crate) const BOUND_LENGTH_MAX: usize = 16;
+
+/// A block of a manifest or manifest list ends at this size, before compression.
+pub(crate) const MANIFEST_BLOCK_BYTES: usize = 256 << 10;
+
+/// A manifest or manifest list after decompression.
+pub(crate) const MANIFEST_BYTES_MAX: usize = 512 << 20;

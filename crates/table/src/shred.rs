@@ -1,0 +1,118 @@
+//! Splits one row into the cells of its columns, with Parquet's definition and repetition levels.
+
+use std::collections::BTreeSet;
+
+use dohle_schema::typed::Value;
+
+use crate::columns::Column;
+use crate::evolution::Binding;
+use crate::layout::{Layout, Levels, Node, NodeKind};
+use crate::types::Type;
+
+/// Values, and the top-level columns that they go to.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Source<'a> {
+    pub bindings: &'a [Binding],
+    pub parts: &'a [Value<'a>],
+}
+
+/// Replaces the content of `row`. The error says why the values do not fit; `row` is then incomplete.
+pub(crate) fn shred(layout: &Layout, kafka: Source<'_>, value: Source<'_>, bytes_max: usize, row: &mut [Column]) -> Result<(), String> {
+    row.iter_mut().for_each(Column::clear);
+    let mut shredder = Shredder {
+        layout,
+        row,
+        bytes: 0,
+        bytes_max,
+    };
+    for (index, node) in layout.nodes.iter().enumerate() {
+        let source = if matches!(kafka.bindings.get(index), Some(Binding::Part(..))) {
+            kafka
+        } else {
+            value
+        };
+        shredder.field(node, source.bindings.get(index), source.parts, Levels::default())?;
+    }
+    Ok(())
+}
+
+struct Shredder<'a> {
+    layout: &'a Layout,
+    row: &'a mut [Column],
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Shredder<'_> {
+    /// `parts` are those of the enclosing value. `at` has the levels of the field's cells if it is null.
+    fn field(&mut self, node: &Node, binding: Option<&Binding>, parts: &[Value<'_>], at: Levels) -> Result<(), String> {
+        let (value, bindings) = match binding {
+            Some(Binding::Part(index, bindings)) => (parts.get(*index), bindings.as_slice()),
+            Some(Binding::Placeholder) => return self.leaf(node, &Value::Boolean(true), at),
+            Some(Binding::Null) | None => (None, &[][..]),
+        };
+        let present = Levels {
+            definition: node.levels.definition,
+            ..at
+        };
+        match (value, node.kind) {
+            (None | Some(Value::Null), _) => self.nulls(node, at),
+            (Some(value), NodeKind::Leaf) => self.leaf(node, value, at)?,
+            (Some(Value::Parts(parts)), NodeKind::Struct) => self.children(node, bindings, parts, present)?,
+            (Some(Value::Parts(parts)), _) if parts.is_empty() => self.nulls(node, present),
+            (Some(Value::Parts(parts)), _) => self.items(node, bindings, parts, present)?,
+            _ => unreachable!("a nested field is bound to a nested shape"),
+        }
+        Ok(())
+    }
+
+    fn children(&mut self, node: &Node, bindings: &[Binding], parts: &[Value<'_>], at: Levels) -> Result<(), String> {
+        for (index, child) in node.children.iter().enumerate() {
+            self.field(child, bindings.get(index), parts, at)?;
+        }
+        Ok(())
+    }
+
+    /// The items of a list or the entries of a map.
+    fn items(&mut self, node: &Node, bindings: &[Binding], parts: &[Value<'_>], mut at: Levels) -> Result<(), String> {
+        at.definition += 1;
+        let mut keys = BTreeSet::new();
+        for item in parts.chunks(node.children.len()) {
+            // Avro's encoding can repeat a key, and some engines would then refuse the whole file.
+            if let [Value::Text(key), _] = item
+                && !keys.insert(key)
+            {
+                return Err(format!(
+                    "the column {:?} has the same key twice",
+                    self.layout.leaves[node.leaves.start].path
+                ));
+            }
+            self.children(node, bindings, item, at)?;
+            at.repetition = node.levels.repetition + 1;
+            if self.bytes > self.bytes_max {
+                return Err(format!("the row takes more than {} MiB", self.bytes_max >> 20));
+            }
+        }
+        Ok(())
+    }
+
+    fn nulls(&mut self, node: &Node, at: Levels) {
+        self.row[node.leaves.clone()].iter_mut().for_each(|column| column.push_null(at));
+        self.bytes += node.leaves.len() * size_of::<Levels>();
+    }
+
+    fn leaf(&mut self, node: &Node, value: &Value<'_>, at: Levels) -> Result<(), String> {
+        let leaf = &self.layout.leaves[node.leaves.start];
+        let column = &mut self.row[node.leaves.start];
+        let before = column.size();
+        let pushed = column.push(leaf, at.repetition, value);
+        self.bytes += column.size() - before;
+        pushed.map_err(|_| {
+            format!(
+                "the value does not fit the column {:?}, which has the type {}",
+                leaf.path,
+                Type::Primitive(leaf.primitive)
+            )
+        })
+    }
+}

@@ -1,0 +1,315 @@
+//! Turns records into data files: one row for each record, and one open file for each partition of the table.
+//!
+//! A row is completed apart from its file and then appended whole, so a record that fails half way leaves nothing behind.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use dohle_schema::typed::{self, Primitive, Shape, Typed};
+use dohle_schema::{DataError, Schema};
+
+use crate::columns::Column;
+use crate::data_file::{FileBuilder, NewFile};
+use crate::error::{FormatError, Result};
+use crate::evolution::Binding;
+use crate::kafka_columns::{self, Record};
+use crate::layout::Layout;
+use crate::limits::{PLANS_MAX, ROW_GROWTH_BYTES_MAX};
+use crate::partition::PartitionSpec;
+use crate::shred::{Source, shred};
+use crate::types::TableSchema;
+
+/// How to read the value of a [`Record`]. It is ignored for a tombstone.
+#[derive(Debug, Clone, Copy)]
+pub enum Value<'a> {
+    /// As UTF-8, into the column `value`.
+    Text,
+    /// Unchanged, into the column `value`.
+    Bytes,
+    /// `payload` is what follows the schema id. The writer recognises a schema by the address of its `Arc`.
+    Encoded { schema: &'a Arc<Schema>, payload: &'a [u8] },
+    /// The value cannot be read, for this reason.
+    Undecodable(&'a str),
+}
+
+/// What happens to a record whose schema needs another type than a column has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnIncompatible {
+    Stop,
+    ErrorRow,
+}
+
+/// Writes the data files of one table into memory.
+pub struct Writer {
+    schema: TableSchema,
+    last_column_id: i32,
+    spec: PartitionSpec,
+    target_file_bytes: usize,
+    on_incompatible: OnIncompatible,
+    layout: Arc<Layout>,
+    /// The index of the column that the table is partitioned by, and the length of a partition in its unit.
+    partition_source: Option<(usize, i64)>,
+    kafka_bindings: Vec<Binding>,
+    plans: BTreeMap<PlanKey, Arc<Plan>>,
+    /// The row that is being built.
+    row: Vec<Column>,
+    rows_written: u64,
+    /// By partition. All have the current layout.
+    open: BTreeMap<Option<i32>, OpenFile>,
+    open_bytes: usize,
+    finished: Vec<NewFile>,
+    finished_bytes: usize,
+}
+
+struct OpenFile {
+    builder: FileBuilder,
+    /// The writer's `rows_written` at the file's last row.
+    last_used: u64,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum PlanKey {
+    Text,
+    Bytes,
+    /// The address of a schema, and the indexes of a Protobuf message.
+    Encoded(usize, Vec<u8>),
+}
+
+/// How the records of one schema become rows.
+struct Plan {
+    shape: std::result::Result<Shape, DataError>,
+    /// Set by the first record that can be decoded. Bytes that only happen to begin like a schema id must not change the table.
+    bindings: OnceLock<Result<Vec<Binding>>>,
+    /// Keeps the address in the key from being reused.
+    _schema: Option<Arc<Schema>>,
+}
+
+/// Why a record has not become an ordinary row.
+enum Failure {
+    Record(String),
+    Table(FormatError),
+}
+
+impl From<DataError> for Failure {
+    fn from(error: DataError) -> Self {
+        Self::Record(error.to_string())
+    }
+}
+
+impl Writer {
+    /// Adds the `kafka_` columns that `schema` lacks.
+    pub fn new(
+        mut schema: TableSchema,
+        mut last_column_id: i32,
+        spec: PartitionSpec,
+        target_file_bytes: usize,
+        on_incompatible: OnIncompatible,
+    ) -> Result<Self> {
+        let kafka_bindings = schema.bind(&mut last_column_id, &kafka_columns::members(), &[])?;
+        let layout = Arc::new(Layout::new(&schema)?);
+        Ok(Self {
+            partition_source: partition_source(&spec, &layout)?,
+            row: vec![Column::default(); layout.leaves.len()],
+            schema,
+            last_column_id,
+            spec,
+            target_file_bytes,
+            on_incompatible,
+            layout,
+            kafka_bindings,
+            plans: BTreeMap::new(),
+            rows_written: 0,
+            open: BTreeMap::new(),
+            open_bytes: 0,
+            finished: Vec::new(),
+            finished_bytes: 0,
+        })
+    }
+
+    /// The table's schema with the changes that the rows need. It must be committed together with their files.
+    pub fn schema(&self) -> &TableSchema {
+        &self.schema
+    }
+
+    pub fn last_column_id(&self) -> i32 {
+        self.last_column_id
+    }
+
+    /// The bytes that open files take, and finished files until they are taken.
+    pub fn memory(&self) -> usize {
+        self.open_bytes + self.finished_bytes
+    }
+
+    /// Writes exactly one row, and returns its `kafka_error`.
+    ///
+    /// After [`FormatError::Incompatible`] no row was written, and the earlier ones are intact. After any other error, drop the writer.
+    pub fn append(&mut self, record: &Record<'_>, value: Value<'_>) -> Result<Option<String>> {
+        let error = match self.build_row(record, value) {
+            Ok(()) => None,
+            Err(Failure::Record(reason)) => Some(reason),
+            Err(Failure::Table(FormatError::Incompatible(reason))) if self.on_incompatible == OnIncompatible::ErrorRow => Some(reason),
+            Err(Failure::Table(error)) => return Err(error),
+        };
+        if error.is_some() {
+            let kafka = kafka_columns::values(record, error.as_deref(), true);
+            self.shred(&kafka, Source::default(), usize::MAX)
+                .map_err(FormatError::Incompatible)?;
+        }
+        self.store_row()?;
+        Ok(error)
+    }
+
+    /// Compresses large buffers, and then finishes files until the open ones take at most `bytes`. Zero finishes all.
+    pub fn shrink_to(&mut self, bytes: usize) -> Result<()> {
+        for OpenFile { builder, .. } in self.open.values_mut() {
+            if bytes > 0 && self.open_bytes > bytes && builder.buffered_bytes() > bytes / 8 {
+                self.open_bytes -= builder.memory();
+                builder.flush()?;
+                self.open_bytes += builder.memory();
+            }
+        }
+        if self.open_bytes <= bytes {
+            return Ok(());
+        }
+        // A backfill moves through time, so the partition that has been idle longest is the least likely to get more rows.
+        let mut by_age = BTreeMap::new();
+        by_age.extend(self.open.iter().map(|(partition, file)| (file.last_used, *partition)));
+        while self.open_bytes > bytes
+            && let Some((_, partition)) = by_age.pop_first()
+        {
+            self.finish(partition)?;
+        }
+        Ok(())
+    }
+
+    pub fn take_finished(&mut self) -> Vec<NewFile> {
+        self.finished_bytes = 0;
+        std::mem::take(&mut self.finished)
+    }
+
+    fn build_row(&mut self, record: &Record<'_>, value: Value<'_>) -> std::result::Result<(), Failure> {
+        let Some(bytes) = record.value else {
+            let kafka = kafka_columns::values(record, None, false);
+            return self.shred(&kafka, Source::default(), usize::MAX).map_err(Failure::Record);
+        };
+        let plan = self.plan(value)?;
+        let shape = plan.shape.as_ref().map_err(DataError::clone)?;
+        let whole = |value| Typed {
+            value,
+            has_undeclared: false,
+        };
+        let decoded = match value {
+            Value::Encoded { schema, payload } => schema.read(shape, payload)?,
+            Value::Text => whole(typed::Value::Text(
+                str::from_utf8(bytes).map_err(|_| DataError::new("the value is not UTF-8"))?.into(),
+            )),
+            _ => whole(typed::Value::Bytes(bytes.into())),
+        };
+        let bindings = plan.bindings.get_or_init(|| self.bind(shape));
+        let bindings = bindings.as_ref().map_err(|error| Failure::Table(error.clone()))?;
+        let parts = match (shape, &decoded.value) {
+            (Shape::Struct(_), typed::Value::Parts(parts)) => parts.as_slice(),
+            (_, value) => std::slice::from_ref(value),
+        };
+        let kafka = kafka_columns::values(record, None, decoded.has_undeclared);
+        self.shred(&kafka, Source { bindings, parts }, bytes.len() + ROW_GROWTH_BYTES_MAX)
+            .map_err(Failure::Record)
+    }
+
+    fn plan(&mut self, value: Value<'_>) -> std::result::Result<Arc<Plan>, DataError> {
+        let key = match value {
+            Value::Text => PlanKey::Text,
+            Value::Bytes => PlanKey::Bytes,
+            Value::Encoded { schema, payload } => PlanKey::Encoded(Arc::as_ptr(schema).addr(), schema.message_indexes(payload)?.to_vec()),
+            Value::Undecodable(reason) => return Err(DataError::new(reason)),
+        };
+        if let Some(plan) = self.plans.get(&key) {
+            return Ok(Arc::clone(plan));
+        }
+        if self.plans.len() == PLANS_MAX {
+            self.plans.clear();
+        }
+        let (shape, schema) = match value {
+            Value::Encoded { schema, payload } => (schema.shape(Some(payload)), Some(Arc::clone(schema))),
+            Value::Text => (Ok(Shape::Primitive(Primitive::String)), None),
+            _ => (Ok(Shape::Primitive(Primitive::Binary)), None),
+        };
+        let plan = Arc::new(Plan {
+            shape,
+            bindings: OnceLock::new(),
+            _schema: schema,
+        });
+        self.plans.insert(key, Arc::clone(&plan));
+        Ok(plan)
+    }
+
+    /// A file has one schema, so a change of the columns finishes all open files.
+    fn bind(&mut self, shape: &Shape) -> Result<Vec<Binding>> {
+        let before = self.schema.clone();
+        let partition_field = self.spec.field.as_ref().map(|field| field.name.as_str());
+        let bindings = self.schema.bind_value(&mut self.last_column_id, shape, partition_field)?;
+        if self.schema != before {
+            self.shrink_to(0)?;
+            self.layout = Arc::new(Layout::new(&self.schema)?);
+            self.partition_source = partition_source(&self.spec, &self.layout)?;
+            self.row = vec![Column::default(); self.layout.leaves.len()];
+        }
+        Ok(bindings)
+    }
+
+    fn shred(&mut self, kafka: &[typed::Value<'_>], value: Source<'_>, bytes_max: usize) -> std::result::Result<(), String> {
+        let kafka = Source {
+            bindings: &self.kafka_bindings,
+            parts: kafka,
+        };
+        shred(&self.layout, kafka, value, bytes_max, &mut self.row)
+    }
+
+    fn store_row(&mut self) -> Result<()> {
+        let partition = self.partition_source.and_then(|(index, divisor)| {
+            let (_, value) = self.row[index].cells(&self.layout.leaves[index]).next()?;
+            Some((value?.integer() as i64).div_euclid(divisor) as i32)
+        });
+        let file = self.open.entry(partition).or_insert_with(|| {
+            let builder = FileBuilder::new(Arc::clone(&self.layout), partition);
+            self.open_bytes += builder.memory();
+            OpenFile { builder, last_used: 0 }
+        });
+        self.rows_written += 1;
+        file.last_used = self.rows_written;
+        self.open_bytes -= file.builder.memory();
+        file.builder.append(&self.row, 1)?;
+        self.open_bytes += file.builder.memory();
+        if file.builder.encoded_bytes() >= self.target_file_bytes {
+            self.finish(partition)?;
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, partition: Option<i32>) -> Result<()> {
+        let builder = self.open.remove(&partition).expect("the partition has an open file").builder;
+        self.open_bytes -= builder.memory();
+        let new = builder.finish()?;
+        self.finished_bytes += new.bytes.len() + new.file.memory();
+        self.finished.push(new);
+        Ok(())
+    }
+}
+
+fn partition_source(spec: &PartitionSpec, layout: &Layout) -> Result<Option<(usize, i64)>> {
+    let Some(field) = &spec.field else { return Ok(None) };
+    let index = layout
+        .leaves
+        .iter()
+        .position(|leaf| leaf.id == field.source_id && leaf.levels.repetition == 0);
+    match index.and_then(|index| Some((index, field.transform.divisor(layout.leaves[index].primitive)?))) {
+        None => Err(FormatError::Invalid(format!(
+            "the partition field {:?} has no date or timestamp as its source",
+            field.name
+        ))),
+        source => Ok(source),
+    }
+}
