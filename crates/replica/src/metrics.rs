@@ -51,6 +51,8 @@ pub struct ReplicaMetrics {
     appended_bytes: ShardedCounter,
     direct_write_bytes: Counter,
     journal_writes: Counter,
+    journal_batched_writes: Counter,
+    journal_limited_writes: Counter,
     syncs: ShardedCounter,
     sync_records: ShardedHistogram,
     partitions: Gauge,
@@ -73,6 +75,8 @@ impl Default for ReplicaMetrics {
             appended_bytes: ShardedCounter::default(),
             direct_write_bytes: Counter::default(),
             journal_writes: Counter::default(),
+            journal_batched_writes: Counter::default(),
+            journal_limited_writes: Counter::default(),
             syncs: ShardedCounter::default(),
             sync_records: ShardedHistogram::new(exponential_buckets(1.0, 4.0, 10)),
             partitions: Gauge::default(),
@@ -104,6 +108,16 @@ impl ReplicaMetrics {
             "journal_writes",
             "Writes to the journals of the log directories",
             self.journal_writes.clone(),
+        );
+        registry.register(
+            "journal_batched_writes",
+            "Writes to the journals after which more appends were awaited",
+            self.journal_batched_writes.clone(),
+        );
+        registry.register(
+            "journal_limited_writes",
+            "Writes to the journals under a detected or configured rate limit",
+            self.journal_limited_writes.clone(),
         );
         registry.register("syncs", "Syncs of a log to disk", self.syncs.clone());
         registry.register(

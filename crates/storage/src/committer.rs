@@ -319,17 +319,15 @@ impl Shared {
                 self.disk.record_sync(took);
             }
             let journal = round.targets.first().and_then(|(_, target)| target.journal.as_ref());
-            let pause = journal.map(|journal| match journal.write_interval() {
-                Some(required) => Pause {
-                    required,
-                    ..Pause::default()
-                },
-                None => pacing.on_write(started, took, appends),
+            let pause = journal.map_or(Pause::default(), |journal| {
+                let pause = journal
+                    .write_interval()
+                    .map_or_else(|| pacing.on_write(started, took, appends), Pause::fixed);
+                journal.count_pause(!pause.batching.is_zero(), !pause.required.is_zero());
+                pause
             });
             self.finish(round, result);
-            if let Some(pause) = pause {
-                self.pause(started, pause);
-            }
+            self.pause(started, pause);
         }
     }
 

@@ -87,6 +87,8 @@ struct State {
     synced_dirty_closes: u64,
     /// Frames since [`Journal::take_write_count`].
     write_count: u64,
+    /// Pauses since [`Journal::take_pause_counts`].
+    pause_counts: PauseCounts,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +100,13 @@ enum Phase {
     Unused(u64),
     Creating,
     Open,
+}
+
+/// How many writes have set a pause before the next one, by its reason.
+#[derive(Debug, Default)]
+pub struct PauseCounts {
+    pub batching: u64,
+    pub rate_limit: u64,
 }
 
 #[derive(Debug)]
@@ -148,6 +157,17 @@ impl Journal {
     /// The number of writes since the last call.
     pub fn take_write_count(&self) -> u64 {
         std::mem::take(&mut self.state.lock().write_count)
+    }
+
+    pub(crate) fn count_pause(&self, is_batching: bool, is_rate_limited: bool) {
+        let counts = &mut self.state.lock().pause_counts;
+        counts.batching += u64::from(is_batching);
+        counts.rate_limit += u64::from(is_rate_limited);
+    }
+
+    /// The pauses since the last call.
+    pub fn take_pause_counts(&self) -> PauseCounts {
+        std::mem::take(&mut self.state.lock().pause_counts)
     }
 
     /// Adds `bytes`, the end of `segment`, to the next frame. False if the segment has to be synced instead.
