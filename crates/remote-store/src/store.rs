@@ -223,15 +223,20 @@ impl Store {
 
     /// Deletes what interrupted writes have left below the `folders` and those of probes. Only a directory has such files.
     pub async fn delete_unfinished(&self, folders: &[&str]) -> Result<(), StoreError> {
+        for folder in folders.iter().chain([&probe::FOLDER]) {
+            self.delete_unfinished_in(folder).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes what interrupted writes have left below one folder.
+    pub async fn delete_unfinished_in(&self, folder: &str) -> Result<(), StoreError> {
         let Location::Directory(root) = &self.settings.location else {
             return Ok(());
         };
-        for folder in folders.iter().chain([&probe::FOLDER]) {
-            let (root, path) = (root.clone(), self.path("clean", folder)?);
-            let walk = move || directory::delete_staging_files(&root, path.as_ref(), STAGING_FILE_AGE_MIN);
-            self.run_blocking("clean", folder, walk).await?;
-        }
-        Ok(())
+        let (root, path) = (root.clone(), self.path("clean", folder)?);
+        let walk = move || directory::delete_staging_files(&root, path.as_ref(), STAGING_FILE_AGE_MIN);
+        self.run_blocking("clean", folder, walk).await
     }
 
     /// The full names of the folders right below `folder`, sorted.
