@@ -4,10 +4,14 @@ use std::sync::Arc;
 
 use dohle_schema::{Schema, SchemaType, Strictness};
 
-use crate::{FormatError, ManifestFile, Merger, OnIncompatible, PartitionSpec, Record, TableSchema, Value, Writer};
+use crate::{
+    Change, Checkpoint, FormatError, Intent, ManifestFile, Merger, OnIncompatible, PartitionSpec, Record, Recorded, TableMetadata,
+    TableSchema, Value, Writer,
+};
 
 /// `input` is a manifest, a manifest list, a table's schema, or a record's schema with a zero byte and data. Panics if an invariant is broken.
 pub fn check(input: &[u8]) {
+    table_metadata(input);
     _ = crate::read_manifest(input, &ManifestFile::default());
     if let Ok(manifests) = crate::read_manifest_list(input) {
         let written = crate::write_manifest_list(1, None, i64::MAX, &manifests);
@@ -58,4 +62,26 @@ fn check_rows(mut schema: TableSchema, value: Value<'_>) -> Result<(), FormatErr
     files.into_iter().try_for_each(|file| merger.add(file.bytes))?;
     assert_eq!(crate::read_offsets(merger.finish()?.bytes, &schema)?, [(0, 0), (0, 1), (0, 2)]);
     Ok(())
+}
+
+/// A metadata file is refused, or it can be committed to and its snapshots expired without a loss of the checkpoint.
+pub(crate) fn table_metadata(input: &[u8]) {
+    let Ok(table) = TableMetadata::parse(input) else { return };
+    let intent = Intent::Append {
+        next: Checkpoint::default(),
+        schema: table.schema.clone(),
+        last_column_id: table.last_column_id,
+    };
+    let Ok(change) = Change::new(&table, intent) else { return };
+    let committed = change
+        .to_update(&table, 1, "list", 0)
+        .and_then(|update| update.apply(&table, "previous", 0));
+    let table = committed.expect("a commit leaves valid metadata");
+    let expired = crate::expire_snapshots(&table, 0, i64::MAX)
+        .unwrap_or_default()
+        .apply(&table, "previous", 0);
+    assert_eq!(
+        expired.and_then(|table| Recorded::of(&table)),
+        Ok(Recorded::Agreed(Checkpoint::default()))
+    );
 }

@@ -2,8 +2,12 @@
 //!
 //! A [`Writer`] turns records into data files. It decodes a record (`dohle_schema::typed`), finds or adds the column of each field
 //! (`evolution`), splits the row into columns (`shred`, `columns`), and encodes the columns of each partition (`data_file`).
+//!
+//! A [`Change`] adds those files and a [`Checkpoint`] to a [`TableMetadata`] in one [`Update`]. [`resume()`] says where reading continues.
 
+mod checkpoint;
 mod columns;
+mod commit;
 mod data_file;
 mod error;
 mod evolution;
@@ -12,20 +16,32 @@ pub mod invariants;
 mod kafka_columns;
 mod layout;
 mod limits;
+mod maintenance;
 mod manifest;
+mod metadata;
+mod own_file;
 mod partition;
+mod resume;
 mod shred;
 mod types;
+mod update;
 mod writer;
 
+pub use checkpoint::{Checkpoint, Position, Recorded, TopicSource};
+pub use commit::{Base, Change, Intent};
 pub use data_file::{ColumnMetrics, Content, DataFile, Merger, NewFile, read_offsets};
 pub use dohle_schema::typed::Primitive;
 pub use error::FormatError;
 pub use kafka_columns::Record;
+pub use maintenance::{MANIFEST_ENTRIES_MAX, allows_removal, expire_snapshots, manifests_to_merge, merge_groups};
 pub use manifest::{
     FieldSummary, ManifestEntry, ManifestFile, ManifestHeader, Status, read_manifest, read_manifest_list, write_manifest,
     write_manifest_list,
 };
+pub use metadata::{Snapshot, TableMetadata};
+pub use own_file::OwnFile;
 pub use partition::{PartitionBy, PartitionField, PartitionSpec, Transform};
+pub use resume::{Conflict, LogState, Resumed, fingerprint, resume};
 pub use types::{Field, TableSchema, Type};
+pub use update::{PREVIOUS_VERSIONS_MAX, Update};
 pub use writer::{OnIncompatible, Value, Writer};

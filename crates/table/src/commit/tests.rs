@@ -1,0 +1,199 @@
+//! Commits, checkpoints and maintenance decisions on tables in memory.
+
+use proptest::prelude::*;
+use serde_json::Value as Json;
+
+use super::*;
+use crate::{Conflict, LogState, PartitionSpec, Position, TopicSource, expire_snapshots, merge_groups, resume};
+
+pub(super) fn empty_table() -> TableMetadata {
+    TableMetadata::create(
+        "uuid",
+        "s3://lake/t",
+        &TableSchema::kafka(),
+        &PartitionSpec { id: 0, field: None },
+        0,
+    )
+    .unwrap()
+}
+
+fn source(topic_id: &str) -> TopicSource {
+    TopicSource {
+        cluster_id: "c".into(),
+        topic: "t".into(),
+        topic_id: topic_id.into(),
+    }
+}
+
+fn at(next: i64) -> Checkpoint {
+    Checkpoint {
+        source: source("old"),
+        positions: vec![Position {
+            next,
+            last: Some((next - 1, -1)),
+            reused_below: 0,
+        }],
+        ..Checkpoint::default()
+    }
+}
+
+pub(super) fn append_up_to(table: &TableMetadata, next: i64) -> Change {
+    let intent = Intent::Append {
+        next: at(next),
+        schema: table.schema.clone(),
+        last_column_id: table.last_column_id,
+    };
+    Change::new(table, intent).unwrap()
+}
+
+/// A snapshot of another engine, whose time is its id.
+pub(super) fn foreign_update(table: &TableMetadata, id: i64) -> Update {
+    let mut snapshot = append_up_to(table, 1).to_update(table, id, "list", id).unwrap().snapshot.unwrap();
+    snapshot["summary"] = json!({"operation": "replace"});
+    Update {
+        snapshot: Some(snapshot),
+        ..Update::default()
+    }
+}
+
+/// Adds a snapshot for each number, which is its id, its time and its next offset.
+fn appended(table: TableMetadata, numbers: &[i64]) -> TableMetadata {
+    numbers.iter().fold(table, |table, &number| {
+        let update = append_up_to(&table, number).to_update(&table, number, "list", number).unwrap();
+        update.apply(&table, "previous", number).unwrap()
+    })
+}
+
+fn with(table: &TableMetadata, key: &str, value: Json) -> TableMetadata {
+    let mut document = table.document.clone();
+    document[key] = value;
+    TableMetadata::from_json(document).unwrap()
+}
+
+fn answer(conflict: &Conflict, word: &str) -> Vec<String> {
+    let text = conflict.explain("key");
+    let offered = text
+        .split(['=', '.'])
+        .find(|part| part.starts_with(word) && Conflict::is_answer(part));
+    vec![offered.unwrap().to_owned()]
+}
+
+fn log(start: i64, end: i64) -> LogState {
+    LogState {
+        start,
+        end,
+        has_diverged: false,
+    }
+}
+
+#[test]
+fn an_answer_settles_one_rollback_and_not_the_next() {
+    let table = with(&appended(empty_table(), &[10, 20]), "current-snapshot-id", 10.into());
+    let recorded = Recorded::of(&table).unwrap();
+    let conflict = recorded.checkpoint("uuid", &[]).unwrap_err();
+    assert_eq!(recorded.checkpoint("uuid", &answer(&conflict, "reread")), Ok(Some(at(10))));
+    assert_eq!(recorded.checkpoint("uuid", &answer(&conflict, "continue")), Ok(Some(at(20))));
+    assert!(!Change::new(&table, Intent::Rewrite).unwrap().applies_to(&table).unwrap());
+    let again = with(&appended(table, &[20]), "current-snapshot-id", 10.into());
+    assert!(
+        Recorded::of(&again)
+            .unwrap()
+            .checkpoint("uuid", &answer(&conflict, "reread"))
+            .is_err()
+    );
+}
+
+#[test]
+fn the_checkpoint_survives_expiry_and_a_rollback_to_a_foreign_snapshot_is_noticed() {
+    let table = appended(empty_table(), &[10]);
+    let table = foreign_update(&table, 15).apply(&table, "previous", 15).unwrap();
+    let table = expire_snapshots(&table, 0, 16).unwrap().apply(&table, "previous", 16).unwrap();
+    assert_eq!((table.snapshots.len(), items(&table.document["snapshot-log"]).len()), (1, 1));
+    assert_eq!(Recorded::of(&table), Ok(Recorded::Agreed(at(10))));
+    assert_eq!(Recorded::of(&with(&table, "properties", Json::Null)), Ok(Recorded::Foreign));
+    let table = appended(table, &[20]);
+    let emptied = with(&table, "current-snapshot-id", Json::Null);
+    let replaced = foreign_update(&emptied, 30).apply(&emptied, "previous", 30).unwrap();
+    for table in [with(&table, "current-snapshot-id", 15.into()), emptied, replaced] {
+        assert!(matches!(Recorded::of(&table), Ok(Recorded::RolledBack { remaining: None, .. })));
+    }
+}
+
+#[test]
+fn deleted_offsets_are_gaps_unless_the_table_is_new() {
+    let logs = [log(15, 30), log(2, 9)];
+    let resumed = resume(Some(at(10)), &source("old"), &logs, &[]).unwrap();
+    assert_eq!(resumed.gaps, [(0, 10..15), (1, 0..2)]);
+    assert_eq!((resumed.checkpoint.missed_offsets, resumed.checkpoint.lag(&[30, 9])), (7, 22));
+    assert_eq!(resume(None, &source("old"), &logs, &[]).unwrap().checkpoint.missed_offsets, 0);
+}
+
+#[test]
+fn another_topic_or_a_truncated_log_needs_an_answer() {
+    let diverged = LogState {
+        has_diverged: true,
+        ..log(2, 30)
+    };
+    for (id, log, continued) in [("new", log(2, 30), 10), ("old", log(2, 7), 7), ("old", diverged, 10)] {
+        let resumed = |answers: &[String]| resume(Some(at(10)), &source(id), &[log], answers);
+        let conflict = resumed(&[]).unwrap_err();
+        let next = |word| resumed(&answer(&conflict, word)).unwrap().checkpoint.positions[0].next;
+        assert_eq!((next("reread"), next("continue")), (2, continued));
+    }
+}
+
+#[test]
+fn expiry_keeps_what_was_current_lately_and_what_the_table_asks_for() {
+    let table = appended(empty_table(), &[10, 20, 30, 40, 50]);
+    let expired = |key, value| Vec::from_iter(expire_snapshots(&with(&table, key, value), 15, 60).unwrap_or_default().expired);
+    assert_eq!(expired("refs", Json::Null), [10, 20, 30]);
+    assert_eq!(expired("refs", json!({"a": {"type": "tag", "snapshot-id": 20}})), [10, 30]);
+    assert_eq!(expired("refs", json!({"a": {"type": "branch", "snapshot-id": 20}})), [30]);
+    assert_eq!(expired("refs", json!({"main": {"min-snapshots-to-keep": 4}})), [10]);
+    assert_eq!(expired("properties", json!({"history.expire.max-snapshot-age-ms": "25"})), [10, 20]);
+    assert!(expired("properties", json!({"gc.enabled": "false"})).is_empty());
+}
+
+#[test]
+fn merging_leaves_few_files_and_rewrites_a_row_only_a_few_times() {
+    let mut files = Vec::new();
+    let mut rewritten = 0;
+    for commit in 0..1000 {
+        files.push(DataFile {
+            path: commit.to_string(),
+            partition: Some(commit % 2),
+            size: 10,
+            ..DataFile::default()
+        });
+        for group in merge_groups(files.clone(), 4000) {
+            let size: i64 = group.iter().map(|file| file.size).sum();
+            assert!(size <= 4000 && group.iter().all(|file| file.partition == group[0].partition));
+            files.retain(|file| !group.contains(file));
+            files.push(DataFile { size, ..group[0].clone() });
+            rewritten += size;
+        }
+        assert!(files.len() <= 30, "{}", files.len());
+    }
+    assert!(rewritten <= 8 * 10_000, "{rewritten}");
+}
+
+#[test]
+fn a_file_is_known_by_its_name_in_any_spelling_of_its_location() {
+    let table = empty_table();
+    let path = OwnFile::manifest_path(&table, 5, 7);
+    let own = OwnFile::parse(&table, &path).unwrap();
+    assert_eq!(OwnFile::parse(&table, &path.replace("s3:", "s3a:")), Some(own));
+    assert_eq!(OwnFile::parse(&with(&table, "table-uuid", "other".into()), &path), None);
+    assert_eq!(OwnFile::parse(&table, &format!("{path}.copy")), None);
+    assert!(!own.is_fenced(&table) && own.is_fenced(&appended(table, &[10])));
+}
+
+proptest! {
+    #[test]
+    fn damaged_metadata_is_refused_or_can_be_committed_to(index: prop::sample::Index, token in "null|-1|20|9223372036854775807|\\[\\]|\"x\"") {
+        let text = appended(empty_table(), &[10, 20]).to_text();
+        let values: Vec<usize> = text.match_indices("\":").map(|(at, _)| at + 2).collect();
+        let (before, after) = text.split_at(*index.get(&values));
+        crate::invariants::table_metadata(format!("{before}{token},\"unknown\":{after}").as_bytes());
+    }
+}

@@ -1,0 +1,180 @@
+//! Decides where a writer continues, and when it must stop and ask.
+//!
+//! An answer has the form `reread:1a2b3c4d`. The number names one conflict, so an answer that stays in a file never settles a later one.
+
+use std::fmt::Write;
+use std::ops::Range;
+
+use crate::{Checkpoint, Position, Recorded, TopicSource};
+
+const REREAD: &str = "reread";
+const CONTINUE: &str = "continue";
+
+/// The table and its topic disagree, and only the user can say which is right.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Conflict {
+    problem: String,
+    id: u32,
+    /// Each answer, and what it does.
+    choices: Vec<(&'static str, &'static str)>,
+}
+
+/// A partition of the topic as it is now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogState {
+    pub start: i64,
+    /// The high watermark.
+    pub end: i64,
+    /// Whether another record has the offset of [`Position::last`].
+    pub has_diverged: bool,
+}
+
+/// Where reading continues.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resumed {
+    pub checkpoint: Checkpoint,
+    /// The offsets that were deleted before they were read, with their partitions.
+    pub gaps: Vec<(usize, Range<i64>)>,
+}
+
+/// A short name for a text that is the same in every release (FNV-1a).
+pub fn fingerprint(text: &str) -> u32 {
+    text.bytes()
+        .fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
+impl Conflict {
+    /// Whether `text` has the form of an answer.
+    pub fn is_answer(text: &str) -> bool {
+        matches!(text.split_once(':'), Some((REREAD | CONTINUE, id)) if id.len() == 8 && u32::from_str_radix(id, 16).is_ok())
+    }
+
+    /// The problem and the choices, for a user who answers with the setting `key`.
+    pub fn explain(&self, key: &str) -> String {
+        let mut text = format!("{}.", self.problem);
+        for (answer, effect) in &self.choices {
+            let _ = write!(text, " To {effect}, set {key}={answer}:{:08x}.", self.id);
+        }
+        text + " To start over, drop the table or write to another one."
+    }
+
+    fn settle(self, answers: &[String]) -> Result<&'static str, Conflict> {
+        let chosen = self
+            .choices
+            .iter()
+            .find(|(answer, _)| answers.contains(&format!("{answer}:{:08x}", self.id)));
+        chosen.map(|(answer, _)| *answer).ok_or(self)
+    }
+}
+
+impl Recorded {
+    /// The checkpoint that counts. `None` for a table that has read nothing.
+    pub fn checkpoint(&self, table_uuid: &str, answers: &[String]) -> Result<Option<Checkpoint>, Conflict> {
+        match self {
+            Recorded::Empty => Ok(None),
+            Recorded::Agreed(checkpoint) => Ok(Some(checkpoint.clone())),
+            Recorded::Foreign => {
+                let conflict = Conflict {
+                    problem: "the table has rows of another writer, and no offsets".to_owned(),
+                    id: fingerprint(table_uuid),
+                    choices: vec![(REREAD, "add the whole topic to those rows")],
+                };
+                conflict.settle(answers).map(|_| None)
+            }
+            Recorded::RolledBack {
+                committed,
+                sequence_number,
+                remaining,
+            } => {
+                let reread = match remaining {
+                    Some(_) => "write the removed records again",
+                    None => "add the whole topic to the rows that are left",
+                };
+                let conflict = Conflict {
+                    problem: "the table was rolled back or replaced".to_owned(),
+                    id: fingerprint(&format!("{table_uuid} {sequence_number}")),
+                    choices: vec![(REREAD, reread), (CONTINUE, "go on without the removed records")],
+                };
+                Ok(match conflict.settle(answers)? {
+                    REREAD => remaining.as_deref().cloned(),
+                    _ => Some(committed.clone()),
+                })
+            }
+        }
+    }
+}
+
+/// Compares a table's checkpoint with the topic, which has one of `logs` for each partition.
+pub fn resume(stored: Option<Checkpoint>, source: &TopicSource, logs: &[LogState], answers: &[String]) -> Result<Resumed, Conflict> {
+    let at_start = |log: &LogState| Position {
+        next: log.start,
+        ..Position::default()
+    };
+    let mut checkpoint = stored.unwrap_or_else(|| Checkpoint {
+        source: source.clone(),
+        positions: logs.iter().map(at_start).collect(),
+        ..Checkpoint::default()
+    });
+    let is_truncated = |position: &Position, log: &LogState| position.next > log.end || log.has_diverged;
+    let replacement = replacement(&checkpoint, source, logs.len());
+    let is_replaced = replacement.is_some();
+    let truncated = checkpoint
+        .positions
+        .iter()
+        .zip(logs)
+        .position(|(position, log)| is_truncated(position, log));
+    let truncation = truncated.map(|index| format!("{}-{index} was truncated, and has lost records that the table has", source.topic));
+    if let Some(problem) = replacement.or(truncation) {
+        let reread = match is_replaced {
+            true => "add the new topic from its start",
+            false => "add the truncated partitions again from their start",
+        };
+        let conflict = Conflict {
+            problem,
+            id: fingerprint(&format!("{} {} {}", checkpoint.to_text(), source.cluster_id, source.topic_id)),
+            choices: vec![
+                (REREAD, reread),
+                (CONTINUE, "go on at the table's offsets, or at the end of a shorter log"),
+            ],
+        };
+        let rereads = conflict.settle(answers)? == REREAD;
+        for (position, log) in checkpoint.positions.iter_mut().zip(logs) {
+            if is_truncated(position, log) || (is_replaced && rereads) {
+                *position = Position {
+                    next: if rereads { log.start } else { position.next.min(log.end) },
+                    last: None,
+                    reused_below: position.reused_below.max(position.next),
+                };
+            }
+        }
+    }
+    checkpoint.source = source.clone();
+    checkpoint.positions.resize(logs.len(), Position::default());
+    let mut gaps = Vec::new();
+    for (partition, (position, log)) in checkpoint.positions.iter_mut().zip(logs).enumerate() {
+        if position.next < log.start {
+            gaps.push((partition, position.next..log.start));
+            checkpoint.missed_offsets += log.start - position.next;
+            position.next = log.start;
+        }
+    }
+    Ok(Resumed { checkpoint, gaps })
+}
+
+/// Why `source` is not the topic of the checkpoint. A topic gets its first id when an old cluster is upgraded.
+fn replacement(checkpoint: &Checkpoint, source: &TopicSource, partitions: usize) -> Option<String> {
+    let old = &checkpoint.source;
+    let differs = |old: &str, new: &str| !old.is_empty() && old != new;
+    if old.topic != source.topic {
+        Some(format!("the table holds topic {}, not {}", old.topic, source.topic))
+    } else if differs(&old.cluster_id, &source.cluster_id) {
+        Some(format!(
+            "the table was written from cluster {}, and this is cluster {}",
+            old.cluster_id, source.cluster_id
+        ))
+    } else if differs(&old.topic_id, &source.topic_id) || partitions < checkpoint.positions.len() {
+        Some(format!("topic {} was deleted and created again", source.topic))
+    } else {
+        None
+    }
+}
