@@ -1,1 +1,29 @@
-//! Writes Kafka topics to Iceberg tables, exactly once.
+//! Writes Kafka topics to Iceberg tables, exactly once. It is a client of any cluster, and must not know the broker.
+//!
+//! `service` runs one task for each table. While its `group` makes this process the owner, a `session` reads records and commits them
+//! through `snapshot` and a `catalog`, and `maintenance` runs beside it. The decisions are in `dohle-table`; see docs/internals/tables.md.
+
+mod arguments;
+mod budget;
+mod catalog;
+mod command;
+mod describe;
+mod embedded;
+mod error;
+mod files;
+mod group;
+mod limits;
+mod maintenance;
+mod metrics;
+mod service;
+mod session;
+mod settings;
+mod snapshot;
+mod status;
+mod table;
+mod topic;
+mod values;
+mod verify;
+
+pub use command::main_tables;
+pub use embedded::EmbeddedTables;

@@ -1,0 +1,174 @@
+//! `dohle tables`: runs an action, and prints its results.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use dohle_service::logging::{self, Filter, Format};
+use dohle_service::signals::{Hangup, Signals};
+use futures_util::FutureExt;
+use serde_json::Value as Json;
+use tokio_util::sync::CancellationToken;
+
+use crate::arguments::{Action, Arguments, USAGE};
+use crate::error::{Error, Result};
+use crate::maintenance::Maintenance;
+use crate::service::{self, Process};
+use crate::session::{self, End, Mode};
+use crate::settings::Settings;
+use crate::table::Table;
+use crate::{describe, metrics, verify};
+
+const ONCE_COLUMNS: &[&str] = &["table", "rows", "error_rows", "missed_offsets"];
+
+/// What an action has found out about one table.
+#[derive(Default)]
+pub(crate) struct Report {
+    /// An object with a value for each column. What is unknown is missing.
+    pub(crate) cells: Json,
+    /// Sentences that are printed below the columns.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Runs the command with the arguments after `tables`.
+pub fn main_tables(arguments: &[OsString]) -> ExitCode {
+    match run(arguments) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // Standard error may be closed.
+            let _ = writeln!(io::stderr(), "dohle tables: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(arguments: &[OsString]) -> Result<(), String> {
+    let Some(arguments) = Arguments::parse(arguments)? else {
+        return print(USAGE);
+    };
+    let is_server = arguments.action == Action::Run;
+    let (format, level) = if is_server {
+        (Format::Text, "info")
+    } else {
+        (Format::Brief, "warn")
+    };
+    logging::start(format, Filter::from_env_or(level));
+    dohle_service::process::raise_open_files_limit();
+    let process = Process::new(Settings::read(&arguments.properties, None)?);
+    let runtime = service::runtime()?;
+    let result = runtime.block_on(if is_server {
+        serve(process).boxed()
+    } else {
+        for_each_table(&process, &arguments).boxed()
+    });
+    runtime.shutdown_background();
+    result
+}
+
+async fn serve(process: Arc<Process>) -> Result<(), String> {
+    let mut signals = Signals::listen(Hangup::Unchanged).map_err(|error| error.to_string())?;
+    metrics::start(&process).await?;
+    let stop = CancellationToken::new();
+    tokio::join!(service::run(process, stop.clone()), async {
+        signals.recv().await;
+        signals.exit_on_next();
+        stop.cancel();
+    });
+    Ok(())
+}
+
+async fn for_each_table(process: &Arc<Process>, arguments: &Arguments) -> Result<(), String> {
+    let cluster = process.connect().await.map_err(|error| error.to_string())?;
+    let mut reports = Vec::new();
+    let mut failed = Vec::new();
+    let mut columns = ONCE_COLUMNS;
+    for (name, settings) in process.discover(&cluster).await.map_err(|error| error.to_string())? {
+        let table = Table::new(process, &cluster, settings);
+        let mut report = Report::default();
+        report.cells["table"] = name.as_str().into();
+        let result;
+        (columns, result) = match arguments.action {
+            Action::Describe => (describe::COLUMNS, describe::run(&table, &mut report).boxed().await),
+            Action::Verify => (verify::COLUMNS, verify::run(&table, &mut report).boxed().await),
+            Action::Run | Action::RunOnce => (ONCE_COLUMNS, run_once(&table, &mut report).boxed().await),
+        };
+        if let Err(error) = result {
+            report.notes.push(error.to_string());
+            failed.push(name);
+        }
+        reports.push(report);
+    }
+    print(&if arguments.prints_json {
+        to_json(columns, reports)
+    } else {
+        to_text(columns, &reports)
+    })?;
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("problems with {}", failed.join(", ")))
+    }
+}
+
+/// Joins no group: a race with another writer only costs time.
+async fn run_once(table: &Table, report: &mut Report) -> Result<()> {
+    let mut retries = table.retries(false);
+    loop {
+        let commits = table.status.lock().commits;
+        let end = session::run(table, Mode::Once, &CancellationToken::new()).await;
+        describe::add_counts(table, report);
+        if table.status.lock().commits > commits {
+            retries = table.retries(false);
+        }
+        match end {
+            Ok(End::Finished) => return Maintenance::default().pass(table).await,
+            Ok(End::Outdated) => {
+                retries
+                    .after(Error::Unavailable("another process is writing the table".to_owned()))
+                    .await?
+            }
+            Err(error) => retries.after(error).await?,
+        }
+    }
+}
+
+fn to_json(columns: &[&str], reports: Vec<Report>) -> String {
+    let object = |Report { mut cells, notes }| {
+        // This adds the unknown ones as null.
+        for column in columns {
+            cells[*column] = cells[*column].take();
+        }
+        cells["notes"] = notes.into();
+        cells
+    };
+    format!("{:#}\n", Json::Array(reports.into_iter().map(object).collect()))
+}
+
+fn to_text(columns: &[&str], reports: &[Report]) -> String {
+    let cell = |report: &Report, column: &str| match &report.cells[column] {
+        Json::Null => "-".to_owned(),
+        Json::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let mut lines = vec![String::new(); reports.len() + 1];
+    for column in columns {
+        let mut cells = vec![column.to_uppercase().replace('_', "-")];
+        cells.extend(reports.iter().map(|report| cell(report, column)));
+        let width = cells.iter().map(String::len).max().unwrap_or(0) + 2;
+        for (line, cell) in lines.iter_mut().zip(cells) {
+            line.push_str(&format!("{cell:width$}"));
+        }
+    }
+    for report in reports {
+        lines.extend(report.notes.iter().map(|note| format!("\n{}: {note}", cell(report, "table"))));
+    }
+    lines.iter().flat_map(|line| [line.trim_end(), "\n"]).collect()
+}
+
+fn print(text: &str) -> Result<(), String> {
+    match io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(format!("cannot write the output: {error}")),
+        _ => Ok(()),
+    }
+}

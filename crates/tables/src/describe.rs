@@ -1,0 +1,93 @@
+//! `dohle tables describe`: a table's progress from the table itself, and its writer's errors from the group. It writes nothing.
+
+use std::sync::Arc;
+
+use dohle_client::{Admin, TopicPartition};
+use dohle_text::date_format::format_ms;
+
+use crate::command::Report;
+use crate::error::{Error, Result};
+use crate::status::Status;
+use crate::table::Table;
+use crate::topic::Topic;
+
+pub(crate) const COLUMNS: &[&str] = &[
+    "table",
+    "topic",
+    "state",
+    "rows",
+    "lag",
+    "error_rows",
+    "missed_offsets",
+    "files",
+    "last_commit",
+];
+
+/// Fails if the table is waiting or stopped.
+pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
+    report.cells["topic"] = (*table.settings.topic).into();
+    report.cells["group"] = table.group_id().into();
+    let inspected = inspect(table, report).await;
+    let writer = writer_status(table).await?;
+    let mut state = "no-writer";
+    let mut error = inspected.err();
+    if let Some(writer) = writer {
+        state = "running";
+        error = error.or(writer.error);
+        report
+            .notes
+            .extend(writer.maintenance_error.map(|error| format!("maintenance failed: {error}")));
+    }
+    report.cells["state"] = match error {
+        Some(Error::Stopped(_)) => "stopped".into(),
+        Some(Error::Unavailable(_)) => "waiting".into(),
+        None => state.into(),
+    };
+    error.map_or(Ok(()), Err)
+}
+
+/// Adds the counts of the checkpoint that was last loaded or committed.
+pub(crate) fn add_counts(table: &Table, report: &mut Report) {
+    if let Some(checkpoint) = &table.status.lock().checkpoint {
+        report.cells["rows"] = checkpoint.rows.into();
+        report.cells["error_rows"] = checkpoint.error_rows.into();
+        report.cells["missed_offsets"] = checkpoint.missed_offsets.into();
+    }
+}
+
+async fn inspect(table: &Table, report: &mut Report) -> Result<()> {
+    let mut stored = None;
+    if let Some(version) = table.catalog().load(table.name()).await? {
+        let metadata = version.metadata;
+        report.cells["location"] = metadata.location.as_str().into();
+        report.cells["files"] = metadata.total("total-data-files").into();
+        report.cells["last_commit"] = metadata
+            .current()
+            .map(|snapshot| format_ms("yyyy-MM-ddTHH:mm:ssZ", snapshot.timestamp_ms))
+            .into();
+        stored = table.checkpoint(&metadata)?;
+        add_counts(table, report);
+    }
+    let topic = Topic::look_up(table).await?;
+    let checkpoint = topic.resume(stored).await?.checkpoint;
+    report.cells["missed_offsets"] = checkpoint.missed_offsets.into();
+    report.cells["lag"] = checkpoint.lag(&topic.ends().await?).into();
+    Ok(())
+}
+
+/// What the writer has last published. `None` if the group has no member.
+async fn writer_status(table: &Table) -> Result<Option<Status>> {
+    let admin = Admin::new(Arc::clone(&table.cluster));
+    let groups = [table.group_id()];
+    let group = Box::pin(admin.describe_groups(&groups)).await?.remove(&groups[0]).transpose()?;
+    if group.is_none_or(|group| group.members.is_empty()) {
+        return Ok(None);
+    }
+    let offsets = Box::pin(admin.list_group_offsets(&groups))
+        .await?
+        .remove(&groups[0])
+        .transpose()?
+        .unwrap_or_default();
+    let first = offsets.get(&TopicPartition::new(Arc::clone(&table.settings.topic), 0));
+    Ok(Some(Status::from_report(first.map_or("", |offset| &offset.metadata))))
+}

@@ -1,0 +1,107 @@
+//! A table's consumer group. The member that is assigned partition 0 writes the whole table, and publishes its offsets and errors.
+//!
+//! The group only avoids wasted work and shows the lag. No writer starts from its offsets, and two owners at once do no harm.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use dohle_client::config::OffsetReset;
+use dohle_client::consumer::{OffsetAndMetadata, Offsets, RebalanceListener, StartAt};
+use dohle_client::{Consumer, TopicPartition};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::error::{Error, Result};
+use crate::limits::{BACKOFF, LEAVE_TIMEOUT, POLL_TIMEOUT, REPORT_INTERVAL_MAX};
+use crate::table::Table;
+use crate::topic::Topic;
+
+/// Whether this process owns the table; `None` before the first assignment. An owner goes on writing during a rebalance.
+pub(crate) type Ownership = watch::Sender<Option<bool>>;
+
+struct Listener(Ownership);
+
+impl RebalanceListener for Listener {
+    fn assigned(&mut self, partitions: &[TopicPartition], starts: &mut BTreeMap<TopicPartition, StartAt>) {
+        starts.extend(partitions.iter().map(|partition| (partition.clone(), StartAt::Latest)));
+        self.0
+            .send_replace(Some(partitions.iter().any(|partition| partition.partition == 0)));
+    }
+}
+
+/// Stays in the group until `leave` is cancelled.
+pub(crate) async fn run(table: Arc<Table>, ownership: Ownership, leave: CancellationToken) {
+    let mut backoff = BACKOFF;
+    while !leave.is_cancelled() {
+        let mut config = table.process.settings.consumer.clone();
+        config.offset_reset = OffsetReset::Latest;
+        config.fetch_bytes_max = 1;
+        config.group.as_mut().expect("group.id has a default").id = table.group_id();
+        let mut member = Consumer::new(Arc::clone(&table.cluster), config);
+        member.set_listener(Listener(ownership.clone()));
+        if let Some(Err(error)) = leave.run_until_cancelled(Box::pin(take_part(&table, &mut member))).await {
+            table.set_error(Some(&Error::Unavailable(format!("group {}: {error}", table.group_id()))));
+        }
+        let _ = tokio::time::timeout(LEAVE_TIMEOUT, publish(&table, &mut member, &mut Offsets::new())).await;
+        // The coordinator removes a member that could not leave.
+        let _ = Box::pin(member.close(LEAVE_TIMEOUT)).await;
+        backoff.wait(&leave).await;
+    }
+}
+
+async fn take_part(table: &Table, member: &mut Consumer) -> Result<()> {
+    member.subscribe([Arc::clone(&table.settings.topic)])?;
+    let mut published = Offsets::new();
+    let mut has_failed = false;
+    loop {
+        member.poll(POLL_TIMEOUT).await?;
+        member.pause(&member.assignment())?;
+        let result = publish(table, member, &mut published).await;
+        if let (Err(error), false) = (&result, has_failed) {
+            table.info(&format!("the group's offsets are not updated: {error}"));
+        }
+        has_failed = result.is_err();
+    }
+}
+
+async fn publish(table: &Table, member: &mut Consumer, published: &mut Offsets) -> Result<()> {
+    let partition = |index: usize| TopicPartition::new(Arc::clone(&table.settings.topic), index as i32);
+    if !member.assignment().contains(&partition(0)) {
+        published.clear();
+        return Ok(());
+    }
+    let status = table.status.lock().clone();
+    let mut offsets = Offsets::new();
+    match &status.checkpoint {
+        Some(checkpoint) => {
+            for (index, position) in checkpoint.positions.iter().enumerate() {
+                offsets.insert(partition(index), OffsetAndMetadata::new(position.next));
+            }
+        }
+        None if published.is_empty() => offsets = member.committed(&[partition(0)]).await?,
+        None => offsets.clone_from(published),
+    }
+    offsets.entry(partition(0)).or_insert_with(|| OffsetAndMetadata::new(0)).metadata = status.to_report();
+    if offsets != *published {
+        member.commit_offsets(offsets.clone()).await?;
+        *published = offsets;
+    }
+    Ok(())
+}
+
+/// Keeps the lag up to date, also while the writer waits.
+pub(crate) async fn measure_lag(table: Arc<Table>) {
+    loop {
+        let ends = async { Topic::look_up(&table).await?.ends().await }.await;
+        {
+            let mut status = table.status.lock();
+            status.lag = status
+                .checkpoint
+                .as_ref()
+                .zip(ends.ok())
+                .map(|(checkpoint, ends)| checkpoint.lag(&ends));
+        }
+        sleep(table.settings.commit_interval.clamp(POLL_TIMEOUT, REPORT_INTERVAL_MAX)).await;
+    }
+}

@@ -1,0 +1,37 @@
+//! The limits and timeouts of this crate.
+
+use std::time::Duration;
+
+use dohle_service::backoff::Backoff;
+
+/// The delays between attempts at something that has failed.
+pub(crate) const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(15));
+/// The attempts of a caller that does not wait for an outage to end.
+pub(crate) const ATTEMPTS_MAX: u32 = 5;
+
+/// The time for the last commit after a signal. What is not committed by then is read again later.
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The longest wait for records. Positions also advance without any, over transaction markers.
+pub(crate) const POLL_TIMEOUT: Duration = Duration::from_millis(500);
+/// The longest time between two updates of the lag and of the group's offsets.
+pub(crate) const REPORT_INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+pub(crate) const FETCH_BYTES_MIN: usize = 64 * 1024;
+pub(crate) const FETCH_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// A commit begins early once it has this many files. It also bounds the files that one merge or deletion removes.
+pub(crate) const COMMIT_FILES_MAX: usize = 1000;
+pub(crate) const UPLOADS_IN_FLIGHT_MAX: usize = 8;
+/// A merge commits once it has read this many times the target size.
+pub(crate) const MERGED_TARGETS_MAX: i64 = 8;
+pub(crate) const LISTED_PER_PAGE: usize = 10_000;
+
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const CATALOG_RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
+pub(crate) const TOKEN_LIFETIME_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const SCHEMA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// The length of an error message. It must fit into the metadata of a committed offset.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 1500;

@@ -1,0 +1,278 @@
+//! Reads a topic from the table's checkpoint, and commits its records.
+//!
+//! A session ends whenever the table or the topic is not what it has assumed. The next one starts from the table alone.
+
+use std::collections::BTreeSet;
+
+use dohle_client::{Consumer, ConsumerRecord};
+use dohle_service::clock::now_ms;
+use dohle_table::{Base, Change, Checkpoint, DataFile, FormatError, Intent, NewFile, OwnFile, Recorded, TableMetadata, Writer};
+use futures_util::future::try_join_all;
+use tokio::task::block_in_place;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::budget::Share;
+use crate::error::{Error, Result};
+use crate::limits::{COMMIT_FILES_MAX, POLL_TIMEOUT, UPLOADS_IN_FLIGHT_MAX};
+use crate::snapshot;
+use crate::table::{Table, random};
+use crate::topic::Topic;
+use crate::values::{Appended, Values};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Runs until it is stopped, and waits for outages to end.
+    Follow,
+    /// Ends when the table has what the topic had at the start.
+    Once,
+}
+
+/// Why a session ends.
+pub(crate) enum End {
+    Finished,
+    /// The table or the topic has changed, and another session should start.
+    Outdated,
+}
+
+/// A reason to end the session that leaves the rows read so far fit to be committed.
+type Interruption = Option<Result<End>>;
+
+struct Session<'a> {
+    table: &'a Table,
+    mode: Mode,
+    topic: Topic<'a>,
+    metadata: TableMetadata,
+    /// Covers exactly the rows in the table, in `uploaded` and in `writer`.
+    next: Checkpoint,
+    writer: Writer,
+    values: Values,
+    uploaded: Vec<DataFile>,
+    uploaded_memory: usize,
+    share: Share<'a>,
+    /// The first record since the last commit that could not be decoded.
+    first_error: Option<String>,
+}
+
+pub(crate) async fn run(table: &Table, mode: Mode, stop: &CancellationToken) -> Result<End> {
+    let topic = Topic::look_up(table).await?;
+    let metadata = table.load_or_create().await?;
+    let resumed = topic.resume(table.checkpoint(&metadata)?).await?;
+    for (partition, gap) in resumed.gaps {
+        let partition = topic.partition(partition);
+        table.warn(&format!(
+            "offsets {} to {} of {partition} were deleted before they were read",
+            gap.start,
+            gap.end - 1
+        ));
+    }
+    let mut session = Session {
+        table,
+        mode,
+        topic,
+        writer: new_writer(table, &metadata)?,
+        metadata,
+        next: resumed.checkpoint,
+        values: Values::new(table),
+        uploaded: Vec::new(),
+        uploaded_memory: 0,
+        share: table.process.budget.share(),
+        first_error: None,
+    };
+    Box::pin(session.follow(stop)).await
+}
+
+fn new_writer(table: &Table, metadata: &TableMetadata) -> Result<Writer> {
+    let (schema, spec) = (metadata.schema.clone(), metadata.spec.clone());
+    Ok(Writer::new(
+        schema,
+        metadata.last_column_id,
+        spec,
+        table.target_file_bytes(),
+        table.settings.on_incompatible,
+    )?)
+}
+
+impl Session<'_> {
+    async fn follow(&mut self, stop: &CancellationToken) -> Result<End> {
+        let starts: Vec<(usize, i64)> = self.next.positions.iter().map(|position| position.next).enumerate().collect();
+        let mut consumer = self.topic.consumer(&starts);
+        let mut ends = self.topic.ends().await?;
+        let mut progressed_at = Instant::now();
+        // The first commit does not wait for the interval if the backlog ends sooner.
+        let mut is_first = true;
+        loop {
+            let lag_before = self.next.lag(&ends);
+            let goal = (is_first || self.mode == Mode::Once).then_some(ends.as_slice());
+            let interruption = self.read(&mut consumer, goal, stop).await?;
+            if !self.commit().await? {
+                self.table.info("the table has changed meanwhile; continuing from its offsets");
+                return Ok(End::Outdated);
+            }
+            if let Some(end) = interruption {
+                return end;
+            }
+            let lag = self.next.lag(&ends);
+            if lag == 0 && self.mode == Mode::Once {
+                return Ok(End::Finished);
+            }
+            if lag == 0 || lag < lag_before {
+                progressed_at = Instant::now();
+                self.table.set_error(None);
+            }
+            self.topic.check_progress(progressed_at)?;
+            let now = Topic::look_up(self.table).await?;
+            if now.source != self.topic.source || now.leader_epochs.len() != ends.len() {
+                return Ok(End::Outdated);
+            }
+            // Only then, so that busy partitions cannot hide one that is stuck.
+            if lag == 0 {
+                ends = now.ends().await?;
+            }
+            is_first = false;
+        }
+    }
+
+    /// Reads until a commit is due, or up to the offsets of `goal`.
+    async fn read(&mut self, consumer: &mut Consumer, goal: Option<&[i64]>, stop: &CancellationToken) -> Result<Interruption> {
+        let deadline = Instant::now() + self.table.settings.commit_interval;
+        while goal.is_none_or(|ends| self.next.lag(ends) > 0) {
+            let wait_max = deadline.saturating_duration_since(Instant::now()).min(POLL_TIMEOUT);
+            let records = match stop.run_until_cancelled(self.topic.poll(consumer, wait_max)).await {
+                Some(Ok(records)) => records,
+                Some(Err(error)) => return Ok(Some(Err(error))),
+                None => return Ok(Some(Ok(End::Finished))),
+            };
+            if let Some(end) = self.append(&records).await? {
+                return Ok(Some(end));
+            }
+            let is_due = self.respect_budget().await? || Instant::now() >= deadline;
+            if is_due || records.is_empty() {
+                // The consumer has also passed markers, aborted records and what compaction has removed.
+                for (index, position) in self.next.positions.iter_mut().enumerate() {
+                    position.next = consumer.position(&self.topic.partition(index)).unwrap_or(0).max(position.next);
+                }
+            }
+            if is_due {
+                break;
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(None)
+    }
+
+    async fn append(&mut self, records: &[ConsumerRecord]) -> Result<Interruption> {
+        for record in records {
+            let index = record.partition as usize;
+            // The new leader may have been elected without all records. The next session checks that.
+            if self.topic.is_from_new_leader(record) {
+                return Ok(Some(Ok(End::Outdated)));
+            }
+            let place = || format!("offset {} of {}-{index}", record.offset, record.topic);
+            loop {
+                match self.values.append(&mut self.writer, record) {
+                    Ok(Appended::Row) => break,
+                    Ok(Appended::ErrorRow(reason)) => {
+                        self.next.error_rows += 1;
+                        self.first_error.get_or_insert_with(|| format!("{}: {reason}", place()));
+                        break;
+                    }
+                    Ok(Appended::NeedsSchema(id)) => {
+                        if let Err(error) = self.values.load(&record.topic, id).await {
+                            return Ok(Some(Err(error)));
+                        }
+                    }
+                    Err(FormatError::Incompatible(reason)) => {
+                        return Ok(Some(Err(Error::Stopped(format!(
+                            "{}: {reason}. To keep such records as bytes, set table.{}.on.incompatible.schema=error-row. To give \
+                             them a new column, rename the old one in the catalog",
+                            place(),
+                            self.table.name()
+                        )))));
+                    }
+                    Err(error) => return Err(Error::Stopped(format!("{}: {error}", place()))),
+                }
+            }
+            let position = &mut self.next.positions[index];
+            assert!(record.offset >= position.next, "{} was read twice", place());
+            position.next = record.offset + 1;
+            position.last = Some((record.offset, record.timestamp_ms));
+            self.next.rows += 1;
+        }
+        Ok(None)
+    }
+
+    /// Frees memory if it is short, and uploads the finished files. Returns whether so many are waiting that a commit is due.
+    async fn respect_budget(&mut self) -> Result<bool> {
+        let limit = self.share.update(self.writer.memory() + self.uploaded_memory);
+        if let Some(bytes) = limit {
+            block_in_place(|| self.writer.shrink_to(bytes))?;
+        }
+        self.upload_finished().await?;
+        Ok(self.uploaded.len() >= COMMIT_FILES_MAX || limit.is_some_and(|bytes| self.uploaded_memory > bytes / 2))
+    }
+
+    async fn upload_finished(&mut self) -> Result<()> {
+        let mut finished = self.writer.take_finished().into_iter();
+        while !finished.as_slice().is_empty() {
+            let mut uploads = Vec::new();
+            for file in finished.by_ref().take(UPLOADS_IN_FLIGHT_MAX) {
+                uploads.push(upload(self.table, &self.metadata, file, self.mode == Mode::Follow));
+            }
+            for file in try_join_all(uploads).await? {
+                self.uploaded_memory += file.memory();
+                self.uploaded.push(file);
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits what is new. Returns whether the table is now as this session expects.
+    async fn commit(&mut self) -> Result<bool> {
+        let table = self.table;
+        let base = Base::of(&self.metadata)?;
+        let expected = Recorded::Agreed(self.next.clone());
+        let current = if base.recorded == expected {
+            // An idle writer notices a rollback too, or a commit that the catalog has acknowledged and lost.
+            table.load().await?.map(|version| version.metadata)
+        } else {
+            block_in_place(|| self.writer.shrink_to(0))?;
+            self.upload_finished().await?;
+            let intent = Intent::Append {
+                next: self.next.clone(),
+                schema: self.writer.schema().clone(),
+                last_column_id: self.writer.last_column_id(),
+            };
+            let mut change = Change::new(&self.metadata, intent)?;
+            change.added = std::mem::take(&mut self.uploaded);
+            let committed = snapshot::commit(table, &change, &BTreeSet::new(), self.mode == Mode::Follow).await?;
+            table.status.lock().commits += i64::from(committed.is_some());
+            committed
+        };
+        if let Some(first) = self.first_error.take() {
+            table.warn(&format!("records that cannot be decoded are kept in kafka_raw, such as {first}"));
+        }
+        let Some(current) = current else { return Ok(false) };
+        if Recorded::of(&current)? != expected {
+            return Ok(false);
+        }
+        table.checkpoint(&current)?;
+        self.writer = new_writer(table, &current)?;
+        self.values = Values::new(table);
+        self.metadata = current;
+        self.uploaded_memory = 0;
+        self.share.update(0);
+        Ok(true)
+    }
+}
+
+/// Stores a data file under a new name.
+pub(crate) async fn upload(table: &Table, metadata: &TableMetadata, new: NewFile, is_endless: bool) -> Result<DataFile> {
+    let NewFile { bytes, mut file } = new;
+    file.path = OwnFile::data_path(metadata, file.partition, now_ms(), random());
+    let mut retries = table.retries(is_endless);
+    while let Err(error) = table.files().write(&file.path, bytes.clone()).await {
+        retries.after(error).await?;
+    }
+    Ok(file)
+}

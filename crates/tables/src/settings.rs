@@ -1,0 +1,206 @@
+//! The settings of a process, checked without any request. Errors are messages for the user.
+
+mod reader;
+mod table;
+
+use std::collections::BTreeMap;
+
+use dohle_client::{ClusterMetadata, ConsumerConfig, Properties};
+use dohle_regex::{Limits, Pattern};
+use dohle_registry_client::{RegistryClient, RegistrySettings};
+
+pub(crate) use reader::Reader;
+pub(crate) use table::{Partitioning, TableSettings, ValueFormat};
+
+use crate::catalog::{Catalog, DirectoryCatalog, RestCatalog};
+use crate::files::Files;
+
+/// Settings of the consumer on which the guarantees depend.
+const FIXED: [(&str, &str); 6] = [
+    ("isolation.level", "read_committed"),
+    ("auto.offset.reset", "none"),
+    ("enable.auto.commit", "false"),
+    ("allow.auto.create.topics", "false"),
+    ("group.protocol", "classic"),
+    ("partition.assignment.strategy", "range"),
+];
+
+const CONSUMER_DEFAULTS: [(&str, &str); 6] = [
+    ("bootstrap.servers", "localhost:9092"),
+    ("client.id", "dohle-tables"),
+    ("group.id", "dohle-tables"),
+    ("session.timeout.ms", "15000"),
+    ("metadata.max.age.ms", "15000"),
+    ("default.api.timeout.ms", "30000"),
+];
+
+pub(crate) struct Settings {
+    /// Its group id is the prefix of the tables' groups.
+    pub(crate) consumer: ConsumerConfig,
+    pub(crate) registry: Option<RegistryClient>,
+    pub(crate) files: Files,
+    pub(crate) catalog: Box<dyn Catalog>,
+    pub(crate) buffer_memory: usize,
+    pub(crate) metrics_listener: Option<String>,
+    pub(crate) pattern: Option<Pattern>,
+    defaults: TableSettings,
+    named: BTreeMap<String, TableSettings>,
+}
+
+impl Settings {
+    /// `own_registry` is the URL of the registry in this process, which serves `value.format=registry` unless another is set.
+    pub(crate) fn read(properties: &Properties, own_registry: Option<&str>) -> Result<Settings, String> {
+        let mut reader = Reader::new(properties.clone());
+        let mut registry = RegistrySettings::read(&mut |key| reader.text(key), properties)?;
+        let format = if registry.has_url() {
+            ValueFormat::Registry
+        } else {
+            ValueFormat::Text
+        };
+        let defaults = TableSettings::defaults(format).read(&mut reader, "")?;
+        let mut named = BTreeMap::new();
+        for name in properties.keys().filter_map(TableSettings::name_in) {
+            if !named.contains_key(name) {
+                let topic = reader.text(&format!("table.{name}.topic")).unwrap_or_else(|| name.to_owned());
+                if !is_name(name) || !is_name(&topic) {
+                    return Err(format!(
+                        "table.{name}: the names of tables and topics have up to 249 letters, digits and . _ -"
+                    ));
+                }
+                named.insert(
+                    name.to_owned(),
+                    defaults.named(name, &topic).read(&mut reader, &format!("table.{name}."))?,
+                );
+            }
+        }
+        if let Some(url) = own_registry.filter(|_| !registry.has_url()) {
+            registry.set_url(url)?;
+        }
+        let needs_registry = named
+            .values()
+            .chain([&defaults])
+            .any(|table| matches!(table.format, ValueFormat::Registry));
+        let pattern = reader.text("topics").as_deref().map(read_pattern).transpose()?;
+        let store_options = reader.section("store.");
+        let files = Files::new(store_options.clone())?;
+        let location = reader
+            .text("location")
+            .map(|location| files.check_location(&location))
+            .transpose()?;
+        let rest = RestCatalog::read(&mut reader, location.as_deref(), store_options)?;
+        let buffer_memory = reader.number("buffer.memory", 256 << 20, 4 << 20)? as usize;
+        let metrics_listener = reader.text("metrics.listener");
+        let consumer = read_consumer(reader.finish()?)?;
+        if pattern.is_none() && named.is_empty() {
+            return Err("no topic is named: pass --topic, or set topics or table.NAME.topic".to_owned());
+        }
+        Ok(Settings {
+            consumer,
+            registry: needs_registry.then(|| registry.client()).transpose()?,
+            catalog: match (rest, location) {
+                (Some(rest), _) => Box::new(rest),
+                (None, Some(location)) => Box::new(DirectoryCatalog::new(files.clone(), location)),
+                (None, None) => return Err("the tables have no place: pass --location, or set location or catalog.uri".to_owned()),
+            },
+            files,
+            buffer_memory,
+            metrics_listener,
+            pattern,
+            defaults,
+            named,
+        })
+    }
+
+    /// The named tables, and one for each other topic that matches the pattern.
+    pub(crate) fn tables(&self, cluster: &ClusterMetadata) -> BTreeMap<String, TableSettings> {
+        let mut tables = self.named.clone();
+        let Some(pattern) = &self.pattern else { return tables };
+        for topic in cluster.topics.values().filter(|topic| !topic.is_internal && is_name(&topic.name)) {
+            let name: &str = &topic.name;
+            match pattern.is_match(name) {
+                Ok(false) => {}
+                Ok(true) if self.named.values().any(|table| table.topic == topic.name) => {}
+                Ok(true) if tables.contains_key(name) => tracing::warn!("skipping topic {name}: table.{name}.topic names another topic"),
+                Ok(true) => drop(tables.insert(name.to_owned(), self.defaults.named(name, name))),
+                Err(error) => tracing::warn!("skipping topic {name}: {error}"),
+            }
+        }
+        tables
+    }
+}
+
+/// Kafka's rule for topics, which also makes a name safe in a path, a URL and a metric's label.
+fn is_name(name: &str) -> bool {
+    name.len() <= 249 && !matches!(name, "" | "." | "..") && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+/// Commas separate expressions, except in a repetition such as `{1,3}`.
+fn read_pattern(list: &str) -> Result<Pattern, String> {
+    let mut is_in_braces = false;
+    let mut expression = String::new();
+    for character in list.chars().filter(|character| *character != ' ') {
+        is_in_braces = character == '{' || (is_in_braces && character != '}');
+        expression.push(if character == ',' && !is_in_braces { '|' } else { character });
+    }
+    Pattern::whole(&expression, Limits::NAMES).map_err(|error| format!("topics={list} is not a regular expression: {error}"))
+}
+
+fn read_consumer(mut properties: Properties) -> Result<ConsumerConfig, String> {
+    for (key, value) in FIXED {
+        if properties.get(key).is_some_and(|given| given.trim() != value) {
+            return Err(format!("{key} cannot be changed: tables are always written with {key}={value}"));
+        }
+        properties.set(key, value);
+    }
+    for (key, value) in CONSUMER_DEFAULTS {
+        properties.set_default(key, value);
+    }
+    ConsumerConfig::from_properties(&properties).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(pairs: &str) -> Result<Settings, String> {
+        let mut properties = Properties::default();
+        for pair in "location=/lake topics=a".split(' ').chain(pairs.split(' ')) {
+            properties.add_pair(pair).unwrap();
+        }
+        Settings::read(&properties, None)
+    }
+
+    #[test]
+    fn a_table_overrides_the_defaults_and_its_name_may_have_dots() {
+        let settings = read("commit.interval.ms=5 table.a.v1.commit.interval.ms=7 table.b.topic=c").unwrap();
+        let found = |name: &str| (&*settings.named[name].topic, settings.named[name].commit_interval.as_millis());
+        assert_eq!([found("a.v1"), found("b")], [("a.v1", 7), ("c", 5)]);
+        assert_eq!(read_pattern("x, a{1,2}").unwrap().is_match("aa"), Ok(true));
+    }
+
+    #[test]
+    fn a_wrong_setting_is_named() {
+        for (pairs, message) in [
+            ("comit.interval.ms=1", "Did you mean commit.interval.ms?"),
+            ("table.a.colour=red", "table.a.colour is not a setting"),
+            ("table.../x.topic=a", "names of tables"),
+            ("buffer.memory=1g", "whole number"),
+            ("topics=*", "regular expression"),
+            ("topics=", "no topic"),
+            ("location=", "no place"),
+            ("location=hdfs://a/b", "s3://"),
+            ("store.regoin=x", "regoin"),
+            ("value.format=registry", "schema.registry.url"),
+            ("isolation.level=read_uncommitted", "cannot be changed"),
+            ("resume=reread", "describe"),
+            ("orphan.retention.ms=1000", "twice"),
+            ("partition.by=none partition.retention.ms=1", "partitioned"),
+            ("catalog.token=x", "catalog.uri"),
+            ("catalog.uri=thrift://a", "https://"),
+            ("catalog.uri=http://localhost catalog.token=x catalog.credential=a:b", "only one"),
+        ] {
+            let error = read(pairs).err().unwrap_or_default();
+            assert!(error.contains(message), "{pairs}: {error}");
+        }
+    }
+}

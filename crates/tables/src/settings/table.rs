@@ -1,0 +1,179 @@
+//! The settings of one table. Each is set for all tables as `KEY`, or for one as `table.NAME.KEY`.
+
+use std::io::Read;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dohle_schema::{Schema, SchemaType, Strictness};
+use dohle_table::{Conflict, OnIncompatible, PartitionBy};
+
+use super::Reader;
+use crate::limits::SCHEMA_FILE_BYTES_MAX;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// What may follow `table.NAME.`. A name can have dots, so it ends where one of these begins.
+const KEYS: [&str; 13] = [
+    "topic",
+    "value.format",
+    "schema.file",
+    "on.incompatible.schema",
+    "partition.by",
+    "commit.interval.ms",
+    "target.file.bytes",
+    "maintenance.enable",
+    "maintenance.interval.ms",
+    "snapshot.retention.ms",
+    "partition.retention.ms",
+    "orphan.retention.ms",
+    "resume",
+];
+
+/// How a record's value becomes columns.
+#[derive(Clone)]
+pub(crate) enum ValueFormat {
+    Text,
+    Bytes,
+    Registry,
+    /// Every value has this schema, and no schema id.
+    Fixed(Arc<Schema>),
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Partitioning {
+    /// A new table is partitioned by the day of `kafka_timestamp`, and an existing one stays as it is.
+    Unspecified,
+    None,
+    By(PartitionBy),
+}
+
+#[derive(Clone)]
+pub(crate) struct TableSettings {
+    pub(crate) name: String,
+    pub(crate) topic: Arc<str>,
+    pub(crate) format: ValueFormat,
+    pub(crate) on_incompatible: OnIncompatible,
+    pub(crate) partitioning: Partitioning,
+    pub(crate) commit_interval: Duration,
+    pub(crate) target_file_bytes: i64,
+    pub(crate) has_maintenance: bool,
+    /// Zero means ten commit intervals.
+    maintenance_interval: Duration,
+    pub(crate) snapshot_retention_ms: i64,
+    pub(crate) partition_retention_ms: Option<i64>,
+    pub(crate) orphan_retention_ms: i64,
+    /// The user's answers to conflicts.
+    pub(crate) answers: Vec<String>,
+}
+
+impl TableSettings {
+    pub(super) fn defaults(format: ValueFormat) -> TableSettings {
+        TableSettings {
+            name: String::new(),
+            topic: "".into(),
+            format,
+            on_incompatible: OnIncompatible::Stop,
+            partitioning: Partitioning::Unspecified,
+            commit_interval: Duration::from_secs(60),
+            target_file_bytes: 512 << 20,
+            has_maintenance: true,
+            maintenance_interval: Duration::ZERO,
+            snapshot_retention_ms: 6 * HOUR_MS,
+            partition_retention_ms: None,
+            orphan_retention_ms: 24 * HOUR_MS,
+            answers: Vec::new(),
+        }
+    }
+
+    pub(super) fn named(&self, name: &str, topic: &str) -> TableSettings {
+        TableSettings {
+            name: name.to_owned(),
+            topic: topic.into(),
+            ..self.clone()
+        }
+    }
+
+    /// The table that a key of the form `table.NAME.KEY` belongs to.
+    pub(super) fn name_in(key: &str) -> Option<&str> {
+        KEYS.iter()
+            .find_map(|known| key.strip_prefix("table.")?.strip_suffix(known)?.strip_suffix('.'))
+    }
+
+    /// Overrides these settings with the keys that have the prefix.
+    pub(super) fn read(mut self, reader: &mut Reader, prefix: &str) -> Result<TableSettings, String> {
+        let key = |name: &str| format!("{prefix}{name}");
+        let format = reader.choice(&key("value.format"), &["string", "bytes", "registry"])?;
+        self.format = match (format, reader.text(&key("schema.file"))) {
+            (Some(_), Some(_)) => return Err(format!("set either {prefix}value.format or {prefix}schema.file")),
+            (None, Some(path)) => ValueFormat::Fixed(read_schema(&path).map_err(|reason| format!("{prefix}schema.file={path}: {reason}"))?),
+            (Some("string"), None) => ValueFormat::Text,
+            (Some("bytes"), None) => ValueFormat::Bytes,
+            (Some(_), None) => ValueFormat::Registry,
+            (None, None) => self.format,
+        };
+        self.on_incompatible = match reader.choice(&key("on.incompatible.schema"), &["stop", "error-row"])? {
+            Some("stop") => OnIncompatible::Stop,
+            Some(_) => OnIncompatible::ErrorRow,
+            None => self.on_incompatible,
+        };
+        self.partitioning = match reader.text(&key("partition.by")).as_deref() {
+            Some("none") => Partitioning::None,
+            Some(text) => Partitioning::By(
+                text.parse::<PartitionBy>()
+                    .map_err(|error| format!("{prefix}partition.by: {error}"))?,
+            ),
+            None => self.partitioning,
+        };
+        self.commit_interval = reader.duration(&key("commit.interval.ms"), self.commit_interval)?;
+        self.target_file_bytes = reader.number(&key("target.file.bytes"), self.target_file_bytes, 64 * 1024)?;
+        self.has_maintenance = reader.flag(&key("maintenance.enable"), self.has_maintenance)?;
+        self.maintenance_interval = reader.duration(&key("maintenance.interval.ms"), self.maintenance_interval)?;
+        self.snapshot_retention_ms = reader.number(&key("snapshot.retention.ms"), self.snapshot_retention_ms, 0)?;
+        self.orphan_retention_ms = reader.number(&key("orphan.retention.ms"), self.orphan_retention_ms, 0)?;
+        let retention_ms = reader.number(&key("partition.retention.ms"), self.partition_retention_ms.unwrap_or(-1), -1)?;
+        self.partition_retention_ms = (retention_ms >= 0).then_some(retention_ms);
+        if retention_ms >= 0 && (!self.has_maintenance || self.partitioning == Partitioning::None) {
+            return Err(format!(
+                "{prefix}partition.retention.ms needs a partitioned table, and maintenance.enable=true"
+            ));
+        }
+        if self.has_maintenance && self.orphan_retention_ms < 2 * self.commit_interval.as_millis() as i64 {
+            return Err(format!("{prefix}orphan.retention.ms must be at least twice commit.interval.ms"));
+        }
+        for answer in reader.text(&key("resume")).iter().flat_map(|list| list.split(',')).map(str::trim) {
+            if !Conflict::is_answer(answer) {
+                return Err(format!(
+                    "{prefix}resume={answer}: copy the value that `dohle tables describe` offers, such as reread:1a2b3c4d"
+                ));
+            }
+            self.answers.push(answer.to_owned());
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn maintenance_interval(&self) -> Duration {
+        if self.maintenance_interval.is_zero() {
+            10 * self.commit_interval
+        } else {
+            self.maintenance_interval
+        }
+    }
+}
+
+fn read_schema(path: &str) -> Result<Arc<Schema>, String> {
+    let kind = match path.rsplit('.').next().unwrap_or_default().to_ascii_lowercase().as_str() {
+        "avsc" => SchemaType::Avro,
+        "proto" => SchemaType::Protobuf,
+        "json" => SchemaType::Json,
+        _ => return Err("the name must end with .avsc for Avro, .proto for Protobuf, or .json for JSON Schema".to_owned()),
+    };
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(SCHEMA_FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| error.to_string())? as u64 > SCHEMA_FILE_BYTES_MAX {
+        return Err(format!("it has more than {SCHEMA_FILE_BYTES_MAX} bytes"));
+    }
+    let text = dohle_text::decode(&bytes).map_err(|error| error.to_string())?;
+    Schema::parse(kind, &text, &[], Strictness::New)
+        .map(Arc::new)
+        .map_err(|error| error.to_string())
+}

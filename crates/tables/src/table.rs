@@ -1,0 +1,191 @@
+//! One table in one process: what its writer, its maintenance and its group member share.
+
+use std::sync::Arc;
+
+use dohle_client::Cluster;
+use dohle_registry_client::{Part, Selector, SubjectName};
+use dohle_table::{Checkpoint, Conflict, PartitionBy, PartitionSpec, Recorded, TableMetadata, TableSchema, Transform, fingerprint};
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use crate::catalog::{Catalog, Version};
+use crate::error::{Error, Result};
+use crate::files::Files;
+use crate::limits::{ATTEMPTS_MAX, BACKOFF};
+use crate::service::Process;
+use crate::settings::{Partitioning, TableSettings, ValueFormat};
+use crate::status::Status;
+
+pub(crate) struct Table {
+    pub(crate) process: Arc<Process>,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) settings: TableSettings,
+    pub(crate) status: Arc<Mutex<Status>>,
+    /// Held during an attempt to commit, so that frequent appends cannot starve maintenance.
+    pub(crate) committing: tokio::sync::Mutex<()>,
+}
+
+/// The attempts at one operation.
+pub(crate) struct Retries<'a> {
+    table: &'a Table,
+    /// Whether to wait for the end of an outage, and to report that the table waits.
+    is_endless: bool,
+    failures: u32,
+}
+
+impl Table {
+    pub(crate) fn new(process: &Arc<Process>, cluster: &Arc<Cluster>, settings: TableSettings) -> Table {
+        Table {
+            process: Arc::clone(process),
+            cluster: Arc::clone(cluster),
+            settings,
+            status: Arc::default(),
+            committing: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.settings.name
+    }
+
+    pub(crate) fn files(&self) -> &Files {
+        &self.process.settings.files
+    }
+
+    pub(crate) fn catalog(&self) -> &dyn Catalog {
+        &*self.process.settings.catalog
+    }
+
+    pub(crate) fn group_id(&self) -> String {
+        let prefix = self.process.settings.consumer.group.as_ref().map_or("", |group| &group.id);
+        format!("{prefix}-{}-{:08x}", self.name(), fingerprint(&self.catalog().identity()))
+    }
+
+    pub(crate) fn target_file_bytes(&self) -> usize {
+        self.process.budget.file_bytes_max().min(self.settings.target_file_bytes as usize)
+    }
+
+    pub(crate) fn retries(&self, is_endless: bool) -> Retries<'_> {
+        Retries {
+            table: self,
+            is_endless,
+            failures: 0,
+        }
+    }
+
+    pub(crate) fn info(&self, message: &str) {
+        tracing::info!("table {}: {message}", self.name());
+    }
+
+    pub(crate) fn warn(&self, message: &str) {
+        tracing::warn!("table {}: {}", self.name(), crate::error::printable(message));
+    }
+
+    /// Sets why the table makes no progress, and logs each change.
+    pub(crate) fn set_error(&self, error: Option<&Error>) {
+        let before = std::mem::replace(&mut self.status.lock().error, error.cloned());
+        match error {
+            _ if before.as_ref() == error => {}
+            Some(error @ Error::Stopped(_)) => tracing::error!("table {} is stopped: {error}", self.name()),
+            Some(error) => tracing::warn!("table {} is waiting: {error}", self.name()),
+            None => self.info("resumed"),
+        }
+    }
+
+    pub(crate) fn stopped_by(&self, conflict: &Conflict) -> Error {
+        Error::Stopped(conflict.explain(&format!("table.{}.resume", self.name())))
+    }
+
+    /// The checkpoint from which the table continues, if it has one.
+    pub(crate) fn checkpoint(&self, metadata: &TableMetadata) -> Result<Option<Checkpoint>> {
+        let checkpoint = Recorded::of(metadata)?.checkpoint(&metadata.uuid, &self.settings.answers);
+        let checkpoint = checkpoint.map_err(|conflict| self.stopped_by(&conflict))?;
+        let mut status = self.status.lock();
+        status.checkpoint.clone_from(&checkpoint);
+        status.data_files = metadata.total("total-data-files");
+        Ok(checkpoint)
+    }
+
+    pub(crate) async fn load(&self) -> Result<Option<Version>> {
+        self.catalog().load_to_write(self.name()).await
+    }
+
+    pub(crate) async fn load_or_create(&self) -> Result<TableMetadata> {
+        if let Some(version) = self.load().await? {
+            self.check_partitioning(&version.metadata)?;
+            return Ok(version.metadata);
+        }
+        if self.status.lock().checkpoint.take().is_some() {
+            self.warn("the table was dropped. It is created again, with the records that the topic still has");
+        }
+        let schema = Box::pin(self.first_schema()).await?;
+        self.catalog().create(self.name(), &schema, &self.spec(&schema)?).await?;
+        let version = self
+            .load()
+            .await?
+            .ok_or_else(|| Error::Unavailable("the catalog does not show the new table".to_owned()))?;
+        Ok(version.metadata)
+    }
+
+    fn spec(&self, schema: &TableSchema) -> Result<PartitionSpec> {
+        let by = match &self.settings.partitioning {
+            Partitioning::Unspecified => Some(PartitionBy {
+                transform: Transform::Day,
+                column: "kafka_timestamp".to_owned(),
+            }),
+            Partitioning::None => None,
+            Partitioning::By(by) => Some(by.clone()),
+        };
+        PartitionSpec::new(by.as_ref(), schema).map_err(|error| Error::Stopped(format!("partition.by: {error}")))
+    }
+
+    fn check_partitioning(&self, metadata: &TableMetadata) -> Result<()> {
+        let meaning = |spec: &PartitionSpec| spec.field.as_ref().map(|field| (field.source_id, field.transform));
+        if self.settings.partitioning == Partitioning::Unspecified || meaning(&self.spec(&metadata.schema)?) == meaning(&metadata.spec) {
+            return Ok(());
+        }
+        Err(Error::Stopped(
+            "partition.by differs from the table's partitioning. Remove the setting, or write to another table".to_owned(),
+        ))
+    }
+
+    /// Columns come with the records, but the one by which a table is partitioned must be there from the start.
+    async fn first_schema(&self) -> Result<TableSchema> {
+        let mut schema = TableSchema::kafka();
+        let source = match (&self.settings.format, &self.process.settings.registry) {
+            (ValueFormat::Fixed(source), _) => Arc::clone(source),
+            (ValueFormat::Registry, Some(registry)) if self.spec(&schema).is_err() => {
+                let topic = &self.settings.topic;
+                let latest = registry.resolve(topic, Part::Value, SubjectName::Topic, Selector::Latest).await;
+                let latest =
+                    latest.map_err(|error| Error::Unavailable(format!("partition.by needs the subject {topic}-value: {error}")))?;
+                Arc::clone(&latest.schema)
+            }
+            _ => return Ok(schema),
+        };
+        let mut last_column_id = schema.highest_field_id();
+        schema.evolve(&mut last_column_id, &source, None)?;
+        Ok(schema)
+    }
+}
+
+impl Retries<'_> {
+    /// Waits before the next attempt, or returns the error if there is none.
+    pub(crate) async fn after(&mut self, error: Error) -> Result<()> {
+        self.failures = self.failures.saturating_add(1);
+        if matches!(error, Error::Stopped(_)) || (!self.is_endless && self.failures >= ATTEMPTS_MAX) {
+            return Err(error);
+        }
+        if self.is_endless && self.failures > 1 {
+            self.table.set_error(Some(&error));
+        }
+        tokio::time::sleep(BACKOFF.delay_after(self.failures)).await;
+        Ok(())
+    }
+}
+
+/// 64 random bits, for the names of files and the ids of snapshots.
+pub(crate) fn random() -> u64 {
+    let (high, low) = Uuid::new_v4().as_u64_pair();
+    high ^ low
+}

@@ -1,0 +1,200 @@
+//! A table's topic: its identity, the ends of its partitions, and readers of it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dohle_client::admin::offsets::at;
+use dohle_client::cluster::Topics;
+use dohle_client::config::IsolationLevel;
+use dohle_client::consumer::{StartAt, TopicIdentity};
+use dohle_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
+use dohle_table::{Checkpoint, LogState, Resumed, TopicSource};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::error::{Error, Result};
+use crate::limits::POLL_TIMEOUT;
+use crate::table::Table;
+
+/// The topic as it was when it was looked up.
+pub(crate) struct Topic<'a> {
+    table: &'a Table,
+    id: Uuid,
+    pub(crate) source: TopicSource,
+    /// By partition.
+    pub(crate) leader_epochs: Vec<i32>,
+}
+
+impl<'a> Topic<'a> {
+    pub(crate) async fn look_up(table: &'a Table) -> Result<Topic<'a>> {
+        let name = &table.settings.topic;
+        let wanted = Topics::Named {
+            names: std::slice::from_ref(name),
+            create_missing: false,
+        };
+        let cluster = Box::pin(table.cluster.refresh(wanted)).await?;
+        let Some(topic) = cluster.topic(name) else {
+            let reason = cluster.topics.get(name).map_or("it does not exist", |topic| topic.error.message());
+            return Err(Error::Unavailable(format!("cannot read topic {name}: {reason}")));
+        };
+        Ok(Topic {
+            table,
+            id: topic.id,
+            source: TopicSource {
+                cluster_id: cluster.cluster_id.clone().unwrap_or_default(),
+                topic: name.to_string(),
+                topic_id: if topic.id.is_nil() { String::new() } else { topic.id.to_string() },
+            },
+            leader_epochs: topic.partitions.iter().map(|partition| partition.leader_epoch).collect(),
+        })
+    }
+
+    pub(crate) fn partition(&self, index: usize) -> TopicPartition {
+        TopicPartition::new(Arc::clone(&self.table.settings.topic), index as i32)
+    }
+
+    /// Whether a leader has written the record that was elected after the topic was looked up.
+    pub(crate) fn is_from_new_leader(&self, record: &ConsumerRecord) -> bool {
+        let index = record.partition as usize;
+        let known = self.leader_epochs[index];
+        record.leader_epoch > known
+            && self
+                .table
+                .cluster
+                .metadata()
+                .leader(&self.partition(index))
+                .is_none_or(|now| now.epoch != known)
+    }
+
+    pub(crate) async fn starts(&self) -> Result<Vec<i64>> {
+        self.offsets(at::EARLIEST, IsolationLevel::ReadUncommitted).await
+    }
+
+    /// The last stable offsets, up to which a table can follow.
+    pub(crate) async fn ends(&self) -> Result<Vec<i64>> {
+        self.offsets(at::LATEST, IsolationLevel::ReadCommitted).await
+    }
+
+    async fn offsets(&self, timestamp: i64, isolation: IsolationLevel) -> Result<Vec<i64>> {
+        let mut wanted = BTreeMap::new();
+        wanted.extend((0..self.leader_epochs.len()).map(|index| (self.partition(index), timestamp)));
+        let admin = Admin::new(Arc::clone(&self.table.cluster));
+        let found = Box::pin(admin.list_offsets(&wanted, isolation)).await?;
+        let offset = |partition: &TopicPartition| match found.get(partition) {
+            Some(Ok(found)) => Ok(found.offset),
+            Some(Err(error)) => Err(Error::Unavailable(format!("{partition}: {error}"))),
+            None => Err(Error::Unavailable(format!("{partition}: its leader lists no offset"))),
+        };
+        wanted.keys().map(offset).collect()
+    }
+
+    /// A consumer without a group, at the given partitions and offsets.
+    pub(crate) fn consumer(&self, starts: &[(usize, i64)]) -> Consumer {
+        let Table {
+            process,
+            cluster,
+            settings,
+            ..
+        } = self.table;
+        let mut config = process.settings.consumer.clone();
+        config.group = None;
+        config.fetch_bytes_max = config
+            .fetch_bytes_max
+            .min(process.budget.fetch_bytes(cluster.metadata().brokers.len()) as i32);
+        let mut consumer = Consumer::new(Arc::clone(cluster), config);
+        consumer.assign(
+            starts
+                .iter()
+                .map(|(index, offset)| (self.partition(*index), StartAt::Offset(*offset))),
+        );
+        consumer.restore_topic_identity(
+            Arc::clone(&settings.topic),
+            TopicIdentity {
+                id: self.id,
+                first_new_partition: 0,
+            },
+        );
+        consumer
+    }
+
+    /// Never returns records of a later topic with the same name. Cancel safe.
+    pub(crate) async fn poll(&self, consumer: &mut Consumer, wait_max: Duration) -> Result<Vec<ConsumerRecord>> {
+        let records = consumer.poll(wait_max).await;
+        if consumer
+            .topic_identity(&self.source.topic)
+            .is_some_and(|identity| identity.id != self.id)
+        {
+            return Err(Error::Unavailable(format!("topic {} has a new id", self.source.topic)));
+        }
+        Ok(records?)
+    }
+
+    /// The error for a reader that has made no progress since `since`, once that is too long ago. The consumer itself retries forever.
+    pub(crate) fn check_progress(&self, since: Instant) -> Result<()> {
+        let config = self.table.cluster.config();
+        if since.elapsed() < config.api_timeout + config.request_timeout {
+            return Ok(());
+        }
+        Err(Error::Unavailable(format!(
+            "the brokers do not deliver the records of topic {}",
+            self.source.topic
+        )))
+    }
+
+    /// Visits the committed records in a range of offsets of each partition.
+    pub(crate) async fn scan(&self, ranges: &[std::ops::Range<i64>], visit: &mut (dyn FnMut(&ConsumerRecord) + Send)) -> Result<()> {
+        let mut open: Vec<(usize, i64)> = ranges.iter().map(|range| range.start).enumerate().collect();
+        open.retain(|(index, _)| !ranges[*index].is_empty());
+        let mut consumer = self.consumer(&open);
+        let mut progressed_at = Instant::now();
+        while !open.is_empty() {
+            for record in self.poll(&mut consumer, POLL_TIMEOUT).await? {
+                if ranges[record.partition as usize].contains(&record.offset) {
+                    visit(&record);
+                }
+            }
+            for (index, offset) in &mut open {
+                if let Some(position) = consumer.position(&self.partition(*index)).filter(|position| *position > *offset) {
+                    *offset = position;
+                    progressed_at = Instant::now();
+                }
+            }
+            let before = open.len();
+            open.retain(|(index, offset)| *offset < ranges[*index].end);
+            if open.len() < before {
+                consumer.change_assignment(
+                    open.iter()
+                        .map(|(index, offset)| (self.partition(*index), StartAt::Offset(*offset))),
+                );
+            }
+            self.check_progress(progressed_at)?;
+        }
+        Ok(())
+    }
+
+    /// Compares a table's checkpoint with the logs. That includes reading the last record of each partition again.
+    pub(crate) async fn resume(&self, stored: Option<Checkpoint>) -> Result<Resumed> {
+        let starts = self.starts().await?;
+        let ends = self.offsets(at::LATEST, IsolationLevel::ReadUncommitted).await?;
+        let log = |(start, end)| LogState {
+            start,
+            end,
+            has_diverged: false,
+        };
+        let mut logs: Vec<LogState> = starts.into_iter().zip(ends).map(log).collect();
+        if let Some(stored) = &stored {
+            let mut tails = Vec::new();
+            for (position, log) in stored.positions.iter().zip(&logs) {
+                let last = position.last.map_or(position.next, |(offset, _)| offset);
+                tails.push(last.max(log.start)..position.next.min(log.end));
+            }
+            let mut compare = |record: &ConsumerRecord| {
+                let index = record.partition as usize;
+                logs[index].has_diverged |= stored.positions[index].last != Some((record.offset, record.timestamp_ms));
+            };
+            Box::pin(self.scan(&tails, &mut compare)).await?;
+        }
+        dohle_table::resume(stored, &self.source, &logs, &self.table.settings.answers).map_err(|conflict| self.table.stopped_by(&conflict))
+    }
+}

@@ -1,0 +1,89 @@
+//! Finds the schema of each record's value, and hands the record to the Parquet writer.
+
+use std::sync::Arc;
+
+use dohle_client::ConsumerRecord;
+use dohle_registry_client::{DecodeError, Decoder, Part};
+use dohle_schema::framing::{self, SchemaId, VALUE_HEADER};
+use dohle_schema::{JsonStyle, Schema, SchemaType};
+use dohle_table::{FormatError, Record, Value, Writer};
+
+use crate::error::{Error, Result};
+use crate::settings::ValueFormat;
+use crate::table::Table;
+
+/// The decoder remembers unknown schema ids, so make a new one after each commit.
+pub(crate) struct Values {
+    format: ValueFormat,
+    decoder: Option<Decoder>,
+    /// The schema id of the last record, and its schema or why there is none.
+    last: Option<(SchemaId, Result<Arc<Schema>, String>)>,
+}
+
+pub(crate) enum Appended {
+    Row,
+    /// A row with the record's bytes and this reason.
+    ErrorRow(String),
+    /// No row yet: call [`Values::load`], and append the record again.
+    NeedsSchema(SchemaId),
+}
+
+impl Values {
+    pub(crate) fn new(table: &Table) -> Values {
+        Values {
+            format: table.settings.format.clone(),
+            decoder: table
+                .process
+                .settings
+                .registry
+                .clone()
+                .map(|client| Decoder::new(client, JsonStyle::Plain)),
+            last: None,
+        }
+    }
+
+    pub(crate) async fn load(&mut self, topic: &Arc<str>, id: SchemaId) -> Result<()> {
+        let decoder = self.decoder.as_mut().expect("the settings have a registry if a table needs one");
+        let schema = match decoder.schema(topic, Part::Value, id).await {
+            Ok(schema) => Ok(schema),
+            Err(DecodeError::Record(reason)) => Err(reason),
+            Err(DecodeError::Registry(error)) => return Err(Error::Unavailable(format!("cannot load schema {id}: {error}"))),
+        };
+        self.last = Some((id, schema));
+        Ok(())
+    }
+
+    pub(crate) fn append(&self, writer: &mut Writer, consumed: &ConsumerRecord) -> Result<Appended, FormatError> {
+        let record = Record {
+            partition: consumed.partition,
+            offset: consumed.offset,
+            timestamp_ms: consumed.timestamp_ms,
+            key: consumed.key.as_deref(),
+            value: consumed.value.as_deref(),
+            headers: &consumed.headers,
+        };
+        let mut append = |value: Value<'_>| Ok(writer.append(&record, value)?.map_or(Appended::Row, Appended::ErrorRow));
+        let bytes = record.value.unwrap_or_default();
+        match &self.format {
+            ValueFormat::Text => append(Value::Text),
+            ValueFormat::Bytes => append(Value::Bytes),
+            // The zero selects the file's first message.
+            ValueFormat::Fixed(schema) if schema.kind() == SchemaType::Protobuf => append(Value::Encoded {
+                schema,
+                payload: &[&[0][..], bytes].concat(),
+            }),
+            ValueFormat::Fixed(schema) => append(Value::Encoded { schema, payload: bytes }),
+            ValueFormat::Registry => {
+                let header = record.headers.iter().rfind(|header| header.key == VALUE_HEADER);
+                let Some((id, payload)) = framing::split(bytes, header.and_then(|header| header.value.as_deref())) else {
+                    return append(Value::Undecodable("the value does not begin with a zero byte and a schema id"));
+                };
+                match self.last.as_ref().filter(|(last, _)| *last == id) {
+                    Some((_, Ok(schema))) => append(Value::Encoded { schema, payload: &payload }),
+                    Some((_, Err(reason))) => append(Value::Undecodable(reason)),
+                    None => Ok(Appended::NeedsSchema(id)),
+                }
+            }
+        }
+    }
+}
