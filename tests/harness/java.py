@@ -11,6 +11,15 @@ SHORT_LIVED = f"@{SERVERS / 'short-lived.jvm-options'}"
 LIBRARIES = {
     "curator": ["org.apache.curator:curator-recipes:5.7.1", "org.slf4j:slf4j-nop:1.7.36"],
     "hbase-server": ["org.apache.hbase:hbase-server:2.6.1-hadoop3"],
+    "iceberg-catalog": [
+        "org.apache.iceberg:iceberg-core:1.12.0",
+        "org.apache.iceberg:iceberg-core:1.12.0:tests",
+        "org.apache.hadoop:hadoop-client-api:3.4.3",
+        "org.apache.hadoop:hadoop-client-runtime:3.4.3",
+        "org.eclipse.jetty.ee10:jetty-ee10-servlet:12.1.12",
+        "org.xerial:sqlite-jdbc:3.53.2.1",
+    ],
+    "iceberg-spark": ["org.apache.spark:spark-sql_2.13:4.1.4", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"],
     "kafka-clients-2.8.2": ["org.apache.kafka:kafka-clients:2.8.2"],
 }
 

@@ -36,6 +36,7 @@ pub(super) const SUITES: &[&str] = &[
     "agent",
     "migration",
     "mirror",
+    "tables",
     "keeper",
 ];
 
