@@ -10,6 +10,8 @@ from tables import Goal, factor, markdown_table
 MAIN_GOALS = [
     ("p99 against Kafka", Goal(1, "kafka"), [*(steady_key("p99", "librdkafka", count) for count in (1, 16, 100)), "latency"]),
     ("Broker CPU against Kafka", Goal(0.4, "kafka"), [steady_key("cpu", "librdkafka", count) for count in (16, 100)]),
+    ("p99 on a limited disk, against no limit", Goal(1.5, "base"), ["limited disk p99"]),
+    ("Rate of a waiting client, against its baseline", Goal(0.95, "base"), ["waiting client"]),
     ("Highest rate against Kafka", Goal(3, "kafka"), ["highest rate librdkafka"]),
     ("Disk writes", Goal(3700), [steady_key("writes", "librdkafka", 100, 10_000)]),
     ("p99 beside a cold reader, against alone", Goal(3), ["cold reader"]),

@@ -23,6 +23,11 @@ class Page:
             "keys, and one consumer follows. Latency counts from when a record was due. Dohle syncs every record and Kafka none. The "
             "baseline is Dohle without syncing. Disk writes are those of the whole device, including the write-back after each round.",
         )
+        self.pacing = Table(
+            "The journal's pacing",
+            "One node that syncs every record, against itself. The limited disk is ext4 on a loop device in memory, throttled by a cgroup, "
+            "under the steady load with 16 partitions and 3,000 records/s. The waiting client uses the machine's own disk.",
+        )
         self.disk = Table(
             "The disk alone",
             "No broker runs. A loop writes 4 KiB with `O_DIRECT` and `O_DSYNC`, as the journal does, for records that are due at 3,000 a "

@@ -61,6 +61,8 @@ MAIN = [
 
 # Each with the seconds that it takes on two cores. One that no longer fits is left out, and the page says so.
 OPTIONAL = {
+    "test_pacing.py::test_a_limited_disk": 65,
+    "test_pacing.py::test_a_waiting_client": 35,
     "test_steady.py::test_offered_rate[librdkafka]": 300,
     "test_cluster.py::test_failover": 450,
     "test_partitions.py::test_p10_many_partitions[1000]": 60,
@@ -113,6 +115,7 @@ class Section(NamedTuple):
 
 SECTIONS = {
     "steady": Section(("steady",), (STEADY,)),
+    "pacing": Section(("pacing",), ("test_pacing.py",)),
     "disk": Section(("disk",), ("test_disk.py",)),
     "rates": Section(("rates",), ("test_steady.py::test_offered_rate",)),
     # These tables share their tests, and a line of the summary has ratios from two of them.

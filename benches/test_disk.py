@@ -1,5 +1,7 @@
 """The floor of synced latencies: what the disk takes for a write like the journal's, without any broker."""
 
+import functools
+import math
 import mmap
 import os
 import statistics
@@ -14,6 +16,13 @@ from test_reads import repeated_in_background
 BLOCK_BYTES, MIB = 4096, 1 << 20
 RING_MIB, BACKLOG_MIB = 32, 256
 RATE, SECONDS = 3000, 1 if QUICK else 4
+SMALL_READ_BYTES = 128 << 10
+# MiB/s, and whether the kernel reads ahead.
+COLD_READS = {
+    "at full speed": (math.inf, True),
+    "at 128 MiB/s": (128, True),
+    "at 128 MiB/s, in small reads without read-ahead": (128, False),
+}
 
 
 def fill(path: Path, mebibytes: int) -> Path:
@@ -38,21 +47,24 @@ def percentiles_ms(ring: Path) -> list[float]:
     return statistics.quantiles(latencies, n=100)
 
 
-def read_cold(backlog: Path) -> None:
+def read_cold(backlog: Path, mib_per_s: float, reads_ahead: bool) -> None:
     evict(backlog.parent)
     with backlog.open("rb", buffering=0) as file:
-        buffer = bytearray(MIB)
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_NORMAL if reads_ahead else os.POSIX_FADV_RANDOM)
+        buffer, begin = bytearray(MIB if reads_ahead else SMALL_READ_BYTES), time.monotonic()
         while file.readinto(buffer):
-            pass
+            if (early := begin + file.tell() / MIB / mib_per_s - time.monotonic()) > 0:
+                time.sleep(early)
 
 
 def test_the_disk_alone(tmp_path: Path, page: Page) -> None:
     ring, backlog = fill(tmp_path / "ring", RING_MIB), fill(tmp_path / "backlog.log", BACKLOG_MIB)
-    alone, beside = [], []
+    measures: dict[str, list[list[float]]] = {"synced write": []}
     for _ in range(MAIN_ROUNDS):
-        alone.append(percentiles_ms(ring))
-        with repeated_in_background(lambda: read_cold(backlog)):
-            beside.append(percentiles_ms(ring))
-    for what, rounds in (("synced write", alone), ("synced write beside a cold read at full speed", beside)):
+        measures["synced write"].append(percentiles_ms(ring))
+        for how, arguments in COLD_READS.items():
+            with repeated_in_background(functools.partial(read_cold, backlog, *arguments)):
+                measures.setdefault(f"synced write beside a cold read {how}", []).append(percentiles_ms(ring))
+    for what, rounds in measures.items():
         for percent in (50, 99):
             page.disk.add(f"{what}: p{percent}", "ms", {"floor": [percentiles[percent - 1] for percentiles in rounds]})

@@ -108,5 +108,10 @@ def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None
     page.cold.add("that consumer's rate, which begins before the producer and ends after it", "MB/s", rate, more_is_better=True)
 
 
+def test_a_cold_reader_without_kafka(stage: Stage, page: Page) -> None:
+    """For tuning."""
+    beside_a_cold_reader(stage, page, ["synced"])
+
+
 def test_p6_beside_a_cold_reader(stage: Stage, page: Page) -> None:
     beside_a_cold_reader(stage, page, ["synced", "kafka"])

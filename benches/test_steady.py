@@ -72,6 +72,11 @@ def test_cost_of_syncing(stage: Stage, page: Page) -> None:
     beside_a_cold_reader(stage, page, ["synced"])
 
 
+def test_cpu_of_syncing(stage: Stage, page: Page) -> None:
+    """For tuning: only the shapes that have a goal for CPU."""
+    add_shapes(stage, page, steady.Librdkafka(), ("synced", "kafka"), [(16, 3000), (100, 3000)], MAIN_ROUNDS)
+
+
 def climb(client: steady.Client, peer: Any, topic: str) -> dict[int, Report]:
     """Raises the rate until the p99 stays above the limit."""
     reports, misses = {}, 0
