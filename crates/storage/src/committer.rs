@@ -6,6 +6,7 @@
 //! A log waits in one of two lanes. One thread commits the small appends of all logs with one write to the [`crate::Journal`]. Other threads
 //! sync files, so a large append or a roll does not hold up the small ones.
 
+mod batching_check;
 mod pacing;
 mod send_pattern;
 mod write_limit;

@@ -2,12 +2,14 @@
 //!
 //! There are two reasons to wait, and both need appends that keep coming meanwhile:
 //!
-//! - Batching saves writes and CPU time on any device. It ends at the first append whose sender is not streaming.
+//! - Batching saves writes and CPU time on any device. It ends at the first append whose sender is not streaming, and is
+//!   [suspended](super::batching_check) if it slows the senders down all the same.
 //! - A device with a [rate limit](super::write_limit) stalls everybody if that is exceeded. So this wait applies to all appends, but only
 //!   while writes are shared with senders that do not wait.
 
 use std::time::{Duration, Instant};
 
+use super::batching_check::BatchingCheck;
 use super::write_limit::WriteLimit;
 
 /// The time between two writes while appends are batched.
@@ -47,6 +49,7 @@ impl Pause {
 #[derive(Debug, Default)]
 pub(super) struct Pacing {
     limit: WriteLimit,
+    check: BatchingCheck,
     last_start: Option<Instant>,
     /// Streamed appends, which fade over [`RATE_PERIOD`].
     recent_appends: f64,
@@ -60,13 +63,14 @@ impl Pacing {
         let is_dense = self.recent_appends * BATCHING_INTERVAL.div_duration_f64(RATE_PERIOD) >= BATCH_MIN;
 
         let independent = appends.pipelining + appends.streaming;
+        let may_batch = self.check.allows(elapsed, independent);
         let is_shared = independent > 0 && independent + appends.waiting > 1;
         self.unshared_writes = if is_shared { 0 } else { self.unshared_writes.saturating_add(1) };
         let expects_more = self.unshared_writes < UNSHARED_WRITES_MAX;
         let interval = self.limit.on_write(start + took, took, is_shared);
         Pause {
             required: if expects_more { interval } else { Duration::ZERO },
-            batching: if is_dense { BATCHING_INTERVAL } else { Duration::ZERO },
+            batching: if is_dense && may_batch { BATCHING_INTERVAL } else { Duration::ZERO },
         }
     }
 }
