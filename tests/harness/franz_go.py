@@ -44,6 +44,11 @@ def sarama():
     return _built("sarama", ".", "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", module="sarama")
 
 
+def testcontainers():
+    """tests/clients/testcontainers/main.go, which is a module of its own."""
+    return _built("testcontainers", ".", "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", module="testcontainers")
+
+
 def own_tests():
     """The tests that come with the client."""
     return _built("kgo.test", "github.com/twmb/franz-go/pkg/kgo", "test", "-c", "-vet=off")

@@ -1,8 +1,10 @@
 """Settings and checks that the tests of the image share."""
 
-from containers import Container
+from containers import Container, Engine
 
 SERVER = "--bootstrap-server localhost:9092"
+# Podman publishes ports only for IPv4, and kcat gives up after one refused connection.
+KCAT = ["kcat", "-q", "-Xbroker.address.family=v4"]
 CLUSTER_ID = "Zm9yLXRoZS1pbWFnZS10ZQ"
 SINGLE_NODE = {
     "KAFKA_NODE_ID": "7",
@@ -19,6 +21,13 @@ SINGLE_NODE = {
 def round_trip(container: Container, flags: str) -> None:
     container.sh(f"echo hello | /opt/kafka/bin/kafka-console-producer.sh {flags} --topic t")
     assert "hello\n" in container.sh(f"kafka-console-consumer.sh {flags} --topic t --partition 0 --from-beginning --max-messages 1")
+
+
+def host_round_trip(engine: Engine, server: str, *settings: str) -> None:
+    """Through a published port. `settings` are librdkafka's."""
+    kcat = [*KCAT, "-b", server, "-t", "t", *(f"-X{setting}" for setting in settings)]
+    engine.on_host(*kcat, "-P", stdin="hello\n")
+    assert "hello\n" in engine.on_host(*kcat, "-C", "-c", "1")
 
 
 def login(container: Container, mechanism: str, user: str, password: str) -> str:

@@ -1,92 +1,85 @@
-"""The image takes what Testcontainers' Kafka modules do to a container."""
+"""The Testcontainers libraries for Java, Python, Node.js and Go get a broker from the image, through Podman's Docker API."""
 
 import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
 
 import pytest
-from brokers import CLUSTER_ID, SERVER, round_trip
-from containers import Engine
+from brokers import host_round_trip
+from containers import IMAGE, Engine
+from roots import WAIT_S
 
-KRAFT = {
-    "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094",
-    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-    "KAFKA_INTER_BROKER_LISTENER_NAME": "BROKER",
-    "KAFKA_PROCESS_ROLES": "broker,controller",
-    "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
-    "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9094",
-    "KAFKA_NODE_ID": "1",
-    "KAFKA_LOG_FLUSH_INTERVAL_MESSAGES": str(2**63 - 1),
-}
-ZOOKEEPER = {
-    "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092",
-    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
-    "KAFKA_INTER_BROKER_LISTENER_NAME": "BROKER",
-    "KAFKA_BROKER_ID": "1",
-}
-ADVERTISE = "export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9093,BROKER://$(hostname -i | cut -d' ' -f1):9092"
-SCRIPTS = "/etc/confluent/docker"
-FORMAT = "kafka-storage format --ignore-formatted -t $(kafka-storage random-uuid) -c /etc/kafka/kafka.properties"
-SKIP_CHECKS = f"echo > {SCRIPTS}/ensure"
-EDIT = f"sed -i /ZOOKEEPER/d {SCRIPTS}/configure; echo '{FORMAT}' >> {SCRIPTS}/configure; {SKIP_CHECKS}"
-RUN = f"{SCRIPTS}/run"
-LAUNCH = f". {SCRIPTS}/bash-config; {SCRIPTS}/configure; {SCRIPTS}/launch"
-KEEPER = (
-    "printf 'clientPort=2181\\ndataDir=/var/lib/zookeeper/data\\ndataLogDir=/var/lib/zookeeper/log\\n' > zookeeper.properties\n"
-    "zookeeper-server-start zookeeper.properties &\nexport KAFKA_ZOOKEEPER_CONNECT=localhost:2181"
-)
-REST = {"KAFKA_REST_BOOTSTRAP_SERVERS": KRAFT["KAFKA_LISTENERS"], "KAFKA_BROKER_ID": "1"}
-DOTNET = {name: value.replace("0.0.0.0", "") for name, value in KRAFT.items() if not name.endswith(("ROLES", "NAMES"))}
-RUNNING = "Transitioning from RECOVERY to RUNNING"
-# The environment, the entry point, the steps of the script that the module copies into the container, and the log message that it awaits.
-MODULES = {
-    "java": (KRAFT | {"CLUSTER_ID": CLUSTER_ID}, None, [ADVERTISE, "/etc/kafka/docker/run"], RUNNING),
-    "java-and-node-confluent": (KRAFT | {"CLUSTER_ID": CLUSTER_ID}, None, [ADVERTISE, RUN], RUNNING),
-    "java-and-node-older-kraft": (KRAFT | {"CLUSTER_ID": CLUSTER_ID}, ["sh"], [ADVERTISE, EDIT, RUN], RUNNING),
-    "java-and-node-zookeeper": (ZOOKEEPER, ["sh"], [ADVERTISE, SKIP_CHECKS, KEEPER, RUN], "[KafkaServer id=1] started"),
-    "dotnet-apache": (KRAFT | DOTNET, ["/bin/sh"], [ADVERTISE + ",", "exec /etc/kafka/docker/run"], RUNNING),
-    "dotnet-zookeeper": (DOTNET, ["/bin/sh"], [SKIP_CHECKS, KEEPER, ADVERTISE + ",", f"exec {RUN}"], "[KafkaServer id=1] started"),
-    "rust-apache": (KRAFT, ["bash"], [ADVERTISE, "echo /etc/kafka/docker/run > /opt/kafka/s; sh /opt/kafka/s"], "Kafka Server started"),
-    "go": (KRAFT | REST, ["sh"], [ADVERTISE, EDIT, LAUNCH], RUNNING),
-    "python-kraft": (KRAFT | {"CLUSTER_ID": "MkU3OEVBNTcwNTJENDM2Qk"}, None, [EDIT, ADVERTISE, LAUNCH], "Kafka Server started"),
-    "python-zookeeper": (ZOOKEEPER, None, [KEEPER, ADVERTISE, LAUNCH], "[KafkaServer id=1] started"),
-}
+from harness import franz_go, java
+from harness.certificates import Authority, openssl
+from harness.node import ROOT
+
+pytestmark = pytest.mark.long
+
+PROGRAMS = ROOT / "tests/clients/testcontainers"
+# The libraries take the tag for a version of Confluent's image, and choose their start script by it.
+OLD, NEW = "dohle:7.6.0", "dohle:8.0.0"
 
 
-@pytest.mark.parametrize("module", MODULES)
-def test_a_testcontainers_module_gets_a_broker(engine: Engine, module: str) -> None:
-    env, entrypoint, steps, message = MODULES[module]
-    kafka = engine.create(env=env, read_only=False)
-    wait = ["-c", "echo waiting; while [ ! -f /tmp/start.sh ]; do sleep 0.1; done; /tmp/start.sh"]
-    kafka.launch(*(wait if entrypoint else ["sh", *wait]), entrypoint=entrypoint).wait_for("waiting")
-    assert not kafka.is_healthy()
-    script = kafka.root / "tmp/script"
-    script.write_text("\n".join(["#!/bin/bash", *steps, ""]))
-    script.chmod(0o755)
-    script.rename(kafka.root / "tmp/start.sh")
-    kafka.wait_for(message)
-    round_trip(kafka, "--bootstrap-server localhost:9093")
-    assert not re.search("not found|denied|ERROR", kafka.log.read_text()), kafka.log.read_text()
+@pytest.fixture(scope="module", autouse=True)
+def tags(podman: Engine) -> None:
+    podman.podman("tag", IMAGE, OLD, NEW)
 
 
-def test_rusts_confluent_module_announces_the_published_port_after_the_start(engine: Engine) -> None:
-    env = ZOOKEEPER | {"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:1,BROKER://localhost:9092", "CLUSTER_ID": CLUSTER_ID}
-    kafka = engine.create(env=env, read_only=False).launch("/bin/bash", "-c", f"{KEEPER}\n{LAUNCH}").wait_for("Creating new log file")
-    alter = "kafka-configs --alter --bootstrap-server 0.0.0.0:9092 --entity-type brokers --entity-name 1 --add-config advertised.listeners="
-    assert "not NAME://HOST:PORT" in kafka.sh(f"{alter}nonsense", status=1)
-    assert "only with a restart" in kafka.sh(f"{alter}BROKER://localhost:2", status=1)
-    assert "leader balancing" not in kafka.log.read_text()
-    kafka.sh(f"{alter}[PLAINTEXT://127.0.0.1:9093,BROKER://localhost:9092]")
-    round_trip(kafka.wait_for("Checking need to trigger auto leader balancing"), "--bootstrap-server localhost:9093")
+@pytest.fixture(scope="module")
+def python_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("python")
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-compile"]
+    subprocess.run([*pip, "--target", folder, "-r", PROGRAMS / "requirements.txt"], check=True)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def node_program(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("node")
+    shutil.copytree(PROGRAMS, folder, dirs_exist_ok=True)
+    subprocess.run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=folder, check=True)
+    return folder / "broker.js"
+
+
+def check_broker(engine: Engine, command: Sequence[str | Path], *settings: str) -> None:
+    """The program prints its broker's address, and stops the broker when its input ends."""
+    with subprocess.Popen([*engine.enter, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+        assert program.stdout
+        address = program.stdout.readline().strip()
+        log = engine.podman("logs", "--latest", status=None)
+        assert address and not re.search("not found|denied|ERROR", log), log
+        host_round_trip(engine, address.removeprefix("PLAINTEXT://"), *settings)
+        program.communicate(timeout=WAIT_S)
+    assert program.returncode == 0
+
+
+@pytest.mark.parametrize("mode", ["apache", "confluent", "kraft", "zookeeper"])
+def test_java(engine: Engine, mode: str) -> None:
+    check_broker(engine, [*java.java_command(java.library("testcontainers"), PROGRAMS / "Broker.java"), "dohle", mode])
 
 
 @pytest.mark.parametrize("mode", ["kraft", "zookeeper"])
-def test_nodes_module_creates_its_scram_user(engine: Engine, mode: str) -> None:
-    env = dict(KRAFT if mode == "kraft" else ZOOKEEPER)
-    env["KAFKA_LISTENERS"] = "SECURE://0.0.0.0:9096," + env["KAFKA_LISTENERS"]
-    env["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"] += ",SECURE:SASL_PLAINTEXT"
-    env["KAFKA_SASL_ENABLED_MECHANISMS"] = "SCRAM-SHA-512"
-    add = f"echo '{FORMAT} --add-scram SCRAM-SHA-512=[name=app,password=secret]' >> {SCRIPTS}/configure"
-    kafka = engine.create(env=env, read_only=False).start("sh", "-c", f"{add if mode == 'kraft' else KEEPER}\n{ADVERTISE}\n{RUN}")
-    if mode == "zookeeper":
-        user = "--entity-type users --entity-name app --add-config SCRAM-SHA-512=[password=secret]"
-        kafka.wait_for("registered in ZooKeeper").sh(f"kafka-configs --alter --zookeeper localhost:2181 {user}")
-    assert "'app' are SCRAM-SHA-512" in kafka.sh(f"kafka-configs {SERVER} --describe --entity-type users")
+def test_python(engine: Engine, python_path: Path, mode: str) -> None:
+    check_broker(engine, ["env", f"PYTHONPATH={python_path}", sys.executable, PROGRAMS / "broker.py", NEW, mode])
+
+
+@pytest.mark.parametrize(("image", "mode"), [(NEW, "kraft"), (OLD, "zookeeper")])
+def test_node(engine: Engine, node_program: Path, image: str, mode: str) -> None:
+    check_broker(engine, ["node", node_program, image, mode])
+
+
+@pytest.mark.parametrize("mode", ["kraft", "zookeeper"])
+def test_node_creates_its_scram_user(engine: Engine, node_program: Path, tmp_path: Path, mode: str) -> None:
+    authority = Authority(tmp_path)
+    key_store = tmp_path / "node.pfx"
+    openssl("pkcs12", "-export", "-in", authority.sign("node"), "-out", key_store, "-passout", "pass:secret")
+    login = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=app", "sasl.password=secret"]
+    check_broker(engine, ["node", node_program, OLD, mode, key_store], *login, f"ssl.ca.location={authority.path}")
+
+
+@pytest.mark.skipif(not franz_go.CAN_BE_BUILT, reason=franz_go.NEEDS)
+def test_go(engine: Engine) -> None:
+    check_broker(engine, [franz_go.testcontainers(), "dohle"])
