@@ -51,4 +51,4 @@ def engine(podman):
 
 @pytest.fixture
 def container(engine):
-    return engine.create(aliases=["broker.example"])
+    return engine.create()

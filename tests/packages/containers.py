@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from roots import ENVIRONMENT, WAIT_S, finish, until
+from roots import ENVIRONMENT, HOSTS, WAIT_S, finish, until
 
 from harness.node import ROOT
 
@@ -26,6 +26,8 @@ class Engine:
         self.enter: list[str | Path] = [SCRIPT, "in", folder]
         self.containers: list[Container] = []
         self.numbers = itertools.count()
+        # Podman's name server drops queries whenever a container starts or stops, so the containers share this file instead.
+        self.hosts = folder / "container-hosts"
 
     @contextlib.contextmanager
     def running(self) -> Iterator["Engine"]:
@@ -33,7 +35,8 @@ class Engine:
         stop: list[str | Path] = ["sh", "-c", 'cat; "$0" down "$1" && rm -rf "$1/lib"', SCRIPT, self.folder]
         with subprocess.Popen(stop, stdin=subprocess.PIPE, start_new_session=True):
             subprocess.run([SCRIPT, "up", self.folder], check=True)
-            self.podman("network", "create", f"--subnet={SUBNET}.0/24", NETWORK)
+            self.podman("network", "create", "--disable-dns", f"--subnet={SUBNET}.0/24", NETWORK)
+            self.hosts.write_text(HOSTS)
             yield self
 
     def on_host(self, *command: str | Path, stdin: str | None = None, status: int | None = 0) -> str:
@@ -64,7 +67,10 @@ class Engine:
         """`mounts` are bind mounts by their path in the container, and `volumes` are paths that get a new named volume."""
         sources = {path: f"volume-{next(self.numbers)}" for path in (HOME, *volumes)}
         sources |= {path: str(source) for path, source in (mounts or {}).items()}
-        options = [f"--network={NETWORK}", *(f"--network-alias={alias}" for alias in aliases), *flags]
+        number = len(self.containers) + 2
+        with open(self.hosts, "a") as hosts:
+            print(f"{SUBNET}.{number}", name, *aliases, file=hosts)
+        options = [f"--network={NETWORK}:ip={SUBNET}.{number},mac=02:00:00:00:00:{number:02x}", f"--volume={self.hosts}:/etc/hosts", *flags]
         options += [f"--publish=127.0.0.1:{port}:{port}" for port in ports]
         # Unlike Docker, Podman would keep /tmp writable.
         options += ["--read-only", "--read-only-tmpfs=false"] if read_only else []
@@ -74,6 +80,7 @@ class Engine:
 
     def remove_containers(self) -> None:
         self.podman("rm", "--all", "--force", "--time=0")
+        self.hosts.write_text(HOSTS)
         while self.containers:
             if process := self.containers.pop().process:
                 process.kill()

@@ -57,16 +57,20 @@ def in_memory(folder, *steps):
 
 
 def debian(scratch):
-    """The least of this machine's release that boots, from this machine's sources of packages. Made once."""
+    """The least of this machine's release that boots."""
+    return bootstrap(scratch, "--variant=essential", f"--include={BESIDE_ESSENTIAL}")
+
+
+def bootstrap(scratch, *options):
+    """An archive of this machine's release, from this machine's sources of packages. Made once for these options of mmdebstrap."""
     release = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    made = ROOT / f"target/clean-{release}-{zlib.crc32(BESIDE_ESSENTIAL.encode()):x}.tar"
+    made = ROOT / f"target/clean-{release}-{zlib.crc32(repr(options).encode()):x}.tar"
     if not made.exists():
         apt = pathlib.Path("/etc/apt")
         sources = [apt / "sources.list", *apt.glob("sources.list.d/debian.sources"), *apt.glob("sources.list.d/ubuntu.sources")]
         sources = [source for source in sources if source.exists() and source.stat().st_size]
         partial = made.with_suffix(".partial.tar")
-        options = ["--quiet", "--variant=essential", f"--include={BESIDE_ESSENTIAL}"]
-        command = [*in_memory(scratch, "export TMPDIR=$PWD"), "mmdebstrap", *options, release, partial, *sources]
+        command = [*in_memory(scratch, "export TMPDIR=$PWD"), "mmdebstrap", "--quiet", *options, release, partial, *sources]
         # It needs the network, which may fail for a moment.
         statuses = (subprocess.run(command, check=False, stdin=subprocess.DEVNULL).returncode for _ in range(BOOTSTRAP_TRIES))
         assert 0 in statuses, f"mmdebstrap has failed {BOOTSTRAP_TRIES} times"

@@ -40,6 +40,7 @@ def test_three_brokers_are_one_cluster_that_outlives_a_disk_and_their_host_names
     assert cluster_id(founder.start()) == cluster_id(other)
     for broker in brokers:
         broker.kill()
+    engine.hosts.write_text("".join(line for line in engine.hosts.read_text().splitlines(True) if " old" not in line))
     renamed = [engine.create(f"new{n}", CONNECT, mounts={"/var/lib/dohle": old.volume()}) for n, old in enumerate(brokers)]
     start_together(renamed)
     assert "hello\n" in renamed[0].sh(f"kafka-console-consumer {SERVER} --topic t --partition 0 --from-beginning --max-messages 1")

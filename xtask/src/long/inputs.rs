@@ -27,6 +27,8 @@ const OF_PYTHON_TESTS: &[&str] = &[
     "config/",
     "dashboards/",
     "packaging/",
+    "Dockerfile",
+    ".dockerignore",
     "xtask/src/pytest.rs",
     "xtask/src/setup.rs",
 ];
