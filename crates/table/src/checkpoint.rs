@@ -4,12 +4,16 @@
 use serde_json::{Value as Json, json};
 
 use crate::metadata::invalid;
-use crate::{FormatError, TableMetadata};
+use crate::{FormatError, TableMetadata, Update};
 
 /// The key of the checkpoint, in summaries and in properties.
 pub(crate) const CHECKPOINT: &str = "dohle.checkpoint";
 /// The property with the sequence number of the last snapshot that stored a checkpoint.
 pub(crate) const SEQUENCE_NUMBER: &str = "dohle.sequence-number";
+/// The property with the id of the last snapshot that stored a checkpoint.
+pub(crate) const SNAPSHOT_ID: &str = "dohle.snapshot-id";
+/// The property with the sequence number of a commit that was seen to be rolled back. Expiry can erase all other evidence.
+const ROLLED_BACK: &str = "dohle.rolled-back";
 
 /// Identifies a topic. An id that the cluster does not report is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -124,6 +128,16 @@ impl Checkpoint {
 }
 
 impl Recorded {
+    /// The update that makes a table remember a rollback, unless there is none or it does so already.
+    pub fn rollback_note(&self, table: &TableMetadata) -> Option<Update> {
+        let Recorded::RolledBack { sequence_number, .. } = self else {
+            return None;
+        };
+        let mut update = Update::default();
+        update.properties.insert(ROLLED_BACK, sequence_number.to_string());
+        (table.number_property(ROLLED_BACK) != Some(*sequence_number)).then_some(update)
+    }
+
     pub fn of(table: &TableMetadata) -> Result<Recorded, FormatError> {
         let lineage = table.lineage(table.current_snapshot_id);
         let summary = lineage.iter().find_map(|snapshot| table.summary(snapshot, CHECKPOINT));
@@ -138,10 +152,17 @@ impl Recorded {
         let sequence_number = table.number_property(SEQUENCE_NUMBER).ok_or_else(|| invalid(SEQUENCE_NUMBER))?;
         let descends = match &remaining {
             Some(remaining) => *remaining == committed,
+            None if table.number_property(ROLLED_BACK) == Some(sequence_number) => false,
             // Either the snapshots with a checkpoint have expired, or the history has been replaced by one without them.
             None => lineage.last().is_some_and(|oldest| {
                 let is_kept = table.snapshots.values().any(|snapshot| snapshot.sequence_number == sequence_number);
-                oldest.sequence_number > sequence_number && (oldest.parent_id.is_some() || !is_kept)
+                match (oldest.sequence_number.saturating_sub(sequence_number), oldest.parent_id) {
+                    (..=0, _) => false,
+                    // pyiceberg clears the id of a parent that expires.
+                    (_, None) => !is_kept,
+                    (1, parent_id) => parent_id == table.number_property(SNAPSHOT_ID),
+                    _ => true,
+                }
             }),
         };
         Ok(match descends {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use crate::checkpoint::{CHECKPOINT, SEQUENCE_NUMBER};
+use crate::checkpoint::{CHECKPOINT, SEQUENCE_NUMBER, SNAPSHOT_ID};
 use crate::metadata::items;
 use crate::own_file::{FENCE_MS, fence_ms};
 use crate::{Checkpoint, DataFile, FormatError, OwnFile, Recorded, TableMetadata, TableSchema, Update};
@@ -130,6 +130,7 @@ impl Change {
         update.snapshot = Some(snapshot);
         update.properties.insert(CHECKPOINT, checkpoint);
         update.properties.insert(SEQUENCE_NUMBER, table.next_sequence_number().to_string());
+        update.properties.insert(SNAPSHOT_ID, snapshot_id.to_string());
         Ok(update)
     }
 

@@ -11,6 +11,10 @@ const MERGED_FILES_MAX: usize = 1000;
 const MERGED_MANIFESTS_MIN: usize = 8;
 /// The snapshots that one request removes.
 const EXPIRED_SNAPSHOTS_MAX: usize = 1000;
+/// Each snapshot has a checkpoint, which grows with the topic's partitions. Beyond this sum, recent snapshots expire too.
+const CHECKPOINTS_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// The recent snapshots that are kept however large their checkpoints are.
+const RECENT_SNAPSHOTS_MIN: usize = 30;
 
 /// The entries of a manifest that we write.
 pub const MANIFEST_ENTRIES_MAX: usize = 1000;
@@ -78,6 +82,10 @@ pub fn expire_snapshots(table: &TableMetadata, retention_ms: i64, now_ms: i64) -
     let cutoff_ms = now_ms.saturating_sub(policy("max-snapshot-age-ms").unwrap_or(retention_ms));
     let lineage = table.lineage(table.current_snapshot_id);
     let recent = lineage.iter().take_while(|snapshot| snapshot.timestamp_ms >= cutoff_ms).count();
+    let recent = match (policy("max-snapshot-age-ms"), table.property(CHECKPOINT)) {
+        (None, Some(checkpoint)) => recent.min(RECENT_SNAPSHOTS_MIN.max(CHECKPOINTS_BYTES_MAX / checkpoint.len().max(1))),
+        _ => recent,
+    };
     let kept_count = (recent + 1).max(policy("min-snapshots-to-keep").unwrap_or(1).max(1) as usize);
     let (kept, old) = lineage.split_at(kept_count.min(lineage.len()));
     let mut seen = BTreeSet::new();

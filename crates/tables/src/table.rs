@@ -113,6 +113,9 @@ impl Table {
     pub(crate) async fn load_or_create(&self) -> Result<TableMetadata> {
         if let Some(version) = self.load().await? {
             self.check_partitioning(&version.metadata)?;
+            if let Some(note) = Recorded::of(&version.metadata)?.rollback_note(&version.metadata) {
+                self.catalog().commit(self.name(), &version, &note).await?;
+            }
             return Ok(version.metadata);
         }
         if self.status.lock().checkpoint.take().is_some() {

@@ -86,16 +86,7 @@ pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
     Box::pin(topic.scan(&ranges, &mut compare)).await?;
     report.cells["rows"] = rows.count.into();
     report.cells["records"] = records.into();
-    if checkpoint.missed_offsets > 0 {
-        report
-            .notes
-            .push(format!("{} offsets were deleted before they were read", checkpoint.missed_offsets));
-    }
-    if checkpoint.positions.iter().any(|position| position.reused_below > 0) {
-        report
-            .notes
-            .push("offsets that an earlier topic or log has used too are not checked for duplicates".to_owned());
-    }
+    report.notes.extend(caveats(table, &checkpoint));
     let mut found = Vec::new();
     for (column, faults, what) in [
         ("missing", missing, "has no row"),
@@ -147,4 +138,26 @@ async fn read_rows(table: &Table, metadata: &TableMetadata, checkpoint: &Checkpo
             .push("the table has delete files, and the rows that they hide are counted too".to_owned());
     }
     Ok(rows)
+}
+
+/// What a user must know to judge the counts.
+fn caveats(table: &Table, checkpoint: &Checkpoint) -> Vec<String> {
+    let mut notes = Vec::new();
+    if checkpoint.error_rows > 0 {
+        notes.push(format!(
+            "{} records could not be decoded; see the column kafka_error",
+            checkpoint.error_rows
+        ));
+    }
+    if checkpoint.missed_offsets > 0 {
+        notes.push(format!("{} offsets were deleted before they were read", checkpoint.missed_offsets));
+    }
+    if checkpoint.positions.iter().any(|position| position.reused_below > 0) {
+        notes.push("offsets that an earlier topic or log has used too are not checked for duplicates".to_owned());
+    }
+    if table.settings.partition_retention_ms.is_some() {
+        notes
+            .push("records older than partition.retention.ms are skipped; a newer one in a dropped partition counts as missing".to_owned());
+    }
+    notes
 }

@@ -120,6 +120,20 @@ fn the_checkpoint_survives_expiry_and_a_rollback_to_a_foreign_snapshot_is_notice
 }
 
 #[test]
+fn a_rollback_is_still_known_after_compaction_and_expiry() {
+    let rolled_back = with(&appended(empty_table(), &[10, 20]), "current-snapshot-id", 10.into());
+    let note = Recorded::of(&rolled_back).unwrap().rollback_note(&rolled_back).unwrap();
+    let noted = note.apply(&rolled_back, "previous", 21).unwrap();
+    for (mut table, ids) in [(rolled_back, 30..31), (noted, 30..33)] {
+        for id in ids {
+            table = foreign_update(&table, id).apply(&table, "previous", id).unwrap();
+        }
+        let table = expire_snapshots(&table, 0, 40).unwrap().apply(&table, "previous", 40).unwrap();
+        assert!(matches!(Recorded::of(&table), Ok(Recorded::RolledBack { remaining: None, .. })));
+    }
+}
+
+#[test]
 fn deleted_offsets_are_gaps_unless_the_table_is_new() {
     let logs = [log(15, 30), log(2, 9)];
     let resumed = resume(Some(at(10)), &source("old"), &logs, &[]).unwrap();
@@ -151,6 +165,9 @@ fn expiry_keeps_what_was_current_lately_and_what_the_table_asks_for() {
     assert_eq!(expired("refs", json!({"a": {"type": "branch", "snapshot-id": 20}})), [30]);
     assert_eq!(expired("refs", json!({"main": {"min-snapshots-to-keep": 4}})), [10]);
     assert_eq!(expired("properties", json!({"history.expire.max-snapshot-age-ms": "25"})), [10, 20]);
+    let many = appended(empty_table(), &Vec::from_iter(1..=40));
+    let wide = with(&many, "properties", json!({CHECKPOINT: "x".repeat(100_000)}));
+    assert_eq!(expire_snapshots(&wide, 100, 60).unwrap().expired.len(), 9);
     assert!(expired("properties", json!({"gc.enabled": "false"})).is_empty());
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Writers take the highest version in a listing. `version-hint.text` is only for readers.
 
-use dohle_remote_store::{ErrorKind, Range, Store};
+use dohle_remote_store::{ErrorKind, Fetched, Range, Store};
 use dohle_service::clock::now_ms;
 use dohle_table::{PREVIOUS_VERSIONS_MAX, PartitionSpec, TableMetadata, TableSchema, Update};
 use futures_util::future::BoxFuture;
@@ -141,6 +141,11 @@ impl Folder {
             Err(error) if error.kind() == ErrorKind::Exists => return Ok(false),
             result => result?,
         }
+        if number > 1 && !self.has_version(number - 1, &metadata.uuid).await? {
+            // The table was removed while this writer was paused. The new file would hide the table that has taken its place.
+            self.store.delete(&[self.file(number)]).await.pop().transpose()?;
+            return Ok(false);
+        }
         self.advance_hint(number).await?;
         let versions = self.versions().await?;
         let old = versions
@@ -153,12 +158,21 @@ impl Folder {
         Ok(versions.into_iter().max() == Some(number))
     }
 
+    async fn read(&self, name: &str) -> Result<Option<Fetched>> {
+        match Box::pin(self.store.get(name, Range::All)).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            result => Ok(Some(result?)),
+        }
+    }
+
+    async fn has_version(&self, number: u64, table_uuid: &str) -> Result<bool> {
+        let file = self.read(&self.file(number)).await?;
+        Ok(file.is_some_and(|file| String::from_utf8_lossy(&file.bytes).contains(table_uuid)))
+    }
+
     async fn advance_hint(&self, number: u64) -> Result<()> {
         let name = format!("{}/version-hint.text", self.name);
-        let hint = match Box::pin(self.store.get(&name, Range::All)).await {
-            Err(error) if error.kind() == ErrorKind::NotFound => None,
-            result => Some(result?),
-        };
+        let hint = self.read(&name).await?;
         if hint
             .as_ref()
             .and_then(|hint| String::from_utf8_lossy(&hint.bytes).trim().parse::<u64>().ok())

@@ -74,6 +74,9 @@ pub(super) async fn run(table: &Table, metadata: &TableMetadata) -> Result<Outco
     } else if matches!(change.intent, Intent::Delete) {
         let rows: i64 = change.removed.values().map(|file| file.record_count).sum();
         table.info(&format!("dropped {rows} rows that are older than partition.retention.ms"));
+        if change.removed.keys().any(|path| OwnFile::parse(metadata, path).is_none()) {
+            table.warn("another engine has written some of the dropped files. They stay in the store until it removes orphan files");
+        }
     } else {
         table.status.lock().merged_files += change.removed.len() as i64;
     }
