@@ -1,4 +1,5 @@
-//! `cargo xtask package`: a static binary, and around it an archive, a Debian package and what a container is built from.
+//! `cargo xtask package`: a static binary, and around it an archive, a Debian package, what a container is built from,
+//! and the packages for tests in other languages.
 //!
 //! The files that are not made here are under `packaging/`. docs/getting-started/install.md says what users get.
 
@@ -6,6 +7,7 @@ mod archive;
 pub(crate) mod binary;
 mod container;
 mod debian;
+pub(crate) mod languages;
 mod link_order;
 mod notices;
 mod tree;
@@ -82,11 +84,12 @@ fn contents(source: &Source, folder: &Path) -> Result<Contents> {
 /// Replaces the packages in `folder`, and leaves other files there alone.
 pub(crate) fn make(source: &Source, folder: &Path) -> Result<()> {
     let contents = contents(source, folder)?;
-    let made = [
+    let mut made = vec![
         archive::make(&contents, folder)?,
         debian::make(&contents, folder)?,
         container::make(&contents, folder)?,
     ];
+    made.extend(languages::make(&contents, folder)?);
     for path in [&contents.binary, &binary::symbols(&contents.binary)].into_iter().chain(&made) {
         println!("{:>8.1} MB  {}", fs::metadata(path)?.len() as f64 / 1e6, path.display());
     }

@@ -1,7 +1,8 @@
-//! Linters for what is not Rust: ruff, shellcheck, and Biome and `tsc --checkJs` for the console's JavaScript.
+//! Linters for what is not Rust: ruff, shellcheck, Biome and `tsc --checkJs`; for the packages also mypy and javac.
 //!
 //! Every file is checked, but for those that [`UNCHECKED`] lists: they are older than the check, and the list only gets shorter.
 
+use crate::package::languages::compile_java;
 use crate::process::{command, output, root};
 use anyhow::{Context, Result, bail};
 use std::fs;
@@ -9,6 +10,8 @@ use std::path::Path;
 
 /// Each line is the name of a check and a path.
 const UNCHECKED: &str = "xtask/unchecked.txt";
+const MYPY: &str = "target/clients-venv/bin/mypy";
+const TSC: &str = "target/clients-node/node_modules/.bin/tsc";
 const RUFF: &str = "target/clients-venv/bin/ruff";
 
 /// A name, the files that it is for, and what checks them.
@@ -20,7 +23,7 @@ const CHECKS: &[Check] = &[
         lint(RUFF, &["format", "--quiet", "--check"], files)
     }),
     ("shellcheck", is_shell, |files| lint("shellcheck", &["--external-sources"], files)),
-    ("biome", is_console_script, |files| {
+    ("biome", is_shipped_script, |files| {
         lint(
             "target/clients-node/node_modules/.bin/biome",
             &["lint", "--error-on-warnings"],
@@ -28,6 +31,15 @@ const CHECKS: &[Check] = &[
         )
     }),
     ("tsc", is_console_script, check_types),
+    ("tsc-node", is_npm_source, |files| {
+        let options = "--allowJs --checkJs --strict --noEmit --skipLibCheck --target es2023 --module node16 --types node \
+                       --typeRoots target/clients-node/node_modules/@types";
+        lint(TSC, &Vec::from_iter(options.split(' ')), files)
+    }),
+    ("mypy", is_wheel_source, |files| {
+        lint(MYPY, &["--strict", "--cache-dir=target/mypy"], files)
+    }),
+    ("javac", is_jar_source, |_| compile_java(&root().join("target/jar-classes"))),
 ];
 
 pub(crate) fn check() -> Result<()> {
@@ -63,6 +75,22 @@ fn is_console_script(path: &str) -> bool {
     path.starts_with("crates/rest/page/") && path.ends_with(".js")
 }
 
+fn is_shipped_script(path: &str) -> bool {
+    is_console_script(path) || path.starts_with("packaging/node/") || path.starts_with("examples/node/")
+}
+
+fn is_npm_source(path: &str) -> bool {
+    path.starts_with("packaging/node/") && !path.ends_with(".json")
+}
+
+fn is_wheel_source(path: &str) -> bool {
+    is_python(path) && (path.starts_with("packaging/python/") || path.starts_with("examples/python/"))
+}
+
+fn is_jar_source(path: &str) -> bool {
+    path.starts_with("packaging/java/src/")
+}
+
 fn is_shell(path: &str) -> bool {
     let has_shebang = |text: String| {
         text.lines()
@@ -81,7 +109,7 @@ fn lint(program: &str, arguments: &[&str], files: &[&str]) -> Result<()> {
 /// tsc also reports what it finds in imported files, which may be exempt.
 fn check_types(files: &[&str]) -> Result<()> {
     let options = "--allowJs --checkJs --strict --noEmit --pretty false --target es2023 --module es2022 --moduleResolution bundler";
-    let mut tsc = command("target/clients-node/node_modules/.bin/tsc", &Vec::from_iter(options.split(' ')));
+    let mut tsc = command(TSC, &Vec::from_iter(options.split(' ')));
     let output = tsc.args(files).output().context("tsc")?;
     let printed = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() && printed.is_empty() {

@@ -26,6 +26,7 @@ const OF_PYTHON_TESTS: &[&str] = &[
     "bin/",
     "config/",
     "dashboards/",
+    "examples/",
     "packaging/",
     "Dockerfile",
     ".dockerignore",

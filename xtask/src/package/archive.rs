@@ -13,23 +13,7 @@ pub(super) fn make(contents: &Contents, folder: &Path) -> Result<PathBuf> {
     tree.copy_tracked(&[&["bin", "config"], PAGES].concat(), &name)?;
     fs::write(tree.place(&format!("{name}/THIRD-PARTY"))?, &contents.notices)?;
     tree.add_help(contents, &format!("{name}/share"))?;
-    tree.set_modes()?;
     let archive = folder.join(format!("{name}-linux-{}.tar.gz", std::env::consts::ARCH));
-    let gzip = if contents.is_quick { "gzip -n -1" } else { "gzip -n -9" };
-    let file = archive.to_string_lossy();
-    tree.run(
-        "tar",
-        &[
-            "--sort=name",
-            "--owner=0",
-            "--group=0",
-            "--numeric-owner",
-            "-I",
-            gzip,
-            "-cf",
-            &file,
-            &name,
-        ],
-    )?;
+    tree.tar(&name, &archive, contents)?;
     Ok(archive)
 }

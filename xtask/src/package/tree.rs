@@ -74,6 +74,15 @@ impl Tree {
         output(command)
     }
 
+    /// Packs the directory `name` into a compressed archive.
+    pub(super) fn tar(&self, name: &str, archive: &Path, contents: &Contents) -> Result<()> {
+        self.set_modes()?;
+        let gzip = if contents.is_quick { "gzip -n -1" } else { "gzip -n -9" };
+        let mut tar = command("tar", &["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "-I", gzip]);
+        tar.arg("-cf").arg(archive).arg(name).current_dir(&self.top);
+        output(tar).map(drop)
+    }
+
     /// Everybody may read, whatever the umask is.
     pub(super) fn set_modes(&self) -> Result<()> {
         self.run("chmod", &["-R", "u=rwX,go=rX,a-s", "."]).map(drop)

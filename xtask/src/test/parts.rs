@@ -38,6 +38,7 @@ pub(super) const SUITES: &[&str] = &[
     "mirror",
     "tables",
     "keeper",
+    "embedded",
 ];
 
 /// The client suites that mean something on several nodes; the others look at the files of one, or start servers of their own. Apache's

@@ -1,0 +1,26 @@
+<!-- `cargo xtask package` builds a jar with the binary and its version. Built from this directory, the jar needs DOHLE_BINARY. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dohle</groupId>
+  <artifactId>dohle</artifactId>
+  <version>0.0.0</version>
+  <description>A real Kafka-compatible cluster for each test, with faults on demand</description>
+  <licenses>
+    <license>
+      <name>Apache-2.0</name>
+    </license>
+  </licenses>
+  <properties>
+    <maven.compiler.source>11</maven.compiler.source>
+    <maven.compiler.target>11</maven.compiler.target>
+    <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+  </properties>
+  <dependencies>
+    <dependency>
+      <groupId>org.junit.jupiter</groupId>
+      <artifactId>junit-jupiter-api</artifactId>
+      <version>5.10.5</version>
+      <scope>provided</scope>
+    </dependency>
+  </dependencies>
+</project>

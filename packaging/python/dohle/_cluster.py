@@ -1,0 +1,186 @@
+"""The cluster, its faults and its records. Times are in seconds."""
+
+from __future__ import annotations
+
+import base64
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from ._supervisor import Supervisor
+
+if TYPE_CHECKING:
+    from typing import Self
+
+Settings = Mapping[str, str | int | float | bool]
+
+
+@dataclass(frozen=True)
+class Record:
+    partition: int
+    offset: int
+    timestamp: int
+    """Milliseconds since 1970."""
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+
+
+class Fault:
+    """A rule for the next `count` requests that match, or for all of them if `count` is None. A test fails if it never fires."""
+
+    def __init__(self, supervisor: Supervisor, **rule: object) -> None:
+        self._call = supervisor.call
+        self._number = self._call("add_fault", None, **rule)
+
+    @property
+    def hits(self) -> int:
+        """How often it has fired."""
+        return int(self._call("fault_hits", fault=self._number))
+
+    def wait(self, timeout: float = 30) -> None:
+        """Waits until it has fired `count` times, or once if it has no count."""
+        self._call("wait_for_fault", timeout, fault=self._number)
+
+    def remove(self) -> None:
+        """Ends the fault. It need not have fired."""
+        self._call("remove_fault", fault=self._number)
+
+
+class Cluster:
+    """Starts a cluster, and returns when it is ready. `apply` is a file for `dohle apply`; `settings` are for all nodes.
+
+    Leaving a `with` block calls `check` and `stop`."""
+
+    def __init__(self, nodes: int = 1, *, apply: str | os.PathLike[str] | None = None, settings: Settings | None = None) -> None:
+        arguments = [f"--nodes={nodes}", *(f"--set={key}={value}" for key, value in _as_text(settings).items())]
+        if apply is not None:
+            arguments.append(f"--apply={os.fspath(apply)}")
+        self._supervisor = Supervisor(arguments)
+        self._call = self._supervisor.call
+        self._is_stopped = False
+        try:
+            ready = self._supervisor.ready.result()
+        except BaseException:
+            self.stop()
+            raise
+        self.bootstrap_servers: str = ready["bootstrap_servers"]
+        self.schema_registry_url: str = ready["schema_registry_url"]
+        """The registry of node 1."""
+        self.schema_registry_urls: list[str] = ready["schema_registry_urls"]
+
+    def delay(
+        self,
+        api: str,
+        seconds: float,
+        *,
+        topic: str | None = None,
+        group: str | None = None,
+        client_id: str | None = None,
+        count: int | None = 1,
+    ) -> Fault:
+        """Holds a request back before it is handled, and with it the later requests of its connection."""
+        delay_ms = round(seconds * 1000)
+        return Fault(
+            self._supervisor, action="delay", api=api, delay_ms=delay_ms, topic=topic, group=group, client_id=client_id, count=count
+        )
+
+    def disconnect(
+        self, api: str, *, topic: str | None = None, group: str | None = None, client_id: str | None = None, count: int | None = 1
+    ) -> Fault:
+        """Closes the connection without handling the request."""
+        return Fault(self._supervisor, action="disconnect", api=api, topic=topic, group=group, client_id=client_id, count=count)
+
+    def lose_response(
+        self, api: str, *, topic: str | None = None, group: str | None = None, client_id: str | None = None, count: int | None = 1
+    ) -> Fault:
+        """Handles the request, and closes the connection instead of responding."""
+        return Fault(self._supervisor, action="lose_response", api=api, topic=topic, group=group, client_id=client_id, count=count)
+
+    def error(
+        self,
+        api: str,
+        error: str,
+        *,
+        topic: str | None = None,
+        group: str | None = None,
+        client_id: str | None = None,
+        count: int | None = 1,
+    ) -> Fault:
+        """Responds with an error such as NOT_ENOUGH_REPLICAS."""
+        return Fault(self._supervisor, action="error", api=api, error=error, topic=topic, group=group, client_id=client_id, count=count)
+
+    def create_topic(self, topic: str, partitions: int = 1, config: Settings | None = None) -> None:
+        self._call("create_topic", topic=topic, partitions=partitions, config=_as_text(config))
+
+    def records(self, topic: str, at_least: int = 0, *, uncommitted: bool = False, timeout: float = 30) -> list[Record]:
+        """All records by partition and offset, once there are `at_least`. `uncommitted` includes open and aborted transactions."""
+        return [_record(fields) for fields in self._call("records", timeout, topic=topic, at_least=at_least, uncommitted=uncommitted)]
+
+    def wait_for_group(self, group: str, members: int = 1, *, timeout: float = 30) -> None:
+        """Waits until the group has exactly so many members, and its rebalance is over."""
+        self._call("wait_for_group", timeout, group=group, members=members)
+
+    def wait_for_commit(
+        self, group: str, topic: str, *, partition: int | None = None, offset: int | None = None, timeout: float = 30
+    ) -> None:
+        """Waits until the group has committed all records of the topic, or at least `offset` in one partition (by default 0)."""
+        self._call("wait_for_commit", timeout, group=group, topic=topic, partition=partition, offset=offset)
+
+    def compact(self, topic: str, *, timeout: float = 30) -> None:
+        """Compacts a topic that has `cleanup.policy=compact` up to its end."""
+        self._call("compact", timeout, topic=topic)
+
+    def leader(self, topic: str, partition: int = 0) -> int:
+        """The node that leads the partition. Nodes are numbered from 1."""
+        return int(self._call("leader", topic=topic, partition=partition))
+
+    def move_leader(self, topic: str, partition: int = 0, to: int | None = None, *, timeout: float = 30) -> int:
+        """Elects the node `to`, or another in-sync replica. Returns the new leader."""
+        return int(self._call("move_leader", timeout, topic=topic, partition=partition, to=to))
+
+    def kill(self, node: int, *, timeout: float = 30) -> None:
+        """Sends SIGKILL. If a majority of the nodes is left, waits until they have taken over."""
+        self._call("kill", timeout, node=node)
+
+    def restart(self, node: int, *, timeout: float = 30) -> None:
+        """Kills the node if it is running, and starts it with its data and ports. Given a majority, waits until it is in sync."""
+        self._call("restart", timeout, node=node)
+
+    def log(self) -> str:
+        """The last lines that the nodes have logged."""
+        return str(self._call("log"))
+
+    def check(self) -> None:
+        """Raises DohleError if a fault has never fired, or a node has exited by itself. Does nothing after `stop`."""
+        if not self._is_stopped:
+            self._call("check")
+
+    def stop(self) -> None:
+        """Kills the nodes and deletes their data."""
+        self._is_stopped = True
+        self._supervisor.stop()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        try:
+            if error_type is None:
+                self.check()
+        finally:
+            self.stop()
+
+
+def _as_text(settings: Settings | None) -> dict[str, str]:
+    return {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in (settings or {}).items()}
+
+
+def _decode(text: str | None) -> bytes | None:
+    return None if text is None else base64.b64decode(text)
+
+
+def _record(fields: dict[str, Any]) -> Record:
+    headers = [(header["key"], _decode(header["value"])) for header in fields["headers"]]
+    return Record(fields["partition"], fields["offset"], fields["timestamp"], _decode(fields["key"]), _decode(fields["value"]), headers)
