@@ -22,6 +22,7 @@ LIBRARIES = {
     "iceberg-spark": ["org.apache.spark:spark-sql_2.13:4.1.4", "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0"],
     "kafka-clients-2.8.2": ["org.apache.kafka:kafka-clients:2.8.2"],
     "testcontainers": ["org.testcontainers:testcontainers-kafka:2.0.5", "org.slf4j:slf4j-simple:1.7.36"],
+    "junit": ["org.junit.platform:junit-platform-console-standalone:1.13.4"],
 }
 
 
