@@ -15,6 +15,7 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "tests"))
 sys.path.insert(0, str(ROOT / "benches"))
+sys.path.insert(0, str(ROOT / "packaging/python"))
 # What Apache Kafka is given in these runs.
 os.environ.setdefault("HEAP_MB", "1024")
 # Whatever the caller has set: JVMs that are measured never get the tests' options.

@@ -102,6 +102,12 @@ class Page:
             "Both sync a write before they respond. ZooKeeper has a heap of 1 GiB and the serial collector, and is warmed up where "
             "requests are counted. These come from 8 sessions with 64 in flight each.",
         )
+        self.embedded = Table(
+            "A cluster for each test",
+            "A test starts a cluster, sends one record to a new topic, and reads it in a new group, with librdkafka's defaults. Dohle "
+            "runs as `dohle test-cluster`. kfake is franz-go's in-memory imitation of a broker. Kafka runs without a container, with one "
+            "partition of offsets and no initial rebalance delay, and its start includes formatting its directory.",
+        )
         self.agent = Table(
             "The agent and Apache Flume",
             "Events have 100 bytes. The figures are those of the collector, after a warm-up. Flume has a heap of 512 MiB.",

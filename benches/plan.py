@@ -70,6 +70,8 @@ OPTIONAL = {
     "test_keeper.py::test_keeper_start": 10,
     "test_keeper.py::test_keeper_requests": 80,
     "test_keeper.py::test_keeper_change_of_leader": 15,
+    "test_embedded.py::test_start_to_first_record": 70,
+    "test_embedded.py::test_suite": 150,
     "test_agent.py::test_agent_into_a_topic[socket]": 50,
     "test_hbase.py::test_agent_into_hbase": 220,
     "test_mirror.py::test_cpu_beside_mirror_maker": 180,
@@ -128,5 +130,6 @@ SECTIONS = {
     "balancer": Section(("balancer",), ("test_balancer.py",)),
     "mirrors": Section(("mirror",), ("test_mirror.py",)),
     "keeper": Section(("keeper",), ("test_keeper.py",)),
+    "test-cluster": Section(("embedded",), ("test_embedded.py",)),
     "agent": Section(("agent",), ("test_agent.py", "test_hbase.py")),
 }

@@ -44,13 +44,14 @@ def version(program: str) -> str:
         "librdkafka": lambda: first(r'name = "rdkafka-sys"\nversion = ".*\+(.*)"', (ROOT / "Cargo.lock").read_text()),
         "ZooKeeper": lambda: jar_version("zookeeper", "zookeeper"),
         "Flume": lambda: jar_version("flume", "flume-ng-core"),
+        "kfake": lambda: first(r"pkg/kfake (\S+)", (SERVERS.parent / "clients/kfake/go.mod").read_text()),
         "rsyslog": lambda: first(r"rsyslogd\s+(\S+)", printed(SERVERS / "rsyslog", "version")),
     }[program]()
 
 
 def versions(columns: Iterable[str]) -> dict[str, str]:
     """Of the programs that every run uses, and of those that have one of these columns."""
-    others = [name for name in ("ZooKeeper", "Flume", "rsyslog") if name.lower() in columns]
+    others = [name for name in ("ZooKeeper", "Flume", "rsyslog", "kfake") if name.lower() in columns]
     return {name: version(name) for name in ("Kafka", "Java", "librdkafka", *others)}
 
 

@@ -49,6 +49,11 @@ def testcontainers():
     return _built("testcontainers", ".", "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w", module="testcontainers")
 
 
+def kfake():
+    """tests/clients/kfake/main.go. The benchmark measures it, so it is optimised."""
+    return _built("kfake", ".", "build", module="kfake")
+
+
 def own_tests():
     """The tests that come with the client."""
     return _built("kgo.test", "github.com/twmb/franz-go/pkg/kgo", "test", "-c", "-vet=off")
