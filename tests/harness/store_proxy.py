@@ -41,6 +41,7 @@ class Fault:
 
     Actions: `fail` responds with `status`, `close` resets the connection, and neither reaches the store. `drop` forwards the request and closes
     instead of responding. `hold` waits for `release()` before it forwards the request, `hold_response` after it.
+    `fail_response` forwards the request, and then responds with `status`.
     """
 
     action: str
@@ -87,7 +88,7 @@ class StoreProxy:
         }
 
     def inject(self, action: str, method: str | None = None, name: str = "", times: int | None = None, status: int = 503) -> Fault:
-        assert action in ("fail", "close", "drop", "hold", "hold_response"), action
+        assert action in ("fail", "close", "drop", "fail_response", "hold", "hold_response"), action
         fault = Fault(action, method, name, times, status)
         with self._lock:
             self._faults.append(fault)
@@ -166,7 +167,9 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             raise ConnectionResetError
         if fault.action == "hold_response":
             fault.released.wait(TIMEOUT_S)
-        if self.server.proxy.denies_missing and response.status == 404:
+        if fault.action == "fail_response":
+            self.refuse(fault.status)
+        elif self.server.proxy.denies_missing and response.status == 404:
             self.refuse(403)
         else:
             self.relay(response)

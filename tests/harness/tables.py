@@ -7,6 +7,7 @@ import functools
 import importlib.resources
 import json
 import os
+import re
 import signal
 import subprocess
 from collections.abc import Callable, Iterable
@@ -26,7 +27,14 @@ from harness.store_proxy import StoreProxy
 T = TypeVar("T")
 TIMEOUT_S = 180
 FAST = {"commit.interval.ms": 200, "session.timeout.ms": 3000, "heartbeat.interval.ms": 300, "metadata.max.age.ms": 1000}
+# Maintenance that runs all the time, and keeps nothing for long.
+EAGER = {"commit.interval.ms": 100, "maintenance.interval.ms": 300, "snapshot.retention.ms": 0, "orphan.retention.ms": 2000}
 REGION = "us-east-1"
+
+
+def answer(message: str, choice: str) -> dict[str, str]:
+    """The setting that a stopped table offers for `reread` or `continue`."""
+    return dict([re.findall(rf"set (\S+)=({choice}:\w+)", message)[-1]])
 
 
 def extension_files() -> list[Path]:
@@ -158,6 +166,11 @@ class Lake:
 
     def catch_up(self, writer: Writer) -> None:
         writer.wait_for(rows=len(self.expected), waiting=0, stopped=0)
+
+    def commit_one_by_one(self, writer: Writer, count: int) -> None:
+        for _ in range(count):
+            self.produce(1)
+            writer.wait_for(rows=len(self.expected))
 
     def table(self) -> Any:
         """The current version, in pyiceberg. With a catalog it can be changed."""
