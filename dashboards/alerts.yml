@@ -173,3 +173,42 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The log of {{ $labels.instance }} names the partition and the reason."
+      - alert: TableStopped
+        expr: dohle_table_stopped > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Table {{ $labels.table }} needs a decision. Run dohle tables describe."
+      - alert: TableWaiting
+        expr: dohle_table_waiting > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Table {{ $labels.table }} waits for its topic, store, catalog or registry. Run dohle tables describe."
+      - alert: TablesNotFound
+        expr: dohle_table_count == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} writes no table: it cannot reach the cluster, or no topic matches."
+      - alert: TableLagging
+        expr: dohle_table_lag_offsets > delta(dohle_table_rows[30m])
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Table {{ $labels.table }} is behind by more than it has written in half an hour."
+      - alert: TableMissedOffsets
+        expr: delta(dohle_table_missed_offsets[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Records were deleted before they reached table {{ $labels.table }}."
+      - alert: TableErrorRows
+        expr: delta(dohle_table_error_rows[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Table {{ $labels.table }} gets records that cannot be decoded. Its column kafka_error says why."
+      - alert: TableMaintenanceFails
+        expr: dohle_table_maintenance_failing > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The files of table {{ $labels.table }} pile up. Run dohle tables describe."

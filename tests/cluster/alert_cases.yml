@@ -33,3 +33,10 @@ MirrorErrors: {dohle_mirror_errors: [0, 1]}
 MirrorLagging: {dohle_mirror_lag_seconds: [300, 301]}
 MirrorSourceWritten: {dohle_mirror_stray_records: [0, 1]}
 CompactionStopped: {dohle_cleaner_uncleanable_partitions: [0, 1]}
+TableStopped: {dohle_table_stopped: [0, 1]}
+TableWaiting: {dohle_table_waiting: [0, 1]}
+TablesNotFound: {dohle_table_count: [1, 0]}
+TableLagging: {dohle_table_lag_offsets: [100, 5000], dohle_table_rows: ["+100", "+100"]}
+TableMissedOffsets: {dohle_table_missed_offsets: ["+0", "+1"]}
+TableErrorRows: {dohle_table_error_rows: ["+0", "+1"]}
+TableMaintenanceFails: {dohle_table_maintenance_failing: [0, 1]}

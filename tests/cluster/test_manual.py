@@ -10,6 +10,7 @@ import re
 import shutil
 import signal
 import socket
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from harness.load import QUIET
 from harness.manual import TIMEOUT_S, Machine, Page, Process, Site, blocks_of, check_stays_in_test, wait_until
 from harness.node import ROOT
 from harness.polling import poll
+from harness.tables import extension_files
 
 FOLDERS = ("docs/getting-started", "docs/operating")
 PAGES = ["README.md", *sorted(str(path.relative_to(ROOT)) for folder in FOLDERS for path in (ROOT / folder).rglob("*.md"))]
@@ -628,3 +630,19 @@ def kafka_tools(page: Page, site: Site) -> None:
     one.start(page["kafka-server-start"]).wait_for()
     one.run("dohle topics --zookeeper localhost:2181 --list")
     one.run(page["kafka-topics"], expect="Created topic test")
+
+
+@scenario("docs/operating/tables.md")
+def tables(page: Page, site: Site) -> None:
+    start_node(site)
+    one = site["one"]
+    one.write("order.json", page["order.json"])
+    for key in ("console-producer", "tables run", "tables describe"):
+        one.run(page[key])
+    # DuckDB would download its extensions.
+    offline = "set autoinstall_known_extensions = false; " + "".join(f"load '{path}';" for path in extension_files())
+    (one.folder / "query.py").write_text(f"import duckdb\nduckdb.sql({offline!r})\n{page['query.py']}")
+    python = site.folder / "path/python3"
+    python.write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+    python.chmod(0o755)
+    one.run(page["python3"])

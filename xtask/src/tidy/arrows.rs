@@ -57,6 +57,21 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
     ("dohle-coordinator", &["dohle-assignor", "dohle-protocol", "dohle-regex"]),
     ("dohle-coordinator-json", &["dohle-protocol"]),
     ("dohle-share", &["dohle-protocol"]),
+    ("dohle-table", &["dohle-protocol", "dohle-schema"]),
+    (
+        "dohle-tables",
+        &[
+            "dohle-client",
+            "dohle-regex",
+            "dohle-registry-client",
+            "dohle-remote-store",
+            "dohle-schema",
+            "dohle-service",
+            "dohle-table",
+            "dohle-text",
+            "dohle-tls",
+        ],
+    ),
     ("dohle-tier", &["dohle-protocol"]),
     (
         "dohle-backup",
@@ -437,6 +452,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-protocol",
             "dohle-rest",
             "dohle-restore",
+            "dohle-tables",
         ],
     ),
     (

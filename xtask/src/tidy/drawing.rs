@@ -26,7 +26,7 @@ const ROOTS: &[(&str, &[&str])] = &[
     (TOOLS, &["dohle-registry-client"]),
     (AGENT, &["dohle-agent"]),
     (NODE, &["dohle-broker", "dohle-adopt", "dohle-restore"]),
-    (TOOLS, &["dohle-cli", "dohle-rest"]),
+    (TOOLS, &["dohle-cli", "dohle-rest", "dohle-tables"]),
     (SHARED, &["dohle"]),
 ];
 

@@ -20,6 +20,7 @@ const PURE: &[&str] = &[
     "crates/coordinator/src",
     "crates/coordinator-json/src",
     "crates/share/src",
+    "crates/table/src",
     "crates/tier/src",
     "crates/backup/src",
     "crates/keeper/src",
