@@ -5,10 +5,11 @@ use dohle_text::nearest::nearest;
 use crate::tool::TOOLS;
 
 /// What the binary routes past the tools.
-const SERVERS: [(&str, &str); 5] = [
+const SERVERS: [(&str, &str); 6] = [
     ("start, server-start", "run a node: dohle start [server.properties]"),
     ("adopt", "take over a stopped Kafka node in place, or give it back"),
     ("restore", "prepare a node to start a new cluster from tiered storage"),
+    ("tables run", "write topics to Iceberg tables: dohle tables run [tables.properties]"),
     ("agent run", "collect events and deliver them: dohle agent run FLUME.CONF --name a1"),
     (
         "rest start",
@@ -111,7 +112,7 @@ fn suggestions(typed: &str) -> Vec<&'static str> {
         return vec![*name];
     }
     let names = || {
-        ["start", "adopt", "restore", "agent", "rest", "help", "version"]
+        ["start", "adopt", "restore", "agent", "tables", "rest", "help", "version"]
             .into_iter()
             .chain(TOOLS.iter().map(|tool| tool.name))
     };

@@ -22,6 +22,7 @@ const SERVERS: &[&[&str]] = &[
     &["adopt"],
     &["restore"],
     &["agent"],
+    &["tables"],
     &["rest", "start"],
     &["zookeeper", "start"],
     &["zookeeper", "import"],

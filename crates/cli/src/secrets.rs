@@ -1,17 +1,23 @@
 //! Finds secrets in arguments, so that neither an error message nor the process list repeats them.
 
 /// Ends of the names of settings whose values are secrets, in lower case.
-const SECRETS: [&str; 11] = [
+const SECRETS: [&str; 17] = [
     "--hmac",
+    "account.key",
     "apikey",
     "auth.token",
     "auth.user.info",
+    "catalog.credential",
+    "catalog.token",
     "jaas.config",
     "keystore.key",
     "password",
+    "sas.token",
     "secret",
+    "secret.access.key",
     "secret.key",
     "secretkey",
+    "session.token",
     "sessiontoken",
 ];
 

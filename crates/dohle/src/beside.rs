@@ -1,5 +1,5 @@
 //! Starts the services embedded in a node's process, if configured: the schema registry's server (`schema.registry.listeners`), the REST
-//! proxy (`rest.listeners`), the console (`console.listener`), and an agent (`agent.config`).
+//! proxy (`rest.listeners`), the console (`console.listener`), an agent (`agent.config`), and Iceberg tables (`tables.config`).
 
 use std::path::Path;
 use std::pin::Pin;
@@ -10,6 +10,7 @@ use dohle_broker::config::NodeConfig;
 use dohle_broker::{Broker, Companion};
 use dohle_client::Properties;
 use dohle_rest::{RestConfig, RestConfigError, RestServer};
+use dohle_tables::EmbeddedTables;
 
 use crate::schema_registry::RegistryService;
 
@@ -19,6 +20,7 @@ pub(crate) struct Beside {
     rest: Option<RestServer>,
     console: Option<RestServer>,
     agent: Option<AgentBeside>,
+    tables: Option<EmbeddedTables>,
 }
 
 /// The configurations of the HTTP servers that are enabled.
@@ -101,6 +103,11 @@ impl Beside {
             let server = RestServer::start(config).await;
             self.console = Some(server.map_err(|error| format!("console.listener: {error}"))?);
         }
+        if let Some(file) = config.tables() {
+            let registry = self.schema_registry.as_ref().map(RestServer::local_url);
+            let tables = EmbeddedTables::start(Path::new(file), bootstrap, registry.as_deref()).await;
+            self.tables = Some(tables.map_err(|error| format!("tables.config: {error}"))?);
+        }
         if let Some((file, name)) = config.agent() {
             self.agent = Some(AgentBeside::start(Path::new(file), name, bootstrap));
         }
@@ -110,6 +117,9 @@ impl Beside {
     async fn shut_down_all(self) {
         if let Some(agent) = self.agent {
             agent.shutdown().await;
+        }
+        if let Some(tables) = self.tables {
+            tables.shutdown().await;
         }
         for server in self.console.into_iter().chain(self.rest).chain(self.schema_registry) {
             server.shutdown().await;

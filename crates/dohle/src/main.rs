@@ -1,6 +1,6 @@
 //! The `dohle` binary: `start` runs a node, `rest start` a standalone REST proxy, `zookeeper start` keeper, `zookeeper import` imports
-//! ZooKeeper's data, `adopt` takes over a Kafka node, `restore` starts over from tiered storage, `agent` collects events, and everything
-//! else is a tool.
+//! ZooKeeper's data, `adopt` takes over a Kafka node, `restore` starts over from tiered storage, `agent` collects events, `tables` writes
+//! Iceberg tables, and everything else is a tool.
 
 mod beside;
 mod daemon;
@@ -44,6 +44,7 @@ fn main() -> ExitCode {
         Command::KeeperImport(rest) => dohle_keeper_server::main_import(rest.iter().cloned()),
         Command::KeeperRecover(rest) => dohle_keeper_server::main_recover(rest.iter().cloned()),
         Command::RestStart(rest) => dohle_rest::main_start(rest.iter().cloned()),
+        Command::Tables(rest) => dohle_tables::main_tables(rest),
         Command::Agent(rest) => dohle_agent::main_agent(rest.iter().cloned()),
         Command::FlumeNg(rest) => dohle_agent::main_flume_ng(rest.iter().cloned()),
         Command::TestNode(rest) => test_node::run(rest),
@@ -92,6 +93,7 @@ enum Command<'a> {
     Restore(&'a [OsString]),
     KeeperImport(&'a [OsString]),
     KeeperRecover(&'a [OsString]),
+    Tables(&'a [OsString]),
     Agent(&'a [OsString]),
     /// As Flume's script is called.
     FlumeNg(&'a [OsString]),
@@ -118,6 +120,7 @@ fn command(arguments: &[OsString]) -> Command<'_> {
         (Some("test-node"), _) => Command::TestNode(&arguments[2..]),
         (Some("adopt"), _) => Command::Adopt(&arguments[2..]),
         (Some("restore"), _) => Command::Restore(&arguments[2..]),
+        (Some("tables"), _) => Command::Tables(&arguments[2..]),
         (Some("agent"), _) => Command::Agent(&arguments[2..]),
         (Some("flume-ng"), _) => Command::FlumeNg(&arguments[2..]),
         (Some("zookeeper"), Some("start")) => Command::KeeperStart(&arguments[3..]),
