@@ -118,6 +118,12 @@ class Page:
                 "memory or file channel and its Kafka sink, and rsyslog uses omkafka.",
             },
         )
+        self.iceberg = Table(
+            "Iceberg tables",
+            "`dohle tables` and Iceberg's sink for Kafka Connect read JSON records of about 260 bytes from a Dohle node, whose CPU does "
+            "not count. Both write the same columns to a directory with zstd, commit every ten seconds, and merge no files. Connect is "
+            "warmed up, and has its default heap of 256 MiB to 2 GiB.",
+        )
         self.alone = Table("Other measurements", "These are not compared with another product.")
         self.floor = Table("Write designs of the floor", "Each way of writing that the floor has, beside Dohle with `flush.policy=commit`.")
 

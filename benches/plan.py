@@ -75,6 +75,7 @@ OPTIONAL = {
     "test_agent.py::test_agent_into_a_topic[socket]": 50,
     "test_hbase.py::test_agent_into_hbase": 220,
     "test_mirror.py::test_cpu_beside_mirror_maker": 180,
+    "test_tables.py::test_json_into_a_table": 300,
     "test_balancer.py::test_filling_a_new_broker": 90,
     "test_security.py::test_p20_tls": 130,
 }
@@ -131,5 +132,6 @@ SECTIONS = {
     "mirrors": Section(("mirror",), ("test_mirror.py",)),
     "keeper": Section(("keeper",), ("test_keeper.py",)),
     "test-cluster": Section(("embedded",), ("test_embedded.py",)),
+    "tables": Section(("iceberg",), ("test_tables.py",)),
     "agent": Section(("agent",), ("test_agent.py", "test_hbase.py")),
 }

@@ -15,6 +15,7 @@ from harness.node import BINARY, ROOT
 SERVERS = ROOT / "tests/servers"
 # What a run has published does not keep it from being resumed.
 NOT_PUBLISHED = (":!README.md", ":!docs/reference/benchmarks*")
+ICEBERG_VERSION = "1.12.0"
 
 
 def printed(*command: object) -> str:
@@ -45,6 +46,7 @@ def version(program: str) -> str:
         "ZooKeeper": lambda: jar_version("zookeeper", "zookeeper"),
         "Flume": lambda: jar_version("flume", "flume-ng-core"),
         "kfake": lambda: first(r"pkg/kfake (\S+)", (SERVERS.parent / "clients/kfake/go.mod").read_text()),
+        "Iceberg sink": lambda: ICEBERG_VERSION,
         "rsyslog": lambda: first(r"rsyslogd\s+(\S+)", printed(SERVERS / "rsyslog", "version")),
     }[program]()
 
@@ -52,6 +54,7 @@ def version(program: str) -> str:
 def versions(columns: Iterable[str]) -> dict[str, str]:
     """Of the programs that every run uses, and of those that have one of these columns."""
     others = [name for name in ("ZooKeeper", "Flume", "rsyslog", "kfake") if name.lower() in columns]
+    others += ["Iceberg sink"] if "connect" in columns else []
     return {name: version(name) for name in ("Kafka", "Java", "librdkafka", *others)}
 
 

@@ -32,6 +32,7 @@ targets! {
     group_machine,
     hadoop_xml,
     hbase_responses,
+    iceberg,
     java_regex,
     journal,
     jwt,

@@ -29,6 +29,7 @@ targets! {
     group_machine: 2_000,
     hadoop_xml: 1_000,
     hbase_responses: 10_000,
+    iceberg: 500,
     java_regex: 300,
     journal: 2_000,
     jwt: 5_000,

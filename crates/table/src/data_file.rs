@@ -12,9 +12,7 @@ pub(crate) use builder::FileBuilder;
 pub use metrics::ColumnMetrics;
 pub use reader::{Merger, read_offsets};
 
-use crate::kafka_columns;
 use crate::limits::BOUND_LENGTH_MAX;
-use crate::types::TableSchema;
 
 /// What the rows of a file mean. The numbers are those in a manifest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -44,12 +42,6 @@ pub struct DataFile {
 }
 
 impl DataFile {
-    /// The number of rows with a `kafka_error`, if the metrics tell it.
-    pub fn error_rows(&self, schema: &TableSchema) -> Option<i64> {
-        let metrics = self.metrics.get(&schema.column(kafka_columns::ERROR)?.id)?;
-        self.record_count.checked_sub(metrics.nulls?)
-    }
-
     /// An estimate of the bytes that this description takes.
     pub fn memory(&self) -> usize {
         // The nodes of the map are half full, and each column has two bounds.

@@ -40,19 +40,30 @@ impl TableSchema {
     /// The schema of a new table, which has only the `kafka_` columns.
     pub fn kafka() -> Self {
         let mut schema = Self::default();
-        schema
-            .bind(&mut 0, &kafka_columns::members(), &[])
-            .expect("an empty table has no conflicting column");
+        schema.bind_kafka(&mut 0).expect("an empty table has no conflicting column");
         schema
     }
 
     /// Adds and widens columns for the records of `source`. `payload` selects a Protobuf message other than the first.
     pub fn evolve(&mut self, last_column_id: &mut i32, source: &Schema, payload: Option<&[u8]>) -> Result<()> {
-        self.bind_value(last_column_id, &source.shape(payload)?, None).map(drop)
+        self.bind_value(last_column_id, &source.shape(payload)?, None, false).map(drop)
+    }
+
+    /// Like [`Self::bind`], for the `kafka_` columns. Their names with a suffix belong to the value's fields.
+    pub(crate) fn bind_kafka(&mut self, last_id: &mut i32) -> Result<Vec<Binding>> {
+        let members = kafka_columns::members();
+        let reserved = members.each_ref().map(|member| suffixed(&member.name));
+        self.bind(last_id, &members, &reserved.each_ref().map(String::as_str), false)
     }
 
     /// Like [`Self::bind`], for a record's value. One that is no struct has the single column `value`.
-    pub(crate) fn bind_value(&mut self, last_id: &mut i32, shape: &Shape, partition_field: Option<&str>) -> Result<Vec<Binding>> {
+    pub(crate) fn bind_value(
+        &mut self,
+        last_id: &mut i32,
+        shape: &Shape,
+        partition_field: Option<&str>,
+        splits: bool,
+    ) -> Result<Vec<Binding>> {
         let kafka = kafka_columns::members();
         let reserved = Vec::from_iter(
             kafka
@@ -62,15 +73,16 @@ impl TableSchema {
                 .chain(partition_field),
         );
         match shape {
-            Shape::Struct(shape) => self.bind(last_id, &shape.members, &reserved),
-            other => self.bind(last_id, &[Member::new("value", other.clone())], &reserved),
+            Shape::Struct(shape) => self.bind(last_id, &shape.members, &reserved, splits),
+            other => self.bind(last_id, &[Member::new("value", other.clone())], &reserved, splits),
         }
     }
 
     /// Gives each member a column whose name is not `reserved`, and returns the binding of each column. An error changes nothing.
-    pub(crate) fn bind(&mut self, last_id: &mut i32, members: &[Member], reserved: &[&str]) -> Result<Vec<Binding>> {
+    fn bind(&mut self, last_id: &mut i32, members: &[Member], reserved: &[&str], splits: bool) -> Result<Vec<Binding>> {
         let mut fields = self.fields.clone();
         let mut evolution = Evolution {
+            splits,
             last_id: self.highest_field_id().max(*last_id),
             field_count: self.all_fields().len(),
         };
@@ -82,12 +94,16 @@ impl TableSchema {
 }
 
 struct Evolution {
+    /// Whether a field whose column cannot take its type gets a second column.
+    splits: bool,
     last_id: i32,
     field_count: usize,
 }
 
 impl Evolution {
     fn bind_members(&mut self, fields: &mut Vec<Field>, members: &[Member], reserved: &[&str], prefix: &str) -> Result<Vec<Binding>> {
+        let renamed = self.splits.then(|| rename_conflicting(fields, members, reserved));
+        let members = renamed.as_deref().unwrap_or(members);
         let mut names = Names::new(fields, reserved);
         let columns = names.assign(fields, members);
         let mut bindings = vec![Binding::Null; fields.len()];
@@ -174,6 +190,43 @@ impl Evolution {
             kind,
             doc: None,
         })
+    }
+}
+
+/// The members, with the type appended to the name of each whose column cannot take it.
+fn rename_conflicting(fields: &[Field], members: &[Member], reserved: &[&str]) -> Vec<Member> {
+    let mut renamed = members.to_vec();
+    for (member, column) in renamed.iter_mut().zip(Names::new(fields, reserved).assign(fields, members)) {
+        if column.is_some_and(|column| conflicts(&fields[column].kind, &member.shape)) {
+            // The dot tells this name from that of a field which is really called `amount_double`.
+            member.name = format!("{}.{}", member.name, type_label(&member.shape));
+            member.aliases.clear();
+        }
+    }
+    renamed
+}
+
+/// Whether a column cannot take a shape. The fields of a struct settle their own conflicts.
+fn conflicts(column: &Type, shape: &Shape) -> bool {
+    match (column, shape) {
+        (_, Shape::Null) | (Type::Struct(_), Shape::Struct(_)) => false,
+        (Type::List(element), Shape::List(shape)) => conflicts(&element.kind, shape),
+        (Type::Map(entry), Shape::Map(shapes)) => conflicts(&entry[0].kind, &shapes[0]) || conflicts(&entry[1].kind, &shapes[1]),
+        (Type::Primitive(column), _) => primitive(shape).and_then(|source| common_type(*column, source)).is_none(),
+        _ => true,
+    }
+}
+
+/// The end of a second column's name. Shapes with the same label never conflict.
+fn type_label(shape: &Shape) -> String {
+    match shape {
+        Shape::Primitive(Primitive::Decimal { scale, .. }) => format!("decimal_{scale}"),
+        Shape::Primitive(Primitive::Fixed(length)) => format!("fixed_{length}"),
+        Shape::Primitive(primitive) => Type::Primitive(*primitive).to_string(),
+        Shape::Json | Shape::Null => "string".to_owned(),
+        Shape::Struct(_) => "struct".to_owned(),
+        Shape::List(element) => format!("list_{}", type_label(element)),
+        Shape::Map(shapes) => format!("map_{}_{}", type_label(&shapes[0]), type_label(&shapes[1])),
     }
 }
 

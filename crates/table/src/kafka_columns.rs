@@ -7,7 +7,6 @@ use crate::columns::TIMESTAMPS;
 
 pub(crate) const PARTITION: &str = "kafka_partition";
 pub(crate) const OFFSET: &str = "kafka_offset";
-pub(crate) const ERROR: &str = "kafka_error";
 
 const COUNT: usize = 8;
 /// The timestamp of a record that has none.
@@ -35,7 +34,7 @@ pub(crate) fn members() -> [Member; COUNT] {
         member("kafka_key", Primitive::Binary),
         Member::new("kafka_headers", Shape::List(Box::new(header))),
         member("kafka_tombstone", Primitive::Boolean),
-        member(ERROR, Primitive::String),
+        member("kafka_error", Primitive::String),
         member("kafka_raw", Primitive::Binary),
     ]
 }

@@ -17,10 +17,12 @@ use crate::error::{FormatError, Result};
 use crate::evolution::Binding;
 use crate::kafka_columns::{self, Record};
 use crate::layout::Layout;
-use crate::limits::{PLANS_MAX, ROW_GROWTH_BYTES_MAX};
+use crate::limits::{PLANS_MAX, ROW_GROUP_BYTES, ROW_GROWTH_BYTES_MAX};
 use crate::partition::PartitionSpec;
 use crate::shred::{Source, shred};
 use crate::types::TableSchema;
+
+const NOT_TEXT: &str = "the value is not UTF-8; binary values need value.format=bytes or a schema";
 
 /// How to read the value of a [`Record`]. It is ignored for a tombstone.
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +42,8 @@ pub enum Value<'a> {
 pub enum OnIncompatible {
     Stop,
     ErrorRow,
+    /// The field gets a second column, which is named after the new type.
+    NewColumn,
 }
 
 /// Writes the data files of one table into memory.
@@ -108,7 +112,7 @@ impl Writer {
         target_file_bytes: usize,
         on_incompatible: OnIncompatible,
     ) -> Result<Self> {
-        let kafka_bindings = schema.bind(&mut last_column_id, &kafka_columns::members(), &[])?;
+        let kafka_bindings = schema.bind_kafka(&mut last_column_id)?;
         let layout = Arc::new(Layout::new(&schema)?);
         Ok(Self {
             partition_source: partition_source(&spec, &layout)?,
@@ -204,7 +208,7 @@ impl Writer {
         let decoded = match value {
             Value::Encoded { schema, payload } => schema.read(shape, payload)?,
             Value::Text => whole(typed::Value::Text(
-                str::from_utf8(bytes).map_err(|_| DataError::new("the value is not UTF-8"))?.into(),
+                str::from_utf8(bytes).map_err(|_| DataError::new(NOT_TEXT))?.into(),
             )),
             _ => whole(typed::Value::Bytes(bytes.into())),
         };
@@ -250,7 +254,8 @@ impl Writer {
     fn bind(&mut self, shape: &Shape) -> Result<Vec<Binding>> {
         let before = self.schema.clone();
         let partition_field = self.spec.field.as_ref().map(|field| field.name.as_str());
-        let bindings = self.schema.bind_value(&mut self.last_column_id, shape, partition_field)?;
+        let splits = self.on_incompatible == OnIncompatible::NewColumn;
+        let bindings = self.schema.bind_value(&mut self.last_column_id, shape, partition_field, splits)?;
         if self.schema != before {
             self.shrink_to(0)?;
             self.layout = Arc::new(Layout::new(&self.schema)?);
@@ -281,7 +286,10 @@ impl Writer {
         self.rows_written += 1;
         file.last_used = self.rows_written;
         self.open_bytes -= file.builder.memory();
-        file.builder.append(&self.row, 1)?;
+        file.builder.append(&self.row, 1);
+        if file.builder.buffered_bytes() >= self.target_file_bytes.min(ROW_GROUP_BYTES) {
+            file.builder.flush()?;
+        }
         self.open_bytes += file.builder.memory();
         if file.builder.encoded_bytes() >= self.target_file_bytes {
             self.finish(partition)?;

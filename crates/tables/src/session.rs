@@ -185,7 +185,7 @@ impl Session<'_> {
                     Err(FormatError::Incompatible(reason)) => {
                         return Ok(Some(Err(Error::Stopped(format!(
                             "{}: {reason}. To keep such records as bytes, set table.{}.on.incompatible.schema=error-row. To give \
-                             them a new column, rename the old one in the catalog",
+                             the new type a column of its own, set it to new-column",
                             place(),
                             self.table.name()
                         )))));

@@ -473,6 +473,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-registry",
             "dohle-share",
             "dohle-storage",
+            "dohle-table",
             "dohle-text",
             "dohle-tier",
             "dohle-tls",

@@ -66,7 +66,7 @@ impl<'a> Reader<'a> {
         let mut input = wire::Reader(file.strip_prefix(MAGIC).ok_or_else(|| DataError::new("it is not an Avro file"))?);
         let text = |bytes: &'a [u8]| str::from_utf8(bytes).map_err(|_| DataError::new("its header is not UTF-8"));
         let (mut schema, mut codec) = ("", "null");
-        while let count @ (..0 | 1..) = take_long(&mut input)? {
+        while let count @ (..=-1 | 1..) = take_long(&mut input)? {
             if count < 0 {
                 take_long(&mut input)?;
             }

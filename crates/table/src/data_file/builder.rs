@@ -14,7 +14,7 @@ use super::{DataFile, NewFile};
 use crate::columns::{Column, Scalar};
 use crate::error::Result;
 use crate::layout::{Layout, Leaf, fixed_length};
-use crate::limits::{BATCH_VALUES, DICTIONARY_BYTES_MAX, METRICS_COLUMNS_MAX, ROW_GROUP_BYTES};
+use crate::limits::{BATCH_VALUES, DICTIONARY_BYTES_MAX, METRICS_COLUMNS_MAX};
 
 /// The default of zstd and of Iceberg's Java library.
 const ZSTD_LEVEL: i32 = 3;
@@ -65,7 +65,7 @@ impl FileBuilder {
     }
 
     /// Appends whole rows.
-    pub(crate) fn append(&mut self, columns: &[Column], rows: i64) -> Result<()> {
+    pub(crate) fn append(&mut self, columns: &[Column], rows: i64) {
         assert_eq!(columns.len(), self.columns.len());
         self.buffered_bytes = 0;
         for (buffer, column) in self.columns.iter_mut().zip(columns) {
@@ -73,11 +73,6 @@ impl FileBuilder {
             self.buffered_bytes += buffer.memory();
         }
         self.rows += rows;
-        if self.buffered_bytes >= ROW_GROUP_BYTES {
-            self.flush()
-        } else {
-            Ok(())
-        }
     }
 
     /// Encodes the buffered rows as a row group.

@@ -17,13 +17,14 @@ use crate::columns::Column;
 use crate::error::{FormatError, Result};
 use crate::kafka_columns::{OFFSET, PARTITION};
 use crate::layout::{Layout, Leaf, Levels, logical_type};
-use crate::limits::{BATCH_VALUES, READ_ROW_GROUP_BYTES_MAX};
+use crate::limits::{BATCH_VALUES, READ_ROW_GROUP_BYTES_MAX, ROW_GROUP_BYTES};
 use crate::types::{Field, TableSchema, Type};
 
 /// Copies the rows of several files of one partition into one file.
 pub struct Merger {
     layout: Arc<Layout>,
     builder: FileBuilder,
+    buffer_bytes: usize,
 }
 
 impl Merger {
@@ -33,12 +34,28 @@ impl Merger {
         Ok(Self {
             builder: FileBuilder::new(Arc::clone(&layout), partition),
             layout,
+            buffer_bytes: ROW_GROUP_BYTES,
         })
+    }
+
+    /// Ends a row group early, once its rows take this much memory.
+    pub fn with_buffer(self, buffer_bytes: usize) -> Self {
+        Self {
+            buffer_bytes: buffer_bytes.min(ROW_GROUP_BYTES),
+            ..self
+        }
     }
 
     /// After an error, drop the merger: it may have some of the file's rows.
     pub fn add(&mut self, file: Bytes) -> Result<()> {
-        read(file, &self.layout, &mut |columns, rows| self.builder.append(columns, rows))
+        read(file, &self.layout, &mut |columns, rows| {
+            // Flushing first keeps row groups from growing with each merge.
+            if self.builder.buffered_bytes() + columns.iter().map(Column::size).sum::<usize>() > self.buffer_bytes {
+                self.builder.flush()?;
+            }
+            self.builder.append(columns, rows);
+            Ok(())
+        })
     }
 
     pub fn finish(self) -> Result<NewFile> {

@@ -2,7 +2,7 @@
 
 use dohle_protocol::record::Header;
 use dohle_schema::{JsonStyle, SchemaType, Strictness};
-use parquet::file::reader::SerializedFileReader;
+use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::record::Field as Stored;
 use proptest::prelude::*;
 use proptest::{collection, option};
@@ -93,7 +93,11 @@ impl Writer {
 
 fn rows(file: &NewFile) -> Vec<Json> {
     let reader = SerializedFileReader::new(file.bytes.clone()).unwrap();
-    reader.into_iter().map(|row| to_json(&Stored::Group(row.unwrap()))).collect()
+    reader
+        .get_row_iter(None)
+        .unwrap()
+        .map(|row| to_json(&Stored::Group(row.unwrap())))
+        .collect()
 }
 
 /// Leaves out the fields that are null.
@@ -238,7 +242,6 @@ fn a_record_that_fails_half_way_is_one_error_row() {
     assert!(error(b"\x04\x02k\x02\x02k\x04\0\x02\x01").contains("the same key twice"));
     writer.put(&schema, r#"{"m":{},"d":9}"#);
     let file = writer.merged();
-    assert_eq!(file.file.error_rows(writer.schema()), Some(3));
     let rows = rows(&file);
     assert_eq!(rows[0]["kafka_raw"], "\x02\x02k\x02\0");
     assert_eq!(
@@ -289,6 +292,42 @@ fn another_type_changes_nothing_and_stops_or_makes_error_rows() {
     assert_eq!(writer.raw(&changed, b"\0\0"), Ok(Some(reason)));
     assert_eq!(writer.values(), json!([{"a": 1}, {}]));
     assert_eq!((writer.schema, writer.last_column_id), before);
+}
+
+#[test]
+fn another_type_can_get_a_column_of_its_own() {
+    let with = |kind: &str| {
+        avro(&[
+            ("a", json!(kind)),
+            ("a_double", json!("int")),
+            ("b", json!({"type": "array", "items": kind})),
+        ])
+    };
+    let mut writer = new_table();
+    writer.on_incompatible = OnIncompatible::NewColumn;
+    for _ in 0..2 {
+        writer.put(&with("long"), r#"{"a":1,"a_double":7,"b":[1]}"#);
+        writer.put(&with("double"), r#"{"a":0.5,"a_double":7,"b":[0.5]}"#);
+    }
+    let old = json!({"a": 1, "a_double": 7, "b": [1]});
+    let new = json!({"a_double_6ec1": 0.5, "a_double": 7, "b_list_double": [0.5]});
+    assert_eq!(writer.values(), json!([old, new, old, new]));
+}
+
+#[test]
+fn files_end_at_their_target_and_merging_does_not_grow_full_row_groups() {
+    let mut writer = new_table();
+    writer.target_file_bytes = 100;
+    for length in [400, 5000] {
+        let record = Record {
+            value: Some(&[0; 5000][..length]),
+            ..Record::default()
+        };
+        writer.append(&record, Value::Bytes).unwrap();
+    }
+    let mut merger = Merger::new(writer.schema(), None).unwrap().with_buffer(5000);
+    writer.take_finished().into_iter().for_each(|file| merger.add(file.bytes).unwrap());
+    assert_eq!(merger.finish().unwrap().file.split_offsets.len(), 2);
 }
 
 #[test]

@@ -128,7 +128,7 @@ async fn survey(table: &Table, metadata: &TableMetadata, manifests: &[ManifestFi
 
 async fn merge(table: &Table, metadata: &TableMetadata, group: &[DataFile]) -> Result<DataFile> {
     let _merging = table.process.budget.merging.lock().await;
-    let mut merger = Merger::new(&metadata.schema, group[0].partition)?;
+    let mut merger = Merger::new(&metadata.schema, group[0].partition)?.with_buffer(table.process.budget.file_bytes_max() / 2);
     // Names sort by time, and rows in that order have narrower bounds.
     let mut paths = BTreeSet::new();
     paths.extend(group.iter().map(|file| file.path.clone()));

@@ -111,8 +111,9 @@ impl TableSettings {
             (Some(_), None) => ValueFormat::Registry,
             (None, None) => self.format,
         };
-        self.on_incompatible = match reader.choice(&key("on.incompatible.schema"), &["stop", "error-row"])? {
+        self.on_incompatible = match reader.choice(&key("on.incompatible.schema"), &["stop", "new-column", "error-row"])? {
             Some("stop") => OnIncompatible::Stop,
+            Some("new-column") => OnIncompatible::NewColumn,
             Some(_) => OnIncompatible::ErrorRow,
             None => self.on_incompatible,
         };
