@@ -55,7 +55,7 @@ def follow_tutorial(site: Site, search: OpenSearch, stop: Callable[[], object], 
         one.write("agent.conf", page["agent.conf"])
         agent = one.start(page["agent run"]).wait_for()
         one.run(page["1 1000"], expect='"count":1000,')
-        one.run(page["consumer-groups"], expect="app-logs +0 +1000 +1000 +0 ")
+        one.run(str(page["consumer-groups"]), expect="app-logs +0 +1000 +1000 +0 ")
         logged = len(agent.output())
         stop()
         one.run(page["mv /"])
@@ -63,7 +63,7 @@ def follow_tutorial(site: Site, search: OpenSearch, stop: Callable[[], object], 
         one.run(page["consumer-groups"], expect="app-logs +0 +1000 +3000 +2000 ")
         one.run(page["rm /"])
         start()
-        one.run(page["consumer-groups"], expect="app-logs +0 +3000 +3000 +0 ")
+        one.run(str(page["consumer-groups"]), expect="app-logs +0 +3000 +3000 +0 ")
         one.run(page["q=request"], expect='"count":3000,')
         one.run(page["agent losses"], expect="no losses")
     finally:

@@ -1,4 +1,4 @@
-"""The commands of the README, of getting started and of the operating pages work as they are written.
+"""The commands of the README and of the manual work as they are written, and print what their page shows.
 
 Each page has a scenario that does what its prose says, and must use all of its blocks. `harness/manual.py` explains the marks in the pages.
 """
@@ -27,17 +27,19 @@ from harness.tables import extension_files
 
 FOLDERS = ("docs/getting-started", "docs/operating")
 PAGES = ["README.md", *sorted(str(path.relative_to(ROOT)) for folder in FOLDERS for path in (ROOT / folder).rglob("*.md"))]
+PAGES += [f"docs/developing/{page}.md" for page in ("applications", "rest", "schema-tools", "share-groups")]
 # tests/migration follows this page, with a real Kafka.
 PAGES.remove("docs/operating/migrating-from-kafka.md")
 # tests/agent follows this one, with a real OpenSearch.
 PAGES.remove("docs/getting-started/tutorial.md")
 BLOCKS_NOT_RUN = {
     "README.md": 1,
+    "docs/developing/rest.md": 1,
     "docs/operating/balancer.md": 1,
     "docs/getting-started/install.md": 5,
     "docs/operating/keeper/migration.md": 1,
 }
-BLOCKS_NOT_RUN |= {f"docs/operating/{page}.md": 1 for page in ("containers", "kubernetes", "profiles", "support-bundle", "tiered-storage")}
+BLOCKS_NOT_RUN |= {f"docs/operating/{page}.md": 1 for page in ("containers", "kubernetes", "profiles", "support-bundle")}
 
 HOSTS = ("one", "two", "three")
 SMALL_INTERNAL_TOPICS = "offsets.topic.num.partitions=1\ntransaction.state.log.num.partitions=1"
@@ -72,6 +74,7 @@ def test_no_block_is_left_out_silently() -> None:
     for page, found in blocks.items():
         assert sum(4 if block.sample else 2 for block in found) == (ROOT / page).read_text().count("```"), page
         assert {block.language for block in found} <= {"sh", "properties", "json", "yaml", "python", "text"}, page
+        assert not re.search(r"```sh\n[^`]*```\s*```text", (ROOT / page).read_text()), f"{page} has output that is not marked as such"
     not_run = {page: sum(block.not_run is not None for block in found) for page, found in blocks.items()}
     assert {page: count for page, count in not_run.items() if count} == BLOCKS_NOT_RUN
     assert SCENARIOS.keys() == {page for page, found in blocks.items() if any(block.is_tested for block in found)}
@@ -107,7 +110,8 @@ def start_cluster(site: Site, page: Page | None = None) -> dict[str, Process]:
     for node_id, host in enumerate(HOSTS, 1):
         configure_node(site[host], node_id, page["server.properties"])
     nodes = start_nodes(site)
-    site["one"].run(page["export B="], expect=r"(?s)(.*(Leader|Follower)){3}")
+    site["one"].run(page["export B="])
+    site["one"].run(page["describe --replication"], expect=r"(?s)(.*(Leader|Follower)){3}")
     site["one"].run("dohle topics --bootstrap-server $B --create --topic events --replica-assignment 1:2:3")
     produce(site, "first")
     return nodes
@@ -169,8 +173,9 @@ def check_demo(machine: Machine, output: str, consumed_before: int) -> int:
 @scenario("docs/getting-started/quickstart.md")
 def quickstart(page: Page, site: Site) -> None:
     one = site["one"]
-    node = one.start(page["dohle start"]).wait_for()
-    assert sorted(one.run(page["--topic events"]).split()) == ["first", "second"]
+    node = one.start(page["dohle start"]).wait_for().wait_for_sample()
+    one.run(page["--create --topic events"])
+    one.run(page["console-consumer"])
     one.run(page["--data-dir dohle-data"])
     assert node.wait() == 0
     cluster = one.start(page["dohle dev"]).wait_for("3 nodes are ready")
@@ -204,16 +209,22 @@ def racks(page: Page, site: Site) -> None:
 
 @scenario("docs/operating/monitoring.md")
 def monitoring(page: Page, site: Site) -> None:
-    start_node(site, page["metrics.properties"])
-    site["one"].run(page["dohle status"])
+    node = start_node(site, page["metrics.properties"])
     site["one"].run(page["curl"], expect='"node_id":1')
     site["one"].run(page["client-metrics"])
     site["one"].run("dohle client-metrics --bootstrap-server $B --describe --name producers", expect="interval.ms=60000")
+    node.stop()
+    start_cluster(site)["three"].stop()
+    site["one"].run(page["dohle status"], status=1)
 
 
 @scenario("docs/operating/groups.md")
 def groups(page: Page, site: Site) -> None:
-    start_node(site, "share.coordinator.state.topic.num.partitions=1")
+    start_node(site, "share.coordinator.state.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0")
+    site["one"].run("seq 50 | dohle console-producer --bootstrap-server $B --topic events")
+    consume(site, 30, "--topic events --from-beginning --group billing")
+    site["one"].run(page["--describe"])
+    site["one"].run(page["--reset-offsets"])
     site["one"].run("echo first-job | dohle console-producer --bootstrap-server $B --topic jobs")
     site["one"].start(page["console-share-consumer"]).wait_for("first-job")
 
@@ -224,7 +235,7 @@ def troubleshooting(page: Page, site: Site) -> None:
     one = site["one"]
     one.run("seq 42 | dohle console-producer --bootstrap-server $B --topic events")
     settings = {"bootstrap.servers": site.variables["B"], "transaction.timeout.ms": 900_000, **QUIET}
-    producers = [Producer({**settings, "transactional.id": name}) for name in ("at-offset-42", "billing-1")]
+    producers = [Producer({**settings, "transactional.id": name}) for name in ("audit-1", "billing-1")]
     for producer in producers:
         producer.init_transactions(TIMEOUT_S)
         producer.begin_transaction()
@@ -245,21 +256,23 @@ def upgrade(page: Page, site: Site) -> None:
     site["one"].start(page["server-stop"]).wait_for()
     site["one"].run(page["--under-replicated-partitions"], expect=r"\A\Z")
     site["one"].run(page["leader-election"])
-    site["one"].run(page["dohle features"], expect=r"dohle\.metadata.*FinalizedVersionLevel: 5")
+    site["one"].run(page["upgrade --feature"])
+    site["one"].run(page["features --bootstrap-server $B describe"], expect=r"dohle\.metadata.*FinalizedVersionLevel: 5")
     assert consume(site, 1) == ["first"]
 
 
 @scenario("docs/operating/nodes.md")
 def nodes(page: Page, site: Site) -> None:
     cluster, one, five = start_cluster(site), site["one"], site["five"]
-    one.run("dohle topics --bootstrap-server $B --alter --topic events --partitions 4")
+    one.run("dohle topics --bootstrap-server $B --alter --topic events --partitions 4 --replica-assignment 1:2:3,2:3:1,3:1:2,1:2:3")
     configure_node(site["four"], 4, page["server.properties"])
     four = site["four"].start(START).wait_for()
     one.run("dohle cluster list-endpoints --bootstrap-server $B", expect=r"(?m)^4 ")
-    wait_until("broker 4 has replicas", lambda: one.run(page["cluster balance"]) and any(4 in ids for ids in replicas(site)))
+    one.run(page["cluster balance"])
+    wait_until("broker 4 has replicas", lambda: one.run(page["--execute"]) and any(4 in ids for ids in replicas(site)))
     decommission = one.start(page["--id 4"]).wait_for("Waiting")
     four.stop()
-    assert decommission.wait() == 0
+    assert decommission.wait_for_sample().wait() == 0
     wait_until("broker 4 has no replicas", lambda: all(4 not in ids for ids in replicas(site)))
 
     cluster["three"].stop(signal.SIGKILL)
@@ -306,6 +319,7 @@ def disks(page: Page, site: Site) -> None:
     two.write("plan.json", page["plan.json"])
     two.run(page["--execute"])
     wait_until("the log has moved", (two.folder / "disk2/dohle/events-0").exists)
+    two.run(page["dohle log-dirs"])
     two.run(page["cluster drain"], expect="has no replicas")
     assert not (two.folder / "disk2/dohle/events-0").exists()
 
@@ -345,16 +359,60 @@ def restore(page: Page, site: Site) -> None:
     one.run("dohle topics --bootstrap-server $B --create --topic events --config remote.storage.enable=true")
     produce(site, "first")
     one.run("dohle cluster flush --bootstrap-server $B")
-    one.run(page["restore server.properties"], expect="events-0 +0 +1 ")
+    one.run(str(page["restore server.properties"]), expect="events-0 +0 +1 ")
     for host, node in nodes.items():
         node.stop(signal.SIGKILL)
         shutil.rmtree(site[host].folder / "var/lib/dohle")
-    wait_until("the cluster has missed its backups", lambda: "Risk" not in one.run(page["restore server.properties"]))
+    wait_until("the cluster has missed its backups", lambda: "Risk" not in one.run(str(page["restore server.properties"])))
+    one.run(page["restore server.properties"])
     (site.variables["ID"],) = re.findall(r"--cluster-id (\S+)", one.run(page["--execute"]))
     for host in HOSTS[1:]:
         site[host].run(page["--cluster-id"])
     start_nodes(site)
     assert consume(site, 1) == ["first"]
+
+
+@scenario("docs/operating/tiered-storage.md")
+def tiered_storage(page: Page, site: Site) -> None:
+    store = site.folder / "store"
+    store.mkdir()
+    start_node(site, f"remote.log.storage.url=file://{store}")
+    produce(site, "first")
+    site["one"].run(page["remote.storage.enable"])
+    site["one"].run("dohle cluster flush --bootstrap-server $B")
+    site["one"].run("dohle get-offsets --bootstrap-server $B --topic events --time latest-tiered", expect="events:0:0")
+
+
+@scenario("docs/developing/applications.md")
+def applications(page: Page, site: Site) -> None:
+    start_node(site)
+    site["one"].run(page["streams.num.standby.replicas"])
+
+
+@scenario("docs/developing/share-groups.md")
+def share_groups(page: Page, site: Site) -> None:
+    start_node(site)
+    site["one"].run(page["share.auto.offset.reset"])
+    site["one"].run(page["dlq.jobs"])
+
+
+@scenario("docs/developing/rest.md")
+def rest(page: Page, site: Site) -> None:
+    site["one"].start(page["dohle start"]).wait_for()
+    for key in ("/topics/events", "export V2", "/subscription", "DELETE", "value_schema", "/partitions/0"):
+        site["one"].run(page[key])
+
+
+@scenario("docs/developing/schema-tools.md")
+def schema_tools(page: Page, site: Site) -> None:
+    one = site["one"]
+    start_node(site, "schema.registry.listeners=http://localhost:8081", "group.initial.rebalance.delay.ms=0")
+    site["two"].start("dohle start --set schema.registry.listeners=http://two.example:8081").wait_for()
+    for name in ("user.avsc", "user-2.avsc"):
+        one.write(name, page[name])
+    for key in ("schemas register", "schemas check", "console-producer", "console-consumer", "schemas export", "/contexts/"):
+        one.run(page[key])
+    one.run("curl -fsS http://two.example:8081/contexts/.old/schemas/ids/1", expect="User")
 
 
 @scenario("docs/operating/apply.md")
@@ -366,7 +424,8 @@ def apply(page: Page, site: Site) -> None:
     assert "events" in (one.folder / "cluster.yaml").read_text()
     one.run("dohle configs --bootstrap-server $B --alter --user alice --add-config 'SCRAM-SHA-256=[password=secret]'")
     one.write("cluster.yaml", page["cluster.yaml"].replace("replication-factor: 3", "replication-factor: 1"))
-    one.run(page["dohle apply"])
+    one.run(page["--yes"])
+    one.run(page["--dry-run"])
     assert len(replicas(site, "payments")) == 12
 
 
@@ -375,18 +434,21 @@ def scripting(page: Page, site: Site) -> None:
     start_node(site, "group.initial.rebalance.delay.ms=0")
     produce(site, "first")
     consume(site, 1, "--topic events --from-beginning --group billing")
-    site["one"].run(page["--format json"], expect="billing +events")
+    site["one"].run(page["--format json"])
+    site["one"].run(page["--format table"], expect="billing +events")
 
 
 @scenario("docs/operating/quotas.md")
 def quotas(page: Page, site: Site) -> None:
     start_node(site)
-    assert "producer_byte_rate" not in site["one"].run(page["dohle configs"], expect="alice.*consumer_byte_rate")
+    site["one"].run(page["--alter"])
+    assert "producer_byte_rate" not in site["one"].run(page["--describe"], expect="alice.*consumer_byte_rate")
 
 
 @scenario("docs/operating/schema-registry.md")
 def schema_registry(page: Page, site: Site) -> None:
     start_node(site, page["server.properties"])
+    site["one"].run(page["/versions"])
     site["one"].run(page["/schemas/ids/1"], expect='"guid".*string')
     site["one"].run(page["/config/orders-value"], expect="FULL")
     site["one"].run(page["dohle topics"], expect="Created")
@@ -395,7 +457,8 @@ def schema_registry(page: Page, site: Site) -> None:
 @scenario("docs/operating/waste.md")
 def waste(page: Page, site: Site) -> None:
     start_node(site)
-    site["one"].run(page["dohle waste"], expect=r"\w")
+    site["one"].run("dohle topics --bootstrap-server $B --create --topic events")
+    site["one"].run(page["dohle waste"], status=1)
 
 
 @scenario("docs/operating/prove.md")
@@ -483,7 +546,8 @@ def authentication(page: Page, site: Site) -> None:
 @scenario("docs/operating/authorization.md")
 def authorization(page: Page, site: Site) -> None:
     start_with_sasl(site, Page("docs/operating/authentication.md"), page["authorizer.properties"])
-    assert "User:alice" not in site["one"].run(page["dohle acls"], expect="User:bob")
+    site["one"].run(page["--add"])
+    assert "User:alice" not in site["one"].run(page["--list"], expect="User:bob")
 
 
 @scenario("docs/operating/delegation-tokens.md")
@@ -503,6 +567,7 @@ def agent(page: Page, site: Site) -> None:
     one = site["one"]
     one.write("flume.conf", page["flume.conf"])
     one.write("/var/log/app/app.log", "a-collected-line\n")
+    one.run(page["agent check"])
     one.start(page["agent run"]).wait_for()
     one.run("dohle topics --bootstrap-server $B --list", expect=r"a1\.c1")
     assert "a-collected-line" in "".join(consume(site, 1, "--topic a1.c1 --from-beginning"))

@@ -14,9 +14,9 @@ Partition: 0  Leader: 2  Error: NOT_LEADER_OR_FOLLOWER
 ID  FREE     STATE
 1   3.5 GiB  up
 
-3 brokers
+3 brokers ...
 """
-PRINTED = SHOWN.replace("...", "omitted")
+PRINTED = SHOWN.replace(" ...", " are registered").replace("...", "omitted")
 VARIES = ("Leader: 2", "FREE")
 
 
@@ -29,6 +29,8 @@ VARIES = ("Leader: 2", "FREE")
         ("2026-01-02T03:04:05Z", "2031-11-12T13:14:15.678Z"),
         ("Leader: 2", "Leader:\t13"),
         ("3.5 GiB", "900 MiB"),
+        ("Dohle", "2026-01-02T03:04:05.6Z  WARN Waiting\nDohle"),
+        ("are registered", "run"),
         ("omitted\n", ""),
         ("omitted", "two\nlines"),
     ],
@@ -43,6 +45,7 @@ def test_what_differs_between_runs_is_accepted(old: str, new: str) -> None:
     ("old", "new"),
     [
         ("Dohle", "a warning\nDohle"),
+        ("Dohle", "2026-01-02T03:04:05.6Z ERROR failed\nDohle"),
         ("10.0.0.1", "10.0.1.1"),
         ("q1Sh-9_ISia_zwGINzRvyQ", "null"),
         ("18 ms", "18"),
@@ -64,7 +67,7 @@ def test_any_other_difference_fails(old: str, new: str) -> None:
 
 @pytest.mark.parametrize(
     ("text", "varies", "reason"),
-    [("...\n", [], "nothing"), ("5 ms\n", [], "nothing"), (SHOWN, ["3"], "every number"), (SHOWN, ["USED"], "neither")],
+    [("...\n", [], "nothing"), ("5 ms\n", [], "nothing"), (SHOWN, ["3 GiB"], "every number"), (SHOWN, ["USED"], "neither")],
 )
 def test_a_sample_that_checks_nothing_or_has_a_stale_mark_is_refused(text: str, varies: list[str], reason: str) -> None:
     with pytest.raises(AssertionError, match=reason):

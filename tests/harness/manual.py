@@ -44,7 +44,9 @@ TOOLS_WITHOUT_ADDRESS = {
     *("zookeeper start", "zookeeper recover", "zookeeper-server-start"),
 }
 # These fail until the cluster has settled, and do no harm when they are repeated.
-REPEATABLE = re.compile(r"\b(status|curl|describe|verify|list|dry-run|leader-election|balance|decommission|\w+-controller)\b")
+REPEATABLE = re.compile(
+    r"\b(status|curl|describe|verify|list|dry-run|leader-election|balance|decommission|waste|log-dirs|\w+-controller)\b"
+)
 # `dohle dev` and `--secure` count upwards from these ports.
 PORT_RANGES = (range(9092, 9098), range(9404, 9407), range(9480, 9483), range(8081, 8084))
 
@@ -204,14 +206,15 @@ class Machine:
             return f"{first_host if host == 'one' else f'{host}.example'}{found[1]}{port}"
 
         printed = re.sub(r"(?:localhost|127\.0\.0\.1)(:|[ \t]+)(\d+)", address, printed)
-        return re.sub(rf"{re.escape(str(self.site.folder))}/\w+/", "/", printed)
+        return re.sub(rf"{re.escape(str(self.site.folder))}/\w+/", "/", printed.replace(f"{self.folder}/.", "~/."))
 
     def _check_sample(self, script: str, printed: str) -> None:
         if sample := getattr(script, "sample", None):
-            sample.check(self.as_documented(printed, "one.example" if "one.example" in sample.text else "localhost"))
+            first_host = next((host for host in ("one.example", "127.0.0.1") if host in sample.text), "localhost")
+            sample.check(self.as_documented(printed, first_host))
 
-    def run(self, script: str, expect: str = "") -> str:
-        """Runs each command to success. Returns the output of the last, which must match the pattern `expect`.
+    def run(self, script: str, expect: str = "", status: int = 0) -> str:
+        """Runs each command to success. Returns the output of the last, which must match the pattern `expect` and exit with `status`.
 
         If the page shows output, all commands together must print that, on standard output or standard error."""
         *others, last = COMMAND.findall(script)
@@ -222,7 +225,7 @@ class Machine:
             assert re.search(expect, printed), f"{last}\nexpected output {expect!r}:\n{printed}"
             self._check_sample(script, before + printed)
 
-        return self._run_command(last, with_stderr, check=check)
+        return self._run_command(last, with_stderr, check=check, status=status)
 
     def start(self, script: str, stdin: str = "") -> Process:
         """Leaves the last command running. Those before it get `stdin`."""
@@ -243,7 +246,9 @@ class Machine:
         self.site.processes.append(Process(popen, log, lambda printed: self._check_sample(script, before + printed)))
         return self.site.processes[-1]
 
-    def _run_command(self, command: str, with_stderr: bool, stdin: str = "", check: Callable[[str], None] | None = None) -> str:
+    def _run_command(
+        self, command: str, with_stderr: bool, stdin: str = "", check: Callable[[str], None] | None = None, status: int = 0
+    ) -> str:
         if command.startswith("export "):
             name, _, value = shlex.split(command)[1].partition("=")
             self.site.variables[name] = self.localize(value)
@@ -265,7 +270,7 @@ class Machine:
             printed = done.stdout + (done.stderr or "")
             with (self.site.folder / "transcript").open("a") as transcript:
                 transcript.write(f"$ {command}\n{self.as_documented(printed)}")
-            assert done.returncode == 0, f"{command}\nexit status {done.returncode}:\n{printed}"
+            assert done.returncode == status, f"{command}\nexit status {done.returncode}:\n{printed}"
             if check:
                 check(done.stdout)
             return done

@@ -2,7 +2,8 @@
 
 A sample is real output, without placeholders. Every word and number must match, except that:
 
-- spacing and empty lines do not count, and a line `...` stands for any lines;
+- spacing and empty lines do not count, nor do log lines, unless the sample has one;
+- a line `...` stands for any lines, and ` ...` at the end of a line for the rest of it;
 - an id, a timestamp, a duration or a version stands for any other of its kind;
 - the sample's mark can name more that varies, as in `<!-- output, varies: Leader: 2; FREE -->`. In a phrase, such as `Leader: 2`, the
   numbers and sizes vary wherever the sample has that phrase. Under the heading of a left-aligned column, such as `FREE`, the cells vary.
@@ -13,7 +14,9 @@ import re
 from collections.abc import Iterator, Sequence
 
 OMISSION = "..."
-NUMBER = r"-?\d+(?:[.,]\d+)*(?: ?(?:[kKMGT]i?)?B\b)?"
+NUMBER = r"(?:0x[0-9a-f]+|-?\d+(?:[.,]\d+)*(?: ?(?:[kKMGT]i?)?B\b)?)"
+# On a busy machine, a tool logs that it is waiting.
+LOG_LINE = re.compile(r"(?m)^\d{4}-\S+Z +(?:INFO|WARN) .*")
 KINDS = (
     r"\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b",
     r"\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?Z?",
@@ -56,8 +59,9 @@ def _cells_of_column(text: str, heading: str) -> Iterator[Span]:
 
 def _line_patterns(text: str, varies: Sequence[str]) -> list[str]:
     spans = list(_values_of_known_kinds(text))
+    spans += [(*found.span(), ".*") for found in re.finditer(r"(?m)(?<=\S) \.\.\.$", text)]
     for name in varies:
-        assert re.search("[A-Za-z]", name), f"`{name}` would let every number vary; add the word beside it"
+        assert re.sub(NUMBER, "", name).strip(), f"`{name}` would let every number vary; add the word beside it"
         found = list(_numbers_in_phrase(text, name) if re.search(r"\d", name) else _cells_of_column(text, name))
         assert found, f"`{name}` is neither a phrase with a number nor a column of this sample:\n{text}"
         spans += found
@@ -85,7 +89,7 @@ class Sample:
 
     def check(self, printed: str) -> None:
         """Fails with the first line of the sample that was not printed."""
-        squeezed = _squeeze(printed)
+        squeezed = _squeeze(printed if LOG_LINE.search(self.text) else LOG_LINE.sub("", printed))
         both = f"--- the manual shows:\n{self.text}--- the commands printed:\n{printed}"
         for line, pattern in zip(_squeeze(self.text).splitlines(), itertools.accumulate(self._patterns), strict=True):
             assert re.match(pattern, squeezed), f"the output differs at `{line}`\n{both}"

@@ -91,7 +91,8 @@ def assert_equal(after: dict[str, Any], before: dict[str, Any]) -> None:
 
 def test_the_tests_use_every_block_of_the_page() -> None:
     page = Page(PAGE)
-    assert len({page[block] for block in BLOCKS}) == len(BLOCKS) and not page.unused
+    assert len({page[block] for block in BLOCKS}) == len(BLOCKS)
+    assert [block.text for block in page.unused] == [page[READ]], "only the report has output, which the next test checks"
 
 
 @pytest.mark.parametrize(
@@ -107,7 +108,10 @@ def test_one_node_follows_the_manual_there_and_back(make: Make, version: str, op
     cluster.populate(*options)
     before = view(cluster.address)
     assert len(before["records"]["orders-0"]) == 25 and set(before["offsets"]) == groups
-    assert "this is a preview" in cluster.run(READ)
+    report = cluster.run(READ)
+    assert "this is a preview" in report
+    if version == "4.4.0":
+        cluster.page[READ].sample.check(report)
     assert "is in use by a running Kafka" in cluster.run(EXECUTE, status=1)
     cluster.kafka("down")
     cluster.adopt()

@@ -42,7 +42,7 @@ pub(crate) fn apply(arguments: &mut Arguments, subcommand: &str, words: &[OsStri
     Ok(())
 }
 
-/// Returns `Ok` only if there is no shell, as in the container image.
+/// Returns `Ok` only if there is no shell.
 fn restart(script: &Path, subcommand: &str, words: &[OsString]) -> io::Result<()> {
     let script = path::absolute(script)?;
     let program = env::current_exe()?;
