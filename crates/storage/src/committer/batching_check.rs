@@ -12,7 +12,7 @@ const UNBATCHED: Duration = Duration::from_millis(10);
 const SAMPLE_MAX: Duration = Duration::from_millis(5);
 /// A surplus of appends counts beyond this share, and beyond this many standard deviations of random arrivals.
 const TOLERANCE: f64 = 0.02;
-const DEVIATIONS: f64 = 3.0;
+const DEVIATIONS: f64 = 2.75;
 /// The weight that earlier comparisons keep at each new one.
 const DECAY: f64 = 0.99;
 /// A first surplus may be chance, and costs little. Each one that follows within so many comparisons multiplies the suspension.

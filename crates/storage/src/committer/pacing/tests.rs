@@ -46,6 +46,24 @@ fn stalling(period: u64) -> Device {
     Box::new(move |now| now.max(now / period * period + 20_000) + WRITE)
 }
 
+/// Delays one write in `rarity` by up to 12 ms, as a busy machine does.
+fn noisy(mut device: Device, rarity: u64) -> Device {
+    let mut seed = 2;
+    Box::new(move |now| {
+        device(now)
+            + if random(&mut seed, rarity) == 0 {
+                random(&mut seed, 12_000)
+            } else {
+                0
+            }
+    })
+}
+
+fn random(seed: &mut u64, below: u64) -> u64 {
+    *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+    (*seed >> 33) % below
+}
+
 #[derive(Clone, Copy)]
 enum Client {
     /// Sends a request about every `gap`, whatever becomes of the others.
@@ -68,6 +86,7 @@ fn open(clients: u64, per_second: u64) -> Vec<Client> {
 #[derive(Debug, Default, PartialEq)]
 struct Outcome {
     writes: u64,
+    limited_writes: u64,
     /// Requests of waiting clients.
     waited: u64,
     p50: u64,
@@ -76,7 +95,7 @@ struct Outcome {
 
 struct World {
     origin: Instant,
-    random: u64,
+    seed: u64,
     /// Each with its history and its requests without a response.
     clients: Vec<(Client, SendHistory, u64)>,
     /// The time and the client of each request that is still to come.
@@ -100,12 +119,11 @@ impl World {
     }
 
     fn plan(&mut self, index: usize, now: u64) {
-        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         match &mut self.clients[index] {
-            (Client::Open { gap }, ..) => self.due.push(Reverse((now + *gap / 2 + (self.random >> 33) % *gap, index))),
+            (Client::Open { gap }, ..) => self.due.push(Reverse((now + *gap / 2 + random(&mut self.seed, *gap), index))),
             (Client::Thread { think }, _, outstanding) => {
                 *outstanding = 1;
-                self.due.push(Reverse((now + *think / 2 + (self.random >> 33) % *think, index)));
+                self.due.push(Reverse((now + *think / 2 + random(&mut self.seed, *think), index)));
             }
             (Client::Waiting { burst, think }, _, outstanding) => {
                 *outstanding = *burst;
@@ -148,7 +166,7 @@ impl World {
 fn run(mut device: Device, clients: &[Client], seconds: u64, is_paced: bool) -> Outcome {
     let mut world = World {
         origin: Instant::now(),
-        random: 1,
+        seed: 1,
         clients: clients.iter().map(|client| (*client, SendHistory::default(), 0)).collect(),
         due: BinaryHeap::new(),
         queued: Vec::new(),
@@ -178,6 +196,7 @@ fn run(mut device: Device, clients: &[Client], seconds: u64, is_paced: bool) -> 
         outcome.writes += u64::from(now > WARM_UP);
         let pause = pacing.on_write(world.at(now), Duration::from_micros(end - now), appends);
         let pause = if is_paced { pause } else { Pause::default() };
+        outcome.limited_writes += u64::from(now > WARM_UP && !pause.required.is_zero());
         batch_until = now + pause.batching.as_micros() as u64;
         now = end.max(now + pause.required.as_micros() as u64);
     }
@@ -283,6 +302,16 @@ fn waiting_threads_that_share_a_connection_keep_their_rate() {
             assert!(paced.waited * 100 >= plain.waited * 95);
         }
     }
+}
+
+#[test]
+fn random_stalls_are_rarely_taken_for_a_limit_and_do_not_hide_one() {
+    for rarity in [10, 40, 150] {
+        let free = run(noisy(unlimited(), rarity), &open(4, 3000), 60, true);
+        assert!(free.limited_writes * 20 < free.writes, "{rarity}: {free:?}");
+    }
+    let [plain, paced] = compare(|| noisy(sliced(500, 100_000), 150), &open(4, 3000), 60);
+    assert!(paced.p99 * 3 < plain.p99);
 }
 
 #[test]
