@@ -78,11 +78,11 @@ impl HttpPorts {
             ("rest.listeners=http://", &self.rest),
         ];
         let host = host_port::bracket(&listen_host());
-        let advertises_rest = number == 1 && !self.rest.is_empty() && host != "localhost";
+        let advertised_rest = self.rest.first().filter(|_| number == 1 && host != "localhost");
         kinds
             .into_iter()
             .filter_map(move |(start, ports)| Some(format!("{start}{host}:{}", ports.get(usize::from(number - 1))?)))
-            .chain(advertises_rest.then(|| "rest.host.name=localhost".to_owned()))
+            .chain(advertised_rest.map(|port| format!("rest.advertised.listeners=http://localhost:{port}")))
     }
 
     /// The value of `schema.registry.url` for a client of this cluster.
