@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, Producer
 from dohle import Cluster, DohleError
 
 from harness.embedded import leftovers, node_ids, producer, receive, send, supervisor_ids, values
@@ -86,7 +86,7 @@ def test_a_consumer_that_is_left_open_does_not_hold_up_the_next_test() -> None:
 
 def test_no_address_depends_on_how_localhost_resolves(three: Cluster) -> None:
     errors = []
-    sender = producer(three, error_cb=errors.append)
+    sender = Producer({"bootstrap.servers": three.bootstrap_servers, "error_cb": errors.append})
     for partition in range(3):
         send(sender, "orders", b"a", partition=partition)
     assert {broker.host for broker in sender.list_topics().brokers.values()} == {"127.0.0.1"} and not errors

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from ._supervisor import Supervisor
+from ._supervisor import Supervisor, result_of
 
 if TYPE_CHECKING:
     from typing import Self
@@ -61,7 +61,7 @@ class Cluster:
         self._call = self._supervisor.call
         self._is_stopped = False
         try:
-            ready = self._supervisor.ready.result()
+            ready = result_of(self._supervisor.ready)
         except BaseException:
             self.stop()
             raise

@@ -28,6 +28,14 @@ def find_binary() -> str:
     raise DohleError("this package has no dohle binary: install the wheel for this platform, or set DOHLE_BINARY")
 
 
+def result_of(response: Future[Any]) -> Any:
+    """The future holds no exception: that would form a cycle, and keep the caller's clients alive after its test."""
+    message = response.result()
+    if "error" in message:
+        raise DohleError(message["error"])
+    return message["result"]
+
+
 class Supervisor:
     """Several threads may call it at once. Its process exits when this one does."""
 
@@ -62,7 +70,7 @@ class Supervisor:
             with contextlib.suppress(BrokenPipeError):
                 self._process.stdin.write(f"{line}\n".encode())
                 self._process.stdin.flush()
-        return response.result()
+        return result_of(response)
 
     def stop(self) -> None:
         """Uses a signal: closing the input would go unnoticed while a forked child has a copy of it."""
@@ -79,11 +87,7 @@ class Supervisor:
         try:
             for line in process.stdout:
                 message = json.loads(line)
-                response = self._pending.pop(message["id"])
-                if "error" in message:
-                    response.set_exception(DohleError(message["error"]))
-                else:
-                    response.set_result(message["result"])
+                self._pending.pop(message["id"]).set_result(message)
         except (ValueError, LookupError, TypeError):
             errors.append(b"unexpected output: " + line[:200])
             process.terminate()
@@ -95,4 +99,4 @@ class Supervisor:
                 with contextlib.suppress(BrokenPipeError):
                     stream.close()
         for response in self._pending.values():
-            response.set_exception(DohleError(reason))
+            response.set_result({"error": reason})

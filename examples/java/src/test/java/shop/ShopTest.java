@@ -17,7 +17,7 @@ class ShopTest {
     void aLostCommitChargesTwice(Cluster cluster) {
         var shop = new Shop(cluster.bootstrapServers());
         shop.order("book");
-        cluster.error(Requests.of("OffsetCommit").group("shop"), "ILLEGAL_GENERATION");
+        cluster.error(Requests.of("OffsetCommit").group("shop"), "REBALANCE_IN_PROGRESS");
         assertThrows(KafkaException.class, shop::charge);
         shop.charge();
         assertEquals(2, cluster.records("charges").size());
