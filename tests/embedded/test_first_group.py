@@ -1,14 +1,18 @@
 """The first group of an ordinary node."""
 
 import logging
+import re
 import struct
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import ExitStack, closing
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, Producer
 
+from harness.cluster import DohleCluster
+from harness.embedded import send
 from harness.node import Node
 from harness.polling import poll
 from harness.wire import Connection
@@ -28,3 +32,20 @@ def test_the_first_lookup_of_a_coordinator_succeeds(
     assert ("COORDINATOR_NOT_AVAILABLE" in caplog.text) == bool(disabled)
     response = Connection(SimpleNamespace(host="127.0.0.1", port=node.port)).call(FIND_COORDINATOR, 1, b"\0\1t" + bytes([TRANSACTION]))
     assert struct.unpack_from(">ih", response)[1] == (NOT_AVAILABLE if disabled else 0)
+
+
+def test_no_coordinator_of_three_refuses_its_first_join(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.DEBUG)
+    with ExitStack() as stack:
+        cluster = DohleCluster(tmp_path, offsets_topic_num_partitions=12, group_initial_rebalance_delay_ms=0)
+        stack.callback(cluster.kill)
+        cluster.start()
+        settings = {"bootstrap.servers": cluster.bootstrap, "debug": "cgrp"}
+        assert send(Producer({"bootstrap.servers": cluster.bootstrap}), "orders", b"a") == []
+        consumers = []
+        for group in "abcdef":
+            consumers.append(stack.enter_context(closing(Consumer(settings | {"group.id": group}, logger=logging.getLogger()))))
+            consumers[-1].subscribe(["orders"])
+        poll("all have joined", lambda: all(consumer.poll(0.01) or consumer.assignment() for consumer in consumers), 60)
+    assert "JoinGroup response" in caplog.text
+    assert not re.findall(".*(?:Not coordinator|load in progress|COORDINATOR_NOT_AVAILABLE).*", caplog.text)

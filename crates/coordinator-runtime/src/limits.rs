@@ -93,6 +93,6 @@ pub(crate) const SHARE_STATE_WAITING_MAX: usize = 100_000;
 pub(crate) const SHARE_STATE_BACKOFF_MIN: Duration = Duration::from_millis(2);
 pub(crate) const SHARE_STATE_BACKOFF_MAX: Duration = Duration::from_millis(250);
 
-/// How long FindCoordinator waits for the creation of an internal topic, and how often it checks whether the empty shards are loaded.
+/// How long a request waits for the creation or the first load of an internal topic, and how often it checks the load.
 pub(crate) const NEW_TOPIC_WAIT_MAX: Duration = Duration::from_secs(5);
-pub(crate) const NEW_TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(1);
+pub(crate) const NEW_TOPIC_POLL_INTERVAL: Duration = Duration::from_millis(5);

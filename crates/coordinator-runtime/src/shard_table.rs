@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use dohle_coordinator::differences::Difference;
 use dohle_coordinator::{Caller, Cluster, Machine, MetadataChange};
 use dohle_metadata::delta::Delta;
 use dohle_metadata::image::ClusterImage;
@@ -11,6 +13,7 @@ use dohle_protocol::id::{BrokerId, PartitionIndex};
 use dohle_protocol::placement;
 use dohle_replica::ReplicaNode;
 use parking_lot::RwLock;
+use tokio::time::Instant;
 
 use crate::coordinator_topic::CoordinatorTopic;
 use crate::limits;
@@ -23,6 +26,8 @@ pub struct ShardTable<M: Machine> {
     pub(super) services: Arc<ShardServices<M>>,
     topic: Arc<CoordinatorTopic>,
     shards: RwLock<Shards<M>>,
+    /// Whether [`ShardTable::wait_for_first_load`] has finished once.
+    has_waited: AtomicBool,
 }
 
 struct Shards<M: Machine> {
@@ -42,6 +47,7 @@ impl<M: Machine> ShardTable<M> {
             node,
             services: ShardServices::new(environment, client_bytes_max),
             topic: Arc::new(topic),
+            has_waited: AtomicBool::new(false),
             shards: RwLock::new(Shards {
                 partitions: 0,
                 led: BTreeMap::new(),
@@ -75,24 +81,47 @@ impl<M: Machine> ShardTable<M> {
     /// Creates the topic if there is none, and waits for that and for this broker's new shards. The time limit counts from the start of
     /// the creation, so an unreachable controller does not delay every request.
     pub async fn wait_for_new_topic(&self) {
-        if self.node.quorum.image().topic(self.topic.name).is_none() {
-            self.topic.create_later(&self.services.tasks, &self.services.stop);
+        if !self.waits_for_new_topic() {
+            return;
         }
-        let mut creating_since = self.topic.creating_since.subscribe();
-        let Some(began) = *creating_since.borrow() else { return };
-        let loaded = async {
-            drop(creating_since.wait_for(Option::is_none).await);
-            while !self.services.stop.is_cancelled() && !self.is_loaded() {
-                tokio::time::sleep(limits::NEW_TOPIC_POLL_INTERVAL).await;
-            }
-        };
-        // After a timeout the client gets a retriable error.
-        let _ = tokio::time::timeout_at(began + limits::NEW_TOPIC_WAIT_MAX, loaded).await;
+        let exists = || self.node.quorum.image().topic(self.topic.name).is_some();
+        if !exists() {
+            self.topic.create_later(&self.services.tasks, &self.services.stop);
+            let mut creating_since = self.topic.creating_since.subscribe();
+            let began = creating_since.borrow().unwrap_or_else(Instant::now);
+            let created = async { drop(creating_since.wait_for(Option::is_none).await) };
+            // After a timeout the client gets a retriable error.
+            let _ = tokio::time::timeout_at(began + limits::NEW_TOPIC_WAIT_MAX, created).await;
+        }
+        if exists() {
+            self.wait_for_first_load().await;
+        }
     }
 
-    fn is_loaded(&self) -> bool {
-        self.all_led()
-            .is_ok_and(|shards| shards.iter().all(|shard| shard.inspect(|_| ()).is_some()))
+    /// For a client's first request to its coordinator. Another broker may have sent it here before this one knows the new topic, and
+    /// librdkafka would retry a refused join only after seconds. Requests wait like this once in the life of the process.
+    pub async fn wait_for_first_load(&self) {
+        if !self.waits_for_new_topic() {
+            return;
+        }
+        let deadline = Instant::now() + limits::NEW_TOPIC_WAIT_MAX;
+        while self.is_first_load_pending() && Instant::now() < deadline && !self.services.stop.is_cancelled() {
+            tokio::time::sleep(limits::NEW_TOPIC_POLL_INTERVAL).await;
+        }
+        self.has_waited.store(true, Ordering::Relaxed);
+    }
+
+    fn waits_for_new_topic(&self) -> bool {
+        !self.has_waited.load(Ordering::Relaxed) && self.node.settings.load().differences.has(Difference::EagerCoordinator)
+    }
+
+    /// A topic counts as new until one of its leaders changes.
+    fn is_first_load_pending(&self) -> bool {
+        let image = self.node.quorum.image();
+        let Some(topic) = image.topic(self.topic.name) else { return true };
+        let is_loaded = |shard: &Arc<Shard<M>>| shard.inspect(|_| ()).is_some();
+        let is_new = topic.partitions.iter().all(|(_, partition)| partition.leader_epoch.0 == 0);
+        is_new && !self.all_led().is_ok_and(|shards| shards.iter().all(is_loaded))
     }
 
     /// Called after this broker has applied a metadata change.

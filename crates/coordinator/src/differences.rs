@@ -101,7 +101,7 @@ pub const ROWS: &[Row] = &[
         name: "eager-coordinator",
         is_default: true,
         kafka: "The first FindCoordinator of a cluster gets COORDINATOR_NOT_AVAILABLE, while the internal topic is created.",
-        dohle: "It waits for the topic, for up to 5 s.",
+        dohle: "It waits up to 5 s for the topic. So does a join or an InitProducerId, until its coordinator has loaded the new topic.",
         reason: "librdkafka asks again only after a second.",
         test: (
             "tests/embedded/test_first_group.py",

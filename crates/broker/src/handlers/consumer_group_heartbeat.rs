@@ -30,6 +30,7 @@ pub(crate) async fn handle(
 
 async fn submit(broker: &BrokerState, ctx: &RequestContext, request: ConsumerGroupHeartbeatRequest) -> GroupResult {
     broker.groups.protocols.require(GroupProtocol::Consumer)?;
+    broker.groups.shards.wait_for_first_load().await;
     let member = GroupMember {
         group_type: GroupType::Consumer,
         group_id: request.group_id.clone(),

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use dohle_coordinator::differences::Difference;
 use dohle_coordinator_runtime::{GroupProtocol, ShareKey};
 use dohle_metadata::image::ClusterImage;
 use dohle_node::config::Endpoint;
@@ -27,8 +26,7 @@ const SHARE_FROM: i16 = 6;
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let key_type = request.key_type;
     // Authorization may have removed all keys.
-    let has_key = ctx.api_version < BATCHES_FROM || !request.coordinator_keys.is_empty();
-    if has_key && broker.settings.load().differences.has(Difference::EagerCoordinator) {
+    if ctx.api_version < BATCHES_FROM || !request.coordinator_keys.is_empty() {
         match key_type {
             GROUP => broker.groups.shards.wait_for_new_topic().await,
             TRANSACTION => broker.transactions.shards.wait_for_new_topic().await,

@@ -51,6 +51,9 @@ async fn give(broker: &BrokerState, ctx: &RequestContext, request: InitProducerI
         }),
         _ => return Err(ErrorCode::InvalidRequest),
     };
+    if request.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) {
+        broker.transactions.shards.wait_for_first_load().await;
+    }
     let Some(id) = request.transactional_id else {
         return Ok(Producer {
             id: broker.producer_ids.next().await?,

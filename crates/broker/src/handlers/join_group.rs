@@ -14,6 +14,7 @@ use crate::state::BrokerState;
 const NULL_PROTOCOL_FROM: i16 = 7;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: JoinGroupRequest) -> JoinGroupResponse {
+    broker.groups.shards.wait_for_first_load().await;
     let member_id = request.member_id.clone();
     let group = request.group_id.clone();
     let caller = caller::named(ctx);
