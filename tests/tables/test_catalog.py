@@ -1,10 +1,13 @@
 """Tables in a REST catalog: doubtful commits, other engines, and authentication."""
 
 import json
+import ssl
+from pathlib import Path
 
 import pytest
 
 from harness.catalogs import CLIENT, PythonCatalog
+from harness.certificates import Authority
 from harness.registry import Registry, framed, numbered
 from harness.store_proxy import StoreProxy
 from harness.tables import Lake, answer
@@ -88,6 +91,7 @@ def test_a_dropped_table_is_written_again(lake: Lake, catalog: StoreProxy) -> No
 def test_offsets_survive_a_foreign_rewrite_and_verify_finds_duplicates(lake: Lake, catalog: StoreProxy) -> None:
     lake.produce(5)
     lake.once(partition_by="none")
+    assert "has no partitions" in lake.once(status=1, partition_retention_ms=1)
     table = lake.table()
     rows = table.scan().to_arrow()
     table.overwrite(rows)
@@ -128,3 +132,17 @@ def test_requests_are_signed_for_aws(lake: Lake, catalog: StoreProxy, python_cat
     lake.once(store_secret_access_key="right")
     assert lake.verify(store_secret_access_key="right")["rows"] == 5
     assert "the signature does not match" in lake.verify(status=1, store_secret_access_key="wrong")["notes"][0]
+
+
+def test_the_certificate_of_a_catalog_must_be_trusted(lake: Lake, request: pytest.FixtureRequest) -> None:
+    authority = Authority(lake.folder)
+    signed = Path(authority.sign("catalog"))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(signed.with_suffix(".crt"), signed.with_suffix(".key"))
+    server = PythonCatalog(lake.folder)
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    request.addfinalizer(server.start().kill)
+    lake.settings["catalog.uri"] = f"https://127.0.0.1:{server.port}"
+    assert "certificate" in lake.verify(status=1)["notes"][0]
+    lake.once(catalog_ssl_truststore_type="PEM", catalog_ssl_truststore_location=authority.path)
+    assert lake.topic in server.tables

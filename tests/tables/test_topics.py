@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import tiered
 from harness.kafka import Kafka
@@ -226,3 +226,33 @@ def test_apache_kafka_is_a_source(tmp_path: Path, kafka: Kafka, request: pytest.
     assert lake.verify()["records"] == 5102
     recreate_topic(lake)
     writer.wait_for(stopped=1, rows=5102)
+
+
+@pytest.mark.long
+def test_two_processes_share_many_tables_and_one_takes_over(lake: Lake) -> None:
+    partitions = {f"{lake.topic}.{number}": 1 if number else 300 for number in range(40)}
+    admin = AdminClient({"bootstrap.servers": lake.address})
+    for created in admin.create_topics([NewTopic(name, count) for name, count in partitions.items()]).values():
+        created.result(TIMEOUT_S)
+
+    def produce() -> None:
+        for name, count in partitions.items():
+            for partition in range(count):
+                lake.producer.produce(name, b"x", partition=partition)
+        assert lake.producer.flush(TIMEOUT_S) == 0
+
+    produce()
+    lake.settings |= {
+        "topics": f"{lake.topic}[.].*",
+        "commit.interval.ms": 2000,
+        "session.timeout.ms": 10_000,
+        "heartbeat.interval.ms": 2000,
+    }
+    first = lake.start()
+    first.wait_for(owner=40, rows=339)
+    second = lake.start()
+    second.wait("each has some tables", lambda: 0 < first.metric("owner") == 40 - (second.metric("owner") or 0) < 40)
+    first.kill()
+    produce()
+    second.wait_for(owner=40, rows=678)
+    assert lake.verify()["rows"] == 600

@@ -143,6 +143,11 @@ impl Table {
     }
 
     fn check_partitioning(&self, metadata: &TableMetadata) -> Result<()> {
+        if self.settings.partition_retention_ms.is_some() && metadata.spec.field.is_none() {
+            return Err(Error::Stopped(
+                "the table has no partitions. Remove partition.retention.ms, or write to another table".to_owned(),
+            ));
+        }
         let meaning = |spec: &PartitionSpec| spec.field.as_ref().map(|field| (field.source_id, field.transform));
         if self.settings.partitioning == Partitioning::Unspecified || meaning(&self.spec(&metadata.schema)?) == meaning(&metadata.spec) {
             return Ok(());

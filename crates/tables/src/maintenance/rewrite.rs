@@ -52,7 +52,10 @@ pub(super) async fn run(table: &Table, metadata: &TableMetadata) -> Result<Outco
                 }
                 // A damaged file must not keep other partitions from being merged.
                 Err(error @ Error::Stopped(_)) => failure = Some(error),
-                Err(error) => return Err(error),
+                Err(error) => {
+                    failure = Some(error);
+                    break;
+                }
             }
         }
     } else {
