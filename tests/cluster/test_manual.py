@@ -39,7 +39,8 @@ BLOCKS_NOT_RUN = {
     "docs/getting-started/install.md": 5,
     "docs/operating/keeper/migration.md": 1,
 }
-BLOCKS_NOT_RUN |= {f"docs/operating/{page}.md": 1 for page in ("containers", "kubernetes", "profiles", "support-bundle")}
+BLOCKS_NOT_RUN |= {f"docs/operating/{page}.md": 1 for page in ("containers", "profiles", "support-bundle")}
+BLOCKS_NOT_RUN["docs/operating/kubernetes.md"] = 2
 
 HOSTS = ("one", "two", "three")
 SMALL_INTERNAL_TOPICS = "offsets.topic.num.partitions=1\ntransaction.state.log.num.partitions=1"

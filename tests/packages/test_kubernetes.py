@@ -11,6 +11,7 @@ import pytest
 from releases import CHART, DEFAULTS, WAIT_S, Release, running_cluster
 
 from harness.certificates import Authority
+from harness.manual import blocks_of
 from harness.node import ROOT
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
@@ -174,9 +175,13 @@ def test_no_shortcut_shrinks_a_running_stopped_or_uninstalled_cluster(release: R
     release.scale(0)
     release.wait_for_stop()
     assert "Start it with replicas=2" in release.upgrade("replicas=1", fails=True)
-    assert "does not respond" in release.helm("rollback", "1", fails=True)
     assert_shortcuts_are_refused(release)
     release.upgrade("replicas=2")
+    release.wait_for_rollout()
+    release.scale(0)
+    release.wait_for_stop()
+    assert "does not respond" in release.helm("rollback", "1", fails=True)
+    release.scale(2)
     release.wait_for_rollout()
 
     release.helm("uninstall")
@@ -192,6 +197,7 @@ def test_no_shortcut_shrinks_a_running_stopped_or_uninstalled_cluster(release: R
     release.apply(f"{SMALL},replicas=2", "--no-hooks")
     release.wait_for_rollout()
 
+    release.kubectl("delete", "jobs", "--all")
     assert "not been drained" in release.apply(f"{SMALL},replicas=1", fails=True)
     release.kubectl("wait", "job/dohle-drain", "--for=condition=Complete", f"--timeout={WAIT_S}s")
     release.apply(f"{SMALL},replicas=1")
@@ -202,8 +208,12 @@ def test_no_shortcut_shrinks_a_running_stopped_or_uninstalled_cluster(release: R
 def test_a_mistyped_setting_changes_nothing_and_without_hooks_only_one_pod(release: Release) -> None:
     release.install(f"{SMALL},replicas=2")
     assert "Invalid value" in release.upgrade(r"config.log\.retention\.hours=7d", fails=True)
-    assert "did you mean num.partitions" in release.upgrade(r"config.num\.partition=2", fails=True)
+    [example] = [block for block in blocks_of("docs/operating/kubernetes.md") if block.sample]
+    printed = release.run("sh", "-c", f'cd "$0"; HELM_NAMESPACE={release.namespace} {example.text}', ROOT, fails=True)
+    example.sample.check(printed.replace(release.namespace, "default"))
     assert "Invalid value" in release.helm("rollback", "2", fails=True)
+    # Helm leaves a refused rollback pending, and accepts only another rollback.
+    release.helm("rollback", "1")
     assert release.get("statefulset/dohle")["metadata"]["generation"] == 1
 
     release.upgrade(r"config.log\.retention\.hours=7d", "--no-hooks")
@@ -291,7 +301,9 @@ def test_certificates_name_the_services_and_are_replaced_by_own_ones(release: Re
     curl = ["curl", "-fsS", "--cacert", company.path]
     assert "401" in release.run(*curl, f"https://{bootstrap}:8081/subjects", fails=True)
     curl += ["--user", f"admin:{(secrets / 'admin.password').read_text().strip()}"]
-    assert release.run(*curl, f"https://{bootstrap}:8081/subjects") == "[]"
+    # The registry checks a password at its node's name, which leads to the previous pod until the DNS record expires.
+    subjects = [f"https://dohle-{ordinal}.{nodes}:8081/subjects" for ordinal in (0, 1)]
+    release.until("both registries respond", lambda: release.run(*curl, *subjects, fails=None) == "[][]")
     schema = json.dumps({"schema": '"string"'})
     release.run(*curl, "--json", schema, f"https://{bootstrap}:8081/subjects/orders-value/versions")
     console = [*curl, "--header", "X-Dohle-Console: 1", f"https://{bootstrap}:8080/api/schemas"]
