@@ -126,8 +126,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             status, response = self.respond(body)
         self.send_response_only(status)
         self.send_header("Content-Type", "application/json")
+        encoded = json.dumps(response).encode()
+        self.send_header("Content-Length", str(len(encoded)))
         self.end_headers()
-        self.wfile.write(json.dumps(response).encode())
+        self.wfile.write(encoded)
 
     do_GET = do_POST = do_DELETE = serve
 

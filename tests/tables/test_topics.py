@@ -68,6 +68,15 @@ def test_a_table_follows_new_partitions_and_new_topics(lake: Lake) -> None:
         assert writer.metric(name) is not None, name
 
 
+def test_a_named_table_waits_for_its_topic(lake: Lake) -> None:
+    lake.topic += "-later"
+    writer = lake.start(topics="", **{f"table.{lake.topic}.topic": lake.topic})
+    writer.wait_for_log("it does not exist")
+    lake.create_topic()
+    lake.produce(1)
+    lake.catch_up(writer)
+
+
 def test_a_stop_commits_what_was_read_and_the_group_decides_no_offset(lake: Lake) -> None:
     writer = lake.start(commit_interval_ms=3_600_000)
     lake.catch_up(writer)

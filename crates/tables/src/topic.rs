@@ -9,6 +9,7 @@ use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::consumer::{StartAt, TopicIdentity};
 use dohle_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
+use dohle_protocol::ErrorCode;
 use dohle_table::{Checkpoint, LogState, Resumed, TopicSource};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -35,7 +36,11 @@ impl<'a> Topic<'a> {
         };
         let cluster = Box::pin(table.cluster.refresh(wanted)).await?;
         let Some(topic) = cluster.topic(name) else {
-            let reason = cluster.topics.get(name).map_or("it does not exist", |topic| topic.error.message());
+            let refused = cluster
+                .topics
+                .get(name)
+                .filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition);
+            let reason = refused.map_or("it does not exist", |topic| topic.error.message());
             return Err(Error::Unavailable(format!("cannot read topic {name}: {reason}")));
         };
         Ok(Topic {

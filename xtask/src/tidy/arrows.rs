@@ -62,6 +62,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         "dohle-tables",
         &[
             "dohle-client",
+            "dohle-protocol",
             "dohle-regex",
             "dohle-registry-client",
             "dohle-remote-store",
