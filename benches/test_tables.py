@@ -101,7 +101,6 @@ class Sink(Program):
     def __init__(self, name: str, broker: Dohle, folder: Path) -> None:
         self.name, self.metadata = name, folder / "lake" / name / "metadata"
         self.producer = Producer({"bootstrap.servers": broker.address, "queue.buffering.max.messages": 0, "linger.ms": 50})
-        broker.create(name)
         schema = folder / "order.json"
         schema.write_text(json.dumps({"type": "object", "properties": PROPERTIES}))
         run = [
@@ -144,7 +143,8 @@ class Sink(Program):
 
 def test_json_into_a_table(tmp_path: Path, page: Page, own: Callable[[Dohle], Dohle], request: pytest.FixtureRequest) -> None:
     broker = own(Dohle(tmp_path / "broker")).start()
-    broker.create("control-iceberg")
+    for topic in ("connect", "dohle", "control-iceberg"):
+        dohle("topics", "--bootstrap-server", broker.address, "--create", "--topic", topic, "--partitions", "1")
     records = orders()
     sinks = [Sink(name, broker, tmp_path) for name in ("connect", "dohle")]
     for sink in sinks:
