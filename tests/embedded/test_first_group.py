@@ -17,7 +17,9 @@ from harness.node import Node
 from harness.polling import poll
 from harness.wire import Connection
 
-FIND_COORDINATOR, TRANSACTION, NOT_AVAILABLE = 10, 1, 15
+FIND_COORDINATOR, JOIN_GROUP = 10, 11
+TRANSACTION = 1
+NOT_AVAILABLE, MEMBER_ID_REQUIRED = 15, 79
 
 
 @pytest.mark.parametrize("disabled", ["", "eager-coordinator"])
@@ -49,3 +51,12 @@ def test_no_coordinator_of_three_refuses_its_first_join(tmp_path: Path, caplog: 
         poll("all have joined", lambda: all(consumer.poll(0.01) or consumer.assignment() for consumer in consumers), 60)
     assert "JoinGroup response" in caplog.text
     assert not re.findall(".*(?:Not coordinator|load in progress|COORDINATOR_NOT_AVAILABLE).*", caplog.text)
+
+
+def test_a_join_that_arrives_before_the_topic_waits_for_it(make_node: Callable[..., Node]) -> None:
+    node = make_node(offsets_topic_num_partitions=1).start()
+    connection = Connection(SimpleNamespace(host="127.0.0.1", port=node.port))
+    # Requests begin in order, so the topic is created only after the join has arrived.
+    connection._send(JOIN_GROUP, 4, b"\0\1g" + struct.pack(">ii", 30_000, 30_000) + b"\0\0\0\1p\0\0\0\1\0\1a\0\0\0\0")
+    first_response = connection.call(FIND_COORDINATOR, 0, b"\0\1g")
+    assert struct.unpack_from(">ih", first_response)[1] == MEMBER_ID_REQUIRED
