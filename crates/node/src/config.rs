@@ -9,6 +9,7 @@ mod directories;
 pub(crate) mod docs;
 pub mod dynamic_stores;
 mod environment;
+mod general_keys;
 mod group_keys;
 mod group_rules;
 mod group_settings;

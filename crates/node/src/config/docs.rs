@@ -1,13 +1,13 @@
 //! Generates `docs/reference/config.md` from the key registries.
 
 use super::altered::is_security_key;
+use super::general_keys::BROKER_KEYS;
 use super::group_keys::GROUP_KEYS;
 use super::journal_keys::JOURNAL_KEYS;
 use super::kafka_keys::KAFKA_KEYS;
 use super::metrics_keys::METRICS_KEYS;
 use super::not_enforced;
 use super::quorum_keys::QUORUM_KEYS;
-use super::registry::BROKER_KEYS;
 use super::schema_registry::SCHEMA_REGISTRY_KEYS;
 use super::security_keys::SECURITY_KEYS;
 use super::tiered_storage::TIERED_STORAGE_KEYS;

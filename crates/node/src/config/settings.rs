@@ -2,8 +2,9 @@
 
 use super::ConfigError;
 use super::connection_limits::ConnectionLimits;
+use super::general_keys::BROKER_KEYS;
 use super::group_settings::GroupProtocolSettings;
-use super::registry::{BROKER_KEYS, broker_key};
+use super::registry::broker_key;
 use super::tiered_storage::TIERED_STORAGE_KEYS;
 use dohle_coordinator::differences::Differences;
 use dohle_metadata::config::broker::BrokerView;

@@ -2,9 +2,10 @@
 
 use super::*;
 use dohle_metadata::config::broker::BrokerView;
+use general_keys::BROKER_KEYS;
 use kafka_keys::KAFKA_KEYS;
 use known_keys::look_up;
-use registry::{BROKER_KEYS, broker_keys};
+use registry::broker_keys;
 use settings::Settings;
 
 mod groups;
