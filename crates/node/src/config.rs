@@ -81,6 +81,8 @@ pub struct NodeConfig {
     pub roles: Roles,
     pub rack: Option<String>,
     pub listeners: Listeners,
+    /// The name of the second listener of `--secure`. The node itself may be unable to reach its address, or to verify its certificate.
+    pub external_listener: Option<String>,
     /// At least one. The first also holds the metadata log.
     pub log_dirs: Vec<PathBuf>,
     /// The HTTP port for `/metrics` and `/health`.
@@ -114,6 +116,8 @@ pub struct Overrides {
     pub environment: KafkaEnvironment,
     /// Further names and addresses for the certificate that `--secure` generates.
     pub certificate_names: Vec<String>,
+    /// See [`NodeConfig::external_listener`].
+    pub external_listener: Option<String>,
 }
 
 #[derive(Debug, Error)]
@@ -182,6 +186,7 @@ impl NodeConfig {
         warnings.extend(config.stores.load(&config)?);
         let (outgoing, of_certificates) = security::resolve(&config.stores.over(&config.values), &mut config.listeners)?;
         config.outgoing = outgoing;
+        config.external_listener.clone_from(&overrides.external_listener);
         warnings.extend(of_certificates);
         warnings.extend(http_ports::resolve(&mut config)?);
         console::check(&config)?;
@@ -306,6 +311,7 @@ impl NodeConfig {
         Ok(NodeConfig {
             node_id,
             cluster_id: None,
+            external_listener: None,
             roles,
             rack: values.optional("broker.rack").map(str::to_string),
             listeners,

@@ -57,8 +57,7 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
 fn cluster_listener(config: &NodeConfig) -> Result<&Listener, &'static str> {
     let listeners = &config.listeners.clients;
     let with_logins = listeners.iter().filter(|listener| !login_methods(listener).is_empty());
-    // Prefer a TLS listener for passwords.
-    let best = with_logins.min_by_key(|listener| (!listener.protocol.is_encrypted(), listener.name == config.listeners.inter_broker));
+    let best = with_logins.min_by_key(|listener| config.login_rank(listener));
     if let Some(listener) = best {
         return Ok(listener);
     }

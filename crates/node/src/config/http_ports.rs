@@ -33,6 +33,16 @@ const TRUST_STORE: [(&str, &str); 3] = [
 pub(super) const NO_GSSAPI: &str = "HTTP clients cannot authenticate with GSSAPI, so the listener also needs PLAIN, SCRAM or OAUTHBEARER";
 
 impl NodeConfig {
+    /// The embedded HTTP servers pass their callers' passwords to the listener with the lowest rank.
+    pub(super) fn login_rank(&self, listener: &Listener) -> [bool; 3] {
+        let is_external = self.external_listener.as_ref() == Some(&listener.name);
+        [
+            !listener.protocol.is_encrypted(),
+            is_external,
+            listener.name == self.listeners.inter_broker,
+        ]
+    }
+
     /// The listener whose TLS and authentication settings the metrics port uses.
     pub fn metrics_security(&self) -> Option<&Listener> {
         let name = self.values.optional(METRICS_SECURITY)?;
@@ -118,14 +128,7 @@ fn cluster_settings(config: &NodeConfig) -> Result<Option<Values>, ConfigError> 
     let fitting = listeners
         .iter()
         .filter(|listener| wanted.map_or(listener.protocol.has_login(), |wanted| wanted == listener.protocol));
-    // Prefer a TLS listener for passwords.
-    let best = fitting.min_by_key(|listener| {
-        (
-            has_only_gssapi(listener),
-            !listener.protocol.is_encrypted(),
-            listener.name == config.listeners.inter_broker,
-        )
-    });
+    let best = fitting.min_by_key(|listener| (has_only_gssapi(listener), config.login_rank(listener)));
     let Some(listener) = best else { return Ok(None) };
     if has_only_gssapi(listener) {
         return Err(ConfigError::Rule(format!(

@@ -154,6 +154,6 @@ fn sasl_listener(config: &NodeConfig) -> Option<&Listener> {
         .clients
         .iter()
         .filter(|listener| !login_methods(listener).is_empty());
-    let best = with_sasl.min_by_key(|listener| (!listener.protocol.is_encrypted(), listener.name == config.listeners.inter_broker));
+    let best = with_sasl.min_by_key(|listener| config.login_rank(listener));
     best.filter(|_| !is_open(config))
 }

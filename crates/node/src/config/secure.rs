@@ -474,6 +474,7 @@ fn check(given: &RawConfig, is_provided: bool) -> Result<Option<Endpoint>, Confi
 /// These settings come last: they are made of what was given.
 fn with(overrides: &Overrides, settings: Pairs) -> Overrides {
     let mut all = overrides.clone();
+    all.external_listener = Some(node_identity::EXTERNAL.to_owned());
     all.set.extend(settings.into_iter().map(|(key, value)| (key.to_owned(), value)));
     all
 }

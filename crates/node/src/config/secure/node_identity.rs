@@ -8,7 +8,7 @@ use crate::config::{ConfigError, Endpoint, Listener, Voters};
 /// The listener for clients and brokers.
 pub(super) const LISTENER: &str = "SASL_SSL";
 /// An optional second listener for clients. Nodes cannot authenticate on it.
-const EXTERNAL: &str = "EXTERNAL";
+pub(super) const EXTERNAL: &str = "EXTERNAL";
 const CONTROLLER: &str = "CONTROLLER";
 
 /// Nodes up to this id are controllers, too, unless `process.roles` says otherwise.

@@ -384,3 +384,18 @@ fn an_own_certificate_is_used_and_replaced_only_if_the_other_nodes_would_accept_
     assert!(secured.renew(now).unwrap() && serves(&second));
     assert!(!secured.renew(now).unwrap());
 }
+
+#[test]
+fn the_embedded_servers_keep_off_the_external_listener() {
+    let folder = tempfile::tempdir().unwrap();
+    let set = [
+        ("listeners", "EXTERNAL://127.0.0.1:9094"),
+        ("console.listener", "https://127.0.0.1:8080"),
+        ("schema.registry.listeners", "https://127.0.0.1:8081"),
+        ("rest.listeners", "https://127.0.0.1:8082"),
+    ];
+    let (config, _, _) = load(&overrides(folder.path(), &set)).unwrap();
+    assert_eq!(config.console().unwrap()["bootstrap.servers"], "127.0.0.1:9092");
+    assert_eq!(config.schema_registry().unwrap()["bootstrap.servers"], "127.0.0.1:9092");
+    assert_eq!(config.rest().unwrap()["bootstrap.servers"], "127.0.0.1:9092");
+}
