@@ -255,6 +255,11 @@ def test_an_upgrade_adds_an_account_labels_a_volume_and_a_priority(release: Rele
     pod = release.get("pod/dohle-0")
     assert (pod["metadata"]["labels"]["team"], pod["spec"]["priority"], pod["spec"]["serviceAccountName"]) == ("data", 1000, "dohle")
     assert release.get("serviceaccount/dohle")["metadata"]["annotations"]["role"] == "tiering"
+    for role, account in (("tiering", "dohle"), ("other", "dohle-hooks")):
+        hooks = json.loads(release.upgrade(f"serviceAccount.annotations.role={role}", "--dry-run=server", "--output=json"))["hooks"]
+        manifests = {(hook["kind"], hook["name"]): hook["manifest"] for hook in hooks}
+        assert f'serviceAccountName: "{account}"' in manifests["Job", "dohle-check"]
+        assert f"role: {role}" in manifests["ServiceAccount", "dohle-hooks"]
     assert "PartitionCount: 7" in release.sh("dohle topics --create --topic t; dohle topics --describe --topic t")
     assert "rest.id=$$ $(POD_NAME) `id` 'a' %s\n" in release.sh("cat /etc/dohle/config/server.properties")
 

@@ -64,7 +64,7 @@ extraVolumeMounts: []
 hooks:
   # Validates the configuration first. Turn it off if the same upgrade creates a Secret or a volume that the nodes need.
   checkConfig: true
-  # For a network policy, or to keep a service mesh from adding a container that never ends.
+  # For a network policy or a cloud identity, or to keep a service mesh from adding a container that never ends.
   podLabels: {}
   podAnnotations: {}
 

@@ -10,7 +10,7 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 {{- end }}
 
-{{/* A job, up to the command of its container. It also takes deadline, in seconds. */}}
+{{/* A job, up to the command of its container. It also takes account, and deadline in seconds. */}}
 {{- define "dohle.job" -}}
 {{- $hooks := .root.Values.hooks | default dict -}}
 apiVersion: batch/v1
@@ -31,8 +31,7 @@ spec:
       annotations: {{ $hooks.podAnnotations | default dict | toJson }}
     spec:
       restartPolicy: Never
-      {{- /* Before an upgrade, the nodes' account may not exist yet. */}}
-      serviceAccountName: {{ eq .when "pre" | ternary (printf "%s-hooks" (include "dohle.name" .root)) (include "dohle.serviceAccount" .root) | quote }}
+      serviceAccountName: {{ quote .account }}
       {{- include "dohle.podSettings" .root | nindent 6 }}
       containers:
         - name: {{ .name }}

@@ -1,6 +1,14 @@
 {{- if dig "checkConfig" true (.Values.hooks | default dict) }}
+{{- /* Clouds give a pod credentials by its account. The hooks' account stands in for one that this upgrade creates or changes. */}}
+{{- $account := include "dohle.serviceAccount" . }}
+{{- if (.Values.serviceAccount).create }}
+{{- $installed := lookup "v1" "ServiceAccount" .Release.Namespace $account | dig "metadata" "annotations" dict }}
+{{- if not (and $installed (deepEqual $installed (merge dict (.Values.serviceAccount.annotations | default dict) $installed))) }}
+{{- $account = printf "%s-hooks" (include "dohle.name" .) }}
+{{- end }}
+{{- end }}
 # Runs the start script of every pod with --check, in the new image.
-{{ include "dohle.job" (dict "root" . "name" "check" "when" "pre" "weight" -1 "deadline" 240) }}
+{{ include "dohle.job" (dict "root" . "name" "check" "when" "pre" "weight" -1 "account" $account "deadline" 240) }}
           command:
             - /bin/bash
             - -ec

@@ -3,6 +3,9 @@
 apiVersion: v1
 kind: ServiceAccount
 {{ $metadata }}
+    {{- with (.Values.serviceAccount).annotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 automountServiceAccountToken: false
 {{- with (lookup "v1" "ServiceAccount" .Release.Namespace (include "dohle.serviceAccount" .)).imagePullSecrets }}
 imagePullSecrets: {{ toJson . }}

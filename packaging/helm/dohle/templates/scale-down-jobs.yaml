@@ -3,8 +3,9 @@
 {{- $deadline := add .Values.scaleDown.timeoutSeconds .Values.terminationGracePeriodSeconds 60 }}
 {{- range $phase, $when := dict "drain" "pre" "unregister" "post" }}
 {{- $callsApi := and (eq $phase "drain") (include "dohle.hasPolicy" $) }}
+{{- $account := eq $phase "drain" | ternary (printf "%s-hooks" $name) (include "dohle.serviceAccount" $) }}
 ---
-{{ include "dohle.job" (dict "root" $ "name" $phase "when" $when "weight" 0 "deadline" $deadline) }}
+{{ include "dohle.job" (dict "root" $ "name" $phase "when" $when "weight" 0 "account" $account "deadline" $deadline) }}
           command:
             - /bin/bash
             - -c
