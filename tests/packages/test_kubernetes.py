@@ -47,6 +47,13 @@ def secrets(release: Release, packages: Path, tmp_path: Path) -> Path:
     return tmp_path / "secrets"
 
 
+@pytest.fixture
+def old_chart(tmp_path: Path) -> Path:
+    old = tmp_path / "dohle.tgz"
+    subprocess.run(["git", "archive", "--prefix=dohle/", f"--output={old}", f"{RELEASE_0_4_0}:packaging/helm/dohle"], cwd=ROOT, check=True)
+    return old
+
+
 @contextlib.contextmanager
 def steady_writes(release: Release, service: str) -> Iterator[None]:
     """A pod writes numbers meanwhile. No write may fail, and each must be there once."""
@@ -113,10 +120,8 @@ def test_a_secure_cluster_survives_a_roll_a_lost_volume_and_a_reinstall(release:
     release.wait_for_stop()
 
 
-def test_the_chart_of_0_4_0_is_upgraded_and_rolled_back_under_writes(release: Release, secrets: Path, tmp_path: Path) -> None:
-    old = tmp_path / "dohle.tgz"
-    subprocess.run(["git", "archive", "--prefix=dohle/", f"--output={old}", f"{RELEASE_0_4_0}:packaging/helm/dohle"], cwd=ROOT, check=True)
-    release.install("secretName=dohle", chart=old)
+def test_the_chart_of_0_4_0_is_upgraded_and_rolled_back_under_writes(release: Release, secrets: Path, old_chart: Path) -> None:
+    release.install("secretName=dohle", chart=old_chart)
     configuration = release.get("configmap/dohle")["data"]
     release.helm("upgrade", CHART, "--reuse-values", "--dry-run=server")
     with steady_writes(release, "dohle-0.dohle-nodes"):
@@ -130,6 +135,16 @@ def test_the_chart_of_0_4_0_is_upgraded_and_rolled_back_under_writes(release: Re
         assert release.pods() == pods
         release.helm("rollback", "1")
         release.wait_for_rollout()
+
+
+def test_the_administrator_of_a_namespace_upgrades_and_installs_without_the_policy(release: Release, old_chart: Path) -> None:
+    release.kubectl("create", "rolebinding", "team", "--clusterrole=admin", "--user=team")
+    user = "--kube-as-user=team"
+    release.install(f"{SMALL},replicas=1", user, chart=old_chart)
+    assert "no admission policy" in release.upgrade("replicas=1", user)
+    release.helm("uninstall", user)
+    assert "no admission policy" in release.helm("install", CHART, f"--set={DEFAULTS},{SMALL},replicas=1", user)
+    release.wait_for_rollout()
 
 
 def test_scaling_down_drains_first_or_is_refused(release: Release, secrets: Path) -> None:

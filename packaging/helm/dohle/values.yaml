@@ -10,7 +10,8 @@ scaleDown:
   timeoutSeconds: 240
   # Rejects every other way to lower `replicas`, such as `kubectl scale` or `--no-hooks`. It takes effect from Kubernetes 1.30,
   # and needs the permissions to create a ValidatingAdmissionPolicy and a Role.
-  admissionPolicy: true
+  # auto: a new release has it, unless a RoleBinding gives the namespace its own administrators. An upgrade changes nothing.
+  admissionPolicy: auto
 # The first nodes are also controllers. This cannot be changed after the installation.
 controllers: 3
 

@@ -92,5 +92,28 @@ controllers={{ int .Values.controllers }} plaintext={{ .Values.plaintext }}
 
 {{/* Empty without the admission policy. */}}
 {{- define "dohle.hasPolicy" -}}
-{{ if and .Values.scaleDown.admissionPolicy (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}true{{ end }}
+{{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+{{- if ne (toString .Values.scaleDown.admissionPolicy) "auto" }}
+{{- if .Values.scaleDown.admissionPolicy }}true{{ end }}
+{{- else if .Release.IsUpgrade }}
+{{- get (include "dohle.installedRecord" . | fromJson) "admission-policy" }}
+{{- else if not (include "dohle.namespaceHasOwners" .) }}true
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Not empty if a RoleBinding may let someone install the chart without cluster-wide permissions.
+A template cannot ask for its user's permissions, and a forbidden lookup fails the installation.
+*/}}
+{{- define "dohle.namespaceHasOwners" -}}
+{{- range (lookup "rbac.authorization.k8s.io/v1" "RoleBinding" .Release.Namespace "").items }}
+{{- if eq .roleRef.kind "ClusterRole" }}
+{{- if ne .roleRef.name "view" }}true{{ end }}
+{{- else }}
+{{- range (lookup "rbac.authorization.k8s.io/v1" "Role" $.Release.Namespace .roleRef.name).rules }}
+{{- if and (or (has "*" .resources) (has "statefulsets" .resources)) (or (has "*" .verbs) (has "create" .verbs)) }}true{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

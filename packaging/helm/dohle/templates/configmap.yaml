@@ -10,6 +10,7 @@ metadata:
 data:
   installed-with: {{ include "dohle.installedWith" . }}
   replicas: {{ int .Values.replicas | quote }}
+  admission-policy: {{ include "dohle.hasPolicy" . | quote }}
   balances-by-default: {{ include "dohle.balancesByDefault" . | quote }}
 {{- with include "dohle.earlierConfig" . | fromJson }}
 {{- $nodes := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
