@@ -9,7 +9,9 @@ WORKDIR /source
 COPY . .
 # The number of crates to compile at once. Lower it if the engine runs out of memory.
 ARG CARGO_BUILD_JOBS=default
-RUN cargo xtask package --container-only --out /packages && rm -rf target
+# `quick` compiles sooner, and optimises only the data path.
+ARG PROFILE=release
+RUN cargo xtask package --profile "$PROFILE" --container-only --out /packages && rm -rf target
 
 # packaging/container/assemble.sh reuses this stage for a binary that is already built. It has no RUN, so it builds for any platform.
 FROM scratch

@@ -77,15 +77,16 @@ def test_the_release_image_has_both_architectures_and_keeps_its_health_check(eng
 @pytest.mark.timeout(4 * 3600)
 @pytest.mark.usefixtures("packages")
 def test_a_fresh_checkout_builds_a_working_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Leaves the image's binary in target/dohle-from-image."""
+    """Leaves the image's binary in target/dohle-from-image. DOHLE_IMAGE_PROFILE chooses Cargo's profile."""
     checkout, scratch = tmp_path / "checkout", tmp_path / "scratch"
     scratch.mkdir()
     # With the line endings that Git for Windows would choose.
     output("git", "clone", "--quiet", "--config=core.autocrlf=true", ".", str(checkout))
     commit = output("git", "-C", str(checkout), "rev-parse", "HEAD")[:7]
+    profile = os.environ.get("DOHLE_IMAGE_PROFILE", "release")
     monkeypatch.setenv("MEMORY_MB", "12288")
     with Engine(tmp_path / "engine").running() as engine:
-        engine.build(checkout, IMAGE, *make_base_image(engine, scratch))
+        engine.build(checkout, IMAGE, f"--build-arg=PROFILE={profile}", *make_base_image(engine, scratch))
         engine.podman("create", "--name=files", IMAGE)
         engine.podman("cp", "files:/usr/bin/dohle", ROOT / "target/dohle-from-image")
         node = engine.create(ports=[9092]).start()
