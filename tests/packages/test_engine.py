@@ -76,6 +76,12 @@ def test_other_containers_get_the_nodes_own_address_and_the_proxy_serves_its_pub
 
 
 @pytest.mark.long
+def test_a_proxy_in_kubernetes_stays_on_loopback(engine: Engine) -> None:
+    sidecar = engine.create("sidecar", {"KUBERNETES_SERVICE_HOST": "192.0.2.1"}).launch("rest", "start", entrypoint=["dohle"])
+    sidecar.wait_for(" is ready ").sh("nc -z localhost 8082 && ! nc -z sidecar 8082")
+
+
+@pytest.mark.long
 def test_a_secure_node_serves_its_published_port_also_under_a_new_host_name(laptop: Engine, packages: Path) -> None:
     kafka = laptop.create(ports=[9092])
     for name in ("first", "second"):

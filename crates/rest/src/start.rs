@@ -91,7 +91,9 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Option<Propert
         None => Properties::default(),
     };
     properties.add_pairs(&set).map_err(|error| error.to_string())?;
+    // In Kubernetes every pod could reach a sidecar, and use its credentials, without a published port.
     if properties.get("listeners").is_none()
+        && std::env::var_os("KUBERNETES_SERVICE_HOST").is_none()
         && let Some(host) = host_port::default_listen_host()
     {
         let address = host_port::join(&host, properties.get("port").unwrap_or("8082").trim());
