@@ -45,6 +45,21 @@ def write_transactions(lake: Lake) -> None:
             del lake.expected[-2:]
 
 
+def test_each_pattern_without_a_topic_is_reported(lake: Lake) -> None:
+    lake.produce(1)
+    topics = f"typo,{lake.topic},absent"
+    assert "no topic matches typo or absent" in lake.once(status=1, topics=topics)
+    lake.check()
+    lake.start(topics=topics).wait_for_log("no topic matches typo or absent")
+
+
+def test_framed_values_without_a_registry_get_one_warning(lake: Lake) -> None:
+    lake.produce([b"plain text"])
+    assert "--schema-registry" not in lake.once()
+    lake.produce([framed(1), framed(2)])
+    assert lake.once().count("--schema-registry URL or set schema.registry.url") == 1
+
+
 def test_a_table_follows_new_partitions_and_new_topics(lake: Lake) -> None:
     lake.produce(100)
     assert lake.describe().items() >= {"state": "no-writer", "rows": None, "lag": 100}.items()

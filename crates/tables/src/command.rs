@@ -83,7 +83,8 @@ async fn for_each_table(process: &Arc<Process>, arguments: &Arguments) -> Result
     let mut reports = Vec::new();
     let mut failed = Vec::new();
     let mut columns = ONCE_COLUMNS;
-    for (name, settings) in process.discover(&cluster).await.map_err(|error| error.to_string())? {
+    let discovered = process.discover(&cluster).await.map_err(|error| error.to_string())?;
+    for (name, settings) in discovered.tables {
         let table = Table::new(process, &cluster, settings);
         let mut report = Report::default();
         report.cells["table"] = name.as_str().into();
@@ -104,11 +105,9 @@ async fn for_each_table(process: &Arc<Process>, arguments: &Arguments) -> Result
     } else {
         to_text(columns, &reports)
     })?;
-    if failed.is_empty() {
-        Ok(())
-    } else {
-        Err(format!("problems with {}", failed.join(", ")))
-    }
+    let failure = (!failed.is_empty()).then(|| format!("problems with {}", failed.join(", ")));
+    let problems: Vec<String> = failure.into_iter().chain(discovered.unmatched).collect();
+    if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
 }
 
 /// Joins no group: a race with another writer only costs time.

@@ -19,7 +19,7 @@ use crate::budget::Budget;
 use crate::error::{Error, Result};
 use crate::limits::{BACKOFF, POLL_TIMEOUT, REPORT_INTERVAL_MAX, SHUTDOWN_TIMEOUT};
 use crate::session::{self, Mode};
-use crate::settings::{Settings, TableSettings};
+use crate::settings::{Discovered, Settings};
 use crate::status::Status;
 use crate::table::Table;
 use crate::topic::Topic;
@@ -45,17 +45,17 @@ impl Process {
         Ok(Box::pin(Cluster::connect(self.settings.consumer.client.clone())).await?)
     }
 
-    /// The tables that there should be now, by name. It is an error if there is none.
-    pub(crate) async fn discover(&self, cluster: &Cluster) -> Result<BTreeMap<String, TableSettings>> {
-        let Some(pattern) = &self.settings.pattern else {
+    /// It is an error if there is no table at all.
+    pub(crate) async fn discover(&self, cluster: &Cluster) -> Result<Discovered> {
+        if self.settings.patterns.is_empty() {
             return Ok(self.settings.tables(&cluster.metadata()));
-        };
-        let metadata = Box::pin(cluster.refresh(Topics::All)).await?;
-        let tables = self.settings.tables(&metadata);
-        if tables.is_empty() {
-            return Err(Error::Unavailable(format!("no topic matches {}", pattern.as_str())));
         }
-        Ok(tables)
+        let metadata = Box::pin(cluster.refresh(Topics::All)).await?;
+        let discovered = self.settings.tables(&metadata);
+        if discovered.tables.is_empty() {
+            return Err(Error::Unavailable(discovered.unmatched.unwrap_or_default()));
+        }
+        Ok(discovered)
     }
 }
 
@@ -86,18 +86,17 @@ async fn follow_topics(process: &Arc<Process>, tasks: &mut JoinSet<()>, stop: &C
         backoff.wait(stop).await;
     };
     let mut running: BTreeMap<String, CancellationToken> = BTreeMap::new();
-    let mut last_error = None;
+    let mut last_error: Option<String> = None;
     loop {
-        let discovered = process.discover(&cluster).await;
-        match &discovered {
-            Ok(tables) => {
+        let error = match process.discover(&cluster).await {
+            Ok(Discovered { tables, unmatched }) => {
                 process.budget.set_tables(tables.len());
                 for (name, stop) in running.extract_if(.., |name, _| !tables.contains_key(name)) {
                     tracing::warn!("table {name}: its topic is gone");
                     process.statuses.lock().remove(&name);
                     stop.cancel();
                 }
-                for (name, settings) in tables {
+                for (name, settings) in &tables {
                     running.entry(name.clone()).or_insert_with(|| {
                         let table = Arc::new(Table::new(process, &cluster, settings.clone()));
                         process.statuses.lock().insert(name.clone(), Arc::clone(&table.status));
@@ -106,11 +105,14 @@ async fn follow_topics(process: &Arc<Process>, tasks: &mut JoinSet<()>, stop: &C
                         stop
                     });
                 }
+                unmatched
             }
-            Err(error) if last_error.as_ref() != Some(error) => tracing::warn!("waiting for topics: {error}"),
-            Err(_) => {}
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(message) = error.as_ref().filter(|_| error != last_error) {
+            tracing::warn!("waiting for topics: {message}");
         }
-        last_error = discovered.err();
+        last_error = error;
         while tasks.try_join_next().is_some() {}
         sleep(cluster.config().metadata_max_age.max(POLL_TIMEOUT)).await;
     }

@@ -18,7 +18,7 @@ use crate::limits::{COMMIT_FILES_MAX, POLL_TIMEOUT, UPLOADS_IN_FLIGHT_MAX};
 use crate::snapshot;
 use crate::table::{Table, random};
 use crate::topic::Topic;
-use crate::values::{Appended, Values};
+use crate::values::{Appended, Values, warn_if_framed};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -168,6 +168,7 @@ impl Session<'_> {
             if self.topic.is_from_new_leader(record) {
                 return Ok(Some(Ok(End::Outdated)));
             }
+            warn_if_framed(self.table, record);
             let place = || format!("offset {} of {}-{index}", record.offset, record.topic);
             loop {
                 match self.values.append(&mut self.writer, record) {

@@ -3,7 +3,7 @@
 mod reader;
 mod table;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_client::{ClusterMetadata, ConsumerConfig, Properties};
 use dohle_regex::{Limits, Pattern};
@@ -42,9 +42,16 @@ pub(crate) struct Settings {
     pub(crate) catalog: Box<dyn Catalog>,
     pub(crate) buffer_memory: usize,
     pub(crate) metrics_listener: Option<String>,
-    pub(crate) pattern: Option<Pattern>,
+    pub(crate) patterns: Vec<Pattern>,
     defaults: TableSettings,
     named: BTreeMap<String, TableSettings>,
+}
+
+/// The tables that there should be now.
+pub(crate) struct Discovered {
+    pub(crate) tables: BTreeMap<String, TableSettings>,
+    /// A message that names each pattern without a topic.
+    pub(crate) unmatched: Option<String>,
 }
 
 impl Settings {
@@ -80,7 +87,7 @@ impl Settings {
             .values()
             .chain([&defaults])
             .any(|table| matches!(table.format, ValueFormat::Registry));
-        let pattern = reader.text("topics").as_deref().map(read_pattern).transpose()?;
+        let patterns = read_patterns(&reader.text("topics").unwrap_or_default())?;
         let store_options = reader.section("store.");
         let files = Files::new(store_options.clone())?;
         let location = reader
@@ -91,7 +98,7 @@ impl Settings {
         let buffer_memory = reader.number("buffer.memory", 256 << 20, 4 << 20)? as usize;
         let metrics_listener = reader.text("metrics.listener");
         let consumer = read_consumer(reader.finish()?)?;
-        if pattern.is_none() && named.is_empty() {
+        if patterns.is_empty() && named.is_empty() {
             return Err("no topic is named: pass --topic, or set topics or table.NAME.topic".to_owned());
         }
         Ok(Settings {
@@ -105,27 +112,46 @@ impl Settings {
             files,
             buffer_memory,
             metrics_listener,
-            pattern,
+            patterns,
             defaults,
             named,
         })
     }
 
-    /// The named tables, and one for each other topic that matches the pattern.
-    pub(crate) fn tables(&self, cluster: &ClusterMetadata) -> BTreeMap<String, TableSettings> {
+    /// The named tables, and one for each other topic that matches a pattern.
+    pub(crate) fn tables(&self, cluster: &ClusterMetadata) -> Discovered {
         let mut tables = self.named.clone();
-        let Some(pattern) = &self.pattern else { return tables };
-        for topic in cluster.topics.values().filter(|topic| !topic.is_internal && is_name(&topic.name)) {
-            let name: &str = &topic.name;
-            match pattern.is_match(name) {
-                Ok(false) => {}
-                Ok(true) if self.named.values().any(|table| table.topic == topic.name) => {}
-                Ok(true) if tables.contains_key(name) => tracing::warn!("skipping topic {name}: table.{name}.topic names another topic"),
-                Ok(true) => drop(tables.insert(name.to_owned(), self.defaults.named(name, name))),
-                Err(error) => tracing::warn!("skipping topic {name}: {error}"),
+        let mut unmatched = Vec::new();
+        let mut matched = BTreeSet::new();
+        for pattern in &self.patterns {
+            let mut has_match = false;
+            for topic in cluster.topics.values().filter(|topic| !topic.is_internal && is_name(&topic.name)) {
+                let name: &str = &topic.name;
+                match pattern.is_match(name) {
+                    Ok(false) => {}
+                    Ok(true) => {
+                        has_match = true;
+                        matched.insert(name);
+                    }
+                    Err(error) => tracing::warn!("skipping topic {name}: {error}"),
+                }
+            }
+            if !has_match {
+                unmatched.push(pattern.as_str());
             }
         }
-        tables
+        for table in self.named.values() {
+            matched.remove(&*table.topic);
+        }
+        for name in matched {
+            if self.named.contains_key(name) {
+                tracing::warn!("skipping topic {name}: table.{name}.topic names another topic");
+            } else {
+                tables.insert(name.to_owned(), self.defaults.named(name, name));
+            }
+        }
+        let unmatched = (!unmatched.is_empty()).then(|| format!("no topic matches {}", unmatched.join(" or ")));
+        Discovered { tables, unmatched }
     }
 }
 
@@ -135,14 +161,19 @@ fn is_name(name: &str) -> bool {
 }
 
 /// Commas separate expressions, except in a repetition such as `{1,3}`.
-fn read_pattern(list: &str) -> Result<Pattern, String> {
+fn read_patterns(list: &str) -> Result<Vec<Pattern>, String> {
     let mut is_in_braces = false;
-    let mut expression = String::new();
-    for character in list.chars().filter(|character| *character != ' ') {
-        is_in_braces = character == '{' || (is_in_braces && character != '}');
-        expression.push(if character == ',' && !is_in_braces { '|' } else { character });
-    }
-    Pattern::whole(&expression, Limits::NAMES).map_err(|error| format!("topics={list} is not a regular expression: {error}"))
+    list.replace(' ', "")
+        .split(|character: char| {
+            is_in_braces = character == '{' || (is_in_braces && character != '}');
+            character == ',' && !is_in_braces
+        })
+        .filter(|expression| !expression.is_empty())
+        .map(|expression| {
+            Pattern::whole(expression, Limits::NAMES)
+                .map_err(|error| format!("topics={list}: {expression} is not a regular expression: {error}"))
+        })
+        .collect()
 }
 
 fn read_consumer(mut properties: Properties) -> Result<ConsumerConfig, String> {
@@ -175,7 +206,7 @@ mod tests {
         let settings = read("commit.interval.ms=5 table.a.v1.commit.interval.ms=7 table.b.topic=c").unwrap();
         let found = |name: &str| (&*settings.named[name].topic, settings.named[name].commit_interval.as_millis());
         assert_eq!([found("a.v1"), found("b")], [("a.v1", 7), ("c", 5)]);
-        assert_eq!(read_pattern("x, a{1,2}").unwrap().is_match("aa"), Ok(true));
+        assert_eq!(read_patterns("x, a{1,2}").unwrap()[1].is_match("aa"), Ok(true));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! One table in one process: what its writer, its maintenance and its group member share.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use dohle_client::Cluster;
 use dohle_registry_client::{Part, Selector, SubjectName};
@@ -23,6 +23,8 @@ pub(crate) struct Table {
     pub(crate) status: Arc<Mutex<Status>>,
     /// Held during an attempt to commit, so that frequent appends cannot starve maintenance.
     pub(crate) committing: tokio::sync::Mutex<()>,
+    /// Guards the warning that values have schema ids but are written as text.
+    pub(crate) framing_warning: Once,
 }
 
 /// The attempts at one operation.
@@ -41,6 +43,7 @@ impl Table {
             settings,
             status: Arc::default(),
             committing: tokio::sync::Mutex::default(),
+            framing_warning: Once::new(),
         }
     }
 

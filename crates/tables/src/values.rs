@@ -28,6 +28,18 @@ pub(crate) enum Appended {
     NeedsSchema(SchemaId),
 }
 
+/// Only text is checked: bytes are asked for on purpose, and plain Avro may begin with a zero.
+pub(crate) fn warn_if_framed(table: &Table, record: &ConsumerRecord) {
+    if matches!(table.settings.format, ValueFormat::Text) && framing::split(record.value.as_deref().unwrap_or_default(), None).is_some() {
+        table.framing_warning.call_once(|| {
+            table.warn(
+                "values begin with a zero byte and a schema id, but are written as text. To get their columns, pass \
+                 --schema-registry URL or set schema.registry.url, and leave value.format unset",
+            );
+        });
+    }
+}
+
 impl Values {
     pub(crate) fn new(table: &Table) -> Values {
         Values {
