@@ -172,6 +172,9 @@ def test_a_bad_request_gets_an_error_and_the_cluster_goes_on(temporary: Path) ->
             ('{"id": 1, "command": "explode"}', 1, "wait_for_group"),
             ('{"id": 2, "command": "kill", "node": 1, "nod": 1}', 2, "unknown field `nod`"),
             ('{"id": 3, "command": "fault_hits", "fault": 9}', 3, "there is no fault 9"),
+            ('{"id": 5, "command": "add_fault", "action": "delay", "api": "Fetch", "delay_ms": -1}', 5, "delay_ms is -1, but must be"),
+            ('{"id": 6, "command": "add_fault", "action": "error", "api": "Fetch", "error": 19}', 6, '"NOT_ENOUGH_REPLICAS" is not an'),
+            ('{"id": 7, "command": "add_fault", "action": "error", "api": "Fetch", "error": -185}', 7, "error -185 is no code"),
         ]:
             print(line, file=process.stdin, flush=True)
             response = json.loads(process.stdout.readline())

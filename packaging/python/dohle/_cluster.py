@@ -101,14 +101,14 @@ class Cluster:
     def error(
         self,
         api: str,
-        error: str,
+        error: str | int,
         *,
         topic: str | None = None,
         group: str | None = None,
         client_id: str | None = None,
         count: int | None = 1,
     ) -> Fault:
-        """Responds with an error such as NOT_ENOUGH_REPLICAS."""
+        """Responds with an error such as NOT_ENOUGH_REPLICAS, given by its name or its code."""
         return Fault(self._supervisor, action="error", api=api, error=error, topic=topic, group=group, client_id=client_id, count=count)
 
     def create_topic(self, topic: str, partitions: int = 1, config: Settings | None = None) -> None:

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use dohle_client::TopicPartition;
 use dohle_client::admin::topics::NewTopic;
 use dohle_faults::RuleSpec;
 use dohle_faults::control::NodeCommand;
+use dohle_protocol::ErrorCode;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -90,8 +91,40 @@ fn parse_fields(mut fields: Map<String, Value>) -> anyhow::Result<(Request, Dura
         given => given.as_u64().filter(|ms| *ms <= limits::TIMEOUT_MS_MAX),
     };
     let timeout_ms = timeout_ms.with_context(|| format!("timeout_ms must be a whole number from 0 to {}", limits::TIMEOUT_MS_MAX))?;
-    let request = serde_json::from_value(Value::Object(fields)).context("invalid request")?;
+    if let Some(number) = fields.get("error").and_then(Value::as_i64) {
+        let code = ErrorCode::ALL.iter().find(|code| i64::from(code.code()) == number);
+        let code =
+            code.with_context(|| format!("error {number} is no code of Kafka's protocol; use a name such as NOT_ENOUGH_REPLICAS"))?;
+        fields.insert("error".to_owned(), code.name().into());
+    }
+    let request = serde_json::from_value(Value::Object(fields.clone())).map_err(|error| explain(&fields, &error.to_string()))?;
     Ok((request, Duration::from_millis(timeout_ms)))
+}
+
+/// Serde does not say which field has an invalid type or value. It is the one that causes the same error on its own.
+fn explain(fields: &Map<String, Value>, error: &str) -> anyhow::Error {
+    let command = fields
+        .get("command")
+        .and_then(Value::as_str)
+        .filter(|_| error.starts_with("invalid "));
+    let wrong = command.and_then(|command| {
+        fields.iter().find(|&(name, value)| {
+            let alone = Map::from_iter([("command".to_owned(), Value::from(command)), (name.clone(), value.clone())]);
+            serde_json::from_value::<Request>(Value::Object(alone)).is_err_and(|other| other.to_string() == error)
+        })
+    });
+    let (Some((name, value)), Some((found, expected))) = (wrong, error.rsplit_once(", expected ")) else {
+        return anyhow!("invalid request: {error}");
+    };
+    let expected = match expected {
+        _ if value.is_object() => return anyhow!("{name}: {found}, expected {expected}"),
+        "u16" => "a whole number from 0 to 65535",
+        "u64" | "usize" => "a whole number that is not negative",
+        "i32" => "a whole number of 32 bits",
+        "i64" => "a whole number of 64 bits",
+        other => other,
+    };
+    anyhow!("{name} is {value}, but must be {expected}")
 }
 
 /// `Stop` does nothing here: the owner of the cluster drops it.
