@@ -14,8 +14,9 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{self, BatchError, RecordBatch};
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+use dohle_protocol::messages::offset_for_leader_epoch::{OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic};
 use dohle_service::system;
-use dohle_storage::{Damage, DamagedRange, PartitionLog, PatchError, RepairNeed};
+use dohle_storage::{Damage, DamagedRange, LogError, PartitionLog, PatchError, RepairNeed};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -39,6 +40,8 @@ enum RepairError {
     MoreDamage,
     #[error(transparent)]
     Patch(#[from] PatchError),
+    #[error(transparent)]
+    SetAside(#[from] LogError),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -115,6 +118,10 @@ async fn repair(broker: &ReplicaNode, replica: &Arc<LocalReplica>, source: Repai
     };
     if !is_patched {
         leader.verify_log().await?;
+        let (damaged, diverges_at) = (Arc::clone(replica), leader.divergence().await?);
+        system::spawn_blocking(move || damaged.set_aside_from(diverges_at))
+            .await
+            .map_err(io::Error::from)??;
         replica.allow_replacement(source.epoch);
         return Ok(());
     }
@@ -205,6 +212,51 @@ impl Leader<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The offset from which the leader lacks this replica's records, found by their leader epochs.
+    async fn divergence(&self) -> Result<Offset, RepairError> {
+        let (start, mut end) = self.replica.inspect(|log| (log.log_start_offset(), log.log_end_offset()));
+        while end > start {
+            let epoch = self.replica.epoch_at(end - 1);
+            // As for any follower, records without an epoch count as the leader's.
+            if epoch == LeaderEpoch::NONE {
+                break;
+            }
+            let (shared_epoch, shared_end) = self.end_of_epoch(epoch, end).await?;
+            if shared_epoch >= epoch {
+                return Ok(end.min(shared_end));
+            }
+            let own = self.replica.inspect(|log| log.epochs().end_offset_for(shared_epoch, end));
+            end = shared_end.min(own.end_offset).min(end - 1);
+        }
+        Ok(end)
+    }
+
+    /// The leader's latest epoch that is not above `epoch`, and its end. `offset` is only for the error.
+    async fn end_of_epoch(&self, epoch: LeaderEpoch, offset: Offset) -> Result<(LeaderEpoch, Offset), RepairError> {
+        let partition = OffsetForLeaderPartition {
+            partition: self.replica.partition.0,
+            current_leader_epoch: self.epoch.0,
+            leader_epoch: epoch.0,
+            ..OffsetForLeaderPartition::default()
+        };
+        let request = OffsetForLeaderEpochRequest {
+            replica_id: self.broker.services.me.0,
+            topics: vec![OffsetForLeaderTopic {
+                topic: self.replica.topic.to_string(),
+                partitions: vec![partition],
+                ..OffsetForLeaderTopic::default()
+            }],
+            ..OffsetForLeaderEpochRequest::default()
+        };
+        let response = self.connection.call(&request).await?;
+        let found = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let found = found.ok_or_else(|| ClientError::Incomplete("it did not return the end of an epoch".to_owned()))?;
+        match ErrorCode::from_code(found.error_code) {
+            ErrorCode::None => Ok((LeaderEpoch(found.leader_epoch), Offset(found.end_offset))),
+            code => Err(RepairError::Refused { offset, code }),
+        }
     }
 
     /// A leader that throttles replication responds without records for a while.

@@ -7,7 +7,7 @@ use std::ops::Range;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_replication::{Assignment, FetchToken};
 use dohle_service::bulk;
-use dohle_storage::{PartitionLog, SetAside};
+use dohle_storage::{LogError, PartitionLog, SetAside};
 
 use super::{LocalReplica, State};
 
@@ -52,26 +52,45 @@ impl SetAsideState {
 }
 
 impl LocalReplica {
+    fn save(&self, records: SetAside) -> Result<(), LogError> {
+        let folder = records.save()?;
+        tracing::warn!(
+            "{}-{}: the truncated records are set aside in {}. Read them with `dohle dump-log`, and then delete the folder",
+            self.topic,
+            self.partition.0,
+            folder.display()
+        );
+        Ok(())
+    }
+
+    /// Saves what a truncation to `offset` would save, before a damaged log is replaced by the leader's. Blocks.
+    pub(crate) fn set_aside_from(&self, offset: Offset) -> Result<(), LogError> {
+        let records = {
+            let State { replica, storage, .. } = &mut *self.lock();
+            let high_watermark = replica.high_watermark_to_checkpoint(&*storage);
+            storage.set_aside.allows_truncation(&storage.log, offset, high_watermark);
+            storage.set_aside.take_pending()
+        };
+        if let Some(records) = records {
+            let offsets = records.offsets.clone();
+            self.save(records)?;
+            self.lock().storage.set_aside.saved = Some(offsets);
+        }
+        Ok(())
+    }
+
     /// Saves `records`. Returns a token with which to apply the response of the leader in `leader_epoch` again, if that still holds. Blocks.
     pub(super) fn set_aside(&self, records: SetAside, leader_epoch: LeaderEpoch) -> Option<FetchToken> {
         let offsets = records.offsets.clone();
-        let saved = bulk::run(bulk::ITEMS_MIN, || records.save());
+        let saved = bulk::run(bulk::ITEMS_MIN, || self.save(records));
         let State { replica, storage, .. } = &mut *self.lock();
         let is_current = replica.role().leader_epoch() == leader_epoch && storage.log.log_end_offset() == offsets.end;
-        match saved {
-            Ok(folder) => tracing::warn!(
-                "{}-{}: the truncated records are set aside in {}. Read them with `dohle dump-log`, and then delete the folder",
-                self.topic,
-                self.partition.0,
-                folder.display()
-            ),
-            Err(error) => {
-                // Otherwise the log may have been deleted meanwhile.
-                if is_current && !replica.has_stopped_writes() {
-                    storage.on_set_aside_error(error);
-                }
-                return None;
+        if let Err(error) = saved {
+            // Otherwise the log may have been deleted meanwhile.
+            if is_current && !replica.has_stopped_writes() {
+                storage.on_set_aside_error(error);
             }
+            return None;
         }
         if !is_current {
             return None;

@@ -73,6 +73,9 @@ impl SetAside {
             .partition_point(|segment| segment.base_offset() <= from)
             .saturating_sub(1);
         for (index, segment) in self.segments.iter().enumerate().skip(first) {
+            if segment.loss().is_some() && segment.size() == 0 {
+                continue;
+            }
             segment.log().write_pending(WriteMode::PageCache)?;
             let (position, base_offset) = if index == first {
                 find_batch(segment, from)?
