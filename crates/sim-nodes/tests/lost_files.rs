@@ -90,6 +90,32 @@ fn a_killed_replica_sets_its_records_aside_after_the_others_have_recovered() {
 }
 
 #[test]
+fn a_longer_log_that_nobody_can_follow_is_not_elected_and_sets_its_end_aside() {
+    simulate(|| {
+        let cluster = with_brokers(2);
+        let topic = cluster.topic("t").on(&[2, 3]).set("segment.bytes", "1048576");
+        let partition = topic.set("min.insync.replicas", "2").set("flush.policy", "commit").create();
+        partition.write([0]);
+        // With this disk, broker 3 has crashed before the leader's next appends.
+        let disk = cluster.disk(3).crash_keeping(|_| true);
+        for letter in ["a", "b"] {
+            partition.write([letter.repeat(600_000)]);
+        }
+        sleep(secs(2));
+        cluster.crash(2);
+        cluster.crash(3);
+        cluster.replace_disk(3, disk);
+        cluster.disk(2).remove_file(&partition.files(2, ".log")[0]).unwrap();
+        cluster.restart(2);
+        cluster.restart(3);
+        wait_until("the end is saved", || cluster.log(2).contains("set-aside/t-0/truncated-1-2."));
+        partition.wait_for_isr(&[2, 3]);
+        partition.write([1]);
+        assert_eq!(partition.read_numbers(), [0, 1]);
+    });
+}
+
+#[test]
 fn an_ordinary_failover_sets_nothing_aside() {
     simulate(|| {
         let cluster = with_brokers(2);

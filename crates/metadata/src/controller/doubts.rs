@@ -44,6 +44,14 @@ struct Log {
     condition: i8,
     last_epoch: i32,
     end: i64,
+    damage_end: i64,
+}
+
+impl Log {
+    /// An empty log may be that of a new disk.
+    fn is_sound(self) -> bool {
+        self.condition == INTACT && self.end > 0
+    }
 }
 
 impl Doubts {
@@ -80,6 +88,7 @@ impl Doubts {
                 condition: report.condition,
                 last_epoch: report.last_epoch,
                 end: report.log_end,
+                damage_end: report.damage_end,
             };
             doubt.logs.insert(broker, log);
         }
@@ -126,7 +135,7 @@ impl Controller {
 }
 
 impl Doubt {
-    /// The replica whose election loses no record that any other still has.
+    /// The replica whose election loses no committed record that any other still has.
     fn safe_leader(&self, image: &ClusterImage, partition: &PartitionImage) -> Option<BrokerId> {
         let brokers = image.brokers();
         let reported = |id: BrokerId| self.reported(image, partition, id);
@@ -144,11 +153,28 @@ impl Doubt {
         }
         let longest = self.longest(image, partition, replicas.clone())?;
         // An unfinished copy is still better than a log that is damaged, or empty on a new disk.
-        let is_sound = reported(longest).is_some_and(|log| log.condition == INTACT && log.end > 0);
+        let is_sound = reported(longest).is_some_and(Log::is_sound);
         let is_dispensable = |id| is_sound && !brokers.is_active(id) && partition.is_unfinished_copy(id);
+        let leader = self.instead_of_damaged(image, partition, longest).unwrap_or(longest);
         let mut awaited = replicas.filter(|id| !is_dispensable(*id) && (brokers.is_active(*id) || !mutant_is(Mutant::ShortLogElected)));
         let have_all_reported = awaited.all(|id| reported(id).is_some_and(|log| log.end != NOT_OPEN_YET));
-        (have_all_reported && brokers.is_active(longest)).then_some(longest)
+        (have_all_reported && brokers.is_active(leader)).then_some(leader)
+    }
+
+    /// No follower gets past a damaged record that only `longest` had. If an in-sync replica ends before that record, neither it nor a later
+    /// one was durably committed, and the longest sound log has all that was.
+    fn instead_of_damaged(&self, image: &ClusterImage, partition: &PartitionImage, longest: BrokerId) -> Option<BrokerId> {
+        let reported = |id: BrokerId| self.reported(image, partition, id);
+        let sound = partition
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| reported(*id).is_some_and(Log::is_sound));
+        // The target of a move stays in the last known ELR while it falls behind.
+        let was_in_sync = |id| partition.was_in_sync(id) && !partition.adding_replicas.contains(&id);
+        let has_committed = sound.clone().any(was_in_sync);
+        let best = self.longest(image, partition, sound)?;
+        (has_committed && reported(best)?.end < reported(longest)?.damage_end).then_some(best)
     }
 
     fn longest(&self, image: &ClusterImage, partition: &PartitionImage, among: impl Iterator<Item = BrokerId>) -> Option<BrokerId> {

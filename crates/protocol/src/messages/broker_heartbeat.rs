@@ -55,6 +55,9 @@ pub struct ReplicaReport {
     /// -1: there is no log that could be read.
     #[field(default = -1)]
     pub log_end: i64,
+    /// The offset after the last record that is known to be damaged or missing, or -1. Since 0.5.0.
+    #[field(tag = 0, default = -1)]
+    pub damage_end: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

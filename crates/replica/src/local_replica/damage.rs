@@ -152,6 +152,7 @@ impl LocalReplica {
             },
             last_epoch: log.epochs().latest().map_or(LeaderEpoch::NONE, |latest| latest.epoch).0,
             log_end: log.log_end_offset().0,
+            damage_end: log.damage_end().map_or(-1, |end| end.0),
             ..ReplicaReport::default()
         }
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use dohle_protocol::batch::{self, HEADER_BYTES};
+use dohle_protocol::id::Offset;
 
 use super::{LogError, PartitionLog};
 use crate::checker::{Checked, Checker, Damage};
@@ -98,8 +99,13 @@ impl ReadView {
 impl PartitionLog {
     /// Whether records that have not been deleted are known to be damaged or missing.
     pub fn has_damage(&self) -> bool {
-        let is_damaged = |segment: &Arc<Segment>| segment.is_damaged_above(self.log_start) || segment.is_lost_above(self.log_start);
-        self.segments.iter().any(is_damaged)
+        self.damage_end().is_some()
+    }
+
+    /// The offset after the last of them.
+    pub fn damage_end(&self) -> Option<Offset> {
+        let end_in = |segment: &Arc<Segment>| segment.read_ends().damage_end().max(segment.loss().map(|loss| loss.offsets.end));
+        self.segments.iter().filter_map(end_in).max().filter(|end| *end > self.log_start)
     }
 
     /// Writes `batches` over the damage, if they are what was there. Returns the file, which the caller syncs without the lock of the log.

@@ -8,7 +8,7 @@ use super::elections::elect_one;
 use super::reassignments::reassign;
 use super::restarts::kill;
 use super::*;
-use crate::controller::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
+use crate::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, INTACT, NOT_OPEN_YET};
 
 /// A heartbeat that shows a log whose last record is of this epoch, and its end.
 pub(super) fn show(cluster: &mut Cluster, id: i32, condition: i8, (last_epoch, log_end): (i32, i64)) {
@@ -44,6 +44,40 @@ fn no_shorter_log_is_elected_while_the_last_in_sync_replica_waits_for_disk_space
     assert_eq!(cluster.led("t").0, -1);
     show(&mut cluster, 3, INTACT, (4, 12));
     assert_eq!(cluster.led("t").0, 3);
+}
+
+#[test]
+fn a_damaged_log_gives_way_only_to_one_that_was_in_sync_and_could_not_follow_it() {
+    // Broker 2 was in sync, and 3 was not. The damage on 1 ends at 15.
+    for (condition, ends, leader) in [
+        (INTACT, [14, 5], 2),
+        (INTACT, [12, 14], 3),
+        (INTACT, [15, 5], 1),
+        (INTACT, [14, 15], 1),
+        (INTACT, [0, 5], 1),
+        (CUT_SHORT, [14, 5], 1),
+    ] {
+        let mut cluster = Cluster::of(3);
+        cluster.on_replicas(&[1, 2, 3]);
+        cluster.set_topic_config("t", "min.insync.replicas", "2");
+        for id in [3, 2, 1] {
+            kill(&mut cluster, id);
+        }
+        for id in [3, 2, 1] {
+            cluster.register(id, 900 + id as u128).unwrap();
+        }
+        let damaged = ReplicaReport {
+            condition: DAMAGED_WITHIN,
+            last_epoch: 0,
+            log_end: 20,
+            damage_end: 15,
+            ..Default::default()
+        };
+        beat_with_report(&mut cluster, 1, damaged);
+        show(&mut cluster, 2, condition, (0, ends[0]));
+        show(&mut cluster, 3, INTACT, (0, ends[1]));
+        assert_eq!(cluster.led("t").0, leader, "{condition} {ends:?}");
+    }
 }
 
 #[test]
