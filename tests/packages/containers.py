@@ -101,6 +101,11 @@ class Container:
     image: str = IMAGE
     process: subprocess.Popen[bytes] | None = None
 
+    @property
+    def reference(self) -> str:
+        """The engine's name for it. Podman would take a name such as `b` for the start of another container's id, and replace that."""
+        return f"test-{self.name}"
+
     def volume(self, path: str = HOME) -> Path:
         """The directory of the named volume that is mounted on `path`."""
         directory = self.engine.folder / f"lib/containers/volumes/{self.sources[path]}/_data"
@@ -109,7 +114,7 @@ class Container:
         return directory
 
     def launch(self, *arguments: str, entrypoint: Sequence[str] | None = None) -> "Container":
-        flags = [f"--name={self.name}", f"--hostname={self.name}", *self.options]
+        flags = [f"--name={self.reference}", f"--hostname={self.name}", *self.options]
         flags += [f"--volume={source}:{path}" for path, source in self.sources.items()]
         flags += [f"--env={name}={value}" for name, value in self.env.items()]
         flags += [f"--user={self.user}"] if self.user else []
@@ -140,7 +145,7 @@ class Container:
 
     def exec(self, *command: str, stdin: str | None = None, status: int | None = 0, env: Mapping[str, str] | None = None) -> str:
         flags = [f"--env={name}={value}" for name, value in (env or {}).items()] + (["--interactive"] if stdin else [])
-        return self.engine.podman("exec", *flags, self.name, *command, stdin=stdin, status=status)
+        return self.engine.podman("exec", *flags, self.reference, *command, stdin=stdin, status=status)
 
     def run(self, *arguments: str, stdin: str | None = None, status: int | None = 0) -> str:
         return self.exec("dohle", *arguments, stdin=stdin, status=status)
@@ -149,20 +154,20 @@ class Container:
         return self.exec("sh", "-ec", line, status=status, env=env)
 
     def is_healthy(self) -> bool:
-        output = self.engine.podman("healthcheck", "run", self.name, status=None)
+        output = self.engine.podman("healthcheck", "run", self.reference, status=None)
         assert output in ("", "unhealthy\n"), output
         return not output
 
     def set_link(self, state: str) -> None:
         """Sets the container's interface `up` or `down`."""
-        pid = self.engine.podman("inspect", "--format={{.State.Pid}}", self.name).strip()
+        pid = self.engine.podman("inspect", "--format={{.State.Pid}}", self.reference).strip()
         self.engine.on_host("nsenter", f"--target={pid}", "--net", "ip", "link", "set", "eth0", state)
 
     def stop(self) -> int:
         """Returns the exit status. The engine's own timeout is longer than the test's."""
-        self.engine.podman("stop", f"--time={2 * WAIT_S}", self.name)
+        self.engine.podman("stop", f"--time={2 * WAIT_S}", self.reference)
         return self.exit_status()
 
     def kill(self) -> None:
-        self.engine.podman("kill", self.name)
+        self.engine.podman("kill", self.reference)
         self.exit_status()
