@@ -18,22 +18,19 @@ from harness.polling import poll
 from harness.wire import Connection
 
 FIND_COORDINATOR, JOIN_GROUP = 10, 11
-TRANSACTION = 1
+GROUP, TRANSACTION = 0, 1
 NOT_AVAILABLE, MEMBER_ID_REQUIRED = 15, 79
 
 
 @pytest.mark.parametrize("disabled", ["", "eager-coordinator"])
-def test_the_first_lookup_of_a_coordinator_succeeds(
-    make_node: Callable[..., Node], caplog: pytest.LogCaptureFixture, disabled: str
-) -> None:
+def test_the_first_lookup_of_a_coordinator_succeeds(make_node: Callable[..., Node], disabled: str) -> None:
+    """librdkafka may close its bootstrap connection before it has read the first response, so its log cannot show that."""
     partitions = {"offsets.topic.num.partitions": 3, "transaction.state.log.num.partitions": 3}
     node = make_node(**partitions, **{"kafka.differences.disable": disabled}).start()
-    caplog.set_level(logging.DEBUG)
-    with closing(Consumer({"bootstrap.servers": node.address, "group.id": "g", "debug": "cgrp"}, logger=logging.getLogger())) as consumer:
-        poll("the coordinator is found", lambda: consumer.poll(0.05) or "coordinator is" in caplog.text.replace("is not", ""), 60)
-    assert ("COORDINATOR_NOT_AVAILABLE" in caplog.text) == bool(disabled)
-    response = Connection(SimpleNamespace(host="127.0.0.1", port=node.port)).call(FIND_COORDINATOR, 1, b"\0\1t" + bytes([TRANSACTION]))
-    assert struct.unpack_from(">ih", response)[1] == (NOT_AVAILABLE if disabled else 0)
+    connection = Connection(SimpleNamespace(host="127.0.0.1", port=node.port))
+    for key_type in (GROUP, TRANSACTION):
+        response = connection.call(FIND_COORDINATOR, 1, b"\0\1k" + bytes([key_type]))
+        assert struct.unpack_from(">ih", response)[1] == (NOT_AVAILABLE if disabled else 0)
 
 
 def test_no_coordinator_of_three_refuses_its_first_join(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
