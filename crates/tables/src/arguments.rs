@@ -18,16 +18,16 @@ Commands:
   verify    checks that each committed record is exactly one row
 
 Options:
-  --bootstrap-server HOST:PORT  comma-separated brokers (bootstrap.servers) [default: localhost:9092]
-  --topic REGEX                 topics that each get a table of the same name (topics); repeatable
-  --location PATH               the directory or the URL of a store that holds the tables (location)
-  --schema-registry URL         takes the columns from this schema registry (schema.registry.url)
-  --schema FILE                 takes the columns from an .avsc, .proto or JSON Schema file (schema.file)
-  --partition-by EXPRESSION     day(COLUMN), hour(COLUMN) or none (partition.by) [default: day(kafka_timestamp)]
-  --set KEY=VALUE               overrides a key of the file; repeatable
-  --once                        with run: writes what the topics hold now, and exits
-  --format FORMAT               with describe and verify: text or json [default: text]
-  -h, --help                    prints this text
+  --bootstrap-server <HOST:PORT>  comma-separated brokers (bootstrap.servers) [default: localhost:9092]
+  --topic <REGEX>                 topics that each get a table of the same name (topics); repeatable
+  --location <PATH>               the directory or the URL of a store that holds the tables (location)
+  --schema-registry <URL>         takes the columns from this schema registry (schema.registry.url)
+  --schema <FILE>                 takes the columns from an .avsc, .proto or JSON Schema file (schema.file)
+  --partition-by <EXPRESSION>     day(COLUMN), hour(COLUMN) or none (partition.by) [default: day(kafka_timestamp)]
+  --set <KEY=VALUE>               overrides a key of the file; repeatable
+  --once                          with run: writes what the topics hold now, and exits
+  --format <FORMAT>               with describe and verify: table or json [default: table]
+  -h, --help                      prints this text
 ";
 
 const SETTINGS: [(&str, &str); 5] = [
@@ -87,8 +87,8 @@ impl Arguments {
                 "--set" => pairs.push(value()?.to_owned()),
                 "--once" if action == Action::Run && inline.is_none() => action = Action::RunOnce,
                 "--format" if matches!(action, Action::Describe | Action::Verify) => match value()? {
-                    format @ ("text" | "json") => prints_json = format == "json",
-                    other => return Err(format!("--format {other}: it must be text or json")),
+                    format @ ("table" | "json") => prints_json = format == "json",
+                    other => return Err(format!("--format {other}: it must be table or json")),
                 },
                 _ if flag.starts_with('-') => return Err(format!("{flag} is no option of this command. Try `dohle tables --help`.")),
                 _ if file.is_some() => return Err(format!("{word}: only one properties file can be given")),

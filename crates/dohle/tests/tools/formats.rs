@@ -12,6 +12,9 @@ const REPORTS: [&str; 3] = ["status", "waste --sample 0s", "security report"];
 /// Needs a client that authenticates.
 const TOKENS: &str = "delegation-tokens --describe";
 
+/// Needs a table. `tests/tables` reads its JSON.
+const TABLES: &str = "tables describe";
+
 /// They ask no broker. `tests/clients/test_schema_tools.py` and `tests/packages/test_operator_tools.py` read their JSON.
 const WITHOUT_BROKER: [&str; 2] = ["schemas list", "profile list"];
 
@@ -87,7 +90,7 @@ fn every_tool_that_lists_has_the_flag_and_is_tried_here() {
         .keys()
         .map(String::as_str)
         .chain(REPORTS)
-        .chain([TOKENS])
+        .chain([TOKENS, TABLES])
         .chain(WITHOUT_BROKER)
         .collect();
     let help = |command: &str| run(&command.split(' ').chain(["--help"]).collect::<Vec<_>>()).text();
