@@ -11,7 +11,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 /// Functions and operators of PromQL, and of Grafana's variables.
-const WORDS: &str = "and by deriv group_left histogram_quantile label_values max on rate scalar sum time topk";
+const WORDS: &str = "and by delta deriv group_left histogram_quantile label_values max on rate scalar sum time topk";
 
 /// What Prometheus adds: a metric, and labels of all metrics.
 const UP: &str = "up";
@@ -78,6 +78,25 @@ fn of_a_busy_node() -> String {
     drop(stdin);
     finish(producer);
     text
+}
+
+/// Of the table writer inside a node, which has its own listener.
+fn of_a_table() -> String {
+    let (port, lake) = (free_port(), tempfile::tempdir().unwrap());
+    let file = lake.path().join("tables.properties");
+    let settings = format!(
+        "table.t.topic=t\nlocation={}\nmetrics.listener=127.0.0.1:{port}\ncommit.interval.ms=100\n",
+        lake.path().display()
+    );
+    std::fs::write(&file, settings).unwrap();
+    let node = Node::start(&[&format!("tables.config={}", file.display())]);
+    at_with_input(&node, &["console-producer", "--topic", "t"], b"a").good();
+    node.wait_until("the writer listens", |_| TcpStream::connect(("127.0.0.1", port)).is_ok());
+    let samples = [r#"dohle_table_rows{table="t"} 1"#, "dohle_table_lag_offsets{"];
+    node.wait_until("the row is committed", |_| {
+        samples.iter().all(|sample| scrape(port).contains(sample))
+    });
+    scrape(port)
 }
 
 /// Labels and their values, by the name of the sample.
@@ -172,6 +191,8 @@ fn check_page(shown: &Shown<'_>) {
 #[test]
 fn every_name_and_label_is_one_that_a_node_shows() {
     let text = of_a_busy_node();
+    check_page(&shown(&text));
+    let text = text + &of_a_table();
     let shown = shown(&text);
     let wrong = r#"sum by (topic) (rate(dohle_requests_total{api="Produces"}[5m])) / dohle_requests"#;
     assert_eq!(
@@ -186,7 +207,6 @@ fn every_name_and_label_is_one_that_a_node_shows() {
             assert_eq!(unknown(&shown, &query, &legend), [""; 0], "{file:?}: {query}");
         }
     }
-    check_page(&shown);
 }
 
 #[test]
