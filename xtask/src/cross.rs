@@ -15,10 +15,28 @@ pub(crate) fn build(profile: &str) -> Result<()> {
     setup::install_missing(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross"])?;
     let mut build = cargo_for("rustc", ARM)?;
     build.args(["--profile", profile, "--bin=dohle", "--", "-Ctarget-feature=+crt-static"]);
+    build.args(static_arm_options()?);
     build.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", ARM_COMPILER);
     run(build)?;
     println!("{}", arm_binary(profile).display());
     Ok(())
+}
+
+/// What rustc needs to link statically for Arm.
+///
+/// glibc's code reaches only the first 32 KiB of the global offset table, and ours is larger, which GNU ld refuses. LLD does not refuse it, and
+/// assigns the slots in the order in which it meets the symbols. So glibc must come before our libraries.
+pub(crate) fn static_arm_options() -> Result<Vec<String>> {
+    let libraries = output(command("rustc", &["--print=target-libdir"]))?;
+    let lld = Path::new(libraries.trim()).with_file_name("bin/gcc-ld");
+    let search = format!("-Clink-arg=-B{}", lld.display());
+    let options = [
+        search.as_str(),
+        "-Clink-arg=-fuse-ld=lld",
+        "-lstatic:-bundle=m",
+        "-lstatic:-bundle=c",
+    ];
+    Ok(options.map(str::to_owned).to_vec())
 }
 
 /// Where [`build`] puts it.

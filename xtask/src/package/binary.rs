@@ -109,8 +109,9 @@ fn link_again(messages: &[Value], to: &Path, option: Option<&str>) -> Result<()>
     rustc.arg(format!("-Copt-level={}", text(&profile["opt_level"])?));
     rustc.arg(format!("-Cdebug-assertions={}", profile["debug_assertions"]));
     rustc.arg("-Cstrip=debuginfo").args(option);
-    // On Arm the static binary has a fixed address, and no relocations.
-    if cfg!(target_arch = "x86_64") && glibc().is_some_and(|version| version >= GLIBC_PACKED_RELOCATIONS) {
+    if cfg!(target_arch = "aarch64") {
+        rustc.args(crate::cross::static_arm_options()?);
+    } else if glibc().is_some_and(|version| version >= GLIBC_PACKED_RELOCATIONS) {
         rustc.arg("-Clink-arg=-Wl,-z,pack-relative-relocs");
     }
     // What the build script has set, such as the commit.
