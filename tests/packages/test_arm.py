@@ -33,10 +33,15 @@ def test_the_binary_is_static_and_aligned_for_the_largest_pages() -> None:
     assert {int(line.split()[-1], 16) for line in headers.splitlines() if " LOAD " in line} == {LARGEST_PAGE}
 
 
-def test_the_emulated_page_size_reaches_the_allocator() -> None:
-    """Otherwise the other tests would pass with an allocator for 4 KiB, too."""
-    refused = subprocess.run([*emulated("neoverse-n1", 2 * LARGEST_PAGE), "--version"], capture_output=True, text=True, check=False)
-    assert "Unsupported system page size" in refused.stderr
+def test_the_emulator_and_the_allocator_have_the_largest_pages(tmp_path: Path) -> None:
+    """qemu silently ignores a page size that it does not support."""
+    *qemu, binary = emulated("neoverse-n1", LARGEST_PAGE)
+    source = b"#include <unistd.h>\nint main(void) { return sysconf(_SC_PAGESIZE) / 1024; }"
+    subprocess.run(["aarch64-linux-gnu-gcc", "-static", "-xc", "-", "-o", tmp_path / "probe"], input=source, check=True)
+    assert subprocess.call([*qemu, tmp_path / "probe"]) * 1024 == LARGEST_PAGE
+    env = os.environ | {"_RJEM_MALLOC_CONF": "stats_print:true"}
+    statistics = subprocess.check_output([*qemu, binary, "--version"], env=env, stderr=subprocess.STDOUT, text=True)
+    assert f"\nPage size: {LARGEST_PAGE}\n" in statistics
 
 
 @pytest.mark.parametrize("check", [smoke.quickstart, smoke.tls, smoke.crash_recovery])
