@@ -48,7 +48,8 @@ class Page:
         self.cold = Table(
             "Beside a cold reader",
             "A producer writes to one node while a consumer reads old records at full speed. Those are not in the page cache, so both "
-            "use the disk. Dohle waits for a sync before each acknowledgement, and Kafka does not.",
+            "use the disk. Pages are evicted behind the consumer, as in a full cache. Dohle waits for a sync before each acknowledgement, "
+            "and Kafka does not.",
         )
         self.beside = Table("Neither syncs", "One node each. Dohle has `flush.policy=os`, which is Kafka's behaviour.")
         self.synced = Table(

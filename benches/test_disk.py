@@ -17,6 +17,7 @@ BLOCK_BYTES, MIB = 4096, 1 << 20
 RING_MIB, BACKLOG_MIB = 32, 256
 RATE, SECONDS = 3000, 1 if QUICK else 4
 SMALL_READ_BYTES = 128 << 10
+EVICTION_BYTES = 4 * MIB
 # MiB/s, and whether the kernel reads ahead.
 COLD_READS = {
     "at full speed": (math.inf, True),
@@ -48,17 +49,21 @@ def percentiles_ms(ring: Path) -> list[float]:
 
 
 def read_cold(backlog: Path, mib_per_s: float, reads_ahead: bool) -> None:
-    evict(backlog.parent)
     with backlog.open("rb", buffering=0) as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_NORMAL if reads_ahead else os.POSIX_FADV_RANDOM)
         buffer, begin = bytearray(MIB if reads_ahead else SMALL_READ_BYTES), time.monotonic()
         while file.readinto(buffer):
+            # In steps, for the reason that `consume_from_disk` gives.
+            if file.tell() % EVICTION_BYTES == 0:
+                os.posix_fadvise(file.fileno(), 0, file.tell(), os.POSIX_FADV_DONTNEED)
             if (early := begin + file.tell() / MIB / mib_per_s - time.monotonic()) > 0:
                 time.sleep(early)
 
 
 def test_the_disk_alone(tmp_path: Path, page: Page) -> None:
     ring, backlog = fill(tmp_path / "ring", RING_MIB), fill(tmp_path / "backlog.log", BACKLOG_MIB)
+    evict(tmp_path)
+    percentiles_ms(ring)
     measures: dict[str, list[list[float]]] = {"synced write": []}
     for _ in range(MAIN_ROUNDS):
         measures["synced write"].append(percentiles_ms(ring))

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -25,6 +26,8 @@ TAIL_RECORDS = TAIL_RECORDS_PER_S * (1 if QUICK else 2)
 # For the consumer to connect and send its first fetch.
 HEAD_START_S = 0.2
 LATENCY_RATE, LATENCY_S = 1000, 4 if QUICK else 12
+# Of what a cold reader has read last, more than the read-ahead stays cached.
+KEPT_BYTES, EVICTION_INTERVAL_S = 16 << 20, 0.02
 
 
 def cost_of_slice(peer: Any, topic: str, is_followed: bool) -> Report:
@@ -77,9 +80,31 @@ def repeated_in_background(work: Callable[[], Any]) -> Iterator[list[Any]]:
         repeating.result()
 
 
+def disk_read_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/io").read_text().partition("read_bytes:")[2].split()[0])
+
+
 def consume_from_disk(peer: Any, topic: str) -> Report:
-    evict(peer.data / f"{topic}-0")
-    return consume(peer, topic, KIB, records=RECORDS[KIB])
+    """Evicts the pages behind the reader, so that they are reused as in a full page cache.
+
+    A virtual machine returns a whole backlog's freed memory to its host, which can stall the disk for 200 ms without any read.
+    """
+    folder, before = peer.data / f"{topic}-0", disk_read_bytes(peer.pid)
+
+    def evict_behind() -> None:
+        behind = disk_read_bytes(peer.pid) - before - KEPT_BYTES
+        for path in sorted(folder.glob("*.log")):
+            if behind > 0:
+                with path.open("rb") as file:
+                    os.posix_fadvise(file.fileno(), 0, behind, os.POSIX_FADV_DONTNEED)
+                behind -= path.stat().st_size
+        time.sleep(EVICTION_INTERVAL_S)
+
+    evict(folder)
+    with repeated_in_background(evict_behind):
+        report = consume(peer, topic, KIB, records=RECORDS[KIB])
+    assert 0.8 < (disk_read_bytes(peer.pid) - before) / report["bytes"] < 1.2, "the backlog must come from the disk, once"
+    return report
 
 
 def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None:
@@ -91,6 +116,7 @@ def beside_a_cold_reader(stage: Stage, page: Page, kinds: Sequence[str]) -> None
             produce(peer, backlog, KIB)
             # Also what pushes the backlog out of Dohle's cache of recent batches.
             produce(peer, topic, KIB, records=100_000)
+            evict(peer.data / f"{backlog}-0")
             latency(peer, topic, LATENCY_RATE, JOURNAL_WARM_UP_S)
             os.sync()
             alone = timed()
