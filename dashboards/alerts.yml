@@ -130,6 +130,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Damaged records on {{ $labels.instance }} were repaired from another replica. Check its disks."
+      # No rate(): this usually happens between a start and the first scrape.
+      - alert: RecordsSetAside
+        expr: dohle_set_aside_truncations_total > 0 unless dohle_set_aside_truncations_total == dohle_set_aside_truncations_total offset 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has truncated records that may have been acknowledged. Its log names the folder in which they are saved."
       - alert: TieredStorageFails
         expr: sum by (job, instance, operation) (rate(dohle_remote_errors_total[5m])) > 0
         for: 10m

@@ -25,6 +25,7 @@ GroupsKeepReconciling: {'dohle_groups_by_protocol{state="Reconciling"}': [0, 1]}
 StreamsGroupNotReady: {'dohle_groups_by_protocol{state="NotReady"}': [0, 1]}
 DamagedRecords: {dohle_damaged_partitions: [0, 1]}
 DiskChangesData: {dohle_repaired_ranges_total: [0, 1], dohle_replaced_replicas_total: [0, 0]}
+RecordsSetAside: {dohle_set_aside_truncations_total: [0, 1]}
 TieredStorageFails: {dohle_remote_errors_total: [0, 1]}
 UploadsStalled: {dohle_remote_upload_lag_seconds: [900, 901]}
 BackupOutdated: {dohle_backup_age_seconds: [900, 901]}

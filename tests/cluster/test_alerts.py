@@ -23,7 +23,7 @@ from harness.streams_member import StreamsMember
 from harness.wire import Connection
 
 PHASE_MINUTES = 70
-# For a rule with a range of a day.
+# For a rule that looks back a day.
 LONG_RECOVERY_MINUTES = 25 * 60
 Watched = tuple[DohleCluster, Prometheus]
 
@@ -39,7 +39,7 @@ def input_series(selector: str, healthy: float, failing: float | str, recovery_m
 
 def rule_test(rule: dict[str, Any], case: dict[str, list[Any]]) -> dict[str, Any]:
     firing = f'count(ALERTS{{alertname="{rule["alert"]}", alertstate="firing"}}) > bool 0 or vector(0)'
-    recovery = LONG_RECOVERY_MINUTES if "d]" in rule["expr"] else PHASE_MINUTES
+    recovery = LONG_RECOVERY_MINUTES if "1d" in rule["expr"] else PHASE_MINUTES
     expected = {PHASE_MINUTES: 0, 2 * PHASE_MINUTES: 1, 2 * PHASE_MINUTES + recovery: 0}
     return {
         "interval": "1m",

@@ -38,7 +38,7 @@ def alert_rules() -> list[dict[str, Any]]:
 
 def accelerated(rule: dict[str, Any]) -> dict[str, Any]:
     """The rule with seconds in place of minutes: no `for`, short ranges, and a thousandth of a threshold that is a time."""
-    expression = re.sub(r"\[\d+[mhd]\]", f"[{RANGE}]", rule["expr"])
+    expression = re.sub(r"\[\d+[mhd]\]", f"[{RANGE}]", rule["expr"]).replace("offset 1d", f"offset {RANGE}")
     expression = re.sub(r"(_seconds.*> [\d.]+)$", r"\1 / 1000", expression)
     return {**rule, "expr": expression, "for": "0s"}
 

@@ -54,6 +54,7 @@ impl SetAsideState {
 impl LocalReplica {
     fn save(&self, records: SetAside) -> Result<(), LogError> {
         let folder = records.save()?;
+        self.services.metrics.integrity.set_aside();
         tracing::warn!(
             "{}-{}: the truncated records are set aside in {}. Read them with `dohle dump-log`, and then delete the folder",
             self.topic,

@@ -12,6 +12,7 @@ pub(crate) struct IntegrityMetrics {
     damaged_partitions: Gauge,
     repaired_ranges: Counter,
     replaced_replicas: Counter,
+    set_aside_truncations: Counter,
 }
 
 impl IntegrityMetrics {
@@ -33,6 +34,11 @@ impl IntegrityMetrics {
                 "replaced_replicas",
                 "Damaged logs dropped and copied again from the leader",
                 &self.replaced_replicas,
+            ),
+            (
+                "set_aside_truncations",
+                "Truncations whose records may have been acknowledged, and were saved in set-aside",
+                &self.set_aside_truncations,
             ),
         ];
         for (name, help, counter) in counters {
@@ -60,6 +66,10 @@ impl IntegrityMetrics {
 
     pub(crate) fn replaced(&self) {
         self.replaced_replicas.inc();
+    }
+
+    pub(crate) fn set_aside(&self) {
+        self.set_aside_truncations.inc();
     }
 
     pub(crate) fn set_damaged_partitions(&self, count: usize) {
