@@ -35,14 +35,15 @@ pub(super) async fn watch(controller: &ControllerClient) {
     }
 }
 
-/// Leaderless partitions that have a live replica, by the brokers that they wait for.
+/// Leaderless partitions that have a live replica, by the offline brokers that they wait for. Those that wait for none are in unclean
+/// recovery, and a live broker cannot open its log.
 fn leaderless(image: &ClusterImage) -> BTreeMap<Vec<BrokerId>, Waiting> {
     let mut found: BTreeMap<Vec<BrokerId>, Waiting> = BTreeMap::new();
     for topic in image.topics().iter() {
         for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.leader.is_none()) {
             let awaited = awaited(image, partition);
             let has_others = partition.replicas.iter().any(|id| image.brokers().is_active(*id));
-            if awaited.is_empty() || !has_others {
+            if (awaited.is_empty() && !partition.is_in_doubt()) || !has_others {
                 continue;
             }
             let waiting = found.entry(awaited).or_insert_with(|| Waiting {
@@ -70,14 +71,21 @@ fn awaited(image: &ClusterImage, partition: &PartitionImage) -> Vec<BrokerId> {
 
 fn advice(awaited: &[BrokerId], waiting: &Waiting) -> String {
     let Waiting { partitions, topic, index } = waiting;
+    let elect = format!("`dohle leader-election --election-type unclean --topic {topic} --partition {index}`");
+    if awaited.is_empty() {
+        return format!(
+            "{partitions} partitions have no leader, including {topic}-{index}: they wait for a log that its broker cannot open or has \
+             lost, and that may hold the only copy of some records. See `dohle status` and the brokers' logs. If the log is permanently \
+             lost, {elect} elects another replica, for one partition. That can lose acknowledged records"
+        );
+    }
     let joined = |text: &dyn Fn(&BrokerId) -> String, between: &str| awaited.iter().map(text).collect::<Vec<_>>().join(between);
     let brokers = joined(&|id| id.to_string(), ", ");
     let unregister = joined(&|id| format!("`dohle cluster unregister --id {id}`"), " and ");
     format!(
         "{partitions} partitions have no leader, including {topic}-{index}: they wait for offline brokers that may hold the only copy of \
-         some records: {brokers}. If those are permanently lost, {unregister} elects the remaining replica with the longest log. `dohle \
-         leader-election --election-type unclean --topic {topic} --partition {index}` elects a live replica, for one partition. Either \
-         can lose acknowledged records"
+         some records: {brokers}. If those are permanently lost, {unregister} elects the remaining replica with the longest log. \
+         {elect} elects a live replica, for one partition. Either can lose acknowledged records"
     )
 }
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
-use dohle_metadata::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, NOT_OPEN_YET, Standing};
+use dohle_metadata::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, Standing, UNREADABLE};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
@@ -145,7 +145,7 @@ impl ReplicaReports {
         // Some can be opened later.
         offline.retain(|key| replica(key).is_none());
         let counted_on = offline.iter().filter(|key| standing(**key) == Some(Standing::CountedOn));
-        reports.extend(counted_on.map(|key| without_log(*key, partition(*key), replicas)));
+        reports.extend(counted_on.map(|key| without_log(*key, partition(*key))));
         reports.extend(in_failed_directories(replicas, |key| standing(key) == Some(Standing::CountedOn)));
         let mut outgrown = self.outgrown.lock();
         outgrown.retain(|replica| {
@@ -157,7 +157,7 @@ impl ReplicaReports {
         reports.extend(
             in_doubt
                 .iter()
-                .map(|key| replica(key).map_or_else(|| without_log(*key, partition(*key), replicas), |replica| replica.report())),
+                .map(|key| replica(key).map_or_else(|| without_log(*key, partition(*key)), |replica| replica.report())),
         );
         reports
     }
@@ -188,13 +188,13 @@ fn in_failed_directories(replicas: &ReplicaTable, is_wanted: impl Fn(Key) -> boo
 }
 
 /// The report for a replica without a readable log.
-fn without_log((topic, index): Key, partition: Option<&PartitionImage>, replicas: &ReplicaTable) -> ReplicaReport {
+fn without_log((topic, index): Key, partition: Option<&PartitionImage>) -> ReplicaReport {
     ReplicaReport {
         topic_id: topic.0,
         partition_index: index.0,
         leader_epoch: partition.map_or(LeaderEpoch::NONE, |partition| partition.leader_epoch).0,
         condition: CUT_SHORT,
-        log_end: if replicas.awaits_retry((topic, index)) { NOT_OPEN_YET } else { -1 },
+        log_end: UNREADABLE,
         ..ReplicaReport::default()
     }
 }

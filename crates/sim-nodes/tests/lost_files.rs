@@ -1,11 +1,13 @@
 //! A replica that has lost files is repaired, and costs the others nothing.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use dohle_protocol::batch::patch_base_offset;
 use dohle_protocol::id::Offset;
 use dohle_sim_nodes::{Cluster, DATA_DIR, secs, simulate, sleep, wait_until};
 use dohle_storage::Disk;
+use dohle_storage::disk::Operation;
 
 /// Node 1 is the controller, and the brokers begin at 2.
 fn with_brokers(count: usize) -> Cluster {
@@ -113,6 +115,47 @@ fn a_longer_log_that_nobody_can_follow_is_not_elected_and_sets_its_end_aside() {
         partition.write([1]);
         assert_eq!(partition.read_numbers(), [0, 1]);
     });
+}
+
+#[test]
+fn a_partition_waits_for_an_unreadable_log_until_it_is_repaired_or_given_up() {
+    for is_given_up in [false, true] {
+        simulate(move || {
+            let cluster = with_brokers(2);
+            let partition = cluster.topic("t").on(&[2, 3]).create();
+            partition.write(0..50);
+            cluster.stop(3);
+            partition.write(50..100);
+            cluster.crash(2);
+            cluster.boot(2);
+            let segment = &partition.files(2, ".log")[0];
+            cluster
+                .disk(2)
+                .fail(Operation::Open, &segment.to_string_lossy(), ErrorKind::PermissionDenied, u64::MAX);
+            cluster.restart(3);
+            wait_until("the controller warns", || {
+                cluster.log(1).contains("a log that its broker cannot open")
+            });
+            let status = cluster.dohle("status");
+            assert!(
+                status
+                    .stdout
+                    .contains("t-0: waits for node 2 (cannot open the log), or for `dohle leader-election"),
+                "{}",
+                status.stdout
+            );
+            if is_given_up {
+                cluster
+                    .dohle("leader-election --election-type unclean --topic t --partition 0")
+                    .success();
+            }
+            cluster.stop(2);
+            cluster.restart(2);
+            partition.wait_for_isr(&[2, 3]);
+            assert_eq!(partition.read_numbers(), Vec::from_iter(0..if is_given_up { 50 } else { 100 }));
+            assert_eq!(cluster.log(2).contains("set-aside/t-0/truncated-50-99."), is_given_up);
+        });
+    }
 }
 
 #[test]

@@ -5,8 +5,8 @@
 //! the longest log has (as in an election of Raft). A leader that has committed older records, and has none of its own epoch yet, shows that epoch
 //! all the same, as a leader of Raft begins with an entry of its own.
 //!
-//! Any replica that has not reported may be that one, so the partition waits for all of them. Only an operator gives one up.
-//! The exception is the offline target of a move that has never been in sync, because no acknowledgement has relied on it.
+//! Any replica that has not reported, or cannot read its log, may be that one, so the partition waits for all of them. Only an operator gives
+//! one up. The exception is the unavailable target of a move that has never been in sync, because no acknowledgement has relied on it.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use super::Controller;
 use super::draft::Draft;
 use super::partition_change::PartitionChange;
-use super::replica_reports::{CUT_SHORT, INTACT, NOT_OPEN_YET};
+use super::replica_reports::{CUT_SHORT, INTACT};
 use super::soft::Soft;
 use crate::image::ClusterImage;
 use crate::image::topics::PartitionImage;
@@ -48,6 +48,10 @@ struct Log {
 }
 
 impl Log {
+    fn is_readable(self) -> bool {
+        self.end >= 0
+    }
+
     /// An empty log may be that of a new disk.
     fn is_sound(self) -> bool {
         self.condition == INTACT && self.end > 0
@@ -104,11 +108,13 @@ impl Doubts {
         active.find(|id| has_choice && !has_reported(*id))
     }
 
-    /// The winner of an unclean election: the longest log that an active broker has reported.
+    /// The winner of an unclean election: the longest log that an active broker has reported, and that the others can follow.
     pub(super) fn longest_available(&self, image: &ClusterImage, key: Key, partition: &PartitionImage) -> Option<BrokerId> {
         let doubt = self.partitions.as_ref()?.get(&key).filter(|_| partition.is_in_doubt())?;
         let active = partition.replicas.iter().copied().filter(|id| image.brokers().is_active(*id));
-        doubt.longest(image, partition, active)
+        let longest = doubt.longest(image, partition, active)?;
+        let sound = doubt.instead_of_damaged(image, partition, longest);
+        sound.filter(|id| image.brokers().is_active(*id)).or(Some(longest))
     }
 }
 
@@ -154,10 +160,11 @@ impl Doubt {
         let longest = self.longest(image, partition, replicas.clone())?;
         // An unfinished copy is still better than a log that is damaged, or empty on a new disk.
         let is_sound = reported(longest).is_some_and(Log::is_sound);
-        let is_dispensable = |id| is_sound && !brokers.is_active(id) && partition.is_unfinished_copy(id);
+        let is_unavailable = |id| !brokers.is_active(id) || reported(id).is_some_and(|log| !log.is_readable());
+        let is_dispensable = |id| is_sound && is_unavailable(id) && partition.is_unfinished_copy(id);
         let leader = self.instead_of_damaged(image, partition, longest).unwrap_or(longest);
         let mut awaited = replicas.filter(|id| !is_dispensable(*id) && (brokers.is_active(*id) || !mutant_is(Mutant::ShortLogElected)));
-        let have_all_reported = awaited.all(|id| reported(id).is_some_and(|log| log.end != NOT_OPEN_YET));
+        let have_all_reported = awaited.all(|id| reported(id).is_some_and(Log::is_readable));
         (have_all_reported && brokers.is_active(leader)).then_some(leader)
     }
 
@@ -183,7 +190,7 @@ impl Doubt {
             let is_active = image.brokers().is_active(*id);
             (log.last_epoch, log.end, log.condition == INTACT, is_active, *id == partition.isr[0])
         };
-        logs.filter(|(_, log)| log.end >= 0).max_by_key(rank).map(|(id, _)| id)
+        logs.filter(|(_, log)| log.is_readable()).max_by_key(rank).map(|(id, _)| id)
     }
 
     /// The report of the broker's registered process. It counts even if that is fenced, as for a full disk: no log grows without a leader.

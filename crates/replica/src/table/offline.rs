@@ -62,7 +62,7 @@ impl ReplicaTable {
         !self.retries.partitions.lock().is_empty() || !self.retries.leftovers.lock().is_empty()
     }
 
-    pub(crate) fn awaits_retry(&self, partition: PartitionId) -> bool {
+    pub(super) fn awaits_retry(&self, partition: PartitionId) -> bool {
         self.retries.partitions.lock().contains_key(&partition)
     }
 

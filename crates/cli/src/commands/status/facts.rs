@@ -54,6 +54,16 @@ impl Facts {
         self.unanswered.silent.contains_key(&id) || (is_fenced && !self.fenced_but_running.contains(&id))
     }
 
+    /// Whether the broker has listed its logs, and this one is not among them.
+    pub(super) fn lacks_log(&self, id: i32, partition: &TopicPartition) -> bool {
+        let has_log = |dir: &LogDirDescription| dir.replicas.iter().any(|replica| replica.partition == *partition);
+        self.metadata.brokers.contains_key(&id)
+            && self
+                .log_dirs
+                .get(&id)
+                .is_some_and(|dirs| !dirs.is_empty() && !dirs.iter().any(has_log))
+    }
+
     pub(super) fn has_full_disk(&self, id: i32) -> bool {
         self.log_dirs
             .get(&id)

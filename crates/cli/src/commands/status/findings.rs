@@ -92,7 +92,7 @@ pub(super) static DISK_LOW: Kind = notice(
 pub(super) static PARTITION_OFFLINE: Kind = trouble(
     "partition_offline",
     "Partitions without a leader",
-    "fix the listed nodes. To give one up, with the records that only it has: dohle cluster unregister {server} --id ID",
+    "fix the listed nodes. To give up a lost node, with the records that only it has: dohle cluster unregister {server} --id ID",
 );
 pub(super) static WRITES_BLOCKED: Kind = trouble(
     "writes_blocked",

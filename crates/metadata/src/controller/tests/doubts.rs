@@ -8,7 +8,7 @@ use super::elections::elect_one;
 use super::reassignments::reassign;
 use super::restarts::kill;
 use super::*;
-use crate::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, INTACT, NOT_OPEN_YET};
+use crate::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, INTACT, UNREADABLE};
 
 /// A heartbeat that shows a log whose last record is of this epoch, and its end.
 pub(super) fn show(cluster: &mut Cluster, id: i32, condition: i8, (last_epoch, log_end): (i32, i64)) {
@@ -36,14 +36,16 @@ fn all_crashed() -> Cluster {
 }
 
 #[test]
-fn no_shorter_log_is_elected_while_the_last_in_sync_replica_waits_for_disk_space() {
-    let mut cluster = all_crashed();
-    show(&mut cluster, 1, INTACT, (4, 10));
-    show(&mut cluster, 2, INTACT, (4, 11));
-    show(&mut cluster, 3, CUT_SHORT, (-1, NOT_OPEN_YET));
-    assert_eq!(cluster.led("t").0, -1);
-    show(&mut cluster, 3, INTACT, (4, 12));
-    assert_eq!(cluster.led("t").0, 3);
+fn no_shorter_log_is_elected_while_a_replica_cannot_read_its_log() {
+    for (ids @ [first, second, unreadable], end) in [([1, 2, 3], UNREADABLE), ([3, 2, 1], UNREADABLE), ([1, 2, 3], -1)] {
+        let mut cluster = all_crashed();
+        show(&mut cluster, first, INTACT, (4, 10));
+        show(&mut cluster, second, INTACT, (4, 11));
+        show(&mut cluster, unreadable, CUT_SHORT, (-1, end));
+        assert_eq!(cluster.led("t").0, -1, "{ids:?} {end}");
+        show(&mut cluster, unreadable, INTACT, (4, 12));
+        assert_eq!(cluster.led("t").0, unreadable);
+    }
 }
 
 #[test]
@@ -86,7 +88,7 @@ fn after_a_crash_of_all_the_longest_log_leads() {
         ([(4, 10), (4, 12), (4, 11)], 2),
         ([(5, 3), (4, 12), (4, 11)], 1),
         ([(4, 10), (4, 10), (4, 10)], 3),
-        ([(-1, 0), (-1, 0), (-1, -1)], 2),
+        ([(-1, 0), (-1, 0), (-1, 0)], 3),
     ] {
         let mut cluster = all_crashed();
         for (id, log) in [1, 2, 3].into_iter().zip(logs) {
@@ -127,6 +129,23 @@ fn an_unclean_election_takes_the_longest_log_that_is_available() {
         assert_eq!(elect_one(&mut cluster, 1), ErrorCode::None);
         assert_eq!(cluster.led("t"), (leader, vec![leader]));
     }
+}
+
+#[test]
+fn an_unclean_election_passes_over_a_log_that_nobody_can_follow() {
+    let mut cluster = all_crashed();
+    let damaged = ReplicaReport {
+        condition: DAMAGED_WITHIN,
+        last_epoch: 0,
+        log_end: 20,
+        damage_end: 15,
+        ..Default::default()
+    };
+    beat_with_report(&mut cluster, 1, damaged);
+    show(&mut cluster, 2, CUT_SHORT, (-1, UNREADABLE));
+    show(&mut cluster, 3, INTACT, (0, 14));
+    assert_eq!(elect_one(&mut cluster, 1), ErrorCode::None);
+    assert_eq!(cluster.led("t").0, 3);
 }
 
 #[test]

@@ -48,7 +48,10 @@ pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) -> u
             }
             if partition.leader < 0 {
                 findings.add(&PARTITION_OFFLINE, || {
-                    (tp.to_string(), why_offline(facts, partition, adding.unwrap_or_default(), &nodes))
+                    (
+                        tp.to_string(),
+                        why_offline(facts, &tp, partition, adding.unwrap_or_default(), &nodes),
+                    )
                 });
             } else {
                 find_trouble(&tp, partition, adding.unwrap_or_default(), min_in_sync, &nodes, findings);
@@ -64,18 +67,15 @@ pub(super) fn judge(facts: &Facts, nodes: &[Node], findings: &mut Findings) -> u
 
 /// A partition without a leader waits for its last ISR while that is down. If that is back, or unregistered, it may have lost records, and
 /// the controller waits for every other registered replica. A healthy node is never named, since the advice is to give it up.
-fn why_offline(facts: &Facts, partition: &Partition, adding: &[i32], nodes: &BTreeMap<i32, &Node>) -> String {
-    let has_bad_disk = |id: &i32| {
-        nodes
-            .get(id)
-            .is_some_and(|node| node.log_dirs.iter().any(|dir| dir.is_full || dir.is_offline))
-    };
-    let is_impaired = |id: &i32| facts.fenced.iter().any(|broker| broker.id == *id) || facts.is_down(*id) || has_bad_disk(id);
+fn why_offline(facts: &Facts, tp: &TopicPartition, partition: &Partition, adding: &[i32], nodes: &BTreeMap<i32, &Node>) -> String {
+    let is_impaired = |id: &i32| facts.fenced.iter().any(|broker| broker.id == *id) || facts.is_down(*id) || facts.has_full_disk(*id);
+    let is_unreadable = |id: &i32| facts.lacks_log(*id, tp);
     // Not every server lists its fenced brokers.
     let is_absent = |id: &i32| !facts.metadata.brokers.contains_key(id);
     let candidates = [
         Vec::from_iter(partition.in_sync.iter().copied().filter(is_impaired)),
         Vec::from_iter(partition.replicas.iter().copied().filter(is_impaired)),
+        Vec::from_iter(partition.replicas.iter().copied().filter(is_unreadable)),
         Vec::from_iter(partition.in_sync.iter().copied().filter(is_absent)),
         Vec::from_iter(partition.replicas.iter().copied().filter(is_absent)),
     ];
@@ -84,6 +84,11 @@ fn why_offline(facts: &Facts, partition: &Partition, adding: &[i32], nodes: &BTr
         Some(ids) if ids.iter().all(|id| adding.contains(id) && !partition.in_sync.contains(id)) => {
             format!("waits for {}, or for `dohle reassign-partitions --cancel`", named(nodes, ids, ""))
         }
+        // Unregistering the broker would give up its other logs too.
+        Some(ids) if ids.iter().all(is_unreadable) => format!(
+            "waits for {}, or for `dohle leader-election --election-type unclean`",
+            named(nodes, ids, " (cannot open the log)")
+        ),
         Some(ids) => format!("waits for {}", named(nodes, ids, "")),
     }
 }
