@@ -131,7 +131,7 @@ fn a_partition_waits_for_an_unreadable_log_until_it_is_repaired_or_given_up() {
             let segment = &partition.files(2, ".log")[0];
             cluster
                 .disk(2)
-                .fail(Operation::Open, &segment.to_string_lossy(), ErrorKind::PermissionDenied, u64::MAX);
+                .fail(Operation::Read, &segment.to_string_lossy(), ErrorKind::PermissionDenied, u64::MAX);
             cluster.restart(3);
             wait_until("the controller warns", || {
                 cluster.log(1).contains("a log that its broker cannot open")

@@ -11,7 +11,7 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 /// Functions and operators of PromQL, and of Grafana's variables.
-const WORDS: &str = "and by delta deriv group_left histogram_quantile label_values max on rate scalar sum time topk";
+const WORDS: &str = "and by delta deriv group_left histogram_quantile label_values max offset on rate scalar sum time topk unless";
 
 /// What Prometheus adds: a metric, and labels of all metrics.
 const UP: &str = "up";
