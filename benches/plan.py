@@ -34,12 +34,14 @@ STEADY = "test_steady.py::test_steady_load[librdkafka]"
 COLD_READER = "test_reads.py::test_p6_beside_a_cold_reader"
 BULK = "test_peers.py::test_p1_p3_p4_bulk"
 TAIL = "test_reads.py::test_p3_at_the_tail"
+LATENCY = "test_peers.py::test_p6_latency[1000]"
 IDLE = "test_partitions.py::test_p12_start_and_idle"
 
 # Loads that leave both brokers enough of two cores. summary.py checks that in each run.
 HEADLINES = [
     Headline(steady_key("p99", "librdkafka", 1), "End-to-end p99 latency, 1 partition", STEADY),
     Headline(steady_key("p99", "librdkafka", 16), "End-to-end p99 latency, 16 partitions", STEADY),
+    Headline("latency", "Produce p99 latency at 1,000 records a second", LATENCY, "produce latency at 1,000 records/s, 1 KiB: p99"),
     Headline(steady_key("cpu", "librdkafka", 1), "Broker CPU per record, 1 partition", STEADY),
     Headline(steady_key("amplification", "librdkafka", 1), "Bytes written to disk per byte produced, 1 partition", STEADY),
     Headline("cold reader p99", "Produce p99 latency while a consumer reads from disk", COLD_READER),
@@ -53,7 +55,7 @@ MAIN = [
     "test_disk.py::test_the_disk_alone",
     BULK,
     TAIL,
-    "test_peers.py::test_p6_latency[1000]",
+    LATENCY,
     "test_peers.py::test_p18_compressed[zstd]",
     COLD_READER,
     IDLE,

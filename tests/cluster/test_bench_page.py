@@ -84,7 +84,7 @@ def test_the_ratio_without_syncs_comes_only_from_a_fair_run_without_syncs(clone:
     for index, table in enumerate(("steady", "steady", "durable")):
         run["rows"][index] = row(table, "a", run["rows"][index]["key"], dohle=[2] * 3, kafka=[8] * 3, base=[4] * 3)
     run["rows"][1]["conditions"]["busy"]["base"] = [0.9] * 3
-    (backlog,) = (headline for headline in PLAN["HEADLINES"] if headline.unsynced)
+    (backlog,) = (headline for headline in PLAN["HEADLINES"] if headline.key == "backlog cpu")
     run["rows"].append(row("beside", backlog.unsynced, dohle=[1], kafka=[5]))
     ratios = re.findall(r"\| ([^|]+) \| 2 s \| 8 s \| 0.25 \| ([\d.]+) \|", published(clone, run)[0])
     assert ratios == [(FIRST, "0.50"), (backlog.label, "0.20")]
