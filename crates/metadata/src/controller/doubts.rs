@@ -6,7 +6,8 @@
 //! all the same, as a leader of Raft begins with an entry of its own.
 //!
 //! Any replica that has not reported, or cannot read its log, may be that one, so the partition waits for all of them. Only an operator gives
-//! one up. The exception is the unavailable target of a move that has never been in sync, because no acknowledgement has relied on it.
+//! one up. The exception is the unavailable target of a move that has never been in sync, if the topic syncs before it acknowledges.
+//! Under another flush policy, that target may have the last copy of what a power cut has taken from the others.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,8 @@ use super::draft::Draft;
 use super::partition_change::PartitionChange;
 use super::replica_reports::{CUT_SHORT, INTACT};
 use super::soft::Soft;
+use crate::config::described::describe_topic;
+use crate::config::topic_config::FlushPolicy;
 use crate::image::ClusterImage;
 use crate::image::topics::PartitionImage;
 use crate::mutant::{Mutant, mutant_is};
@@ -128,7 +131,8 @@ impl Controller {
             let Some(partition) = topic.partitions.get(index).filter(|partition| partition.is_in_doubt()) else {
                 return false;
             };
-            let Some(leader) = doubt.safe_leader(image, partition) else {
+            let is_synced = || self.syncs_on_commit(image, &topic.name, partition);
+            let Some(leader) = doubt.safe_leader(image, partition, is_synced) else {
                 return true;
             };
             let mut change = PartitionChange::new(partition, self.rules(image, &topic.name));
@@ -138,11 +142,18 @@ impl Controller {
             false
         });
     }
+
+    fn syncs_on_commit(&self, image: &ClusterImage, topic: &str, partition: &PartitionImage) -> bool {
+        let is_replicated = partition.original_replicas().len() > 1;
+        let configs = describe_topic(image.topic_config(topic), self.view(image), is_replicated);
+        let policy = configs.iter().find(|config| config.name == "flush.policy");
+        policy.and_then(|config| config.value.as_deref()) == Some(FlushPolicy::Commit.name())
+    }
 }
 
 impl Doubt {
     /// The replica whose election loses no committed record that any other still has.
-    fn safe_leader(&self, image: &ClusterImage, partition: &PartitionImage) -> Option<BrokerId> {
+    fn safe_leader(&self, image: &ClusterImage, partition: &PartitionImage, is_synced: impl Fn() -> bool) -> Option<BrokerId> {
         let brokers = image.brokers();
         let reported = |id: BrokerId| self.reported(image, partition, id);
         // Whoever was unregistered does not come back.
@@ -161,7 +172,7 @@ impl Doubt {
         // An unfinished copy is still better than a log that is damaged, or empty on a new disk.
         let is_sound = reported(longest).is_some_and(Log::is_sound);
         let is_unavailable = |id| !brokers.is_active(id) || reported(id).is_some_and(|log| !log.is_readable());
-        let is_dispensable = |id| is_sound && is_unavailable(id) && partition.is_unfinished_copy(id);
+        let is_dispensable = |id| is_sound && is_unavailable(id) && partition.is_unfinished_copy(id) && is_synced();
         let leader = self.instead_of_damaged(image, partition, longest).unwrap_or(longest);
         let mut awaited = replicas.filter(|id| !is_dispensable(*id) && (brokers.is_active(*id) || !mutant_is(Mutant::ShortLogElected)));
         let have_all_reported = awaited.all(|id| reported(id).is_some_and(Log::is_readable));

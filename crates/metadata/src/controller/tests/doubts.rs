@@ -275,7 +275,7 @@ fn cancelling_a_move_ends_the_wait_for_its_dead_target() {
 }
 
 #[test]
-fn the_dead_target_of_a_move_is_waited_for_only_if_it_has_been_in_sync() {
+fn the_dead_target_of_a_synced_move_is_waited_for_only_if_it_has_been_in_sync() {
     for (has_joined, leader) in [(false, 1), (true, -1)] {
         let mut cluster = Cluster::of(3);
         cluster.on_replicas(&[1]);
@@ -290,5 +290,31 @@ fn the_dead_target_of_a_move_is_waited_for_only_if_it_has_been_in_sync() {
         cluster.register(1, 901).unwrap();
         show(&mut cluster, 1, INTACT, (0, 10));
         assert_eq!(cluster.led("t").0, leader);
+    }
+}
+
+#[test]
+fn the_dead_target_of_a_move_is_waited_for_if_it_may_have_the_last_copy_of_unsynced_records() {
+    for (replicas, policy, waits) in [
+        (&[1][..], Some("os"), true),
+        (&[1, 2], None, true),
+        (&[1, 2], Some("commit"), false),
+    ] {
+        let mut cluster = Cluster::of(3);
+        cluster.on_replicas(replicas);
+        if let Some(policy) = policy {
+            cluster.set_topic_config("t", "flush.policy", policy);
+        }
+        reassign(&mut cluster, Some(&[1, 3]));
+        for id in [3, 2, 1] {
+            kill(&mut cluster, id);
+        }
+        for id in replicas {
+            cluster.register(*id, 900 + *id as u128).unwrap();
+        }
+        for id in replicas {
+            show(&mut cluster, *id, INTACT, (0, 10));
+        }
+        assert_eq!(cluster.led("t").0 == -1, waits, "{replicas:?} {policy:?}");
     }
 }
