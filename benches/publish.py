@@ -72,8 +72,8 @@ def objections(page: Page) -> list[str]:
         if not row or row.ratio("kafka") is None or any(len(row.values[name]) < HEADLINE_ROUNDS for name in ("dohle", "kafka")):
             found.append(f"it lacks {HEADLINE_ROUNDS} rounds of `{headline.label}`")
     unfair = [f"`{each.headline.label}` is unfair: {each.objection}" for each in comparisons(page) if each.objection]
-    # A few unfair rows only leave the summary. Without most of its rows it would mislead.
-    if 2 * len(unfair) > len(HEADLINES):
+    # A few unfair rows only leave the summary. Without half of its rows it would mislead.
+    if 2 * len(unfair) >= len(HEADLINES):
         found += unfair
     return found
 
