@@ -4,7 +4,7 @@
 ARG RUST_IMAGE=docker.io/library/rust:1.95.0-slim-bookworm
 
 FROM ${RUST_IMAGE} AS build
-RUN apt-get update && apt-get install -y --no-install-recommends bash-static busybox-static ca-certificates make valgrind
+RUN apt-get update && apt-get install -y --no-install-recommends bash-static busybox-static ca-certificates make
 WORKDIR /source
 COPY . .
 # The number of crates to compile at once. Lower it if the engine runs out of memory.

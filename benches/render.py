@@ -57,7 +57,7 @@ REPEATING = f"""## Run it yourself
 | `cargo xtask bench` | Measures for up to {MINUTES} minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
 | `cargo xtask bench --section NAME` | Measures one section, and replaces it on this page: {", ".join(f"`{name}`" for name in SECTIONS)}. |
 | `cargo xtask bench --all` | Every measurement, with more rounds. Takes hours, and writes to `target/bench`. |
-| `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name. Writes to `target/bench`. |
+| `cargo xtask bench --only keeper` | The tests in [benches](../../benches) with that word in their name, on a plain release build. Writes to `target/bench`. |
 | `cargo xtask bench --only cost_of_syncing` | `commit` against `os` and beside a cold reader, in three minutes, without Kafka. |
 | `cargo xtask bench --quick` | One round with smaller counts; also with `--all` or `--only`. Writes to `target/bench`. |
 | `cargo xtask bench --from FILE` | Rewrites this page from the `benchmarks.json` of a finished run, without measuring. |

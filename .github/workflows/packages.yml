@@ -3,6 +3,7 @@ name: Packages
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -14,18 +15,19 @@ defaults:
 jobs:
   packages:
     strategy:
+      fail-fast: false
       matrix:
         include:
           - { runner: ubuntu-24.04, architecture: x86_64, platform: amd64 }
           - { runner: ubuntu-24.04-arm, architecture: aarch64, platform: arm64 }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      - run: sudo apt-get update && sudo apt-get install -y bash-static busybox-static ca-certificates maven openjdk-17-jdk-headless valgrind
+      - run: sudo apt-get update && sudo apt-get install -y bash-static busybox-static ca-certificates maven openjdk-17-jdk-headless
       - run: cargo xtask package
       - run: python3 tests/packages/smoke.py target/packages/dohle
       - name: Write the checksums

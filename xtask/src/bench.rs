@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     ensure!(setup::python().exists(), "the clients are not installed; run `cargo xtask setup`");
     match bench {
         Bench::Page(options) => write_page(&options),
-        Bench::Local(options) => measure(FOLDER, &options),
+        Bench::Local(options) => measure(FOLDER, &options, cargo_binary),
         Bench::From(file) => publish(&std::path::absolute(file)?),
         Bench::Remote(options) => {
             // Before the build, which takes minutes.
@@ -112,19 +112,19 @@ fn write_page(options: &[&str]) -> Result<()> {
     if raw.exists() {
         fs::rename(&raw, raw.with_file_name("previous.json"))?;
     }
-    let measured = measure(PAGE_FOLDER, options);
+    let measured = measure(PAGE_FOLDER, options, shipped_binary);
     if raw.exists() {
         publish(&raw)?;
     }
     measured
 }
 
-fn measure(folder: &str, options: &[&str]) -> Result<()> {
+fn measure(folder: &str, options: &[&str], build: fn() -> Result<PathBuf>) -> Result<()> {
     if let ["--section", name, ..] = options {
         // Rejects an unknown name before the build, which takes minutes.
         python("benches/publish.py", &["--check-section", name])?;
     }
-    let binary = shipped_binary()?;
+    let binary = build()?;
     let peers = ["--package", "dohle-floor", "--package", "dohle-load"];
     run_command(cargo(&[&["build", "--release", "--locked"], &peers[..]].concat()))?;
     let planner = ["--package", "dohle-balancer", "--example", "plan_time"];
@@ -135,32 +135,16 @@ fn measure(folder: &str, options: &[&str]) -> Result<()> {
 
 /// The static binary of the packages, where this machine can link it. The load program has to be beside it.
 fn shipped_binary() -> Result<PathBuf> {
-    build::release()?;
     if !package::binary::has_suitable_glibc() {
-        return Ok(release_binary());
+        return cargo_binary();
     }
-    let binary = root().join("target/release/dohle-static");
-    link_if_stale(&release_binary(), &binary, || {
-        package::binary::make(&Source::Profile("release".to_owned()), &binary)
-    })?;
-    Ok(binary)
+    let binary = release_binary().with_file_name("dohle-static");
+    package::binary::make(&Source::Pgo, &binary).map(|()| binary)
 }
 
-/// Calls `link` unless it has completed since `built` and `linked` last changed. The order of the functions comes from a running node,
-/// so a second link can give another hash, under which the kept results would not be found.
-fn link_if_stale(built: &Path, linked: &Path, link: impl FnOnce() -> Result<()>) -> Result<()> {
-    let stamp = linked.with_extension("stamp");
-    let times = || {
-        format!(
-            "{:?}",
-            [built, linked].map(|path| path.metadata().and_then(|file| file.modified()).ok())
-        )
-    };
-    if fs::read_to_string(&stamp).ok() != Some(times()) {
-        link()?;
-        fs::write(stamp, times())?;
-    }
-    Ok(())
+/// For tuning: after any change of code, the packages compile every crate again.
+fn cargo_binary() -> Result<PathBuf> {
+    build::release().map(|()| release_binary())
 }
 
 fn publish(raw: &Path) -> Result<()> {
@@ -201,23 +185,6 @@ mod tests {
             parsed("--quick --kafka a:1").unwrap(),
             Bench::Remote(vec!["--kafka", "a:1", "--quick"])
         );
-    }
-
-    #[test]
-    fn the_binary_is_linked_again_only_after_a_build_or_a_failed_link() {
-        let folder = std::env::temp_dir().join(format!("dohle-bench-link-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        let [built, linked] = ["built", "linked"].map(|name| folder.join(name));
-        let link = |content: &str| {
-            link_if_stale(&built, &linked, || Ok(fs::write(&linked, content)?)).unwrap();
-            fs::read_to_string(&linked).unwrap()
-        };
-        let file = fs::File::create(&built).unwrap();
-        assert_eq!([link("first"), link("second")], ["first", "first"]);
-        file.set_modified(std::time::UNIX_EPOCH).unwrap();
-        assert!(link_if_stale(&built, &linked, || bail!("interrupted")).is_err());
-        assert_eq!(link("third"), "third");
-        fs::remove_dir_all(folder).unwrap();
     }
 
     #[test]

@@ -27,9 +27,7 @@ pub(crate) fn build(profile: &str) -> Result<()> {
 /// glibc's code reaches only the first 32 KiB of the global offset table, and ours is larger, which GNU ld refuses. LLD does not refuse it, and
 /// assigns the slots in the order in which it meets the symbols. So glibc must come before our libraries.
 pub(crate) fn static_arm_options() -> Result<Vec<String>> {
-    let libraries = output(command("rustc", &["--print=target-libdir"]))?;
-    let lld = Path::new(libraries.trim()).with_file_name("bin/gcc-ld");
-    let search = format!("-Clink-arg=-B{}", lld.display());
+    let search = format!("-Clink-arg=-B{}", lld_folder()?.display());
     let options = [
         search.as_str(),
         "-Clink-arg=-fuse-ld=lld",
@@ -37,6 +35,12 @@ pub(crate) fn static_arm_options() -> Result<Vec<String>> {
         "-lstatic:-bundle=c",
     ];
     Ok(options.map(str::to_owned).to_vec())
+}
+
+/// Where a toolchain from rustup has its linker.
+pub(crate) fn lld_folder() -> Result<PathBuf> {
+    let libraries = output(command("rustc", &["--print=target-libdir"]))?;
+    Ok(Path::new(libraries.trim()).with_file_name("bin/gcc-ld"))
 }
 
 /// Where [`build`] puts it.

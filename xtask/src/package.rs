@@ -8,8 +8,9 @@ pub(crate) mod binary;
 mod container;
 mod debian;
 pub(crate) mod languages;
-mod link_order;
 mod notices;
+mod pgo;
+mod training;
 mod tree;
 
 use crate::process::{command, output, root};
@@ -19,7 +20,9 @@ use std::path::{Path, PathBuf};
 
 /// Where the binary comes from.
 pub(crate) enum Source {
-    /// What a profile has compiled.
+    /// A release build with profile-guided optimization.
+    Pgo,
+    /// What a cargo profile has compiled.
     Profile(String),
     /// A static binary for this machine.
     Ready(PathBuf),
@@ -58,7 +61,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             _ => bail!("{flag} is not expected here; there are --out DIR, --container-only, and one of --profile NAME and --binary FILE"),
         }
     }
-    let source = source.unwrap_or_else(|| Source::Profile("release".to_owned()));
+    let source = source.unwrap_or(Source::Pgo);
     if is_container_only {
         return container::make(&contents(&source, &folder)?, &folder).map(drop);
     }

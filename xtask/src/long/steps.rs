@@ -37,6 +37,12 @@ const CLIENTS_ON_THREE_NODES: &[&str] = &[
     "tests/clients/groups/test_java_groups.py",
     "tests/clients/groups/test_storm.py",
 ];
+/// The packages have other machine code than the release build, because of their profile.
+const ON_PACKAGED_BINARY: &[&str] = &[
+    "tests/faults/test_power_cut.py",
+    "tests/cluster/test_leader_kills.py",
+    "tests/clients/test_transactions.py",
+];
 
 const TESTS: &str = "build/tests";
 const PLAIN_TESTS: &str = "build/cargo-test";
@@ -217,6 +223,11 @@ fn with_servers() -> Result<Vec<Step>> {
         step(kind, "oracles/recordings", &[TESTS], oracles::check_recordings).with_oracles(),
         step(kind, "oracles/zookeeper", &[TESTS], oracles::more_zookeeper_seeds).with_oracles(),
         step(kind, "leader-kills", &[RELEASE], || on_release(MANY_KILLS).run()).python_tests(&MANY_KILLS[..1]),
+        step(kind, "packaged-binary", &[PACKAGES], || {
+            pytest(&process::root().join("target/packages/dohle"), ON_PACKAGED_BINARY).run()
+        })
+        .python_tests(ON_PACKAGED_BINARY)
+        .files(&["xtask/src/package"]),
         step(kind, "arm", &[RELEASE, ARM], || {
             on_release(&[ARM_TESTS])
                 .env("DOHLE_ARM_BINARY", cross::arm_binary(ARM_PROFILE))

@@ -1,7 +1,6 @@
-//! The static, stripped binary and its symbols. It is linked from the libraries that `cargo build` has compiled, with glibc linked in, so it
-//! has the code that was tested and measured.
+//! The static, stripped binary and its symbols.
 
-use super::{Source, link_order};
+use super::{Source, pgo};
 use crate::build;
 use crate::process::{cargo, command, output, root, run};
 use anyhow::{Context, Result, ensure};
@@ -9,8 +8,6 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-
-const STATIC: &str = "-Ctarget-feature=+crt-static";
 
 /// The first glibc that looks up names without loading a library.
 const GLIBC_MIN: (u32, u32) = (2, 34);
@@ -21,18 +18,17 @@ const GLIBC_PACKED_RELOCATIONS: (u32, u32) = (2, 36);
 pub(crate) fn make(source: &Source, to: &Path) -> Result<()> {
     let built = match source {
         Source::Ready(path) => path.clone(),
+        Source::Pgo => {
+            check_glibc()?;
+            pgo::build()?
+        }
         Source::Profile(name) => {
             check_glibc()?;
             let build = match name.as_str() {
                 "ci" => build::binary_command(),
                 _ => cargo(&["build", "--locked", "--package", "dohle", "--profile", name]),
             };
-            let messages = messages(build)?;
-            link_again(&messages, to, None)?;
-            if name == "release" && link_order::is_available() {
-                let order = link_order::record(to, &root().join("target/link-order"));
-                link_order::apply(order, |option| link_again(&messages, to, option))?;
-            }
+            link_again(&messages(build, &[])?, to)?;
             to.to_owned()
         }
     };
@@ -82,38 +78,51 @@ fn check_glibc() -> Result<()> {
     Ok(())
 }
 
-/// Runs cargo, and returns what it says about all that it has built or found fresh.
-fn messages(mut build: Command) -> Result<Vec<Value>> {
+/// Runs cargo, and returns what it says about all that it has built or found fresh. `rustc_options` are for `cargo rustc`.
+pub(super) fn messages(mut build: Command, rustc_options: &[String]) -> Result<Vec<Value>> {
     build.arg("--message-format=json-render-diagnostics").stderr(Stdio::inherit());
+    if !rustc_options.is_empty() {
+        build.arg("--").args(rustc_options);
+    }
     output(build)?.lines().map(|line| Ok(serde_json::from_str(line)?)).collect()
 }
 
-fn program(messages: &[Value]) -> Result<&Value> {
+pub(super) fn program(messages: &[Value]) -> Result<&Value> {
     let is_program =
         |message: &&Value| message["target"]["name"] == "dohle" && message["executable"].is_string() && message["profile"]["test"] == false;
     messages.iter().find(is_program).context("cargo has built no dohle")
 }
 
+/// The rlibs of the crates with this name.
+pub(super) fn libraries<'a>(messages: &'a [Value], name: &str) -> impl Iterator<Item = &'a str> {
+    let built = messages.iter().filter(move |message| message["target"]["name"] == name);
+    let files = built.flat_map(|message| items(&message["filenames"])).filter_map(Value::as_str);
+    files.filter(|file| file.ends_with(".rlib"))
+}
+
+/// What rustc needs to link glibc in, and to keep the symbols.
+pub(super) fn static_options() -> Result<Vec<String>> {
+    let mut options = vec!["-Ctarget-feature=+crt-static".to_owned(), "-Cstrip=debuginfo".to_owned()];
+    if cfg!(target_arch = "aarch64") {
+        options.extend(crate::cross::static_arm_options()?);
+    } else if glibc().is_some_and(|version| version >= GLIBC_PACKED_RELOCATIONS) {
+        options.push("-Clink-arg=-Wl,-z,pack-relative-relocs".to_owned());
+    }
+    Ok(options)
+}
+
 /// Compiles `main.rs` against the libraries of a finished build. `cargo rustc` would replace the binary that others use, and it would compile
 /// everything again after a build of the tests, whose libraries have more features.
-fn link_again(messages: &[Value], to: &Path, option: Option<&str>) -> Result<()> {
+fn link_again(messages: &[Value], to: &Path) -> Result<()> {
     let program = program(messages)?;
     let (target, profile) = (&program["target"], &program["profile"]);
-    let mut rustc = command(
-        &std::env::var("RUSTC").unwrap_or_else(|_| "rustc".into()),
-        &["--crate-name=dohle", STATIC],
-    );
+    let mut rustc = command(&std::env::var("RUSTC").unwrap_or_else(|_| "rustc".into()), &["--crate-name=dohle"]);
     rustc.arg(text(&target["src_path"])?).arg("-o").arg(to);
     rustc.env("CARGO_PKG_VERSION", env!("CARGO_PKG_VERSION"));
     rustc.arg(format!("--edition={}", text(&target["edition"])?));
     rustc.arg(format!("-Copt-level={}", text(&profile["opt_level"])?));
     rustc.arg(format!("-Cdebug-assertions={}", profile["debug_assertions"]));
-    rustc.arg("-Cstrip=debuginfo").args(option);
-    if cfg!(target_arch = "aarch64") {
-        rustc.args(crate::cross::static_arm_options()?);
-    } else if glibc().is_some_and(|version| version >= GLIBC_PACKED_RELOCATIONS) {
-        rustc.arg("-Clink-arg=-Wl,-z,pack-relative-relocs");
-    }
+    rustc.args(static_options()?);
     // What the build script has set, such as the commit.
     let own = messages.iter().filter(|message| message["package_id"] == program["package_id"]);
     for variable in own.flat_map(|message| items(&message["env"])) {
@@ -122,16 +131,14 @@ fn link_again(messages: &[Value], to: &Path, option: Option<&str>) -> Result<()>
     for feature in items(&program["features"]) {
         rustc.arg(format!("--cfg=feature={feature}"));
     }
-    let libraries = Path::new(text(&program["executable"])?).with_file_name("deps");
-    rustc.arg(format!("-Ldependency={}", libraries.display()));
+    let folder = Path::new(text(&program["executable"])?).with_file_name("deps");
+    rustc.arg(format!("-Ldependency={}", folder.display()));
     for path in messages.iter().flat_map(|message| items(&message["linked_paths"])) {
         rustc.arg(format!("-L{}", text(path)?));
     }
     for name in imports()? {
-        let built = messages.iter().filter(|message| message["target"]["name"] == name.as_str());
-        let mut files = built.flat_map(|message| items(&message["filenames"])).filter_map(Value::as_str);
         // One that is optional may not have been built.
-        if let Some(library) = files.find(|file| file.ends_with(".rlib")) {
+        if let Some(library) = libraries(messages, &name).next() {
             rustc.arg(format!("--extern={name}={library}"));
         }
     }
