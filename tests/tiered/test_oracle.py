@@ -51,12 +51,12 @@ def responses(address: str) -> dict[str, object]:
 @pytest.mark.long
 def test_responses_are_kafkas(tmp_path: pathlib.Path) -> None:
     jars = java.folder_from(
-        "maven-fetch", "jars", "kafka-tiered", *(f"org.apache.kafka:kafka-{it}:4.4.0:test" for it in ("storage", "clients"))
+        "maven-fetch", "jars", "kafka-tiered", *(f"org.apache.kafka:kafka-{it}:4.4.0:test-fixtures" for it in ("storage", "clients"))
     )
     plugin = tmp_path / "plugin"
     for folder in (plugin, tmp_path / "store"):
         folder.mkdir()
-    for jar in jars.glob("*-test.jar"):
+    for jar in jars.glob("*-test-fixtures.jar"):
         (plugin / jar.name).symlink_to(jar)
     settings = {
         "remote.log.storage.system.enable": "true",
