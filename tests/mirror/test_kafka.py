@@ -85,7 +85,9 @@ def test_kafka_is_mirrored_byte_for_byte_and_promoted(target: Node, tmp_path: Pa
 def test_all_replicas_have_the_same_bytes_after_leaders_are_killed_on_both_sides(tmp_path: Path, version: str) -> None:
     settings = {key: str(value) for key, value in NODE.items()} | {"default.replication.factor": "3", "min.insync.replicas": "2"}
     kafka = Migration(tmp_path / "kafka", version, nodes=3, zookeeper=version < "3", settings=settings)
-    cluster = DohleCluster(tmp_path / "dohle", **NODE, min_insync_replicas=2)
+    # A mirror is not promoted if only its source enforces ACLs.
+    acls = {key: kafka.settings[key] for key in ("authorizer.class.name", "allow.everyone.if.no.acl.found", "super.users")}
+    cluster = DohleCluster(tmp_path / "dohle", **NODE, **acls, min_insync_replicas=2)
     with ExitStack() as stack:
         stack.callback(kafka.kill)
         stack.callback(cluster.kill)
