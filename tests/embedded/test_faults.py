@@ -30,6 +30,9 @@ def connect(cluster: Cluster, node: int = 1) -> Connection:
 @pytest.mark.parametrize(("is_idempotent", "copies"), [(True, 1), (False, 2)])
 def test_a_lost_produce_response_duplicates_unless_idempotent(cluster: Cluster, is_idempotent: bool, copies: int) -> None:
     fault = cluster.lose_response("Produce", topic="new")
+    cluster.create_topic("new")
+    # Reading waits until the leader serves the partition. Before that, the lost response would be an error, and nothing is written twice.
+    assert values(cluster, "new") == []
     assert send(producer(cluster, enable_idempotence=is_idempotent), "new", b"a") == []
     assert (fault.hits, values(cluster, "new")) == (1, [b"a"] * copies)
 
