@@ -90,8 +90,8 @@ def test_schedule_14_and_16_without_the_store_the_node_serves_and_shows_the_lag(
     assert (log.offset(EARLIEST_LOCAL), log.read()) == (0, list(range(25)))
     proxy.heal()
     log.wait_until_tiered(20)
-    shown = metrics(node)
-    assert (shown["dohle_remote_store_usable"], shown['dohle_remote_upload_lag_bytes{topic="t"}']) == (1, 0)
+    assert metrics(node)['dohle_remote_upload_lag_bytes{topic="t"}'] == 0
+    wait("the next probe finds the store usable", lambda: metrics(node)["dohle_remote_store_usable"] == 1)
 
     proxy.inject("fail", status=403)
     assert log.fetch(0).error == tiered.STORAGE_ERROR
