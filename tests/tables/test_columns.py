@@ -234,8 +234,10 @@ def test_manifests_of_another_engine_are_read_by_field_id(lake: Lake, monkeypatc
     lake.check()
 
 
-@pytest.mark.parametrize("days", [300, pytest.param(5000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("days", [600, pytest.param(5000, marks=pytest.mark.long)])
 def test_a_backfill_of_many_days_stays_within_its_memory(lake: Lake, days: int) -> None:
+    """It takes several commits, and the last one does not wait for the interval."""
+
     def peak_mib() -> float:
         writer = lake.start(buffer_memory=4 << 20, commit_interval_ms=600_000, **NO_MERGES)
         lake.catch_up(writer)
@@ -250,4 +252,5 @@ def test_a_backfill_of_many_days_stays_within_its_memory(lake: Lake, days: int) 
     lake.produce({"value": value, "timestamp": 1 + half * DAY_MS // 2} for half in range(2 * days))
     assert peak_mib() - idle_mib < backlog_mib / 3
     assert days < len(lake.live_files()) < 1.5 * days
+    assert len(lake.table().snapshots()) > 2
     assert lake.sql("select count(*), count(distinct kafka_offset) from t") == [(2 * days + 1,) * 2]

@@ -99,11 +99,11 @@ impl Session<'_> {
         let mut consumer = self.topic.consumer(&starts);
         let mut ends = self.topic.ends().await?;
         let mut progressed_at = Instant::now();
-        // The first commit does not wait for the interval if the backlog ends sooner.
-        let mut is_first = true;
+        // The end of the initial backlog is committed at once, however many commits come before it.
+        let mut is_catching_up = true;
         loop {
             let lag_before = self.next.lag(&ends);
-            let goal = (is_first || self.mode == Mode::Once).then_some(ends.as_slice());
+            let goal = is_catching_up.then_some(ends.as_slice());
             let interruption = self.read(&mut consumer, goal, stop).await?;
             if !self.commit().await? {
                 self.table.info("the table has changed meanwhile; continuing from its offsets");
@@ -128,8 +128,8 @@ impl Session<'_> {
             // Only then, so that busy partitions cannot hide one that is stuck.
             if lag == 0 {
                 ends = now.ends().await?;
+                is_catching_up = false;
             }
-            is_first = false;
         }
     }
 
