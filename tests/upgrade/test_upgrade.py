@@ -35,7 +35,16 @@ def status(cluster: DohleCluster, binary: str) -> dict[int, tuple[str | None, st
     return {node["id"]: (node["version"], node.get("commit")) for node in json.loads(finished.stdout)["nodes"]}
 
 
-def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster) -> None:
+def force_elections(cluster: DohleCluster) -> None:
+    def all_have_leaders() -> bool:
+        dohle("leader-election", "--bootstrap-server", cluster.bootstrap, "--election-type=unclean", "--all-topic-partitions", check=False)
+        topics = cluster.admin().list_topics(timeout=5).topics.values()
+        return all(partition.leader >= 0 for topic in topics for partition in topic.partitions.values())
+
+    cluster.wait("unclean elections give each partition a leader", all_have_leaders)
+
+
+def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster, released: str, released_version: str) -> None:
     stand = Stand(cluster, per_second=RECORDS_PER_SECOND)
     for number in UPGRADE_ORDER:
         restart(cluster, cluster.members[number], BINARY)
@@ -49,8 +58,37 @@ def test_a_cluster_is_upgraded_node_by_node_under_load(cluster: DohleCluster) ->
             cluster.wait_in_sync("t")
             cluster.kill()
             cluster.recover()
+            # Its brokers do not report their logs, so the controller cannot find the longest. The next test has the other way out.
+            if released_version == "0.1.0" and released in binaries(cluster):
+                force_elections(cluster)
             stand.flow(RECORDS_PER_STEP, timeout_s=120)
             cluster.wait_in_sync("t")
+    stand.judge()
+
+
+@pytest.mark.before("0.2.0")
+@pytest.mark.parametrize("remedy", ["upgrade", "election"])
+def test_after_a_crash_of_all_a_broker_of_0_1_0_is_named_and_waited_for(cluster: DohleCluster, remedy: str) -> None:
+    stand = Stand(cluster, per_second=RECORDS_PER_SECOND)
+    old, *upgraded = cluster.members.values()
+    for member in upgraded:
+        restart(cluster, member, BINARY)
+    cluster.kill()
+    # These two elect the controller before the old node is back.
+    for member in upgraded:
+        member.start(wait=False)
+    for member in upgraded:
+        member.wait_until_ready()
+    cluster.recover()
+    cluster.wait("the controller logs the cause", lambda: cluster.times_logged("they wait for a broker that still runs 0.1.0"))
+    assert {partition.leader for partition in cluster.partitions("t").values()} == {-1}
+    shown = dohle("status", "--bootstrap-server", cluster.bootstrap, check=False).stdout
+    assert f"waits for the upgrade of node {old.id} (runs 0.1.0)" in shown
+    if remedy == "upgrade":
+        restart(cluster, old, BINARY)
+    else:
+        force_elections(cluster)
+    stand.flow(RECORDS_PER_STEP, timeout_s=120)
     stand.judge()
 
 

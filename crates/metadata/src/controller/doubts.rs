@@ -8,17 +8,19 @@
 //! Any replica that has not reported, or cannot read its log, may be that one, so the partition waits for all of them. Only an operator gives
 //! one up. The exception is the unavailable target of a move that has never been in sync, if the topic syncs before it acknowledges.
 //! Under another flush policy, that target may have the last copy of what a power cut has taken from the others.
+//!
+//! A broker of 0.1.0 never reports, so its partitions wait for its upgrade or for an operator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 
-use super::Controller;
 use super::draft::Draft;
 use super::partition_change::PartitionChange;
 use super::replica_reports::{CUT_SHORT, INTACT};
 use super::soft::Soft;
+use super::{Controller, METADATA_FEATURE, SECURITY_LEVEL};
 use crate::config::described::describe_topic;
 use crate::config::topic_config::FlushPolicy;
 use crate::image::ClusterImage;
@@ -33,6 +35,8 @@ type Key = (TopicId, PartitionIndex);
 pub(super) struct Doubts {
     /// `None`: nobody has looked yet which partitions are.
     partitions: Option<BTreeMap<Key, Doubt>>,
+    /// Brokers that may run 0.1.0. The heartbeats of releases up to 0.4.0 can look the same until they carry a report.
+    legacy_brokers: BTreeSet<BrokerId>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -86,6 +90,15 @@ impl Doubts {
         }
     }
 
+    /// `has_tagged_fields`: the heartbeat has one of the fields that were added after 0.1.0.
+    pub(super) fn on_heartbeat(&mut self, image: &ClusterImage, broker: BrokerId, has_tagged_fields: bool) {
+        if has_tagged_fields || image.features().level(METADATA_FEATURE) >= SECURITY_LEVEL {
+            self.legacy_brokers.remove(&broker);
+        } else {
+            self.legacy_brokers.insert(broker);
+        }
+    }
+
     pub(super) fn hear(&mut self, broker: BrokerId, broker_epoch: i64, report: &ReplicaReport) {
         let key = (TopicId(report.topic_id), PartitionIndex(report.partition_index));
         if let Some(doubt) = self.partitions.as_mut().and_then(|partitions| partitions.get_mut(&key)) {
@@ -108,16 +121,31 @@ impl Doubts {
         let mut active = partition.replicas.iter().copied().filter(|id| image.brokers().is_active(*id));
         // A single candidate needs no comparison.
         let has_choice = partition.is_in_doubt() && active.clone().count() > 1;
-        active.find(|id| has_choice && !has_reported(*id))
+        active.find(|id| has_choice && !has_reported(*id) && !self.legacy_brokers.contains(id))
     }
 
     /// The winner of an unclean election: the longest log that an active broker has reported, and that the others can follow.
     pub(super) fn longest_available(&self, image: &ClusterImage, key: Key, partition: &PartitionImage) -> Option<BrokerId> {
         let doubt = self.partitions.as_ref()?.get(&key).filter(|_| partition.is_in_doubt())?;
         let active = partition.replicas.iter().copied().filter(|id| image.brokers().is_active(*id));
+        if let Some(legacy) = self.legacy_winner(partition, active.clone().map(|id| (id, doubt.reported(image, partition, id)))) {
+            return Some(legacy);
+        }
         let longest = doubt.longest(image, partition, active)?;
         let sound = doubt.instead_of_damaged(image, partition, longest);
         sound.filter(|id| image.brokers().is_active(*id)).or(Some(longest))
+    }
+
+    /// The log of a broker of 0.1.0 has an unknown length. It wins only if it is more likely to be complete than every reported one.
+    fn legacy_winner(&self, partition: &PartitionImage, logs: impl Iterator<Item = (BrokerId, Option<Log>)>) -> Option<BrokerId> {
+        let rank = |(id, log): &(BrokerId, Option<Log>)| {
+            // A log that was restarted at the committed log start offset has no epoch.
+            let may_have_records = log.is_none_or(|log| log.end > 0 && log.last_epoch >= 0);
+            let was_in_sync = partition.was_in_sync(*id) && !partition.adding_replicas.contains(id);
+            (may_have_records, was_in_sync && log.is_none_or(Log::is_sound), log.is_some())
+        };
+        let candidates = logs.filter(|(id, log)| log.is_some() || self.legacy_brokers.contains(id));
+        candidates.max_by_key(rank).filter(|(_, log)| log.is_none()).map(|(id, _)| id)
     }
 }
 

@@ -28,7 +28,7 @@ struct NodeAnswers {
     id: i32,
     log_dirs: Result<Vec<LogDirDescription>, ClientError>,
     /// What keeps a broker from telling this keeps it from telling its log directories, and is said of those.
-    report: Option<NodeReport>,
+    report: Result<Option<NodeReport>, ClientError>,
     groups: Result<Vec<AskedGroup>, ClientError>,
     transactions: Result<Vec<(String, TransactionDescription)>, ClientError>,
 }
@@ -70,6 +70,7 @@ pub(super) async fn collect(admin: &Admin, wait_max: Duration) -> Result<Facts, 
         quorum: unanswered.take_of_controller("the quorum", quorum),
         log_dirs: BTreeMap::new(),
         reports: BTreeMap::new(),
+        without_report: BTreeSet::new(),
         min_in_sync: BTreeMap::new(),
         adding: BTreeMap::new(),
         balancer: None,
@@ -133,7 +134,7 @@ async fn ask_node(admin: &Admin, id: i32, wait_max: Duration) -> NodeAnswers {
     NodeAnswers {
         id,
         log_dirs,
-        report: report.ok().flatten(),
+        report,
         groups,
         transactions,
     }
@@ -194,7 +195,12 @@ async fn transactions_of(admin: &Admin, node: i32) -> Result<Vec<(String, Transa
 
 fn take_answers(answers: NodeAnswers, facts: &mut Facts) {
     let (node, unanswered) = (Some(answers.id), &mut facts.unanswered);
-    facts.reports.extend(answers.report.map(|report| (answers.id, report)));
+    if matches!(answers.report, Ok(None)) {
+        facts.without_report.insert(answers.id);
+    }
+    facts
+        .reports
+        .extend(answers.report.ok().flatten().map(|report| (answers.id, report)));
     if let Some(log_dirs) = unanswered.take(node, "log directories", answers.log_dirs) {
         facts.log_dirs.insert(answers.id, log_dirs);
     }
