@@ -142,7 +142,7 @@ impl<'a> Checker<'a> {
         // From an intact batch, so that it is known with which offset the damage begins.
         let mut below = offset;
         while below >= segment.base_offset() {
-            let lookup = segment.lookup(below)?;
+            let lookup = segment.unverified_lookup(below)?;
             let is_start = |header: BatchHeader| header.base_offset <= lookup.offset_max;
             if lookup.position == 0 || checker.batch_at(lookup.position)?.is_ok_and(is_start) {
                 checker.position = lookup.position;

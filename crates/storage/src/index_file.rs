@@ -126,6 +126,11 @@ impl<E: IndexEntry> IndexFile<E> {
         self.last_where(|entry| entry.key() <= key)
     }
 
+    /// Whether [`IndexFile::floor`] returns an entry that has never been on the disk.
+    pub(crate) fn has_floor_in_memory(&self, key: i64) -> bool {
+        self.tail.first().is_some_and(|first| first.key() <= key)
+    }
+
     /// The last of the entries that are `before`, which come before all others.
     pub(crate) fn last_where(&mut self, before: impl Fn(&E) -> bool) -> io::Result<Option<E>> {
         match self.partition_point(before)? {

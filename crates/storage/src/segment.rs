@@ -433,12 +433,33 @@ impl Segment {
     }
 
     /// Where to begin looking for the batch with `offset`, and the offset that the batch there must not begin above.
-    pub(crate) fn lookup(&self, offset: Offset) -> io::Result<Lookup> {
+    ///
+    /// No checksum covers the entries in the file, and a wrong one would make a scan skip records. So they are compared with the log.
+    pub(crate) fn lookup(&self, mut offset: Offset) -> io::Result<Lookup> {
+        loop {
+            let lookup = self.unverified_lookup(offset)?;
+            let is_in_memory = || self.indexes.lock().offsets.has_floor_in_memory(offset - self.base_offset);
+            if lookup.position == 0 || is_in_memory() || self.has_batch_at(&lookup)? {
+                return Ok(lookup);
+            }
+            if !self.distrust_indexes()? {
+                offset = offset.min(lookup.offset_max) - 1;
+            }
+        }
+    }
+
+    /// For callers that compare the entry with the log themselves.
+    pub(crate) fn unverified_lookup(&self, offset: Offset) -> io::Result<Lookup> {
         let floor = self.indexes()?.offsets.floor(offset - self.base_offset)?;
         Ok(Lookup {
             position: floor.map_or(0, |entry| entry.position.max(0) as u64),
             offset_max: self.base_offset + floor.map_or(i64::from(i32::MAX), |entry| i64::from(entry.relative_offset)),
         })
+    }
+
+    fn has_batch_at(&self, lookup: &Lookup) -> io::Result<bool> {
+        let fits = |header: BatchHeader| (self.base_offset..=lookup.offset_max).contains(&header.base_offset);
+        Ok(lookup.position < self.size() && BatchHeader::parse(&self.log.read_at(lookup.position, HEADER_BYTES)?).is_ok_and(fits))
     }
 
     /// The last batch in the index that begins no further than `position_max` and lies below `bound`: its position and its last offset.
@@ -544,7 +565,7 @@ impl Segment {
         if self.size() == 0 {
             return Ok(self.base_offset);
         }
-        let lookup = self.lookup(Offset(i64::MAX - 1).min(self.base_offset + i64::from(i32::MAX)))?;
+        let lookup = self.unverified_lookup(Offset(i64::MAX - 1).min(self.base_offset + i64::from(i32::MAX)))?;
         let mut scan = Scan::new(&*self.log, lookup.position, self.size(), self.base_offset);
         let mut end = self.base_offset;
         let mut is_as_indexed = lookup.position == 0;
@@ -561,6 +582,11 @@ impl Segment {
 
     /// Removes the batch that contains `offset` and all after it. Returns the offset after the last batch that stays.
     pub(crate) fn truncate_to(&self, offset: Offset) -> Result<Offset, ScanError> {
+        if offset == self.base_offset {
+            // The first batch may be corrupt.
+            self.cut(0, offset)?;
+            return Ok(offset);
+        }
         let lookup = self.lookup(offset)?;
         let mut scan = Scan::new(&*self.log, lookup.position, self.size(), self.base_offset);
         let mut kept = None;
@@ -573,9 +599,10 @@ impl Segment {
             kept = Some(header.next_offset());
         }
         self.cut(cut_at, offset)?;
-        match kept {
-            Some(end) => Ok(end),
-            None => self.read_end_offset(),
+        match kept.map_or_else(|| self.read_end_offset(), Ok) {
+            // The index has another last entry now, which nothing has verified.
+            Err(ScanError::Io(error)) if error.kind() == io::ErrorKind::InvalidData && self.distrust_indexes()? => self.read_end_offset(),
+            end => end,
         }
     }
 

@@ -74,6 +74,39 @@ fn a_clean_start_reads_little_and_leaves_nothing_open() {
 }
 
 #[test]
+fn no_flipped_bit_in_an_index_changes_a_read_a_search_or_a_truncation() {
+    let config = || LogConfig {
+        index_interval_bytes: 100,
+        ..LogConfig::default()
+    };
+    let intact = FaultyDisk::new();
+    let mut log = new_log(&intact, config());
+    for offset in 0..5 {
+        append(&mut log, batch(1, 60, NOW_MS + offset));
+    }
+    log.roll(NOW_MS).unwrap();
+    append(&mut log, batch(1, 60, NOW_MS + 5));
+    log.close_clean().unwrap();
+    for (extension, bytes) in [(".index", 32), (".timeindex", 48)] {
+        let index = path(&files(&intact, extension)[0]);
+        assert_eq!(intact.read(&index).unwrap().len(), bytes);
+        for (bit, offset) in (0..8 * bytes).flat_map(|bit| (1..5).map(move |offset| (bit, offset))) {
+            // The first use may rebuild the index, so each gets its own log.
+            let damaged = || {
+                let disk = intact.crash_keeping(|_| true);
+                disk.tamper(&index, |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
+                reopen_clean(&disk, config())
+            };
+            let case = format!("bit {bit} of {extension}, offset {offset}");
+            assert_eq!(read_offsets(&damaged().read_view(), offset), Vec::from_iter(offset..6), "{case}");
+            let found = damaged().read_view().offset_for_timestamp(NOW_MS + offset, Offset(6)).unwrap();
+            assert_eq!(found.map(|found| found.offset.0), Some(offset), "{case}");
+            assert_eq!(damaged().truncate_to(Offset(offset)).unwrap().0, offset, "{case}");
+        }
+    }
+}
+
+#[test]
 fn d1_missing_zeroed_and_garbage_indexes_are_rebuilt() {
     type Damage = fn(&FaultyDisk, &Path);
     let damages: [(&str, Damage); 7] = [
