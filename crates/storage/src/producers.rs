@@ -189,12 +189,18 @@ impl Producers {
         Ok(())
     }
 
-    /// Takes the newest intact snapshot after `position` and up to `limit`, if there is one. Returns the offset from which to replay.
+    /// Takes the newest intact snapshot from `position` to `limit`, if there is one. Returns the offset from which to replay.
+    ///
+    /// One at `position` knows more than the replay up to there, if compaction has removed batches.
     fn skip_ahead(&mut self, position: Option<Offset>, limit: Offset, snapshots: &[Offset], replay: Replay<'_>) -> io::Result<Offset> {
         let candidates = snapshots[..snapshots.partition_point(|snapshot| *snapshot <= limit)].iter().rev();
-        for &snapshot in candidates.take_while(|snapshot| Some(**snapshot) > position) {
+        for &snapshot in candidates.take_while(|snapshot| Some(**snapshot) >= position) {
             let path = replay.dir.file(snapshot, file_name::SNAPSHOT);
-            match producer_snapshot::decode(&replay.dir.disk().read(&path)?) {
+            // The previous call may have discarded it.
+            let Some(bytes) = unless_deleted(replay.dir.disk().read(&path))? else {
+                continue;
+            };
+            match producer_snapshot::decode(&bytes) {
                 Ok(entries) => {
                     self.state = ProducerState::from_snapshot(&entries, replay.now_ms);
                     self.newest_snapshot = Some(snapshot);

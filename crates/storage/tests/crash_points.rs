@@ -47,6 +47,13 @@ struct Search {
 }
 
 impl Search {
+    fn new(kind: Kind) -> Search {
+        Search {
+            kind,
+            checked: BTreeMap::new(),
+        }
+    }
+
     /// Crashes within and after the last action. The earlier ones are the last of shorter sequences.
     fn crash_everywhere(&mut self, earlier: &[Action], last: Action, crashes_again: bool) -> Fallible {
         for operations in 0.. {
@@ -112,10 +119,7 @@ impl Search {
 
 fn enumerate(kind: Kind) {
     let depth = std::env::var("DOHLE_CRASH_DEPTH").map_or(DEFAULT_DEPTH, |text| text.parse().expect("DOHLE_CRASH_DEPTH must be a number"));
-    let mut search = Search {
-        kind,
-        checked: BTreeMap::new(),
-    };
+    let mut search = Search::new(kind);
     let mut sequences = vec![Vec::new()];
     let mut failures = Vec::new();
     for length in 1..=depth {
@@ -124,13 +128,16 @@ fn enumerate(kind: Kind) {
                 let sequence = [&earlier[..], &[last]].concat();
                 match search.crash_everywhere(&earlier, last, length + 2 <= depth) {
                     Ok(()) => sequences.push(sequence),
-                    Err(error) => failures.push(format!("{sequence:?}: {error}")),
+                    Err(error) => {
+                        println!("{kind:?} {sequence:?}: {error}");
+                        failures.push(sequence);
+                    }
                 }
             }
         }
     }
     println!("checked {} disks", search.checked.values().map(BTreeSet::len).sum::<usize>());
-    assert!(failures.is_empty(), "{} sequences fail:\n{}", failures.len(), failures.join("\n"));
+    assert!(failures.is_empty(), "{} sequences fail: {failures:?}", failures.len());
 }
 
 #[test]
@@ -151,4 +158,29 @@ fn a_compacted_log_recovers_from_every_crash_point() {
 #[test]
 fn a_tiered_log_recovers_from_every_crash_point() {
     enumerate(Kind::Tiered);
+}
+
+/// Checks one sequence that is longer than [`DEFAULT_DEPTH`].
+fn check(kind: Kind, sequence: &[Action]) {
+    let (last, earlier) = sequence.split_last().unwrap();
+    if let Err(error) = Search::new(kind).crash_everywhere(earlier, *last, false) {
+        panic!("{kind:?} {sequence:?}: {error}");
+    }
+}
+
+#[test]
+fn rebuilding_the_transaction_index_of_a_compacted_segment_keeps_its_producers() {
+    check(Kind::Compacted, &[Action::Abort, Action::Compact]);
+}
+
+#[test]
+fn a_log_that_loses_deleted_records_restarts_without_producers() {
+    check(Kind::Journaled, &[Action::Abort, Action::DeleteRecords]);
+}
+
+#[test]
+fn truncating_all_records_keeps_the_producers_of_expired_ones() {
+    for write in [Action::Append, Action::Abort, Action::Elect] {
+        check(Kind::Journaled, &[Action::Expire, write, Action::Truncate]);
+    }
 }

@@ -22,9 +22,10 @@ impl PartitionLog {
             self.durability.on_epochs(self.epochs.truncate_from_end(self.log_end));
             return Ok(self.log_end);
         }
-        // The epochs and producers of tiered records outlast the local ones.
+        // The epochs of tiered records, and the producers of tiered and deleted ones, outlast the local records.
         let first = self.segments.first_offset();
-        if offset < first || (offset == first && self.earliest_offset() >= first) {
+        let has_history = self.earliest_offset() < first || (first > Offset::ZERO && !self.producers().is_empty());
+        if offset < first || (offset == first && !has_history) {
             // Here they go too. From the tiered start, the follower gets them back from the leader or from the store.
             let start = if self.tiered.is_empty() {
                 offset

@@ -47,7 +47,7 @@ pub(super) struct Expected {
     pub(super) topic_id: u128,
     pub(super) tiered_end: i64,
     pub(super) current: History,
-    /// The versions before each truncation that is not durable yet.
+    /// The other versions that a power cut may leave until the next sync, such as the one before a truncation.
     pub(super) undone: Vec<History>,
 }
 
@@ -80,6 +80,16 @@ impl Expected {
 }
 
 impl History {
+    /// A log that was restarted at `offset`, without epochs or producers.
+    pub(super) fn empty_at(offset: i64) -> History {
+        History {
+            start_max: offset,
+            end_min: offset,
+            end: offset,
+            ..History::default()
+        }
+    }
+
     pub(super) fn truncate(&mut self, end: i64) {
         self.batches.retain(|offset, _| *offset < end);
         self.end = end;

@@ -200,6 +200,10 @@ impl Subject {
                 assert_eq!(synced, self.expected.current.end);
                 self.expected.undone.clear();
             }
+            // The log cannot restart at an offset up to which it is synced.
+            self.expected
+                .undone
+                .retain(|other| other.end > synced || *other != History::empty_at(other.end));
             self.expected.current.end_min = self.expected.current.end_min.max(synced);
         }
         Ok(())
@@ -234,10 +238,7 @@ impl Subject {
                 self.log().truncate_to(Offset(offset))?;
             }
             Action::StartAhead => self.start_ahead()?,
-            Action::DeleteRecords => self.delete(end - 1, |log| {
-                log.delete_records_before(Offset(end - 1));
-                Ok(log.apply_retention(NOW_MS, Offset(end))?)
-            })?,
+            Action::DeleteRecords => self.delete_records(end)?,
             Action::Expire => self.delete(end, |log| Ok(log.apply_retention(2 * NOW_MS, Offset(end))?))?,
             Action::Offload => {
                 let offset = self.log().active_base_offset();
@@ -301,12 +302,7 @@ impl Subject {
         let start = self.expected.current.end + 1;
         self.fork(0);
         if self.kind != Kind::Tiered {
-            self.expected.current = History {
-                start_max: start,
-                end_min: start,
-                end: start,
-                ..History::default()
-            };
+            self.expected.current = History::empty_at(start);
             return Ok(self.log().truncate_fully_and_start_at(Offset(start))?);
         }
         self.next_batch(Content::Plain);
@@ -321,6 +317,19 @@ impl Subject {
         let mut log = self.log();
         log.set_tiered(Offset::ZERO..Offset(start));
         Ok(log.continue_tiered(Offset(start), leader.epochs().entries(), &leader.producers().to_snapshot(), NOW_MS)?)
+    }
+
+    fn delete_records(&mut self, end: i64) -> Fallible {
+        let start = end - 1;
+        // If a power cut takes deleted records, the log restarts after them. It must then forget all producers: the lost batches may have
+        // advanced their sequences, or ended their transactions.
+        if self.expected.current.end_min < start {
+            self.expected.undone.push(History::empty_at(start));
+        }
+        self.delete(start, |log| {
+            log.delete_records_before(Offset(start));
+            Ok(log.apply_retention(NOW_MS, Offset(end))?)
+        })
     }
 
     fn delete(&mut self, before: i64, delete: impl FnOnce(&mut PartitionLog) -> Fallible<usize>) -> Fallible {
@@ -362,10 +371,11 @@ impl Subject {
             self.directory().dir.mark_clean_shutdown(1)?;
             self.running = None;
         }
-        let end = self.expected.current.end;
+        let History { end, batches, .. } = self.expected.current.clone();
         *self = Subject::recover(self.kind, &self.disk, &self.expected)?;
         match self.expected.current.end {
-            found if found == end => Ok(()),
+            found if found == end && batches == self.expected.current.batches => Ok(()),
+            found if found == end => Err("without a power cut, the log has become another version".into()),
             found => Err(format!("without a power cut, the end has moved from {end} to {found}").into()),
         }
     }
