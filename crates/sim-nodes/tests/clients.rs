@@ -4,6 +4,8 @@ use dohle_sim_nodes::Client::Producer;
 use dohle_sim_nodes::Operation::RecreateTopic;
 use dohle_sim_nodes::{CLIENTS, Cluster, Workload, WorkloadOptions, block_on, millis, network, secs, simulate, sleep, wait_until};
 
+use crate::assert_contains;
+
 /// The simulator fails a run in which a process spins.
 #[test]
 fn a_producer_without_a_leader_sleeps_during_a_slow_metadata_request() {
@@ -46,5 +48,27 @@ fn a_transaction_commits_its_records_and_offsets_after_a_crash_of_its_coordinato
         block_on(producer.commit_transaction()).unwrap();
         wait_until("the output is visible", || output.read() == ["A"]);
         wait_until("the offset is committed", || input.committed_offset("copiers") == Some(1));
+    });
+}
+
+#[test]
+fn a_batch_behind_an_expired_one_is_written_once() {
+    simulate(|| {
+        let cluster = Cluster::builder(3).controllers(1).set("replica.lag.time.max.ms", "600000").start();
+        let orders = cluster.topic("orders").on(&[2, 3]).create();
+        let producer = cluster.producer(&[("request.timeout.ms", "20000"), ("delivery.timeout.ms", "35000")]);
+        orders.write_with(&producer, ["a"]).unwrap();
+
+        // The leader appends both batches, but cannot acknowledge them.
+        network::cut(2, 3);
+        let first = block_on(producer.send(orders.record("b"))).unwrap();
+        sleep(secs(15));
+        let second = block_on(producer.send(orders.record("c"))).unwrap();
+        assert_contains(&block_on(first.wait()).unwrap_err().to_string(), "Expiring");
+        network::heal();
+
+        assert_eq!(block_on(second.wait()).unwrap().offset, 2);
+        orders.write_with(&producer, ["d"]).unwrap();
+        assert_eq!(orders.read(), ["a", "b", "c", "d"]);
     });
 }

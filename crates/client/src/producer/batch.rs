@@ -48,6 +48,8 @@ pub(super) struct Batch {
     pub(super) is_back: bool,
     /// Number of its first record among all of the partition, since the numbering began. Given when it is first sent.
     pub(super) position: Option<u64>,
+    /// An attempt under this position had an unknown outcome. Under another one, the server would not detect the duplicate.
+    pub(super) may_be_written: bool,
     pub(super) last_error: Option<String>,
     pub(super) completion: Arc<Completion>,
     /// Index of its first record within the completion.
@@ -70,6 +72,7 @@ impl Batch {
             attempts: 0,
             is_back: false,
             position: None,
+            may_be_written: false,
             last_error: None,
             completion: Arc::default(),
             first_index: 0,
@@ -137,6 +140,7 @@ impl Batch {
                 attempts: self.attempts,
                 is_back: self.is_back,
                 position: self.position.map(|position| position + u64::from(before)),
+                may_be_written: false,
                 last_error: self.last_error.clone(),
                 completion: self.completion.clone(),
                 first_index: self.first_index + before,

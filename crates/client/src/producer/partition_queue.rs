@@ -2,7 +2,8 @@
 //!
 //! A number (`position`) is given when a batch is first sent, and it keeps it over retries, so that the server can tell a repetition
 //! from a new batch. A numbered batch that is given up leaves a gap that the server would never let pass: then all in flight is
-//! awaited and the rest is numbered from zero under the next epoch.
+//! awaited and the rest is numbered from zero under the next epoch. Batches that the server may have written are first retried with their
+//! old numbers, until it acknowledges them or rejects their sequence.
 //!
 //! A server takes any number from a producer that it does not know. So one batch is in flight until the first has been delivered: if that
 //! were refused, the second could pass it.
@@ -80,8 +81,13 @@ impl PartitionQueue {
     pub(super) fn needs_identity(&self) -> bool {
         match self.identity {
             None => true,
-            Some(identity) => self.has_gap && identity.epoch.0 == i16::MAX,
+            Some(identity) => self.needs_next_epoch() && identity.epoch.0 == i16::MAX,
         }
+    }
+
+    /// If the first batch is not written, no later one is.
+    fn needs_next_epoch(&self) -> bool {
+        self.has_gap && !self.waiting.front().is_some_and(|first| first.may_be_written)
     }
 
     /// Whether `offered` is the identity that this queue has used up.
@@ -134,7 +140,7 @@ impl PartitionQueue {
 
     /// Takes the first batch to send it. `identity` is used if this queue has none; `None` for a producer that is not idempotent.
     pub(super) fn take(&mut self, identity: Option<Identity>) -> (Batch, Stamp) {
-        if identity.is_some() && (self.has_gap || self.needs_identity()) {
+        if identity.is_some() && (self.needs_next_epoch() || self.needs_identity()) {
             self.number_anew(identity);
         }
         let mut batch = self.waiting.pop_front().expect("the caller knows that a batch is due");
@@ -166,7 +172,9 @@ impl PartitionQueue {
         self.identity = Some(identity);
         self.next_position = 0;
         self.has_gap = false;
-        self.waiting.iter_mut().for_each(|batch| batch.position = None);
+        for batch in &mut self.waiting {
+            (batch.position, batch.may_be_written) = (None, false);
+        }
     }
 
     /// The batch is done with, well or not.
@@ -187,6 +195,7 @@ impl PartitionQueue {
         self.not_before = not_before;
         for mut batch in batches {
             batch.is_back = true;
+            batch.may_be_written &= !number_anew;
             let behind = |other: &Batch| other.position.is_none_or(|position| Some(position) > batch.position);
             let index = self.waiting.iter().position(behind).unwrap_or(self.waiting.len());
             self.waiting.insert(index, batch);

@@ -363,7 +363,11 @@ impl Sender {
                     self.finish(&tp, &batch, Ok(sent));
                 }
             }
-            Answer::Lost(error) => self.try_again(&error, outcome.batches, outcome.node),
+            Answer::Lost(error) => {
+                let mut batches = outcome.batches;
+                batches.iter_mut().for_each(|(_, batch)| batch.may_be_written = true);
+                self.try_again(&error, batches, outcome.node);
+            }
             Answer::Unsent(error) => {
                 let mut batches = outcome.batches;
                 batches.iter_mut().for_each(|(_, batch)| batch.attempts -= 1);
@@ -385,8 +389,11 @@ impl Sender {
     fn judge_all(&mut self, mut response: ProduceResponse, batches: Vec<(TopicPartition, Batch)>, node: i32) {
         let nodes: Vec<Broker> = std::mem::take(&mut response.node_endpoints).into_iter().map(read_node).collect();
         let mut answers = self.by_partition(response);
-        for (tp, batch) in batches {
-            let verdict = match answers.remove(&tp) {
+        for (tp, mut batch) in batches {
+            let answer = answers.remove(&tp);
+            // Other retriable errors, such as a timeout or a change of the leader, can follow the append.
+            batch.may_be_written |= answer.as_ref().map(|answer| answer.error_code) != Some(ErrorCode::OutOfOrderSequenceNumber.code());
+            let verdict = match answer {
                 Some(answer) => {
                     let LeaderIdAndEpoch {
                         leader_id, leader_epoch, ..

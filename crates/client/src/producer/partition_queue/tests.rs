@@ -77,6 +77,27 @@ fn trap_21_after_a_lost_batch_the_rest_is_numbered_from_zero_under_the_next_epoc
 }
 
 #[test]
+fn a_batch_that_may_be_written_keeps_its_number_after_a_gap_until_the_server_decides() {
+    for is_written in [true, false] {
+        let mut queue = queue_of(3);
+        let (_first, (mut second, _)) = (queue.take(IDENTITY), queue.take(IDENTITY));
+        second.may_be_written = true;
+        queue.put_back([second], None, false);
+        queue.finish(false);
+        let (second, stamp) = queue.take(IDENTITY);
+        assert_eq!(number(stamp), (0, 1));
+        assert!(!is_due(&queue) && !queue.has_other_unsettled(&second));
+        if is_written {
+            queue.finish(true);
+        } else {
+            queue.put_back([second], None, true);
+        }
+        assert_eq!(number(queue.take(IDENTITY).1), (1, 0));
+        assert_eq!(queue.has_waiting(), !is_written);
+    }
+}
+
+#[test]
 fn a_batch_that_expires_unsent_leaves_no_gap() {
     let mut queue = queue_of(2);
     let _first = queue.take(IDENTITY);
