@@ -72,3 +72,30 @@ fn a_batch_behind_an_expired_one_is_written_once() {
         assert_eq!(orders.read(), ["a", "b", "c", "d"]);
     });
 }
+
+#[test]
+fn a_batch_that_becomes_too_large_before_its_retry_is_written_once() {
+    simulate(|| {
+        let cluster = Cluster::builder(3).controllers(1).set("replica.lag.time.max.ms", "600000").start();
+        let orders = cluster.topic("orders").on(&[2, 3]).create();
+        let producer = cluster.producer(&[("linger.ms", "100"), ("compression.type", "none")]);
+        orders.write_with(&producer, ["a"]).unwrap();
+        let large = "b".repeat(1000);
+
+        // The leader appends the batch, but cannot acknowledge it.
+        network::cut(2, 3);
+        let deliveries = [&large, &large].map(|value| block_on(producer.send(orders.record(value))).unwrap());
+        sleep(secs(1));
+        cluster
+            .dohle("configs --alter --topic orders --add-config max.message.bytes=1500")
+            .success();
+        for delivery in deliveries {
+            assert_contains(&block_on(delivery.wait()).unwrap_err().to_string(), "may have written it");
+        }
+        network::heal();
+
+        // On its first attempt, the same batch is split and delivered.
+        orders.write_with(&producer, [&large, &large]).unwrap();
+        assert_eq!(orders.read(), ["a", &large, &large, &large, &large]);
+    });
+}

@@ -50,6 +50,8 @@ pub(super) struct Batch {
     pub(super) position: Option<u64>,
     /// An attempt under this position had an unknown outcome. Under another one, the server would not detect the duplicate.
     pub(super) may_be_written: bool,
+    /// It was split from a batch that may be written. The server detects only duplicates of whole batches.
+    pub(super) parent_may_be_written: bool,
     pub(super) last_error: Option<String>,
     pub(super) completion: Arc<Completion>,
     /// Index of its first record within the completion.
@@ -73,6 +75,7 @@ impl Batch {
             is_back: false,
             position: None,
             may_be_written: false,
+            parent_may_be_written: false,
             last_error: None,
             completion: Arc::default(),
             first_index: 0,
@@ -82,7 +85,8 @@ impl Batch {
     /// Adds a record, and returns its index; `None` if the batch is closed or would outgrow `bytes_max`.
     pub(super) fn append(&mut self, record: &ProducerRecord, timestamp_ms: i64, bytes_max: usize) -> Option<u32> {
         let Contents::Open(builder) = &mut self.contents else { return None };
-        if self.record_count > 0 && builder.size_in_bytes() + record_bytes_of(record) > bytes_max {
+        // The halves of a split batch are open again, but the sequence numbers behind theirs belong to the next batch.
+        if self.is_back || (self.record_count > 0 && builder.size_in_bytes() + record_bytes_of(record) > bytes_max) {
             return None;
         }
         builder.append(timestamp_ms, record.key.as_deref(), record.value.as_deref(), &record.headers);
@@ -140,7 +144,8 @@ impl Batch {
                 attempts: self.attempts,
                 is_back: self.is_back,
                 position: self.position.map(|position| position + u64::from(before)),
-                may_be_written: false,
+                may_be_written: self.may_be_written,
+                parent_may_be_written: self.may_be_written,
                 last_error: self.last_error.clone(),
                 completion: self.completion.clone(),
                 first_index: self.first_index + before,

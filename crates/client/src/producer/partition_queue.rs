@@ -173,7 +173,7 @@ impl PartitionQueue {
         self.next_position = 0;
         self.has_gap = false;
         for batch in &mut self.waiting {
-            (batch.position, batch.may_be_written) = (None, false);
+            (batch.position, batch.may_be_written, batch.parent_may_be_written) = (None, false, false);
         }
     }
 

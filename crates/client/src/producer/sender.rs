@@ -392,7 +392,8 @@ impl Sender {
         for (tp, mut batch) in batches {
             let answer = answers.remove(&tp);
             // Other retriable errors, such as a timeout or a change of the leader, can follow the append.
-            batch.may_be_written |= answer.as_ref().map(|answer| answer.error_code) != Some(ErrorCode::OutOfOrderSequenceNumber.code());
+            let code = answer.as_ref().map(|answer| ErrorCode::from_code(answer.error_code));
+            batch.may_be_written |= !matches!(code, Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::MessageTooLarge));
             let verdict = match answer {
                 Some(answer) => {
                     let LeaderIdAndEpoch {
@@ -448,6 +449,10 @@ impl Sender {
             Verdict::GiveUp(error) => return self.finish(tp, &batch, Err(error)),
             Verdict::Split => return self.split(tp, &batch),
             Verdict::Retry(reason) => (reason, false),
+            Verdict::RetryNumberedAnew(_) if batch.parent_may_be_written => {
+                let reason = "the batch is too large to be retried, and an earlier attempt may have written it";
+                return self.finish(tp, &batch, Err(expired(tp, &batch, reason.to_owned())));
+            }
             Verdict::RetryNumberedAnew(reason) => (reason, true),
         };
         self.refresh(Instant::now());

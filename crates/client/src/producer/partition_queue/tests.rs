@@ -195,3 +195,21 @@ fn no_batch_for_a_recreated_topic_overtakes_one_for_the_old_topic() {
     queue.take(IDENTITY);
     assert!(!is_due(&queue), "the new topic would accept any sequence number");
 }
+
+#[test]
+fn a_record_sent_after_a_split_gets_its_own_batch_and_sequence_number() {
+    let mut queue = PartitionQueue::default();
+    let record = ProducerRecord::new("t", None, None);
+    for _ in 0..4 {
+        queue.append(&record, 0, 1000, Compression::None);
+    }
+    let (mut whole, stamp) = queue.take(IDENTITY);
+    whole.stamped(stamp, Compression::None);
+    queue.put_back(whole.split(Compression::None).unwrap(), None, false);
+    queue.append(&record, 0, 1000, Compression::None);
+    for (position, records) in [(0, 2), (2, 2), (4, 1)] {
+        let (batch, stamp) = queue.take(IDENTITY);
+        assert_eq!((number(stamp), batch.record_count), ((0, position), records));
+        queue.finish(true);
+    }
+}
