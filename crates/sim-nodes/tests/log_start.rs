@@ -150,3 +150,40 @@ fn retention_frees_the_disks_without_a_controller() {
         });
     });
 }
+
+#[test]
+fn a_follower_that_diverged_in_deleted_records_forgets_their_transaction() {
+    simulate(|| {
+        let cluster = Cluster::builder(3)
+            .controllers(1)
+            .brokers(2)
+            .set("min.insync.replicas", "1")
+            .set("unclean.leader.election.enable", "true")
+            .set("transaction.state.log.replication.factor", "1")
+            .set("transaction.state.log.min.isr", "1")
+            .start();
+        let log = cluster.topic("t").on(&[3, 2]).create();
+        log.write(0..10);
+        cluster.stop(2);
+        log.write(10..100);
+        cluster.stop(3);
+
+        // The transaction begins below the log start offset, and ends above it.
+        cluster.restart(2);
+        let producer = cluster.producer(&[("transactional.id", "lost")]);
+        producer.begin_transaction().unwrap();
+        log.write_with(&producer, 1010..1050).unwrap();
+        log.write_with(&producer, 1050..1060).unwrap();
+        block_on(producer.commit_transaction()).unwrap();
+        wait_until("the transaction is visible", || log.read().len() == 60);
+        log.delete_records(50);
+        cluster.stop(2);
+
+        cluster.restart(3);
+        log.write(100..110);
+        cluster.restart(2);
+        log.wait_for_isr(&[2, 3]);
+        cluster.stop(3);
+        assert_eq!(log.read_numbers(), Vec::from_iter(50..110));
+    });
+}

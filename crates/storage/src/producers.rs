@@ -12,7 +12,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::file_name;
 use crate::partition_dir::PartitionDir;
 use crate::partition_log::{AppendContext, AppendError};
-use crate::producer_snapshot;
+use crate::producer_snapshot::{self, ProducerSnapshotEntry};
 use crate::producer_state::{Admission, ProducerState};
 use crate::read_view::ReadView;
 use crate::scan::{Scan, ScanError};
@@ -349,13 +349,17 @@ impl ReadView {
 /// Removes the snapshots below `end` in which a transaction is open. Once its marker is compacted away, a replay would never end it.
 pub(crate) fn drop_snapshots_of_open_transactions(dir: &PartitionDir, end: Offset) -> io::Result<()> {
     for offset in snapshots(dir)?.into_iter().take_while(|offset| *offset < end) {
-        let bytes = unless_deleted(dir.disk().read(&dir.file(offset, file_name::SNAPSHOT)))?;
-        let entries = bytes.and_then(|bytes| producer_snapshot::decode(&bytes).ok());
-        if entries.iter().flatten().any(|entry| entry.txn_first_offset.is_some()) {
+        if read_snapshot(dir, offset)?.iter().any(|entry| entry.txn_first_offset.is_some()) {
             dir.remove(offset, file_name::SNAPSHOT);
         }
     }
     Ok(())
+}
+
+/// The producers in the snapshot at `offset`: none if it is missing or damaged.
+pub(crate) fn read_snapshot(dir: &PartitionDir, offset: Offset) -> io::Result<Vec<ProducerSnapshotEntry>> {
+    let bytes = unless_deleted(dir.disk().read(&dir.file(offset, file_name::SNAPSHOT)))?;
+    Ok(bytes.and_then(|bytes| producer_snapshot::decode(&bytes).ok()).unwrap_or_default())
 }
 
 /// Offsets of the snapshots in a directory, rising.

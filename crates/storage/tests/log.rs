@@ -633,3 +633,22 @@ fn records_from_the_future_that_keep_old_segments_are_named_once() {
     assert_eq!(log.kept_by_the_future(NOW_MS).unwrap(), None);
     assert_eq!(log.apply_retention(dated + 1001, Offset(1)).unwrap(), 1);
 }
+
+#[test]
+fn truncating_to_the_first_offset_restores_the_producers_that_were_known_there() {
+    let disk = FaultyDisk::new();
+    let mut log = new_log(&disk, small());
+    append(&mut log, producer_batch(7, 0, 0, 1));
+    while log.active_base_offset() == Offset::ZERO {
+        append(&mut log, batch(1, 100, NOW_MS));
+    }
+    let first = log.active_base_offset();
+    log.sync().unwrap();
+    log.delete_records_before(first);
+    assert_eq!(log.apply_retention(NOW_MS, first).unwrap(), 1);
+    log.expire_producers(2 * NOW_MS);
+    assert!(log.producers().is_empty());
+
+    assert_eq!(log.truncate_to(first).unwrap(), first);
+    assert!(try_append(&mut log, producer_batch(7, 0, 0, 1)).unwrap().duplicate);
+}

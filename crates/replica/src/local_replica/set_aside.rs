@@ -37,10 +37,14 @@ impl SetAsideState {
         self.saved = None;
     }
 
-    /// False if records have to be saved first. Those of a mirror are in its source, or are saved by the failback.
+    /// Whether a truncation to `offset` may lose committed records. Those of a mirror are in its source, or are saved by the failback.
+    pub(super) fn may_lose_committed(&self, log: &PartitionLog, offset: Offset, high_watermark: Offset) -> bool {
+        (offset < high_watermark || self.distrusts_leader) && !log.config().mirrored
+    }
+
+    /// False if records have to be saved first.
     pub(super) fn allows_truncation(&mut self, log: &PartitionLog, offset: Offset, high_watermark: Offset) -> bool {
-        let may_be_committed = offset < high_watermark || self.distrusts_leader;
-        if may_be_committed && !log.config().mirrored && self.saved != Some(offset..log.log_end_offset()) {
+        if self.may_lose_committed(log, offset, high_watermark) && self.saved != Some(offset..log.log_end_offset()) {
             self.pending = log.plan_set_aside(offset).map(Box::new);
         }
         self.pending.is_none()

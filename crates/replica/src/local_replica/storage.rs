@@ -197,6 +197,12 @@ impl ReplicaStorage {
         }
     }
 
+    /// Whether the leader may lack committed records from the very start of this log. It may then lack the deleted ones too, and would never
+    /// end a transaction that began in them.
+    fn may_diverge_before_start(&self, offset: Offset, high_watermark: Offset) -> bool {
+        offset <= self.log.earliest_offset() && self.set_aside.may_lose_committed(&self.log, offset, high_watermark)
+    }
+
     fn log_truncation(&self, truncation: Truncation) {
         let (topic, partition) = (&self.log.identity().topic, self.log.identity().partition.0);
         let end = self.log.log_end_offset();
@@ -343,6 +349,9 @@ impl ReplicaLog for ReplicaStorage {
         let end_before = self.log.log_end_offset();
         // A truncation may wait for the disk, which must not hold up the worker's other tasks.
         let truncated = bulk::run(bulk::ITEMS_MIN, || match truncation {
+            Truncation::Diverged { offset, high_watermark } if self.may_diverge_before_start(offset, high_watermark) => {
+                self.log.truncate_fully_and_start_at(offset)
+            }
             Truncation::Diverged { offset, .. } => self.log.truncate_to(offset).map(drop),
             Truncation::BehindLogStart(offset) => match self.seed.take().filter(|seed| seed.end == offset) {
                 Some(seed) => self.restart_behind_tier(&seed),

@@ -8,7 +8,7 @@ use super::{Gaps, LogError, PartitionLog};
 use crate::epoch_cache::EpochCache;
 use crate::manifest::Manifest;
 use crate::producer_state::ProducerState;
-use crate::producers::Replay;
+use crate::producers::{Replay, read_snapshot};
 use crate::scan::ScanError;
 use crate::segment::Segment;
 use crate::{file_name, limits, producer_snapshot};
@@ -22,11 +22,9 @@ impl PartitionLog {
             self.durability.on_epochs(self.epochs.truncate_from_end(self.log_end));
             return Ok(self.log_end);
         }
-        // The epochs of tiered records, and the producers of tiered and deleted ones, outlast the local records.
         let first = self.segments.first_offset();
-        let has_history = self.earliest_offset() < first || (first > Offset::ZERO && !self.producers().is_empty());
-        if offset < first || (offset == first && !has_history) {
-            // Here they go too. From the tiered start, the follower gets them back from the leader or from the store.
+        if offset < first || (offset == first && !self.has_history()?) {
+            // From the tiered start, the follower gets the epochs and producers back from the leader or from the store.
             let start = if self.tiered.is_empty() {
                 offset
             } else {
@@ -63,6 +61,16 @@ impl PartitionLog {
             .map_err(|source| self.error("reading the producers of", source))?;
         self.protect_cut()?;
         Ok(end)
+    }
+
+    /// Whether anything is known of the records before the first segment: the epochs of tiered ones, or producers.
+    fn has_history(&self) -> Result<bool, LogError> {
+        let first = self.segments.first_offset();
+        if self.earliest_offset() < first {
+            return Ok(true);
+        }
+        let producers = read_snapshot(&self.dir, first).map_err(|source| self.error("reading the producers of", source))?;
+        Ok(!producers.is_empty())
     }
 
     /// A power cut may lose the truncation of a file and keep what is written over it, which would mix old and new batches. So the file is
