@@ -1,5 +1,5 @@
-//! A voter's background task: publishes the leader, drives ticks, triggers snapshots, and completes a voter change that an earlier leader
-//! left unfinished.
+//! A voter's background task: publishes the leader, drives ticks, triggers snapshots, and completes a voter change that was
+//! interrupted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,6 +30,7 @@ pub(crate) struct Attendant<R: Runtime> {
     /// Why openraft has ended without being told to: its own figures do not say so if it has panicked.
     pub(crate) failure: watch::Sender<Option<String>>,
     pub(crate) is_stopping: Arc<AtomicBool>,
+    pub(crate) change_of_voters: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl<R: Runtime> Attendant<R> {
@@ -38,11 +39,11 @@ impl<R: Runtime> Attendant<R> {
         let snapshots = snapshot_when_due(self.raft.clone(), self.progress.clone(), stopped.clone());
         drop(R::Async::spawn(snapshots));
         let mut metrics = self.raft.server_metrics();
-        let (mut led, mut was_orphaned) = (None, false);
+        let (mut watched_change, mut was_orphaned) = (None, false);
         let (mut conditions, mut addresses) = (self.fitness.watch(), self.book.watch());
         loop {
             let is_stalled = conditions.borrow_and_update().is_stalled();
-            let (leader, nodes, term, is_halfway, is_orphaned) = {
+            let (leader, nodes, change, is_orphaned) = {
                 let metrics = metrics.borrow_watched();
                 let membership = metrics.membership_config.membership();
                 // A leader that was removed may take itself for one for ever.
@@ -55,7 +56,8 @@ impl<R: Runtime> Attendant<R> {
                 let leader = leader.filter(|leader| !(is_replaceable && leader.node_id == self.identity.node_id));
                 let (nodes, term) = (membership.nodes().count(), metrics.vote.leader_id.term);
                 let is_halfway = membership.get_joint_config().len() > 1;
-                (leader, nodes, term, is_halfway, is_orphaned(&metrics))
+                let change = is_halfway.then(|| (term, *metrics.membership_config.log_id()));
+                (leader, nodes, change, is_orphaned(&metrics))
             };
             // A node that is alone has nobody to watch, and sleeps when nothing is asked of it.
             self.raft.runtime_config().tick(nodes > 1);
@@ -69,10 +71,11 @@ impl<R: Runtime> Attendant<R> {
                 self.stand_alone();
             }
             was_orphaned = is_orphaned;
-            if leads && led != Some(term) && is_halfway {
+            let change = change.filter(|_| leads);
+            if change.is_some() && change != watched_change {
                 self.finish_change();
             }
-            led = leads.then_some(term);
+            watched_change = change;
             let changed = std::pin::pin!(metrics.changed());
             let other_condition = std::pin::pin!(conditions.changed());
             let other_address = std::pin::pin!(addresses.changed());
@@ -113,10 +116,12 @@ impl<R: Runtime> Attendant<R> {
         }));
     }
 
-    /// The leader that began it has ended between the two steps. Tries until it is done or somebody else leads.
+    /// Takes the second step of a change if its request does not: the leader has changed between the steps, or its lease had expired.
+    /// Tries until it is done or somebody else leads.
     fn finish_change(&self) {
         let (raft, metrics) = (self.raft.clone(), self.raft.server_metrics());
         let (node_id, leader) = (self.identity.node_id, self.leader.subscribe());
+        let request = Arc::clone(&self.change_of_voters);
         let finishing = async move {
             // Nobody says who leads any more when the group has ended.
             let leads = || leader.has_changed().is_ok() && leader.borrow().as_ref().is_some_and(|leader| leader.node_id == node_id);
@@ -127,7 +132,8 @@ impl<R: Runtime> Attendant<R> {
                     metrics.committed_membership_config == metrics.membership_config
                 };
                 let nothing_else = ChangeMembers::AddVoterIds(BTreeSet::new());
-                if is_committed && raft.change_membership(nothing_else, false).await.is_ok() {
+                let is_abandoned = request.try_lock().is_ok();
+                if is_committed && is_abandoned && raft.change_membership(nothing_else, false).await.is_ok() {
                     return;
                 }
                 R::Async::sleep(limits::CHANGE_RETRY).await;

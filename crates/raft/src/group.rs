@@ -535,6 +535,7 @@ fn spawn_tasks<R: Runtime>(voter: &Voter<R>, caller: Caller, leader: watch::Send
         leader,
         failure: voter.failure.clone(),
         is_stopping: Arc::clone(&voter.is_stopping),
+        change_of_voters: Arc::clone(&voter.change_of_voters),
     };
     drop(R::Async::spawn(attendant.run(stopped.clone())));
     drop(R::Async::spawn(Abdication::of(voter, caller.clone()).run(stopped.clone())));

@@ -13,10 +13,12 @@ use crate::group::{Group, GroupConfig, Member, Role};
 use crate::limits;
 use crate::propose_error::ProposeError;
 use crate::proposer::Proposer;
+use crate::runtime::Tokio;
 use crate::start_error::StartError;
 use crate::state_machine::StateMachine;
 use crate::testing::TestNetwork;
 use crate::type_config::{Applied, NodeId};
+use crate::voter::Voter;
 use crate::voter_change_error::VoterChangeError;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
@@ -42,8 +44,17 @@ impl Deref for Node {
 impl Node {
     /// openraft itself.
     pub(super) fn raft(&self) -> &Raft<TypeConfig, StateMachine> {
+        &self.as_voter().raft
+    }
+
+    /// Keeps this node from completing a change of voters that a test makes through [`Node::raft`].
+    pub(super) async fn begin_change(&self) -> tokio::sync::OwnedMutexGuard<()> {
+        Arc::clone(&self.as_voter().change_of_voters).lock_owned().await
+    }
+
+    fn as_voter(&self) -> &Voter<Tokio> {
         match &self.member {
-            Member::Voter(voter) => &voter.raft,
+            Member::Voter(voter) => voter,
             Member::Observer(_) => panic!("an observer"),
         }
     }

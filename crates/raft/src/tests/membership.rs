@@ -1,6 +1,6 @@
 //! Voters that come and go, as seen inside of openraft.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use openraft::{BasicNode, RaftMetrics};
@@ -61,23 +61,46 @@ async fn a_lone_voter_whose_power_fails_while_another_one_is_added_leads_again()
     cluster.agree().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_its_leader_left_half_way_is_finished_by_the_next_one() {
-    let mut cluster = Cluster::start(3).await;
-    let (id, leader) = cluster.leader().await;
-    cluster.start_unattached(4).await;
+/// Takes only the first step of adding node 4 to the voters 1 to 3.
+async fn enter_joint_consensus(leader: &Node) {
     let raft = leader.raft();
     raft.add_learner(4, BasicNode::new("4"), true).await.unwrap();
     let nodes: BTreeMap<NodeId, BasicNode> = (1..=4).map(|id| (id, BasicNode::new(id))).collect();
     let halfway = Membership::new(vec![[1, 2, 3].into(), [1, 2, 3, 4].into()], nodes).unwrap();
     raft.append_membership(halfway, EntryPayload::Blank, []).await.unwrap();
+}
+
+async fn wait_for_second_step(leader: &Node) {
+    let expected = vec![BTreeSet::from([1, 2, 3, 4])];
+    let is_finished = |metrics: &RaftMetrics<TypeConfig>| *metrics.membership_config.membership().get_joint_config() == expected;
+    let wait = leader.raft().wait(Some(Duration::from_secs(10)));
+    wait.metrics(is_finished, "the second step").await.unwrap();
+    assert_eq!(leader.voters(), [1, 2, 3, 4]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_its_leader_left_half_way_is_finished_by_the_next_one() {
+    let mut cluster = Cluster::start(3).await;
+    let (id, leader) = cluster.leader().await;
+    cluster.start_unattached(4).await;
+    let _request = leader.begin_change().await;
+    enter_joint_consensus(&leader).await;
     drop(leader);
     cluster.kill(id).await;
     let (_, next) = cluster.leader().await;
-    let is_finished = |metrics: &RaftMetrics<TypeConfig>| metrics.membership_config.membership().get_joint_config().len() == 1;
-    let wait = next.raft().wait(Some(Duration::from_secs(10)));
-    wait.metrics(is_finished, "the second step").await.unwrap();
-    assert_eq!(next.voters(), [1, 2, 3, 4]);
+    wait_for_second_step(&next).await;
+}
+
+/// openraft refuses the second step while the leader's lease is expired, and the leader may keep its term.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_whose_request_failed_half_way_is_finished_by_the_same_leader() {
+    let mut cluster = Cluster::start(3).await;
+    let (_, leader) = cluster.leader().await;
+    cluster.start_unattached(4).await;
+    let request = leader.begin_change().await;
+    enter_joint_consensus(&leader).await;
+    drop(request);
+    wait_for_second_step(&leader).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -92,7 +115,9 @@ async fn a_leader_that_has_removed_itself_admits_nobody() {
     first.add_voter(2, "2".to_owned()).await.unwrap();
     let (id, leader) = cluster.leader().await;
     let raft = leader.raft();
+    let request = leader.begin_change().await;
     raft.change_membership(only(3 - id).voters, false).await.unwrap();
+    drop(request);
     raft.wait(Some(PATIENCE)).voter_ids([3 - id], "its removal").await.unwrap();
     let refusal = crate::VoterChangeError::NotLeader { leader: None };
     assert_eq!(leader.admit(&only(id)).await, Err(refusal));
