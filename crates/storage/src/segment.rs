@@ -299,23 +299,30 @@ impl Segment {
     }
 
     /// The indexes, checked when they are first needed and rebuilt from the log if they cannot be right.
+    #[inline]
     fn indexes(&self) -> io::Result<MutexGuard<'_, Indexes>> {
         let mut indexes = self.indexes.lock();
         if !indexes.loaded {
-            match indexes
-                .load(self.size())
-                .and_then(|()| self.verify_complete(&mut indexes))
-                .and_then(|()| self.verify_newest(&mut indexes))
-            {
-                Ok(()) => indexes.loaded = true,
-                Err(error) if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound) => {
-                    tracing::warn!(path = %self.log.path().display(), %error, "rebuilding the indexes of a segment");
-                    self.rebuild(&mut indexes)?;
-                }
-                Err(error) => return Err(error),
-            }
+            self.load_indexes(&mut indexes)?;
         }
         Ok(indexes)
+    }
+
+    #[cold]
+    fn load_indexes(&self, indexes: &mut Indexes) -> io::Result<()> {
+        match indexes
+            .load(self.size())
+            .and_then(|()| self.verify_complete(indexes))
+            .and_then(|()| self.verify_newest(indexes))
+        {
+            Ok(()) => indexes.loaded = true,
+            Err(error) if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound) => {
+                tracing::warn!(path = %self.log.path().display(), %error, "rebuilding the indexes of a segment");
+                self.rebuild(indexes)?;
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     /// Compares the indexes with the manifest, which has no summary of imported ones.
