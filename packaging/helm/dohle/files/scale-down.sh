@@ -38,9 +38,22 @@ if [ "$phase" = unregister ]; then
     exit 0
 fi
 
+# The others cannot reach a new pod while DNS still caches its absence, and a drain is refused for that long. CoreDNS caches for up to 30 s.
+start_drain() {
+    local output
+    until output=$(dohle cluster drain --id "$1" 2>&1); do
+        if [[ $output != *"gets no work"* ]] || ((SECONDS >= 90 || SECONDS >= TIMEOUT_S)); then
+            echo "$output" >&2
+            return 1
+        fi
+        sleep 1
+    done
+    echo "$output"
+}
+
 # All are marked before the wait, so that none receives the replicas of another.
 for id in $brokers; do
-    if ! dohle cluster drain --id "$id"; then
+    if ! start_drain "$id"; then
         for marked in $brokers; do dohle cluster drain --id "$marked" --cancel || true; done
         fail "Refusing to scale down to $REPLICAS: broker $id cannot be drained."
     fi
