@@ -24,7 +24,7 @@ pub(crate) async fn read(replica: &Arc<LocalReplica>, epoch: LeaderEpoch, from: 
             min_one_batch: true,
         };
         let pacer = Pacer::default();
-        let read = pacer.metered(&replica.io_budget(), || view.log.read(request))?;
+        let read = pacer.metered(&replica.io_budget(), || replica.read_log(&view.log, epoch, request))?;
         // A follower's log may have been truncated during the read.
         replica.view(epoch).map_err(not_leader)?;
         let read = match read.records.is_empty() {

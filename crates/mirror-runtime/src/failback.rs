@@ -98,12 +98,13 @@ fn save(partition: &Partition, from: Offset, to: Offset, epoch: i32) -> Result<P
         let mut offset = from;
         let mut position = 0;
         while offset < to {
-            let read = log.read(ReadRequest {
+            let request = ReadRequest {
                 offset,
                 upper_bound: to,
                 max_bytes: READ_BYTES,
                 min_one_batch: true,
-            })?;
+            };
+            let read = partition.replica.read_log(&log, partition.epoch, request)?;
             ensure!(read.next_offset > offset, "the log has no batch at offset {offset}");
             file.write_at(position, &read.records)?;
             offset = read.next_offset;

@@ -69,12 +69,13 @@ fn highest_id(partition: &Partition) -> Result<i32> {
     let mut offset = log.log_start_offset();
     let mut highest = 0;
     while offset < upper_bound {
-        let read = log.read(ReadRequest {
+        let request = ReadRequest {
             offset,
             upper_bound,
             max_bytes: READ_BYTES,
             min_one_batch: true,
-        })?;
+        };
+        let read = partition.replica.read_log(&log, partition.epoch, request)?;
         if read.next_offset <= offset {
             break;
         }

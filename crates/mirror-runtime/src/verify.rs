@@ -200,7 +200,9 @@ impl Reader<'_> {
             let read = replica.read_tiered(request).await.map_err(local_error)?;
             read.map_or((Bytes::new(), self.next), |read| (read.records, read.next_offset))
         } else {
-            (system::spawn_blocking(move || view.log.read(request)).await??.records, self.end)
+            let replica = Arc::clone(replica);
+            let reading = system::spawn_blocking(move || replica.read_log(&view.log, view.leader_epoch, request));
+            (reading.await??.records, self.end)
         };
         if records.is_empty() {
             self.next = next;

@@ -10,7 +10,7 @@ use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::fetch::PartitionData;
 use dohle_replication::{FetchPartition, FetchPlan, FollowerFetch, FollowerFetchResult, Reader, TopicRef};
 use dohle_service::bulk;
-use dohle_storage::{PartitionLog, ReadError, ReadRequest, StoredBatches};
+use dohle_storage::{ReadError, ReadRequest, StoredBatches};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -731,28 +731,11 @@ pub(crate) fn report_read_error(replica: &LocalReplica, view: &PartitionView, re
     if code != ErrorCode::OffsetOutOfRange {
         tracing::error!(topic = %replica.topic, partition = replica.partition.0, offset = request.offset.0, "{error}");
     }
-    // Only if the log cannot have been truncated meanwhile.
-    if is_loss(replica, request, error) && replica.is_in_epoch(view.leader_epoch) {
-        replica.report_damage(error);
-        if replica.has_others_in_sync() {
-            // Clients retry after this error. Many give up after the original one.
-            return ErrorCode::KafkaStorageError;
-        }
+    if replica.report_if_damaged(view.leader_epoch, request, error) && replica.has_others_in_sync() {
+        // Clients retry after this error. Many give up after the original one.
+        return ErrorCode::KafkaStorageError;
     }
     code
-}
-
-/// Whether records are missing or damaged that the log should hold.
-fn is_loss(replica: &LocalReplica, request: ReadRequest, error: &ReadError) -> bool {
-    match error {
-        ReadError::Corrupt { .. } => true,
-        // The log may have moved to another directory since the view was made.
-        ReadError::Missing { .. } => {
-            let again = replica.inspect(PartitionLog::read_view).find(request, 0);
-            matches!(again, Err(ReadError::Missing { .. }))
-        }
-        ReadError::OffsetOutOfRange { .. } | ReadError::Io(_) => false,
-    }
 }
 
 /// The kind of reader, and the offset that it has seen.

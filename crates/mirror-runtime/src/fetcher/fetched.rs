@@ -67,12 +67,13 @@ pub(super) fn prepare(partition: &Partition, start: Offset) -> Result<(Position,
     if position.end <= log.log_start_offset() {
         return Ok((position, None));
     }
-    let read = log.read(ReadRequest {
+    let request = ReadRequest {
         offset: position.end - 1,
         upper_bound: position.end,
         max_bytes: 1,
         min_one_batch: true,
-    })?;
+    };
+    let read = replica.read_log(&log, partition.epoch, request)?;
     let last = BatchHeader::parse(&read.records).ok();
     if let Some(last) = last.as_ref().filter(|it| it.max_timestamp <= clock::now_ms()) {
         let since_ms = &mut partition.state.lock().behind_since_ms;

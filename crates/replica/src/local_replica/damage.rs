@@ -6,7 +6,7 @@ use dohle_metadata::controller::replica_reports::{CUT_SHORT, DAMAGED_WITHIN, INT
 use dohle_protocol::id::{BrokerId, LeaderEpoch};
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use dohle_replication::FetcherStep;
-use dohle_storage::PartitionLog;
+use dohle_storage::{PartitionLog, ReadError, ReadRequest, ReadResult, ReadView};
 
 use super::{LocalReplica, State};
 
@@ -36,6 +36,32 @@ impl LocalReplica {
                  (`dohle consumer-groups --reset-offsets --to-offset`), or delete all records up to there (`dohle delete-records`)"
             );
         }
+    }
+
+    /// Reads from a view of this log that was made in `epoch`, and reports damage for repair, so that a retry can succeed. Blocks.
+    pub fn read_log(&self, log: &ReadView, epoch: LeaderEpoch, request: ReadRequest) -> Result<ReadResult, ReadError> {
+        log.read(request).inspect_err(|error| {
+            self.report_if_damaged(epoch, request, error);
+        })
+    }
+
+    /// Returns whether a read in `epoch` has failed because records are missing or damaged that the log should hold.
+    pub(crate) fn report_if_damaged(&self, epoch: LeaderEpoch, request: ReadRequest, error: &ReadError) -> bool {
+        let is_loss = match error {
+            ReadError::Corrupt { .. } => true,
+            // The log may have moved to another directory since the view was made.
+            ReadError::Missing { .. } => {
+                let again = self.inspect(PartitionLog::read_view).find(request, 0);
+                matches!(again, Err(ReadError::Missing { .. }))
+            }
+            ReadError::OffsetOutOfRange { .. } | ReadError::Io(_) => false,
+        };
+        // In a later epoch, the log may have been truncated during the read.
+        let is_damaged = is_loss && self.is_in_epoch(epoch);
+        if is_damaged {
+            self.report_damage(error);
+        }
+        is_damaged
     }
 
     /// Whether another replica has what this one may have lost, and leads, or soon will.

@@ -150,3 +150,32 @@ fn a_deny_acl_for_a_network_is_copied_and_enforced() {
         );
     });
 }
+
+#[test]
+fn a_damaged_copy_that_verify_finds_is_repaired_from_its_follower() {
+    simulate(|| {
+        let source = Cluster::start(1);
+        let target = Cluster::start(3);
+        let original = source.topic("t").create();
+        original.write(0..10);
+        original.write(10..20);
+        create_mirror(&source, &target, "--replication-factor 3");
+        wait_for_copy(&target, "t", &json!({"end_offset": 20, "lag": 0}));
+        let copy = target.partition("t", 0);
+        copy.wait_for_isr(&Vec::from_iter(target.brokers()));
+        let leader = copy.leader();
+        let segment = &copy.files(leader, ".log")[0];
+        let intact = target.disk(leader).read(segment).unwrap();
+        // Reads trust the batches of the last ten seconds.
+        sleep(secs(11));
+        // Within the records of the first batch.
+        target.disk(leader).tamper(segment, |bytes| bytes[65] ^= 1);
+
+        target.dohle("mirror verify m").failure();
+        assert_contains(&target.log(leader), "t-0: this replica has lost records");
+        wait_until("the copy is repaired", || {
+            target.disk(leader).read(segment).is_ok_and(|bytes| bytes == intact)
+        });
+        wait_until("the logs are equal", || target.dohle("mirror verify m").status == 0);
+    });
+}
