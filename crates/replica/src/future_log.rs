@@ -125,7 +125,7 @@ impl FutureLog {
         if let Some(cut) = copy.cut
             && cut < log.log_end_offset()
         {
-            log.truncate_to(cut)?;
+            log.truncate_copy(cut)?;
             log.take_removable_files(i64::MAX).remove();
             copy.cut = None;
             note(log);

@@ -427,6 +427,14 @@ impl ProducerState {
         self.producers.is_empty()
     }
 
+    /// Whether this state has all that `other` remembers. It may also have producers that have expired there.
+    pub(crate) fn includes(&self, other: &ProducerState) -> bool {
+        other.iter().all(|(id, theirs)| {
+            self.get(id)
+                .is_some_and(|mine| mine.to_snapshot(id).ends_with(&theirs.to_snapshot(id)))
+        })
+    }
+
     pub fn clear(&mut self) {
         *self = ProducerState::default();
     }

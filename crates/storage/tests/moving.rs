@@ -243,3 +243,75 @@ fn a_truncation_or_a_crash_just_after_a_move_keeps_the_producers_of_deleted_reco
         }
     }
 }
+
+/// A log and its copy, in which a transaction of epoch 2 has begun at offset 0 and is open. Both start at 2, and end at 4.
+fn with_deleted_transaction(disk: &FaultyDisk, has_segment_at_start: bool) -> [PartitionLog; 2] {
+    [DIR, FUTURE].map(|dir| {
+        let mut log = open_at(disk, dir, OpenState::default());
+        log.append_as_leader(transactional_batch(5, 0, 2), context(2)).unwrap();
+        if has_segment_at_start {
+            log.roll(NOW_MS).unwrap();
+        }
+        append_in(&mut log, 2, 2);
+        log.delete_records_before(Offset(2));
+        log.apply_retention(NOW_MS, Offset(4)).unwrap();
+        log.sync().unwrap();
+        log
+    })
+}
+
+/// What the mover does after a start.
+fn resume(disk: &FaultyDisk, log: &mut PartitionLog, future: &mut PartitionLog) {
+    future.cut_to_common(log).unwrap();
+    let start = log.log_start_offset();
+    if future.log_end_offset() < start {
+        let producers = log.read_view().producers_at(disk, start, NOW_MS).unwrap();
+        future.restart_copy(start, producers).unwrap();
+    }
+    copy(log, future);
+    future.take_place_of(log, PathBuf::from(PLACE)).unwrap();
+}
+
+#[test]
+fn a_resumed_copy_forgets_the_transaction_that_its_source_has_forgotten() {
+    for has_segment_at_start in [true, false] {
+        for (restart, leader_epoch) in [(2, 1), (2, 3), (3, 3)] {
+            let disk = FaultyDisk::new();
+            let [mut log, mut future] = with_deleted_transaction(&disk, has_segment_at_start);
+            // After an unclean election. The process ends before the copy has followed.
+            log.truncate_fully_and_start_at(Offset(restart)).unwrap();
+            (0..3).for_each(|_| append_in(&mut log, leader_epoch, 1));
+
+            resume(&disk, &mut log, &mut future);
+            let recovered = open_at(&disk.crash_keeping(|_| true), PLACE, OpenState::default());
+            future.truncate_to(Offset(4)).unwrap();
+            for moved in [recovered, future] {
+                let open = moved.producers().open_transactions().count();
+                assert_eq!(open, 0, "{has_segment_at_start} {restart} {leader_epoch}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_copy_that_an_older_release_has_begun_gets_the_name_only_with_durable_producers() {
+    for batches in [0, 2] {
+        let disk = FaultyDisk::new();
+        let mut log = new_log(&disk, small());
+        append(&mut log, producer_batch(5, 0, 0, 2));
+        (0..batches).for_each(|_| append_in(&mut log, 0, 1));
+        log.delete_records_before(Offset(2));
+        let mut future = open_at(&disk, FUTURE, OpenState::default());
+        future.truncate_fully_and_start_at(Offset(2)).unwrap();
+        copy(&log, &mut future);
+        disk.sync_file_system(Path::new("/")).unwrap();
+        let producers = log.producers().to_snapshot();
+
+        future.take_place_of(&mut log, PathBuf::from(PLACE)).unwrap();
+        disk.sync_dir(Path::new("other")).unwrap();
+        for seed in 0..20 {
+            let recovered = open_at(&disk.crash(seed), PLACE, OpenState::default());
+            assert_eq!(recovered.producers().to_snapshot(), producers, "{batches} batches, seed {seed}");
+        }
+    }
+}

@@ -272,7 +272,7 @@ impl ReplicaTable {
             log.cut_to_common(whole)?;
             if !source.clean_shutdown {
                 // A crash may have lost unsynced records, and their offsets may have been reused since.
-                log.truncate_to(source.recovery_point)?;
+                log.truncate_copy(source.recovery_point)?;
             }
             Ok(())
         });

@@ -40,6 +40,15 @@ impl PartitionLog {
         self.restart_with(offset, EpochCache::default(), Some(producers))
     }
 
+    /// Truncates this copy to `offset`. If no record is left, it restarts at offset zero like a new copy: its deleted records and their
+    /// producers may not be those of its source any more.
+    pub fn truncate_copy(&mut self, offset: Offset) -> Result<(), LogError> {
+        if offset <= self.log_start {
+            return self.truncate_fully_and_start_at(Offset::ZERO);
+        }
+        self.truncate_to(offset).map(drop)
+    }
+
     /// Cuts off what `other`, a log of the same partition, does not have: by leader epochs, as a follower does (KIP-101, KIP-279).
     pub fn cut_to_common(&mut self, other: &PartitionLog) -> Result<(), LogError> {
         loop {
@@ -49,8 +58,13 @@ impl PartitionLog {
             let mine = mine.epoch;
             let their_end = other.end_offset_for_epoch(mine.min(theirs.epoch));
             let my_end = self.end_offset_for_epoch(their_end.epoch);
-            let end = self.truncate_to(my_end.end_offset.min(their_end.end_offset))?;
-            if their_end.epoch == mine || end <= self.segments.first_offset() {
+            let end = my_end.end_offset.min(their_end.end_offset);
+            // Epochs say nothing about deleted records, in which the logs may have diverged.
+            if end <= self.log_start.max(other.log_start) {
+                return self.truncate_fully_and_start_at(Offset::ZERO);
+            }
+            self.truncate_to(end)?;
+            if their_end.epoch == mine {
                 return Ok(());
             }
         }
@@ -82,9 +96,13 @@ impl PartitionLog {
         assert_eq!(self.log_end, other.log_end, "a copy that is not complete");
         // Their names would not be right any more.
         self.take_removable_files(i64::MAX).remove();
-        if self.segments.first_offset() > Offset::ZERO && self.producers().to_snapshot() != other.producers().to_snapshot() {
-            // A copy that an older release has begun lacks the producers of deleted records. Recovery needs them at the start of a segment.
-            self.roll(other.seen_ms)?;
+        // A copy that an older release has begun lacks the producers of deleted records.
+        let lacks_producers = self.segments.first_offset() > Offset::ZERO && !self.producers().includes(other.producers());
+        if lacks_producers {
+            self.store_producers_of(other)?;
+        } else {
+            let written = other.producers.write_snapshot_into(&self.dir, self.log_end);
+            written.map_err(|source| self.error("writing the producer snapshot of", source))?;
         }
         if !other.tiered.is_empty() {
             // Recovery cannot read the epochs of tiered records from the copy.
@@ -94,9 +112,8 @@ impl PartitionLog {
             })?;
         }
         other
-            .producers
-            .write_snapshot_into(&self.dir, self.log_end)
-            .and_then(|()| self.note_loss(other.has_noted_loss()?))
+            .has_noted_loss()
+            .and_then(|has_lost| self.note_loss(has_lost))
             .map_err(|source| self.error("completing", source))?;
         self.rename(dir)?;
         self.producers.take_over(&mut other.producers, self.log_end);
@@ -110,5 +127,17 @@ impl PartitionLog {
         self.write_buffers.clone_from(&other.write_buffers);
         self.durability.on_move();
         Ok(())
+    }
+
+    /// Makes the producers of `other` durable at the end of this log. Recovery keeps a snapshot only at the start of a segment, and trusts
+    /// it only if the records before it are synced.
+    fn store_producers_of(&mut self, other: &PartitionLog) -> Result<(), LogError> {
+        self.roll(other.seen_ms)?;
+        if let Some(target) = self.take_sync_target() {
+            let synced = target.sync(&**self.dir.disk());
+            synced.map_err(|error| self.sync_error("syncing", error))?;
+            self.on_synced(&target);
+        }
+        self.replace_snapshot(self.log_end, other.producers())
     }
 }

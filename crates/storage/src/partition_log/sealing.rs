@@ -84,7 +84,6 @@ impl PartitionLog {
 
     /// Replaces the manifest durably. On a full disk it is withdrawn instead, because only deletions can free space. Blocks.
     pub(super) fn commit_manifest(&mut self, manifest: &Manifest) -> Result<(), LogError> {
-        const ACTION: &str = "writing the manifest of";
         let committed = match self.prepare_manifest(manifest).commit() {
             Err(SyncError::Postponed(error)) if Trouble::of(&error) == Some(Trouble::Room) => self.withdraw_manifest(),
             committed => committed,
@@ -94,12 +93,21 @@ impl PartitionLog {
                 self.manifest.on_committed(manifest);
                 Ok(())
             }
-            Err(SyncError::Postponed(source)) => {
-                self.manifest.mark_outdated();
-                Err(self.error(ACTION, source))
+            Err(error) => {
+                if matches!(error, SyncError::Postponed(_)) {
+                    self.manifest.mark_outdated();
+                }
+                Err(self.sync_error("writing the manifest of", error))
             }
+        }
+    }
+
+    /// A postponed sync may be repeated. A failed one leaves the log torn.
+    pub(super) fn sync_error(&mut self, action: &'static str, error: SyncError) -> LogError {
+        match error {
+            SyncError::Postponed(source) => self.error(action, source),
             // Only the text is kept, so that no caller takes the error for a transient one.
-            Err(SyncError::Failed(source)) => Err(self.torn_by(ACTION, io::Error::other(source.to_string()))),
+            SyncError::Failed(source) => self.torn_by(action, io::Error::other(source.to_string())),
         }
     }
 

@@ -118,9 +118,7 @@ impl PartitionLog {
     /// The same, with the epochs and producers of the records before `offset`. A crash leaves the old log or the new one.
     pub(super) fn restart_with(&mut self, offset: Offset, epochs: EpochCache, producers: Option<ProducerState>) -> Result<(), LogError> {
         if let Some(state) = &producers {
-            let snapshot = producer_snapshot::encode(&state.to_snapshot());
-            let written = self.dir.disk().replace(&self.dir.file(offset, file_name::SNAPSHOT), &snapshot);
-            written.map_err(|source| self.error("writing the producer snapshot of", source))?;
+            self.replace_snapshot(offset, state)?;
         }
         self.begin_truncation(offset)?;
         self.cut_at = Some(Offset::ZERO);
@@ -153,6 +151,13 @@ impl PartitionLog {
         self.commit_manifest(&self.describe_from(0))?;
         self.torn = false;
         Ok(())
+    }
+
+    /// Writes `state` as the producer snapshot at `offset`, atomically and durably.
+    pub(super) fn replace_snapshot(&self, offset: Offset, state: &ProducerState) -> Result<(), LogError> {
+        let snapshot = producer_snapshot::encode(&state.to_snapshot());
+        let written = self.dir.disk().replace(&self.dir.file(offset, file_name::SNAPSHOT), &snapshot);
+        written.map_err(|source| self.error("writing the producer snapshot of", source))
     }
 
     /// The next sync makes the truncation durable.

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use bytes::Bytes;
 use dohle_metadata::image::ClusterImage;
 use dohle_protocol::builder::RecordBatchBuilder;
-use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset, TopicId};
+use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
 use dohle_quorum::MetadataVersion;
 use dohle_replication::{Acks, Assignment, JoinRule};
 use dohle_storage::{AppendOrigin, FaultyDisk, LogDir, ReadRequest};
@@ -70,26 +71,30 @@ fn append(replica: &Arc<LocalReplica>, count: usize) {
     for _ in 0..count {
         let mut batch = RecordBatchBuilder::new();
         batch.append(clock::now_ms(), None, Some(&[b'v'; 100]), &[]);
-        let context = ProduceContext {
-            origin: AppendOrigin::Client,
-            leader_epoch: LeaderEpoch::NONE,
-            acks: Acks::All,
-            zstd_allowed: true,
-            turned_away: None,
-            patience_ms: 0,
-            verified: None,
-            connection: None,
-            starts_at_zero: false,
-            join_rule: JoinRule::SameEpoch,
-            ends_transaction: false,
-            now_ms: clock::now_ms(),
-            now: Instant::now(),
-            request_bytes: 0,
-            sender: dohle_storage::SendPattern::Waiting,
-        };
-        let wait = Arc::new(ProduceWait::default());
-        replica.append(batch.build(), context, || wait.ticket(0).into()).unwrap();
+        append_batch(replica, batch.build());
     }
+}
+
+fn append_batch(replica: &Arc<LocalReplica>, batch: Bytes) {
+    let context = ProduceContext {
+        origin: AppendOrigin::Client,
+        leader_epoch: LeaderEpoch::NONE,
+        acks: Acks::All,
+        zstd_allowed: true,
+        turned_away: None,
+        patience_ms: 0,
+        verified: None,
+        connection: None,
+        starts_at_zero: false,
+        join_rule: JoinRule::SameEpoch,
+        ends_transaction: false,
+        now_ms: clock::now_ms(),
+        now: Instant::now(),
+        request_bytes: 0,
+        sender: dohle_storage::SendPattern::Waiting,
+    };
+    let wait = Arc::new(ProduceWait::default());
+    replica.append(batch, context, || wait.ticket(0).into()).unwrap();
 }
 
 /// What has been acknowledged after this.
@@ -434,6 +439,28 @@ fn the_copy_follows_what_is_deleted_and_cut() {
     assert!(matches!(finish(&replica), Finish::Behind), "not before the copy is cut, too");
     assert_eq!(copy(&replica, u64::MAX), Copied::Cut);
     assert_eq!(future.progress().log_end, Offset(35));
+}
+
+#[test]
+fn a_copy_that_is_cut_below_its_start_gets_the_producers_of_its_source_again() {
+    let disk = FaultyDisk::new();
+    let table = start(&disk);
+    let replica = replica(&table);
+    let mut batch = RecordBatchBuilder::new().producer(ProducerId(5), ProducerEpoch(0), 0);
+    batch.append(clock::now_ms(), None, Some(b"v"), &[]);
+    append_batch(&replica, batch.build());
+    append(&replica, 4);
+    acknowledged(&replica);
+    replica.delete_records(Some(Offset(3))).unwrap();
+    table.move_replica("t", 0, other(&replica)).unwrap();
+    copy(&replica, u64::MAX);
+
+    dohle_storage::SharedLog::with_log(&*replica, |log| log.truncate_to(Offset(2))).unwrap();
+    assert_eq!(copy(&replica, u64::MAX), Copied::Cut);
+    copy(&replica, u64::MAX);
+    let (source, future) = (replica.inspect(|log| log.read_view()), replica.future().unwrap());
+    let copied = future.complete(&source, &replica.directory(), 0, |_| Ok(())).unwrap().unwrap();
+    assert_eq!((copied.log_end_offset(), copied.producers().len()), (Offset(2), 1));
 }
 
 #[test]
