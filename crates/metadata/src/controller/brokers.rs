@@ -192,8 +192,7 @@ impl Controller {
         let has_min_isr = broker_file
             .as_ref()
             .is_none_or(|file| self.enforce_min_insync_replicas(draft, soft, id, file));
-        soft.doubts
-            .on_heartbeat(draft.image(), id, !request.unknown_tagged_fields.is_empty());
+        soft.doubts.on_heartbeat(draft.image(), request);
         self.hear_of_replicas(draft, soft, &broker, &reports);
         let caught_up = soft.is_caught_up(id, request.current_metadata_offset);
         let wants_shut_down = request.want_shut_down || broker.in_controlled_shutdown && !broker.fenced;

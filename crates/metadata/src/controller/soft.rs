@@ -20,7 +20,7 @@ pub struct Soft {
     /// Never goes back.
     clock_ms: i64,
     /// Where the metadata log ends that the decision is based on; 0 if nobody says.
-    metadata_end: i64,
+    pub(super) metadata_end: i64,
     pub(super) doubts: Doubts,
     pub(super) pending_removals: PendingRemovals,
     /// From the balancer's last round.
