@@ -11,7 +11,11 @@ use uuid::Uuid;
 use crate::service::Service;
 
 /// Keeper's log. The metadata of brokers are group 0.
-pub(crate) const KEEPER: GroupId = GroupId { number: 1, name: "keeper" };
+pub(crate) const KEEPER: GroupId = GroupId {
+    number: 1,
+    name: "keeper",
+    has_registrar: true,
+};
 
 pub(crate) struct Replica(pub(crate) Arc<Service>);
 

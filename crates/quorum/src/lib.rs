@@ -31,6 +31,7 @@ pub use submit_error::SubmitError;
 pub const METADATA: GroupId = GroupId {
     number: 0,
     name: "metadata",
+    has_registrar: false,
 };
 
 /// Name of the partition, as in Kafka; its directory is this and `-0`.

@@ -122,6 +122,7 @@ impl<R: Runtime> Attendant<R> {
         let (raft, metrics) = (self.raft.clone(), self.raft.server_metrics());
         let (node_id, leader) = (self.identity.node_id, self.leader.subscribe());
         let request = Arc::clone(&self.change_of_voters);
+        let retain = self.identity.group.has_registrar;
         let finishing = async move {
             // Nobody says who leads any more when the group has ended.
             let leads = || leader.has_changed().is_ok() && leader.borrow().as_ref().is_some_and(|leader| leader.node_id == node_id);
@@ -133,7 +134,7 @@ impl<R: Runtime> Attendant<R> {
                 };
                 let nothing_else = ChangeMembers::AddVoterIds(BTreeSet::new());
                 let is_abandoned = request.try_lock().is_ok();
-                if is_committed && is_abandoned && raft.change_membership(nothing_else, false).await.is_ok() {
+                if is_committed && is_abandoned && raft.change_membership(nothing_else, retain).await.is_ok() {
                     return;
                 }
                 R::Async::sleep(limits::CHANGE_RETRY).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::TransferLeaderRequest;
-use openraft::{AsyncRuntime, BasicNode, ChangeMembers, RaftMetrics, ServerState};
+use openraft::{AsyncRuntime, BasicNode, ChangeMembers, RaftMetrics, RaftState, ServerState};
 
 use crate::limits;
 use crate::runtime::Runtime;
@@ -19,7 +19,7 @@ impl<R: Runtime> Voter<R> {
     /// The node learns all that there is first, so that the quorum does not wait for it afterwards.
     pub(crate) async fn add(&self, node_id: NodeId, address: String) -> Result<Option<String>, VoterChangeError> {
         let _one_at_a_time = self.change_of_voters.try_lock().map_err(|_| VoterChangeError::UnderWay)?;
-        if self.voters_if_leading()?.contains(&node_id) {
+        if self.settled_voters().await?.contains(&node_id) {
             return Err(VoterChangeError::AlreadyVoter(node_id));
         }
         self.ensure_reachable()?;
@@ -33,7 +33,7 @@ impl<R: Runtime> Voter<R> {
                 return Err(VoterChangeError::NotCaughtUp(node_id));
             }
         }
-        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node_id])), false).await
+        self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node_id]))).await
     }
 
     /// A node that was formed alone need not have an address.
@@ -62,14 +62,14 @@ impl<R: Runtime> Voter<R> {
 
     pub(crate) async fn remove(&self, node_id: NodeId) -> Result<Option<String>, VoterChangeError> {
         let _one_at_a_time = self.change_of_voters.try_lock().map_err(|_| VoterChangeError::UnderWay)?;
-        let voters = self.voters_if_leading()?;
+        let voters = self.settled_voters().await?;
         if !voters.contains(&node_id) {
             return Err(VoterChangeError::NotAVoter(node_id));
         }
         if voters.len() == 1 {
             return Err(VoterChangeError::LastVoter(node_id));
         }
-        let warning = self.change(ChangeMembers::RemoveVoters(BTreeSet::from([node_id])), false).await?;
+        let warning = self.change(ChangeMembers::RemoveVoters(BTreeSet::from([node_id]))).await?;
         if node_id == self.identity.node_id {
             // It leads for a moment longer, but must not change anything any more. Who leads then it is not told.
             let is_done = |metrics: &RaftMetrics<TypeConfig<R>>| metrics.state != ServerState::Leader;
@@ -85,8 +85,9 @@ impl<R: Runtime> Voter<R> {
         Ok(warning)
     }
 
-    /// With `retain`, nodes that lose their vote still get the log.
-    pub(crate) async fn change(&self, change: ChangeMembers<NodeId, BasicNode>, retain: bool) -> Result<Option<String>, VoterChangeError> {
+    /// Returns when the change is committed.
+    pub(crate) async fn change(&self, change: ChangeMembers<NodeId, BasicNode>) -> Result<Option<String>, VoterChangeError> {
+        let retain = self.identity.group.has_registrar;
         // It goes on when nobody waits any more: half-way, majorities of the voters before and of those after are needed.
         let raft = self.raft.clone();
         let changing = R::Async::spawn(async move { raft.change_membership(change, retain).await });
@@ -163,6 +164,19 @@ impl<R: Runtime> Voter<R> {
         matches!(standing, Ok(Ok(())))
     }
 
+    /// The voters, if this node leads and no earlier change is pending. A request may have ended before its change, so the lock on changes
+    /// does not show that.
+    async fn settled_voters(&self) -> Result<BTreeSet<NodeId>, VoterChangeError> {
+        self.voters_if_leading()?;
+        // The metrics may not show a commit yet whose request has returned.
+        let reading = self.raft.with_raft_state(voters_if_settled::<R>);
+        match R::Async::timeout(limits::MEMBERSHIP_TIMEOUT, reading).await {
+            Ok(Ok(voters)) => voters.ok_or(VoterChangeError::UnderWay),
+            Ok(Err(fatal)) => Err(VoterChangeError::Failed(fatal.to_string())),
+            Err(_) => Err(VoterChangeError::TimedOut),
+        }
+    }
+
     fn voters_if_leading(&self) -> Result<BTreeSet<NodeId>, VoterChangeError> {
         let not_leader = |leader| VoterChangeError::NotLeader { leader };
         self.raft.as_leader().map_err(|other| not_leader(other.leader_id))?;
@@ -182,4 +196,15 @@ impl<R: Runtime> Voter<R> {
             other => VoterChangeError::Failed(other.to_string()),
         }
     }
+}
+
+/// Returns `None` while the voters may still change without a further request.
+fn voters_if_settled<R: Runtime>(state: &RaftState<TypeConfig<R>>) -> Option<BTreeSet<NodeId>> {
+    let latest = state.membership_state.effective();
+    let is_committed = latest == state.membership_state.committed();
+    let is_joint = latest.membership().get_joint_config().len() > 1;
+    // Only a committed entry of this term rules out a change that is in the log of an earlier leader alone.
+    let term = state.vote_ref().leader_id.term;
+    let has_committed_in_term = state.cluster_committed().is_some_and(|id| id.leader_id.term == term);
+    (is_committed && !is_joint && has_committed_in_term).then(|| latest.voter_ids().collect())
 }

@@ -75,7 +75,7 @@ pub struct GroupConfig {
 
 /// One node of a group. Its tasks end when it is dropped.
 pub struct Group<R: Runtime = Tokio> {
-    identity: Arc<Identity>,
+    pub(crate) identity: Arc<Identity>,
     applied_end: AppliedEnd,
     leader: watch::Receiver<Option<Leader>>,
     /// Why this node takes no part any more, if it has failed.

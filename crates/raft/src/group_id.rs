@@ -7,4 +7,7 @@ pub struct GroupId {
     pub number: u16,
     /// Used in errors and log messages, as in "the metadata log".
     pub name: &'static str,
+    /// Whether a [`Registrar`](crate::Registrar) names the members. If so, a node that loses its vote gets the log until the registrar
+    /// dismisses it. Otherwise it leaves the group at once. The log does not record this, and any leader may have to complete a change.
+    pub has_registrar: bool,
 }

@@ -33,10 +33,10 @@ impl<R: Runtime> Voter<R> {
         }
         // Written even if no node is new: whoever gets this entry is alive.
         let nodes = wanted.addresses.iter().map(|(id, address)| (*id, BasicNode::new(address)));
-        self.change(ChangeMembers::SetNodes(nodes.collect()), true).await?;
+        self.change(ChangeMembers::SetNodes(nodes.collect())).await?;
         if present.voters != wanted.voters {
             self.teach_majority(&wanted.voters).await?;
-            self.change(ChangeMembers::ReplaceAllVoters(wanted.voters.clone()), true).await?;
+            self.change(ChangeMembers::ReplaceAllVoters(wanted.voters.clone())).await?;
         }
         Ok(())
     }
@@ -56,7 +56,7 @@ impl<R: Runtime> Voter<R> {
         let others = present.addresses.into_keys().filter(|id| !wanted.addresses.contains_key(id));
         let others: BTreeSet<NodeId> = others.collect();
         if !others.is_empty() {
-            self.change(ChangeMembers::RemoveNodes(others), true).await?;
+            self.change(ChangeMembers::RemoveNodes(others)).await?;
         }
         Ok(())
     }

@@ -34,6 +34,10 @@ pub trait Registrar: Sync {
 impl<R: Runtime> Group<R> {
     /// Runs on a leader, and is to be dropped when it no longer leads.
     pub async fn keep_members(&self, registrar: &impl Registrar) -> Infallible {
+        assert!(
+            self.identity.group.has_registrar,
+            "the group would drop members before their dismissal"
+        );
         let is_asked_within = async |time| R::Async::timeout(time, registrar.asked()).await.is_ok();
         loop {
             let present = registrar.present().await;

@@ -13,6 +13,7 @@ use super::*;
 const COUNTERS: GroupId = GroupId {
     number: 1,
     name: "counters",
+    has_registrar: false,
 };
 
 type Counters = BTreeMap<NodeId, (Arc<Group>, Proposer<Counter>)>;

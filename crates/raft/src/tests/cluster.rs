@@ -72,6 +72,7 @@ impl Node {
 /// Nodes that run, each with its disk.
 pub(super) struct Cluster {
     _turn: SemaphorePermit<'static>,
+    group: GroupId,
     pub(super) network: TestNetwork,
     voters: BTreeMap<NodeId, String>,
     disks: BTreeMap<NodeId, FaultyDisk>,
@@ -80,8 +81,13 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) async fn start(count: u64) -> Cluster {
+        Cluster::start_group(COUNTERS, count).await
+    }
+
+    pub(super) async fn start_group(group: GroupId, count: u64) -> Cluster {
         let mut cluster = Cluster {
             _turn: CLUSTERS_AT_ONCE.acquire().await.unwrap(),
+            group,
             network: TestNetwork::default(),
             voters: (1..=count).map(|id| (id, id.to_string())).collect(),
             disks: BTreeMap::new(),
@@ -118,7 +124,7 @@ impl Cluster {
         disk.create_dir(Path::new("data")).unwrap();
         disk.sync_dir(Path::new("")).unwrap();
         let config = GroupConfig {
-            group: COUNTERS,
+            group: self.group,
             node_id: id,
             role,
             cluster: Arc::new(|| Some("blue".to_owned())),
@@ -132,8 +138,12 @@ impl Cluster {
         let value = counter.watch();
         let (group, proposer) = Group::start(config, counter, Arc::new(disk)).await?;
         let node = Arc::new(Node { group, proposer, value });
-        self.network
-            .connect(id, COUNTERS.number, &node, |node, request| async move { node.serve(request).await });
+        self.network.connect(
+            id,
+            self.group.number,
+            &node,
+            |node, request| async move { node.serve(request).await },
+        );
         self.nodes.insert(id, Arc::clone(&node));
         Ok(node)
     }
@@ -169,7 +179,7 @@ impl Cluster {
     }
 
     /// Has whoever leads change the voters, and the next one if it leads no longer.
-    async fn change_voters<T>(&self, change: impl AsyncFn(&Node) -> Result<T, VoterChangeError>) {
+    pub(super) async fn change_voters<T>(&self, change: impl AsyncFn(&Node) -> Result<T, VoterChangeError>) {
         use VoterChangeError::{AlreadyVoter, NotAVoter, NotLeader, TimedOut, UnderWay};
         let changing = async {
             loop {

@@ -8,7 +8,10 @@ use tokio::time::timeout;
 
 use super::cluster::{Cluster, Node, PATIENCE};
 use super::*;
+use crate::rpc::append::Append;
+use crate::rpc::{self, Call, Received, Refusal};
 use crate::type_config::{Membership, NodeId};
+use crate::voter_change_error::VoterChangeError;
 
 /// With a vote of its own, a node that does not answer would leave a group of one without a majority.
 #[tokio::test(flavor = "multi_thread")]
@@ -61,21 +64,26 @@ async fn a_lone_voter_whose_power_fails_while_another_one_is_added_leads_again()
     cluster.agree().await;
 }
 
-/// Takes only the first step of adding node 4 to the voters 1 to 3.
-async fn enter_joint_consensus(leader: &Node) {
+/// Takes only the first step from the voters 1 to 3 to `voters`, which may include node 4.
+async fn enter_joint_consensus(leader: &Node, voters: &[NodeId]) {
     let raft = leader.raft();
     raft.add_learner(4, BasicNode::new("4"), true).await.unwrap();
     let nodes: BTreeMap<NodeId, BasicNode> = (1..=4).map(|id| (id, BasicNode::new(id))).collect();
-    let halfway = Membership::new(vec![[1, 2, 3].into(), [1, 2, 3, 4].into()], nodes).unwrap();
+    let halfway = Membership::new(vec![[1, 2, 3].into(), voters.iter().copied().collect()], nodes).unwrap();
     raft.append_membership(halfway, EntryPayload::Blank, []).await.unwrap();
 }
 
-async fn wait_for_second_step(leader: &Node) {
-    let expected = vec![BTreeSet::from([1, 2, 3, 4])];
+async fn wait_for_second_step(leader: &Node, voters: &[NodeId]) {
+    let expected = vec![BTreeSet::from_iter(voters.iter().copied())];
     let is_finished = |metrics: &RaftMetrics<TypeConfig>| *metrics.membership_config.membership().get_joint_config() == expected;
     let wait = leader.raft().wait(Some(Duration::from_secs(10)));
     wait.metrics(is_finished, "the second step").await.unwrap();
-    assert_eq!(leader.voters(), [1, 2, 3, 4]);
+    assert_eq!(leader.voters(), voters);
+}
+
+/// The nodes that get the log.
+fn members(node: &Node) -> Vec<NodeId> {
+    (1..=4).filter(|id| node.address_of(*id).is_some()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -84,11 +92,11 @@ async fn a_change_that_its_leader_left_half_way_is_finished_by_the_next_one() {
     let (id, leader) = cluster.leader().await;
     cluster.start_unattached(4).await;
     let _request = leader.begin_change().await;
-    enter_joint_consensus(&leader).await;
+    enter_joint_consensus(&leader, &[1, 2, 3, 4]).await;
     drop(leader);
     cluster.kill(id).await;
     let (_, next) = cluster.leader().await;
-    wait_for_second_step(&next).await;
+    wait_for_second_step(&next, &[1, 2, 3, 4]).await;
 }
 
 /// openraft refuses the second step while the leader's lease is expired, and the leader may keep its term.
@@ -98,9 +106,137 @@ async fn a_change_whose_request_failed_half_way_is_finished_by_the_same_leader()
     let (_, leader) = cluster.leader().await;
     cluster.start_unattached(4).await;
     let request = leader.begin_change().await;
-    enter_joint_consensus(&leader).await;
+    enter_joint_consensus(&leader, &[1, 2, 3, 4]).await;
     drop(request);
-    wait_for_second_step(&leader).await;
+    wait_for_second_step(&leader, &[1, 2, 3, 4]).await;
+}
+
+/// The machine names them until it has the record of the change, which an interrupted change never writes.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_change_leaves_the_old_voters_to_the_registrar() {
+    let group = GroupId {
+        has_registrar: true,
+        ..COUNTERS
+    };
+    let mut cluster = Cluster::start_group(group, 3).await;
+    let (_, leader) = cluster.leader().await;
+    cluster.start_unattached(4).await;
+    let request = leader.begin_change().await;
+    enter_joint_consensus(&leader, &[4]).await;
+    drop(request);
+    wait_for_second_step(&leader, &[4]).await;
+    assert_eq!(members(&leader), [1, 2, 3, 4]);
+    cluster.agree().await;
+    // The registrar's next step.
+    let present = crate::Members {
+        voters: [1, 2, 3].into(),
+        addresses: (1..=3).map(|id| (id, id.to_string())).collect(),
+    };
+    cluster.change_voters(async |leader| leader.admit(&present).await).await;
+    assert_eq!(cluster.leader().await.1.voters(), [1, 2, 3]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_change_drops_the_old_voters_of_a_group_without_a_registrar() {
+    let mut cluster = Cluster::start(3).await;
+    let (id, leader) = cluster.leader().await;
+    cluster.start_unattached(4).await;
+    let request = leader.begin_change().await;
+    enter_joint_consensus(&leader, &[id, 4]).await;
+    drop(request);
+    wait_for_second_step(&leader, &[id, 4]).await;
+    assert_eq!(members(&leader), [id, 4]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_voter_is_added_or_removed_in_joint_consensus() {
+    let mut cluster = Cluster::start(3).await;
+    let (id, leader) = cluster.leader().await;
+    cluster.start_unattached(4).await;
+    let request = leader.begin_change().await;
+    enter_joint_consensus(&leader, &[id, 4]).await;
+    cluster.network.isolate(&[id]);
+    drop(request);
+    for node_id in 1..=5 {
+        let added = leader.add_voter(node_id, node_id.to_string()).await;
+        assert_eq!(added, Err(VoterChangeError::UnderWay), "adding {node_id}");
+        let removed = leader.remove_voter(node_id).await;
+        assert_eq!(removed, Err(VoterChangeError::UnderWay), "removing {node_id}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_addition_finds_the_voter_only_once_the_change_is_committed() {
+    let mut cluster = Cluster::start(1).await;
+    let (_, leader) = cluster.leader().await;
+    // Node 2 has stopped after it caught up, and the request has timed out.
+    leader.raft().add_learner(2, BasicNode::new("2"), false).await.unwrap();
+    let wait = leader.raft().wait(Some(PATIENCE));
+    tokio::select! {
+        outcome = leader.raft().change_membership([1, 2], false) => panic!("no majority has it: {outcome:?}"),
+        appended = wait.voter_ids([1, 2], "the change") => drop(appended.unwrap()),
+    }
+    assert_eq!(leader.add_voter(2, "2".to_owned()).await, Err(VoterChangeError::UnderWay));
+    cluster.start_unattached(2).await;
+    cluster.agree().await;
+    let (_, leader) = cluster.leader().await;
+    assert_eq!(leader.add_voter(2, "2".to_owned()).await, Err(VoterChangeError::AlreadyVoter(2)));
+}
+
+/// An operator who is told that the node is no voter stops it, although the next leader may need its vote.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_removal_misses_the_voter_only_once_the_change_is_committed() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.agree().await;
+    cluster.kill(3).await;
+    let removed = std::cell::Cell::new(0);
+    // The other voter that runs is removed, so the change needs node 3.
+    let remove_twice = async |leader: &Node| {
+        let id = *leader.raft().node_id();
+        let wait = leader.raft().wait(Some(PATIENCE));
+        removed.set(3 - id);
+        tokio::select! {
+            outcome = leader.remove_voter(removed.get()) => return Err(outcome.unwrap_err()),
+            appended = wait.voter_ids([id, 3], "the change") => drop(appended.unwrap()),
+        }
+        assert_eq!(leader.remove_voter(removed.get()).await, Err(VoterChangeError::UnderWay));
+        Ok(())
+    };
+    cluster.change_voters(remove_twice).await;
+    let removed = removed.get();
+    cluster.kill(removed).await;
+    cluster.start_node(3).await;
+    let (_, leader) = cluster.leader().await;
+    assert_eq!(leader.remove_voter(removed).await, Err(VoterChangeError::NotAVoter(removed)));
+}
+
+/// Until then, a change that only an earlier leader has in its log may still take effect.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_does_not_say_who_votes_before_it_has_committed_an_entry() {
+    let cluster = Cluster::start(3).await;
+    cluster.agree().await;
+    let refuse_appends = |node: Arc<Node>, request: Bytes| async move {
+        match Received::decode(request.clone()).unwrap().kind {
+            Append::KIND => rpc::encode_refusal(&Refusal::new(Refusal::NOT_HERE, "no entries")),
+            _ => node.serve(request).await,
+        }
+    };
+    for (id, node) in &cluster.nodes {
+        cluster.network.connect(*id, COUNTERS.number, node, refuse_appends);
+    }
+    let old_epoch = cluster.nodes.values().map(|node| node.status().leader_epoch).max().unwrap();
+    let asking = async {
+        loop {
+            for node in cluster.nodes.values().filter(|node| node.status().leader_epoch > old_epoch) {
+                match node.add_voter(1, "1".to_owned()).await {
+                    Err(VoterChangeError::NotLeader { .. }) => {}
+                    outcome => return outcome,
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    assert_eq!(timeout(PATIENCE, asking).await.unwrap(), Err(VoterChangeError::UnderWay));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,6 +255,6 @@ async fn a_leader_that_has_removed_itself_admits_nobody() {
     raft.change_membership(only(3 - id).voters, false).await.unwrap();
     drop(request);
     raft.wait(Some(PATIENCE)).voter_ids([3 - id], "its removal").await.unwrap();
-    let refusal = crate::VoterChangeError::NotLeader { leader: None };
+    let refusal = VoterChangeError::NotLeader { leader: None };
     assert_eq!(leader.admit(&only(id)).await, Err(refusal));
 }

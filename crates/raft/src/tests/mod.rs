@@ -29,6 +29,7 @@ use crate::type_config::{Entry, LogId, Proposal, TypeConfig, Vote, log_id};
 pub(crate) const COUNTERS: GroupId = GroupId {
     number: 7,
     name: "counters",
+    has_registrar: false,
 };
 const DIR: &str = "data/counters-0";
 

@@ -18,7 +18,11 @@ use crate::quorum::surroundings::{Simulated, elapsed_ms, sleep_ms};
 use crate::random::Random;
 use crate::violation::{Violation, demand};
 
-const GROUP: GroupId = GroupId { number: 1, name: "keeper" };
+const GROUP: GroupId = GroupId {
+    number: 1,
+    name: "keeper",
+    has_registrar: true,
+};
 const BREAKING_MS: i64 = 15_000;
 /// A leader may wait for absent voters once, before it goes on.
 const HEALING_MS: i64 = 60_000;
