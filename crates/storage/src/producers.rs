@@ -152,11 +152,9 @@ impl Producers {
         Ok(())
     }
 
-    /// After a truncation: the state at the end of the log that is left.
+    /// After a truncation: the state at the end of the log that is left. Even an empty state is reloaded, since the removed records may have
+    /// emptied it, as the seal of a mirror does.
     pub(crate) fn reload(&mut self, replay: Replay<'_>) -> io::Result<()> {
-        if self.state.is_empty() && self.newest_snapshot.is_none() {
-            return Ok(());
-        }
         self.load(&snapshots(replay.dir)?, replay)
     }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{BatchHeader, TimestampType, verify_crc};
 use dohle_protocol::builder::RecordBatchBuilder;
+use dohle_protocol::control_record::RESET_PRODUCER_ID;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_storage::{Disk, FaultyDisk, LogConfig, PartitionLog, ReadRequest, TimestampOffset};
 
@@ -651,4 +652,28 @@ fn truncating_to_the_first_offset_restores_the_producers_that_were_known_there()
 
     assert_eq!(log.truncate_to(first).unwrap(), first);
     assert!(try_append(&mut log, producer_batch(7, 0, 0, 1)).unwrap().duplicate);
+}
+
+#[test]
+fn truncating_the_seal_of_a_mirror_restores_its_producers_and_transactions() {
+    for (has_expired, restarts) in [(true, false), (true, true), (false, false), (false, true)] {
+        let disk = FaultyDisk::new();
+        let mut log = new_log(&disk, small());
+        append(&mut log, producer_batch(7, 0, 0, 1));
+        append(&mut log, transactional_batch(8, 0, 1));
+        let (end, producers) = (log.log_end_offset(), log.producers().to_snapshot());
+        if has_expired {
+            assert_eq!(log.apply_retention(2 * NOW_MS, end).unwrap(), 1);
+        }
+        append_marker(&mut log, 8, false);
+        append_marker(&mut log, RESET_PRODUCER_ID.0, false);
+        assert!(log.producers().is_empty());
+        if restarts {
+            log.close_clean().unwrap();
+            log = reopen_clean(&disk, small());
+        }
+
+        assert_eq!(log.truncate_to(end).unwrap(), end);
+        assert_eq!(log.producers().to_snapshot(), producers, "{has_expired} {restarts}");
+    }
 }
