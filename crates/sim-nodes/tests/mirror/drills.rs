@@ -35,6 +35,27 @@ fn an_undone_drill_leaves_the_bytes_of_the_source_even_on_a_replica_that_was_dow
 }
 
 #[test]
+fn a_transaction_that_was_open_during_a_drill_stays_hidden_once_the_source_aborts_it() {
+    simulate(|| {
+        let source = Cluster::start(1);
+        let target = Cluster::start(1);
+        let original = source.topic("t").create();
+        let producer = source.producer(&[("transactional.id", "open"), ("transaction.timeout.ms", "600000")]);
+        create_mirror(&source, &target, "");
+        producer.begin_transaction().unwrap();
+        original.write_with(&producer, ["aborted"]).unwrap();
+        wait_for_copy(&target, "t", &json!({"end_offset": 1, "lag": 0}));
+
+        target.dohle("mirror drill m").success();
+        target.dohle("mirror drill m --undo").success();
+        block_on(producer.abort_transaction()).unwrap();
+        original.write(["later"]);
+        wait_for_copy(&target, "t", &json!({"state": "mirroring", "end_offset": 3, "lag": 0}));
+        assert_eq!(target.partition("t", 0).read(), ["later"]);
+    });
+}
+
+#[test]
 fn groups_go_back_when_a_drill_is_undone() {
     simulate(|| {
         let (source, target, _) = mirrored_pair();
