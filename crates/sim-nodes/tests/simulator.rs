@@ -7,7 +7,7 @@ use dohle_sim_nodes::Client::{
 use dohle_sim_nodes::NodeFault::{FullDisk, PowerCut};
 use dohle_sim_nodes::Operation::{AddPartition, DeleteRecords, Reassign, RecreateTopic};
 use dohle_sim_nodes::{
-    CLIENTS, Cluster, Outcome, Simulation, Workload, WorkloadOptions, block_on, network, secs, simulate, sleep, wait_until,
+    CLIENTS, Cluster, Outcome, Simulation, Workload, WorkloadOptions, block_on, network, now, secs, simulate, sleep, wait_until,
 };
 use tokio::time::timeout;
 
@@ -165,4 +165,15 @@ fn a_script_that_cannot_go_on_fails_with_its_line() {
         assert_contains(&failure, cause);
         assert_contains(&failure, file!());
     }
+}
+
+#[test]
+fn a_future_that_yields_after_a_timer_is_polled_again() {
+    simulate(|| {
+        block_on(async {
+            tokio::time::sleep(secs(1)).await;
+            tokio::task::yield_now().await;
+        });
+        assert!(now() < secs(2));
+    });
 }

@@ -63,20 +63,17 @@ impl Process {
         let mut main = main.unwrap_or(self.main.as_mut());
         let waker = Waker::from(Arc::clone(&self.main_woken));
         self.runtime.block_on(poll_fn(|cx| {
-            let parked_for = PARKED_FOR.take();
+            if let Some(timeout) = PARKED_FOR.take() {
+                // The main future waits for the next run. If it yielded now, tokio would drop its waker at the end of `block_on`.
+                let is_woken = self.main_woken.0.load(Ordering::Relaxed);
+                return Poll::Ready(Some(if is_woken { Duration::ZERO } else { timeout }));
+            }
             let is_woken = self.main_woken.0.swap(false, Ordering::Relaxed);
             if is_woken && main.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
                 return Poll::Ready(None);
             }
-            match parked_for {
-                // The main future may have woken tasks or set an earlier timer.
-                Some(_) if is_woken => Poll::Ready(Some(Duration::ZERO)),
-                Some(timeout) => Poll::Ready(Some(timeout)),
-                None => {
-                    RUNNING.set(Some(cx.waker().clone()));
-                    Poll::Pending
-                }
-            }
+            RUNNING.set(Some(cx.waker().clone()));
+            Poll::Pending
         }))
     }
 
