@@ -10,7 +10,12 @@ pub const ITEMS_MIN: usize = 4_000;
 /// Calls `work`. If `items` are many, another thread takes over this worker's other tasks meanwhile.
 #[inline]
 pub fn run<T>(items: usize, work: impl FnOnce() -> T) -> T {
-    if items >= ITEMS_MIN && is_multi_threaded() {
+    if items >= ITEMS_MIN { run_long(work) } else { work() }
+}
+
+/// Like [`run`], for work that is always long. Unlike tokio's `block_in_place`, it also works on a single-threaded runtime.
+pub fn run_long<T>(work: impl FnOnce() -> T) -> T {
+    if is_multi_threaded() {
         tokio::task::block_in_place(work)
     } else {
         work()

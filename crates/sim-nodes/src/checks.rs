@@ -6,7 +6,7 @@ use anyhow::{Result, anyhow, ensure};
 use dohle_client::Admin;
 use dohle_protocol::node_report::flush_step;
 
-use crate::clients::{CONSUMER_GROUP, COPIER_GROUP, STREAMS_GROUP, Shared};
+use crate::clients::{CONSUMER_GROUP, COPIER_GROUP, STREAMS_GROUP, Shared, tables};
 use crate::history::Logs;
 use crate::os::now;
 use crate::plan::Client;
@@ -113,6 +113,9 @@ pub(crate) fn check_groups(shared: &Shared, admin: &Admin, logs: &Logs) {
     }
     if has(Client::Copier) {
         wait_for_backlog("the copiers", async || audit::caught_up(admin, COPIER_GROUP, logs).await);
+    }
+    for topic in tables::topics_of(shared).into_iter().filter(|_| has(Client::TableWriter)) {
+        wait_for_backlog(&format!("the table {topic}"), async || tables::check(shared, topic, logs).await);
     }
     let consumed = async || {
         shared

@@ -4,6 +4,7 @@ mod consumers;
 mod producers;
 mod streams;
 mod supervisor;
+pub(crate) mod tables;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -132,6 +133,7 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
         Client::StreamsMember => streams::process(&shared, index).await,
         Client::Copier => consumers::copy(&shared, index).await,
         Client::Replayer => consumers::replay(&shared).await,
+        Client::TableWriter => tables::write(&shared).await,
         Client::Monitor => loop {
             status::check_outages(shared.active()).await?;
             shared.completed(client);

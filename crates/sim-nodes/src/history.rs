@@ -115,6 +115,15 @@ impl History {
         self.records[id].offset.take_if(|known| *known == offset);
     }
 
+    /// Whether faults have destroyed all copies of a record of the topic.
+    pub(crate) fn has_lost_records_of(&self, topic: &str) -> bool {
+        self.written_off.iter().any(|(_, id)| *self.records[*id].partition.topic == *topic)
+    }
+
+    pub(crate) fn is_committed(&self, id: RecordId) -> bool {
+        self.promised_offset(&self.records[id]).is_some()
+    }
+
     /// The records of a partition that were acknowledged or read.
     pub(crate) fn placed_in(&self, partition: &TopicPartition) -> impl Iterator<Item = Placed> {
         let records = self

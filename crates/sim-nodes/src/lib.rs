@@ -6,6 +6,7 @@
 //! - [`Cluster`] starts nodes, stops them, cuts their power, and runs tools. [`Partition`] writes, reads and moves records.
 //! - [`network`] and [`store`] have the other faults.
 //! - [`sleep`], [`wait_until`] and [`wait_for`] let time pass. [`block_on`] runs any call of `dohle-client`.
+//! - [`Tables`] runs `dohle tables`, and [`Table`] reads what it has written.
 //! - [`Workload`] runs clients in the background, and checks their history.
 //!
 //! A seeded run is one more script, `scenario`, which follows the `plan` that its seed draws. `os` stands in for the operating system.
@@ -38,6 +39,7 @@ pub mod search;
 mod simulation;
 mod status;
 pub mod store;
+mod tables;
 mod time;
 mod tool;
 mod topic_builder;
@@ -52,6 +54,7 @@ pub use os::{CLIENTS, MachineId, STORE, now};
 pub use partition::Partition;
 pub use plan::{Action, Client, NodeFault, Operation};
 pub use simulation::{Simulation, seed, simulate};
+pub use tables::{Row, Table, TableWriter, Tables};
 pub use time::{block_on, millis, secs, sleep, wait_for, wait_until};
 pub use tool::{ToolOutput, dohle};
 pub use topic_builder::TopicBuilder;

@@ -65,6 +65,8 @@ pub enum Client {
     Replayer,
     /// Runs `dohle status` again and again.
     Monitor,
+    /// Runs `dohle tables run`.
+    TableWriter,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -163,6 +165,10 @@ impl Plan {
         );
         ensure!(self.clients.contains(&Client::Producer), "clients must include a Producer");
         ensure!(self.tiered || self.restore_after_ms.is_none(), "restore_after_ms needs tiered");
+        ensure!(
+            !self.clients.contains(&Client::TableWriter) || (self.restore_after_ms.is_none() && self.mirror.is_none()),
+            "a TableWriter stops at a restore or a mirror"
+        );
         ensure!(self.steps.is_sorted_by_key(|step| step.at_ms), "steps must be sorted by at_ms");
         ensure!(
             self.log_dirs.is_none_or(|count| (1..=9).contains(&count)),

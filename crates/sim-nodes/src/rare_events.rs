@@ -33,6 +33,8 @@ pub(crate) const LOGGED: &[(&str, &str)] = &[
     ("replica: truncated a diverging log", "it diverges"),
     ("replica: truncated below the high watermark", "below the high watermark"),
     ("store: found unusable", "the store cannot be used"),
+    ("tables: met another writer's commit", "the table has changed meanwhile"),
+    ("tables: was overtaken by a deletion", "were deleted before they were read"),
 ];
 
 pub(crate) fn in_log(message: &str) -> impl Iterator<Item = &'static str> {

@@ -50,6 +50,10 @@ pub fn list(prefix: &str) -> Vec<String> {
     BUCKET.with_borrow(|bucket| bucket.objects.keys().filter(|name| name.starts_with(prefix)).cloned().collect())
 }
 
+pub(crate) fn get(name: &str) -> Option<Bytes> {
+    BUCKET.with_borrow(|bucket| bucket.objects.get(name).map(|object| object.bytes.clone()))
+}
+
 /// Deletes an object without the nodes' knowledge.
 #[track_caller]
 pub fn lose(name: &str) {

@@ -14,6 +14,7 @@ mod replication;
 mod search;
 mod simulator;
 mod status;
+mod tables;
 mod tiered;
 
 #[track_caller]

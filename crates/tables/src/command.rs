@@ -43,6 +43,12 @@ pub fn main_tables(arguments: &[OsString]) -> ExitCode {
     }
 }
 
+/// Like [`main_tables`], on the caller's runtime and with the caller's log. `run` ends at `stop`, and `output` gets standard output.
+pub async fn run_tables(arguments: &[OsString], stop: CancellationToken, output: &mut String) -> Result<(), String> {
+    let arguments = Arguments::parse(arguments)?.ok_or(USAGE)?;
+    execute(&arguments, stop, output).await
+}
+
 fn run(arguments: &[OsString]) -> Result<(), String> {
     let Some(arguments) = Arguments::parse(arguments)? else {
         return print(USAGE);
@@ -55,30 +61,40 @@ fn run(arguments: &[OsString]) -> Result<(), String> {
     };
     logging::start(format, Filter::from_env_or(level));
     dohle_service::process::raise_open_files_limit();
-    let process = Process::new(Settings::read(&arguments.properties, None)?);
     let runtime = service::runtime()?;
-    let result = runtime.block_on(if is_server {
-        serve(process).boxed()
-    } else {
-        for_each_table(&process, &arguments).boxed()
-    });
+    let mut output = String::new();
+    let work = async {
+        let stop = if is_server { stop_on_signal()? } else { CancellationToken::new() };
+        execute(&arguments, stop, &mut output).await
+    };
+    let result = runtime.block_on(work.boxed());
     runtime.shutdown_background();
-    result
+    print(&output).and(result)
 }
 
-async fn serve(process: Arc<Process>) -> Result<(), String> {
+fn stop_on_signal() -> Result<CancellationToken, String> {
     let mut signals = Signals::listen(Hangup::Unchanged).map_err(|error| error.to_string())?;
-    metrics::start(&process).await?;
     let stop = CancellationToken::new();
-    tokio::join!(service::run(process, stop.clone()), async {
+    let trigger = stop.clone();
+    tokio::spawn(async move {
         signals.recv().await;
         signals.exit_on_next();
-        stop.cancel();
+        trigger.cancel();
     });
+    Ok(stop)
+}
+
+async fn execute(arguments: &Arguments, stop: CancellationToken, output: &mut String) -> Result<(), String> {
+    let process = Process::new(Settings::read(&arguments.properties, None)?);
+    if arguments.action != Action::Run {
+        return for_each_table(&process, arguments, output).boxed().await;
+    }
+    metrics::start(&process).await?;
+    service::run(process, stop).boxed().await;
     Ok(())
 }
 
-async fn for_each_table(process: &Arc<Process>, arguments: &Arguments) -> Result<(), String> {
+async fn for_each_table(process: &Arc<Process>, arguments: &Arguments, output: &mut String) -> Result<(), String> {
     let cluster = process.connect().await.map_err(|error| error.to_string())?;
     let mut reports = Vec::new();
     let mut failed = Vec::new();
@@ -100,11 +116,11 @@ async fn for_each_table(process: &Arc<Process>, arguments: &Arguments) -> Result
         }
         reports.push(report);
     }
-    print(&if arguments.prints_json {
+    *output = if arguments.prints_json {
         to_json(columns, reports)
     } else {
         to_text(columns, &reports)
-    })?;
+    };
     let failure = (!failed.is_empty()).then(|| format!("problems with {}", failed.join(", ")));
     let problems: Vec<String> = failure.into_iter().chain(discovered.unmatched).collect();
     if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }

@@ -25,5 +25,5 @@ mod topic;
 mod values;
 mod verify;
 
-pub use command::main_tables;
+pub use command::{main_tables, run_tables};
 pub use embedded::EmbeddedTables;

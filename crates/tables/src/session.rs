@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 
 use dohle_client::{Consumer, ConsumerRecord};
+use dohle_service::bulk;
 use dohle_service::clock::now_ms;
 use dohle_table::{Base, Change, Checkpoint, DataFile, FormatError, Intent, NewFile, OwnFile, Recorded, TableMetadata, Writer};
 use futures_util::future::try_join_all;
-use tokio::task::block_in_place;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -207,7 +207,7 @@ impl Session<'_> {
     async fn respect_budget(&mut self) -> Result<bool> {
         let limit = self.share.update(self.writer.memory() + self.uploaded_memory);
         if let Some(bytes) = limit {
-            block_in_place(|| self.writer.shrink_to(bytes))?;
+            bulk::run_long(|| self.writer.shrink_to(bytes))?;
         }
         self.upload_finished().await?;
         Ok(self.uploaded.len() >= COMMIT_FILES_MAX || limit.is_some_and(|bytes| self.uploaded_memory > bytes / 2))
@@ -237,7 +237,7 @@ impl Session<'_> {
             // An idle writer notices a rollback too, or a commit that the catalog has acknowledged and lost.
             table.load().await?.map(|version| version.metadata)
         } else {
-            block_in_place(|| self.writer.shrink_to(0))?;
+            bulk::run_long(|| self.writer.shrink_to(0))?;
             self.upload_finished().await?;
             let intent = Intent::Append {
                 next: self.next.clone(),

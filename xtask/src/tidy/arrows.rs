@@ -135,6 +135,8 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-share",
             "dohle-sim-core",
             "dohle-storage",
+            "dohle-table",
+            "dohle-tables",
             "dohle-tier",
         ],
     ),

@@ -21,6 +21,7 @@ const SIMULATED: &[&str] = &[
     "server",
     "share-runtime",
     "storage",
+    "tables",
     "tier-runtime",
 ];
 
@@ -52,9 +53,13 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     // These own the runtime of a process.
     ("broker/src/start.rs", "block_on"),
     ("restore/src/command.rs", "block_on"),
+    ("tables/src/command.rs", "block_on"),
+    ("tables/src/embedded.rs", "block_on"),
+    ("tables/src/embedded.rs", "thread::"),
     ("node/src/config/secure/join_handshake.rs", "block_on"),
     // Not simulated: HTTP, several log directories, share groups that read from the remote store, and a directory as the store.
     ("broker/src/http.rs", "bind_dual_stack"),
+    ("tables/src/metrics.rs", "TcpListener::bind"),
     ("replica/src/volumes.rs", "thread::"),
     ("replica/src/local_replica/share_reads.rs", "block_on"),
     ("remote-store/src/store.rs", "spawn_blocking"),

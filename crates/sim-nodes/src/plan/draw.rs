@@ -59,6 +59,10 @@ impl Plan {
             clients: clients(random),
             steps: Vec::new(),
         };
+        if plan.restore_after_ms.is_none() {
+            let writers = *Random::new(seed.rotate_left(48)).pick(&[0, 0, 0, 1, 2]);
+            plan.clients.extend(std::iter::repeat_n(Client::TableWriter, writers));
+        }
         plan.draw_steps(random, u64::from(fault_seconds) * 1000);
         while plan.restore_after_ms.is_some() && plan.restore_again_after_ms.len() < 2 && random.chance(500) {
             plan.restore_again_after_ms
@@ -131,7 +135,8 @@ impl Plan {
     fn candidates(&self, random: &mut Random) -> Vec<Action> {
         use NodeFault::{Crash, FailDisk, FullDisk, Pause, PowerCut, ReplaceDisk, Shutdown, SlowDisk};
         use Operation::{AddPartition, DeleteRecords, DisableTiering, ElectLeaders, EnableTiering, Reassign, RecreateTopic};
-        let machines = Vec::from_iter((CLIENTS..=self.nodes).chain(self.tiered.then_some(STORE)));
+        let has_store = self.tiered || self.clients.contains(&Client::TableWriter);
+        let machines = Vec::from_iter((CLIENTS..=self.nodes).chain(has_store.then_some(STORE)));
         let (node, machine, client) = (1 + random.below(self.nodes), *random.pick(&machines), *random.pick(&self.clients));
         let delay_ms = *random.pick(&[30, 300, 3_000]);
         // A restore needs clocks that agree within two seconds.
@@ -175,8 +180,10 @@ impl Plan {
         if self.balancing.is_some() {
             actions.extend([Action::Operate(Operation::InstructBalancer); 2]);
         }
-        if self.tiered {
+        if has_store {
             actions.extend([Action::FailStore(30), Action::FailStore(100)]);
+        }
+        if self.tiered {
             actions.extend([DisableTiering, EnableTiering].map(Action::Operate));
         }
         actions

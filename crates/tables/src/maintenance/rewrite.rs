@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dohle_service::bulk;
 use dohle_service::clock::now_ms;
 use dohle_table::{Change, DataFile, Intent, ManifestFile, Merger, OwnFile, TableMetadata, manifests_to_merge, merge_groups};
-use tokio::task::block_in_place;
 
 use crate::error::{Error, Result};
 use crate::files::unreadable;
@@ -137,9 +137,9 @@ async fn merge(table: &Table, metadata: &TableMetadata, group: &[DataFile]) -> R
     paths.extend(group.iter().map(|file| file.path.clone()));
     for path in paths {
         let bytes = table.files().read(&path).await?;
-        block_in_place(|| merger.add(bytes)).map_err(|error| unreadable(&path, &error))?;
+        bulk::run_long(|| merger.add(bytes)).map_err(|error| unreadable(&path, &error))?;
     }
-    let merged = block_in_place(|| merger.finish())?;
+    let merged = bulk::run_long(|| merger.finish())?;
     let rows: i64 = group.iter().map(|file| file.record_count).sum();
     if merged.file.record_count != rows {
         return Err(Error::Stopped(format!(

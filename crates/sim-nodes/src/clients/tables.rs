@@ -1,0 +1,98 @@
+//! The table writers of a workload, and the comparison of their tables with the logs.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use dohle_client::TopicPartition;
+use dohle_sim_core::violation::{Violation, demand};
+
+use super::{Shared, id_in};
+use crate::history::{Checked, History, Logs};
+use crate::plan::Client;
+use crate::tables::{Table, Tables, version_hint};
+use crate::time::secs;
+use crate::topics::{self, ARCHIVE, EVENTS, METRICS, TABLE, TRACES};
+use crate::trace;
+
+/// The topics that get a table.
+pub(crate) fn topics_of(shared: &Shared) -> Vec<&'static str> {
+    let mut all = topics::of(shared);
+    all.retain(|topic| [EVENTS, TABLE, ARCHIVE, METRICS, TRACES].contains(topic));
+    all
+}
+
+pub(super) async fn write(shared: &Shared) -> Result<()> {
+    let report_progress = async {
+        let mut seen = version_hint(EVENTS);
+        loop {
+            tokio::time::sleep(secs(1)).await;
+            let hint = version_hint(EVENTS);
+            if hint != seen {
+                shared.completed(Client::TableWriter);
+            }
+            seen = hint;
+        }
+    };
+    tokio::select! {
+        result = Tables::new(&shared.cluster, &topics_of(shared)).write() => result,
+        never = report_progress => never,
+    }
+}
+
+/// An error means that the table is still behind. It may stop only if faults have destroyed records of its topic.
+pub(crate) async fn check(shared: &Shared, topic: &str, logs: &Logs) -> Result<()> {
+    let tables = Tables::new(&shared.cluster, &[topic]);
+    let described = tables.run("describe").await;
+    if described.stdout.contains("was truncated") && shared.history.borrow().has_lost_records_of(topic) {
+        trace::count("tables: stopped after a loss of records");
+        return Ok(());
+    }
+    ensure!(described.status == 0 && described.stdout.contains("running"), "{described:?}");
+    let table = Table::read(topic)?;
+    for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic == *topic) {
+        let next = table.checkpoint.positions.get(partition.partition as usize).map(|it| it.next);
+        ensure!(
+            next.unwrap_or(0) >= log.end,
+            "the table is at {next:?} of {partition}, which ends at {}",
+            log.end
+        );
+    }
+    shared.check(|history| compare(history, topic, &table, logs));
+    let verified = tables.run("verify").await;
+    ensure!(verified.status == 0, "{verified:?}");
+    Ok(())
+}
+
+/// Each row is a committed record, once. A record has no row only if it was compacted, or deleted and reported as missed.
+fn compare(history: &mut History, topic: &str, table: &Table, logs: &Logs) -> Checked {
+    let mut rows = BTreeSet::new();
+    for row in &table.rows {
+        let (partition, offset) = (TopicPartition::new(topic, row.partition), row.offset);
+        let id = id_in(&row.value).ok_or_else(|| Violation(format!("corrupt row: {row:?} of {topic}")))?;
+        demand!(rows.insert((row.partition, offset, id)), "doubled row: {offset} of {partition}");
+        history.read(&partition, offset, id)?;
+    }
+    let checkpoint = &table.checkpoint;
+    demand!(
+        checkpoint.rows == rows.len() as i64,
+        "wrong row count: {} in {checkpoint:?}",
+        rows.len()
+    );
+    let mut missed = 0;
+    for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic == *topic) {
+        let has_row = |&(offset, id): &_| rows.contains(&(partition.partition, offset, id));
+        if let Some((offset, id)) = log.records.iter().find(|record| !has_row(record)) {
+            return Err(Violation(format!("record without a row: {id} at {offset} of {partition}")));
+        }
+        // A new table starts at the oldest record that is left.
+        let since_first_row = history.placed_in(partition).skip_while(|record| !has_row(record));
+        missed += since_first_row
+            .filter(|record| history.is_committed(record.1) && !has_row(record))
+            .count() as i64;
+    }
+    demand!(
+        missed <= checkpoint.missed_offsets || topic == TABLE || history.has_lost_records_of(topic),
+        "unreported gap: {missed} records of {topic} have no row, with {checkpoint:?}"
+    );
+    Ok(())
+}

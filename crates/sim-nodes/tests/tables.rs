@@ -1,0 +1,137 @@
+//! `dohle tables` under faults of the cluster, the network and the store.
+
+use anyhow::ensure;
+use dohle_client::admin::offsets::at;
+use dohle_sim_nodes::Client::{Producer, TableWriter, Transactor};
+use dohle_sim_nodes::{
+    Action, CLIENTS, Cluster, NodeFault, STORE, Table, Tables, Workload, millis, network, secs, simulate, sleep, store, trace, wait_for,
+    wait_until,
+};
+
+use crate::assert_contains;
+
+#[track_caller]
+fn wait_for_rows(values: impl IntoIterator<Item = i64>) {
+    let expected = Vec::from_iter(values);
+    let table = wait_for("the rows", || {
+        let table = Table::read("orders")?;
+        ensure!(table.rows.len() >= expected.len(), "it has {} rows", table.rows.len());
+        Ok(table)
+    });
+    let numbers = table
+        .rows
+        .iter()
+        .map(|row| String::from_utf8_lossy(&row.value).trim().parse::<i64>().unwrap());
+    assert_eq!(Vec::from_iter(numbers), expected);
+}
+
+#[track_caller]
+fn wait_for_state(tables: &Tables, state: &str) -> String {
+    wait_for(&format!("the state {state}"), || {
+        let described = tables.dohle("describe").stdout;
+        ensure!(described.contains(&format!(" {state} ")), "{described}");
+        Ok(described)
+    })
+}
+
+#[test]
+fn two_writers_make_each_record_one_row_under_faults() {
+    simulate(|| {
+        let cluster = Cluster::start(3);
+        let mut load = Workload::start(&cluster, &[Producer, Transactor, TableWriter, TableWriter]);
+        load.play(&[
+            (1_000, 4_000, Action::Leader(NodeFault::PowerCut)),
+            (3_000, 25_000, Action::PauseClient(TableWriter)),
+            (10_000, 15_000, Action::FailStore(30)),
+            (20_000, 8_000, Action::SwapAddresses(1, 2)),
+            (30_000, 8_000, Action::SlowNetwork(STORE, 300)),
+            (33_000, 1_000, Action::KillClient(TableWriter)),
+        ]);
+        load.check();
+    });
+}
+
+#[test]
+fn a_table_goes_on_if_compaction_has_removed_its_last_record() {
+    simulate(|| {
+        let cluster = Cluster::builder(3).short_intervals().start();
+        let orders = cluster.topic("orders").on(&[1, 2, 3]).set("cleanup.policy", "compact").create();
+        let write = |value: i64| {
+            let mut record = orders.record(&value.to_string());
+            record.key = Some("key".into());
+            orders.send(&cluster.producer(&[]), vec![record]).unwrap();
+        };
+        let tables = Tables::new(&cluster, &["orders"]);
+        write(0);
+        tables.dohle("run --once").success();
+
+        cluster.stop(1);
+        write(1);
+        sleep(secs(11));
+        write(2);
+        wait_until("the first record is compacted", || orders.read_numbers()[0] > 0);
+        let kept = orders.read_numbers();
+        tables.dohle("run --once").success();
+        wait_for_rows([0].into_iter().chain(kept));
+    });
+}
+
+#[test]
+fn a_writer_waits_out_an_hour_without_its_store() {
+    simulate(|| {
+        let cluster = Cluster::start(1);
+        let orders = cluster.topic("orders").create();
+        let tables = Tables::new(&cluster, &["orders"]);
+        let _writer = tables.start();
+        orders.write(0..5);
+        wait_for_rows(0..5);
+
+        network::isolate(STORE);
+        orders.write(5..10);
+        sleep(secs(3600));
+        assert_contains(&trace(), "table orders is waiting");
+        network::heal();
+        wait_for_rows(0..10);
+        wait_for_state(&tables, "running");
+    });
+}
+
+#[test]
+fn many_partitions_are_written_over_a_slow_link() {
+    simulate(|| {
+        let cluster = Cluster::start(3);
+        cluster.topic("orders").partitions(200).replication_factor(1).create();
+        let producer = cluster.producer(&[]);
+        let write = |round: i32| {
+            let record = |index| cluster.partition("orders", index).record(&(2 * index + round).to_string());
+            cluster
+                .partition("orders", 0)
+                .send(&producer, (0..200).map(record).collect())
+                .unwrap();
+        };
+        let tables = Tables::new(&cluster, &["orders"]);
+        write(0);
+        tables.dohle("run --once").success();
+        write(1);
+
+        network::slow_down_for(CLIENTS, millis(500), secs(3600));
+        let _writer = tables.start();
+        wait_for_rows(0..400);
+        tables.dohle("verify").success();
+    });
+}
+
+#[test]
+fn a_backfill_reads_tiered_records_from_a_failing_store() {
+    simulate(|| {
+        let cluster = Cluster::builder(1).tiered().short_intervals().start();
+        let topic = cluster.topic("orders").set("remote.storage.enable", "true");
+        let orders = topic.set("local.retention.ms", "5000").create();
+        orders.write(0..100);
+        wait_until("the records have left the disk", || orders.offset(at::EARLIEST_LOCAL) == 100);
+
+        store::fail_for(30, secs(60));
+        let _writer = Tables::new(&cluster, &["orders"]).start();
+        wait_for_rows(0..100);
+    });
+}
