@@ -1,11 +1,13 @@
 //! `dohle tables` under faults of the cluster, the network and the store.
 
+use std::ops::Range;
+
 use anyhow::ensure;
 use dohle_client::admin::offsets::at;
 use dohle_sim_nodes::Client::{Producer, TableWriter, Transactor};
 use dohle_sim_nodes::{
-    Action, CLIENTS, Cluster, NodeFault, STORE, Table, Tables, Workload, millis, network, secs, simulate, sleep, store, trace, wait_for,
-    wait_until,
+    Action, CLIENTS, Cluster, NodeFault, Partition, STORE, Table, Tables, Workload, block_on, millis, network, secs, simulate, sleep,
+    store, trace, wait_for, wait_until,
 };
 
 use crate::assert_contains;
@@ -34,6 +36,23 @@ fn wait_for_state(tables: &Tables, state: &str) -> String {
     })
 }
 
+/// The setting with which a stopped table offers a choice.
+fn answer(tables: Tables, described: &str, choice: &str) -> Tables {
+    let start = described.find(&format!("{choice}:")).expect("the choice is not offered");
+    tables.set("table.orders.resume", &described[start..start + choice.len() + 9])
+}
+
+fn write_in_transaction(cluster: &Cluster, orders: &Partition, values: Range<i64>, commits: bool) {
+    let producer = cluster.producer(&[("transactional.id", "shop")]);
+    producer.begin_transaction().unwrap();
+    orders.write_with(&producer, values).unwrap();
+    if commits {
+        block_on(producer.commit_transaction()).unwrap();
+    } else {
+        block_on(producer.abort_transaction()).unwrap();
+    }
+}
+
 #[test]
 fn two_writers_make_each_record_one_row_under_faults() {
     simulate(|| {
@@ -49,6 +68,44 @@ fn two_writers_make_each_record_one_row_under_faults() {
         ]);
         load.check();
     });
+}
+
+/// Where the table's last record was, the log now has another record, a transaction marker, or an aborted record.
+#[test]
+fn a_table_stops_if_its_log_was_truncated_and_has_grown_again() {
+    for (values, commits) in [(100..110, true), (100..103, true), (100..110, false)] {
+        simulate(move || {
+            let cluster = Cluster::builder(4).controllers(1).brokers(3).start();
+            let topic = cluster.topic("orders").on(&[2, 3]).set("min.insync.replicas", "1");
+            let orders = topic.set("unclean.leader.election.enable", "true").create();
+            let tables = Tables::new(&cluster, &["orders"]);
+            let writer = tables.start();
+            orders.write(0..5);
+            wait_for_rows(0..5);
+            cluster.stop(3);
+            orders.write(5..10);
+            wait_for_rows(0..10);
+
+            writer.pause();
+            cluster.stop(2);
+            cluster.restart(3);
+            assert_eq!(orders.leader(), 3);
+            orders.write([50]);
+            write_in_transaction(&cluster, &orders, values, commits);
+            orders.write([60]);
+            writer.resume();
+            wait_until("the writer has stopped", || trace().contains("table orders is stopped"));
+            let described = wait_for_state(&tables, "stopped");
+            assert_contains(&described, "orders-0 was truncated");
+            wait_for_rows(0..10);
+
+            writer.kill();
+            let tables = answer(tables, &described, "reread");
+            tables.dohle("run --once").success();
+            tables.dohle("verify").success();
+            assert!(Table::read("orders").unwrap().rows.iter().any(|row| row.value == b"50"));
+        });
+    }
 }
 
 #[test]

@@ -28,10 +28,18 @@ pub struct TopicSource {
 pub struct Position {
     /// The offset at which reading continues.
     pub next: i64,
-    /// The offset and timestamp of the last record that was read. They show whether a log was truncated and has grown again.
-    pub last: Option<(i64, i64)>,
+    pub last: Option<LastRecord>,
     /// Rows with smaller offsets may come from an earlier topic, or from before a truncation.
     pub reused_below: i64,
+}
+
+/// The last record that was read from a partition. It shows whether the log was truncated and has grown again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LastRecord {
+    pub offset: i64,
+    pub timestamp_ms: i64,
+    /// -1 if it is unknown.
+    pub leader_epoch: i32,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -68,7 +76,9 @@ impl Checkpoint {
     pub fn to_text(&self) -> String {
         let position = |position: &Position| {
             let mut numbers = vec![position.next, position.reused_below];
-            numbers.extend(position.last.into_iter().flat_map(<[i64; 2]>::from));
+            if let Some(last) = position.last {
+                numbers.extend([last.offset, last.timestamp_ms, last.leader_epoch.into()]);
+            }
             Json::from(numbers)
         };
         let partitions: Vec<Json> = self.positions.iter().map(position).collect();
@@ -101,10 +111,15 @@ impl Checkpoint {
         let mut positions = Vec::new();
         for numbers in json["partitions"].as_array()? {
             let next = count(&numbers[0])?;
+            let last = count(&numbers[2]).filter(|last| *last < next).zip(numbers[3].as_i64());
             positions.push(Position {
                 next,
                 reused_below: count(&numbers[1])?,
-                last: count(&numbers[2]).filter(|last| *last < next).zip(numbers[3].as_i64()),
+                last: last.map(|(offset, timestamp_ms)| LastRecord {
+                    offset,
+                    timestamp_ms,
+                    leader_epoch: numbers[4].as_i64().and_then(|epoch| epoch.try_into().ok()).unwrap_or(-1),
+                }),
             });
         }
         Some(Checkpoint {

@@ -27,7 +27,7 @@ mod types;
 mod update;
 mod writer;
 
-pub use checkpoint::{Checkpoint, Position, Recorded, TopicSource};
+pub use checkpoint::{Checkpoint, LastRecord, Position, Recorded, TopicSource};
 pub use commit::{Base, Change, Intent};
 pub use data_file::{ColumnMetrics, Content, DataFile, Merger, NewFile, read_offsets};
 pub use dohle_schema::typed::Primitive;

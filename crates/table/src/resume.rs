@@ -25,7 +25,7 @@ pub struct LogState {
     pub start: i64,
     /// The high watermark.
     pub end: i64,
-    /// Whether another record has the offset of [`Position::last`].
+    /// Whether the log has lost [`Position::last`] to a truncation, and has used its offset again.
     pub has_diverged: bool,
 }
 
@@ -145,6 +145,9 @@ pub fn resume(stored: Option<Checkpoint>, source: &TopicSource, logs: &[LogState
                     last: None,
                     reused_below: position.reused_below.max(position.next),
                 };
+            } else if let Some(last) = position.last.as_mut().filter(|_| is_replaced) {
+                // Another topic counts its epochs by itself.
+                last.leader_epoch = -1;
             }
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use dohle_client::{Consumer, ConsumerRecord};
 use dohle_service::bulk;
 use dohle_service::clock::now_ms;
-use dohle_table::{Base, Change, Checkpoint, DataFile, FormatError, Intent, NewFile, OwnFile, Recorded, TableMetadata, Writer};
+use dohle_table::{Base, Change, Checkpoint, DataFile, FormatError, Intent, LastRecord, NewFile, OwnFile, Recorded, TableMetadata, Writer};
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -197,7 +197,11 @@ impl Session<'_> {
             let position = &mut self.next.positions[index];
             assert!(record.offset >= position.next, "{} was read twice", place());
             position.next = record.offset + 1;
-            position.last = Some((record.offset, record.timestamp_ms));
+            position.last = Some(LastRecord {
+                offset: record.offset,
+                timestamp_ms: record.timestamp_ms,
+                leader_epoch: record.leader_epoch,
+            });
             self.next.rows += 1;
         }
         Ok(None)

@@ -8,9 +8,12 @@ use dohle_client::admin::offsets::at;
 use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::consumer::{StartAt, TopicIdentity};
-use dohle_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
+use dohle_client::{Admin, ClientError, Consumer, ConsumerRecord, TopicPartition};
 use dohle_protocol::ErrorCode;
-use dohle_table::{Checkpoint, LogState, Resumed, TopicSource};
+use dohle_protocol::messages::offset_for_leader_epoch::{
+    EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use dohle_table::{Checkpoint, LogState, Position, Resumed, TopicSource};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -178,7 +181,7 @@ impl<'a> Topic<'a> {
         Ok(())
     }
 
-    /// Compares a table's checkpoint with the logs. That includes reading the last record of each partition again.
+    /// Compares a table's checkpoint with the logs.
     pub(crate) async fn resume(&self, stored: Option<Checkpoint>) -> Result<Resumed> {
         let starts = self.starts().await?;
         let ends = self.offsets(at::LATEST, IsolationLevel::ReadUncommitted).await?;
@@ -189,17 +192,68 @@ impl<'a> Topic<'a> {
         };
         let mut logs: Vec<LogState> = starts.into_iter().zip(ends).map(log).collect();
         if let Some(stored) = &stored {
-            let mut tails = Vec::new();
-            for (position, log) in stored.positions.iter().zip(&logs) {
-                let last = position.last.map_or(position.next, |(offset, _)| offset);
-                tails.push(last.max(log.start)..position.next.min(log.end));
-            }
-            let mut compare = |record: &ConsumerRecord| {
-                let index = record.partition as usize;
-                logs[index].has_diverged |= stored.positions[index].last != Some((record.offset, record.timestamp_ms));
-            };
-            Box::pin(self.scan(&tails, &mut compare)).await?;
+            Box::pin(self.compare_epochs(&stored.positions, &mut logs)).await?;
+            Box::pin(self.compare_last_records(&stored.positions, &mut logs)).await?;
         }
         dohle_table::resume(stored, &self.source, &logs, &self.table.settings.answers).map_err(|conflict| self.table.stopped_by(&conflict))
+    }
+
+    /// Finds the logs in which the leader epoch of the last record now ends before that record (KIP-320).
+    async fn compare_epochs(&self, positions: &[Position], logs: &mut [LogState]) -> Result<()> {
+        let mut by_leader: BTreeMap<i32, Vec<OffsetForLeaderPartition>> = BTreeMap::new();
+        for (index, (position, epoch)) in positions.iter().zip(&self.leader_epochs).enumerate() {
+            if let Some(last) = position.last.filter(|last| (0..*epoch).contains(&last.leader_epoch)) {
+                let leader = self.table.cluster.leader(&self.partition(index)).await?;
+                by_leader.entry(leader.node).or_default().push(OffsetForLeaderPartition {
+                    partition: index as i32,
+                    current_leader_epoch: leader.epoch,
+                    leader_epoch: last.leader_epoch,
+                    ..Default::default()
+                });
+            }
+        }
+        for (node, partitions) in by_leader {
+            for end in self.epoch_ends(node, partitions).await? {
+                let index = end.partition as usize;
+                ClientError::check(end.error_code, None)
+                    .map_err(|error| Error::Unavailable(format!("{}: {error}", self.partition(index))))?;
+                if let Some((log, last)) = logs.get_mut(index).zip(positions.get(index).and_then(|position| position.last)) {
+                    // The end is -1 if the leader does not know the epoch.
+                    log.has_diverged |= (0..=last.offset).contains(&end.end_offset);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn epoch_ends(&self, node: i32, partitions: Vec<OffsetForLeaderPartition>) -> Result<Vec<EpochEndOffset>> {
+        let request = OffsetForLeaderEpochRequest {
+            replica_id: -1,
+            topics: vec![OffsetForLeaderTopic {
+                topic: self.source.topic.clone(),
+                partitions,
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        match self.table.cluster.node(node).await?.call(&request).await {
+            Err(ClientError::Unsupported { .. }) => Ok(Vec::new()),
+            response => Ok(response?.topics.into_iter().flat_map(|topic| topic.partitions).collect()),
+        }
+    }
+
+    /// Reads the last record of each partition again. That needs no epochs, which a cluster that is restored from a copy uses twice.
+    async fn compare_last_records(&self, positions: &[Position], logs: &mut [LogState]) -> Result<()> {
+        let mut tails = Vec::new();
+        for (position, log) in positions.iter().zip(&*logs) {
+            let last = position.last.map_or(position.next, |last| last.offset);
+            tails.push(last.max(log.start)..position.next.min(log.end));
+        }
+        let mut compare = |record: &ConsumerRecord| {
+            let index = record.partition as usize;
+            let last = positions[index].last.map(|last| (last.offset, last.timestamp_ms));
+            logs[index].has_diverged |= last != Some((record.offset, record.timestamp_ms));
+        };
+        self.scan(&tails, &mut compare).await
     }
 }

@@ -30,7 +30,11 @@ fn at(next: i64) -> Checkpoint {
         source: source("old"),
         positions: vec![Position {
             next,
-            last: Some((next - 1, -1)),
+            last: Some(crate::LastRecord {
+                offset: next - 1,
+                timestamp_ms: -1,
+                leader_epoch: 3,
+            }),
             reused_below: 0,
         }],
         ..Checkpoint::default()
@@ -154,6 +158,16 @@ fn another_topic_or_a_truncated_log_needs_an_answer() {
         let next = |word| resumed(&answer(&conflict, word)).unwrap().checkpoint.positions[0].next;
         assert_eq!((next("reread"), next("continue")), (2, continued));
     }
+}
+
+#[test]
+fn the_leader_epoch_is_stored_and_does_not_apply_to_another_topic() {
+    let text = at(10).to_text();
+    assert_eq!(Checkpoint::parse(&text), Ok(at(10)));
+    let without_epoch = Checkpoint::parse(&text.replace("-1,3]", "-1]")).unwrap();
+    let resumed = |answers: &[String]| resume(Some(at(10)), &source("new"), &[log(0, 30)], answers);
+    let continued = resumed(&answer(&resumed(&[]).unwrap_err(), "continue")).unwrap();
+    assert_eq!(continued.checkpoint.positions, without_epoch.positions);
 }
 
 #[test]
