@@ -73,7 +73,7 @@ impl Arguments {
             let (flag, inline) = word.split_once('=').map_or((word, None), |(flag, value)| (flag, Some(value)));
             let mut value = || {
                 inline
-                    .or_else(|| words.next())
+                    .or_else(|| words.next().filter(|word| !word.starts_with("--")))
                     .filter(|value| !value.is_empty())
                     .ok_or(format!("{flag} needs a value"))
             };
@@ -85,7 +85,8 @@ impl Arguments {
                 "-h" | "--help" => return Ok(None),
                 "--topic" => topics.push(value()?),
                 "--set" => pairs.push(value()?.to_owned()),
-                "--once" if action == Action::Run && inline.is_none() => action = Action::RunOnce,
+                "--once" if inline.is_some() => return Err("--once takes no value".to_owned()),
+                "--once" if matches!(action, Action::Run | Action::RunOnce) => action = Action::RunOnce,
                 "--format" if matches!(action, Action::Describe | Action::Verify) => match value()? {
                     format @ ("table" | "json") => prints_json = format == "json",
                     other => return Err(format!("--format {other}: it must be table or json")),
@@ -109,5 +110,22 @@ impl Arguments {
             prints_json,
             properties,
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_flag_is_named() {
+        for (line, message) in [
+            ("run --location --once", "--location needs a value"),
+            ("run --once=true", "--once takes no value"),
+            ("verify --once", "no option of this command"),
+        ] {
+            let error = Arguments::parse(&Vec::from_iter(line.split(' ').map(OsString::from))).unwrap_err();
+            assert!(error.contains(message), "{line}: {error}");
+        }
     }
 }

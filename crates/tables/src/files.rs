@@ -39,6 +39,13 @@ impl Files {
                 .open_folder(location)
                 .map(|_| location.to_owned())
                 .map_err(|error| error.to_string()),
+            None if location
+                .split_once(":/")
+                .is_some_and(|(scheme, _)| scheme != "file" && !scheme.contains('/')) =>
+            {
+                Err(format!("{location} lacks a slash: a URL begins like s3://BUCKET"))
+            }
+            None if location == "~" || location.starts_with("~/") => Err("~ is not expanded; write out the home directory".to_owned()),
             path => directory(path.unwrap_or_else(|| location.into())),
         };
         Ok(checked

@@ -150,7 +150,7 @@ impl Settings {
                 tables.insert(name.to_owned(), self.defaults.named(name, name));
             }
         }
-        let unmatched = (!unmatched.is_empty()).then(|| format!("no topic matches {}", unmatched.join(" or ")));
+        let unmatched = (!unmatched.is_empty()).then(|| format!("no topic matches {}, or the ACLs hide it", unmatched.join(" or ")));
         Discovered { tables, unmatched }
     }
 }
@@ -220,6 +220,9 @@ mod tests {
             ("topics=", "no topic"),
             ("location=", "no place"),
             ("location=hdfs://a/b", "s3://"),
+            ("location=s3:/bucket/lake", "s3://"),
+            ("location=~/lake", "home directory"),
+            ("tables.a.partition.by=none", "not a setting"),
             ("store.regoin=x", "regoin"),
             ("value.format=registry", "schema.registry.url"),
             ("isolation.level=read_uncommitted", "cannot be changed"),

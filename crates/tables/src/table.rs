@@ -23,7 +23,7 @@ pub(crate) struct Table {
     pub(crate) status: Arc<Mutex<Status>>,
     /// Held during an attempt to commit, so that frequent appends cannot starve maintenance.
     pub(crate) committing: tokio::sync::Mutex<()>,
-    /// Guards the warning that values have schema ids but are written as text.
+    /// Guards the warning that values have schema ids but no registry is used.
     pub(crate) framing_warning: Once,
 }
 
@@ -116,6 +116,7 @@ impl Table {
     pub(crate) async fn load_or_create(&self) -> Result<TableMetadata> {
         if let Some(version) = self.load().await? {
             self.check_partitioning(&version.metadata)?;
+            self.check_format(&version.metadata.schema)?;
             if let Some(note) = Recorded::of(&version.metadata)?.rollback_note(&version.metadata) {
                 self.catalog().commit(self.name(), &version, &note).await?;
             }
@@ -158,6 +159,20 @@ impl Table {
         Err(Error::Stopped(
             "partition.by differs from the table's partitioning. Remove the setting, or write to another table".to_owned(),
         ))
+    }
+
+    /// A forgotten `--schema` would leave the table's columns null, and no later run would fill them in.
+    fn check_format(&self, schema: &TableSchema) -> Result<()> {
+        let is_text_by_default = matches!(self.settings.format, ValueFormat::Text) && !self.settings.is_format_set;
+        let is_typed = schema.fields.len() > TableSchema::kafka().fields.len() && schema.fields.iter().all(|field| field.name != "value");
+        if is_text_by_default && is_typed {
+            return Err(Error::Stopped(
+                "the table has the columns of a schema, but no schema is set. Pass --schema or --schema-registry. To write the values \
+                 to a new text column instead, set value.format=string"
+                    .to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// Columns come with the records, but the one by which a table is partitioned must be there from the start.

@@ -71,7 +71,10 @@ impl Reader {
             if let Some(meant) = nearest(key, self.known.iter().map(String::as_str)) {
                 return Err(format!("{key} is not a setting. Did you mean {meant}?"));
             }
-            if ["table.", "catalog.", "schema."].iter().any(|prefix| key.starts_with(prefix)) {
+            if ["table.", "tables.", "catalog.", "schema."]
+                .iter()
+                .any(|prefix| key.starts_with(prefix))
+            {
                 return Err(format!("{key} is not a setting; docs/operating/tables.md lists them"));
             }
         }

@@ -52,6 +52,8 @@ pub(crate) struct TableSettings {
     pub(crate) name: String,
     pub(crate) topic: Arc<str>,
     pub(crate) format: ValueFormat,
+    /// Whether `value.format` was given.
+    pub(crate) is_format_set: bool,
     pub(crate) on_incompatible: OnIncompatible,
     pub(crate) partitioning: Partitioning,
     pub(crate) commit_interval: Duration,
@@ -72,6 +74,7 @@ impl TableSettings {
             name: String::new(),
             topic: "".into(),
             format,
+            is_format_set: false,
             on_incompatible: OnIncompatible::Stop,
             partitioning: Partitioning::Unspecified,
             commit_interval: Duration::from_secs(60),
@@ -103,6 +106,7 @@ impl TableSettings {
     pub(super) fn read(mut self, reader: &mut Reader, prefix: &str) -> Result<TableSettings, String> {
         let key = |name: &str| format!("{prefix}{name}");
         let format = reader.choice(&key("value.format"), &["string", "bytes", "registry"])?;
+        self.is_format_set |= format.is_some();
         self.format = match (format, reader.text(&key("schema.file"))) {
             (Some(_), Some(_)) => return Err(format!("set either {prefix}value.format or {prefix}schema.file")),
             (None, Some(path)) => ValueFormat::Fixed(read_schema(&path).map_err(|reason| format!("{prefix}schema.file={path}: {reason}"))?),
