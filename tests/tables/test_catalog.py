@@ -5,12 +5,13 @@ import ssl
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 
 from harness.catalogs import CLIENT, PythonCatalog
 from harness.certificates import Authority
 from harness.registry import Registry, framed, numbered
 from harness.store_proxy import StoreProxy
-from harness.tables import Lake, answer
+from harness.tables import TIMEOUT_S, Lake, answer
 
 python_only = pytest.mark.parametrize("catalog", ["python"], indirect=True)
 
@@ -103,6 +104,26 @@ def test_offsets_survive_a_foreign_rewrite_and_verify_finds_duplicates(lake: Lak
     lake.verify()
     lake.table().append(rows.slice(3))
     assert lake.verify(status=1).items() >= {"duplicates": 2, "notes": [f"offset 3 of {lake.topic}-0 has several rows"]}.items()
+
+
+@python_only
+def test_verify_finds_the_row_of_an_aborted_record(lake: Lake, catalog: StoreProxy) -> None:
+    import pyarrow as pa
+
+    producer = Producer({"bootstrap.servers": lake.address, "transactional.id": lake.topic})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    lake.produce(1, producer)
+    producer.abort_transaction(TIMEOUT_S)
+    lake.produce(1)
+    writer = lake.start(partition_by="none")
+    writer.wait_for(rows=1, lag_offsets=0)
+    writer.stop()
+    lake.verify()
+    rows = lake.table().scan().to_arrow()
+    column = rows.schema.get_field_index("kafka_offset")
+    lake.table().append(rows.set_column(column, rows.field(column), pa.array([0])))
+    assert lake.verify(status=1).items() >= {"unexpected": 1, "notes": [f"offset 0 of {lake.topic}-0 has a row, but was aborted"]}.items()
 
 
 @python_only

@@ -60,6 +60,20 @@ def test_framed_values_without_a_registry_get_one_warning(lake: Lake) -> None:
     assert lake.once().count("--schema-registry URL or set schema.registry.url") == 1
 
 
+def test_a_mistake_in_the_schema_settings_is_named(lake: Lake) -> None:
+    schema = lake.folder / "order.json"
+    schema.write_text(json.dumps({"type": "object", "properties": {"item": {"type": "string"}}}))
+    lake.produce([b'{"item": "tea"}', framed(1)])
+    assert "remove --schema" in lake.once(schema_file=schema)
+    lake.produce([b'{"item": "rice"}'])
+    assert "the table has the columns of a schema" in lake.once(status=1)
+    lake.once(schema_file=schema)
+    assert [row["item"] for row in lake.rows()] == ["tea", None, "rice"]
+    lake.produce([b"text"])
+    lake.once(value_format="string")
+    lake.check()
+
+
 def test_a_table_follows_new_partitions_and_new_topics(lake: Lake) -> None:
     lake.produce(100)
     assert lake.describe().items() >= {"state": "no-writer", "rows": None, "lag": 100}.items()

@@ -192,3 +192,57 @@ fn a_backfill_reads_tiered_records_from_a_failing_store() {
         wait_for_rows(0..100);
     });
 }
+
+#[test]
+fn an_open_transaction_shows_as_lag() {
+    simulate(|| {
+        let cluster = Cluster::start(1);
+        let orders = cluster.topic("orders").create();
+        orders.write([0]);
+        let producer = cluster.producer(&[("transactional.id", "shop")]);
+        producer.begin_transaction().unwrap();
+        orders.write_with(&producer, [1]).unwrap();
+        orders.write(2..10);
+
+        let tables = Tables::new(&cluster, &["orders"]);
+        let note = "open transactions hold back 9 offsets, such as from offset 1 of orders-0";
+        assert_contains(&tables.dohle("run --once").success(), note);
+        let described = tables.dohle("describe --format json").json();
+        assert_eq!((&described[0]["lag"], &described[0]["notes"][0]), (&9.into(), &note.into()));
+        assert_contains(&tables.dohle("verify").success(), "9 later offsets are not in the table yet");
+    });
+}
+
+#[test]
+fn a_writer_that_loses_its_permissions_is_not_shown_as_running() {
+    simulate(|| {
+        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        let builder = Cluster::builder(1).set("authorizer.class.name", authorizer);
+        let cluster = builder.set("allow.everyone.if.no.acl.found", "true").start();
+        let acl = |rule: &str| cluster.dohle(&format!("acls --topic orders --force {rule}")).success();
+        let orders = cluster.topic("orders").create();
+        cluster.topic("other").create();
+        let _writer = Tables::new(&cluster, &["o.*"]).start();
+        let tables = Tables::new(&cluster, &["orders"]);
+        wait_for_state(&tables, "running");
+        sleep(secs(120));
+        assert_contains(&tables.dohle("describe").success(), " running ");
+
+        // The writer can no longer publish its errors, because an offset commit needs the same ACL.
+        acl("--add --allow-principal User:* --operation Describe");
+        assert_contains(&wait_for_state(&tables, "waiting"), "the writer does not report its state");
+        assert!(!trace().contains("table orders: resumed"));
+
+        // Now the topic is missing from the list of all topics, as if it was deleted.
+        acl("--add --deny-principal User:* --operation Describe");
+        sleep(secs(60));
+        assert!(!trace().contains("its topic is gone"));
+
+        acl("--remove");
+        orders.write(0..5);
+        wait_for_rows(0..5);
+        wait_for_state(&tables, "running");
+        cluster.dohle("topics --delete --topic orders").success();
+        wait_until("the table is given up", || trace().contains("table orders: its topic is gone"));
+    });
+}

@@ -18,6 +18,7 @@ use crate::service::{self, Process};
 use crate::session::{self, End, Mode};
 use crate::settings::Settings;
 use crate::table::Table;
+use crate::topic::Topic;
 use crate::{describe, metrics, verify};
 
 const ONCE_COLUMNS: &[&str] = &["table", "rows", "error_rows", "missed_offsets"];
@@ -137,7 +138,10 @@ async fn run_once(table: &Table, report: &mut Report) -> Result<()> {
             retries = table.retries(false);
         }
         match end {
-            Ok(End::Finished) => return Maintenance::default().pass(table).await,
+            Ok(End::Finished) => {
+                report.notes.extend(Topic::look_up(table).await?.held_back().await?);
+                return Maintenance::default().pass(table).await;
+            }
             Ok(End::Outdated) => {
                 retries
                     .after(Error::Unavailable("another process is writing the table".to_owned()))

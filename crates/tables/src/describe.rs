@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use dohle_client::{Admin, TopicPartition};
+use dohle_service::clock::now_ms;
 use dohle_text::date_format::format_ms;
 
 use crate::command::Report;
 use crate::error::{Error, Result};
+use crate::limits::{FIRST_REPORT_TIMEOUT, POLL_TIMEOUT};
 use crate::status::Status;
 use crate::table::Table;
 use crate::topic::Topic;
@@ -28,7 +30,7 @@ pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
     report.cells["topic"] = (*table.settings.topic).into();
     report.cells["group"] = table.group_id().into();
     let inspected = inspect(table, report).await;
-    let writer = writer_status(table).await?;
+    let writer = writer_status(table, inspected.is_ok()).await?;
     let mut state = "no-writer";
     let mut error = inspected.err();
     if let Some(writer) = writer {
@@ -71,23 +73,37 @@ async fn inspect(table: &Table, report: &mut Report) -> Result<()> {
     let topic = Topic::look_up(table).await?;
     let checkpoint = topic.resume(stored).await?.checkpoint;
     report.cells["missed_offsets"] = checkpoint.missed_offsets.into();
-    report.cells["lag"] = checkpoint.lag(&topic.ends().await?).into();
+    report.cells["lag"] = checkpoint.lag(&topic.high_watermarks().await?).into();
+    report.notes.extend(topic.held_back().await?);
     Ok(())
 }
 
-/// What the writer has last published. `None` if the group has no member.
-async fn writer_status(table: &Table) -> Result<Option<Status>> {
+/// What the writer has lately published. `None` if the group has no member.
+async fn writer_status(table: &Table, waits_for_report: bool) -> Result<Option<Status>> {
     let admin = Admin::new(Arc::clone(&table.cluster));
     let groups = [table.group_id()];
-    let group = Box::pin(admin.describe_groups(&groups)).await?.remove(&groups[0]).transpose()?;
-    if group.is_none_or(|group| group.members.is_empty()) {
-        return Ok(None);
+    loop {
+        let group = Box::pin(admin.describe_groups(&groups)).await?.remove(&groups[0]).transpose()?;
+        if group.is_none_or(|group| group.members.is_empty()) {
+            return Ok(None);
+        }
+        let offsets = Box::pin(admin.list_group_offsets(&groups))
+            .await?
+            .remove(&groups[0])
+            .transpose()?
+            .unwrap_or_default();
+        let first = offsets.get(&TopicPartition::new(Arc::clone(&table.settings.topic), 0));
+        if let Some(status) = first.and_then(|offset| Status::from_report(&offset.metadata, now_ms())) {
+            return Ok(Some(status));
+        }
+        if !waits_for_report || table.process.started_at.elapsed() >= FIRST_REPORT_TIMEOUT {
+            let reason =
+                "the writer does not report its state. Read its log: it may lack the ACL Read on the topic, or its clock may be behind";
+            return Ok(Some(Status {
+                error: Some(Error::Unavailable(reason.to_owned())),
+                ..Status::default()
+            }));
+        }
+        tokio::time::sleep(POLL_TIMEOUT).await;
     }
-    let offsets = Box::pin(admin.list_group_offsets(&groups))
-        .await?
-        .remove(&groups[0])
-        .transpose()?
-        .unwrap_or_default();
-    let first = offsets.get(&TopicPartition::new(Arc::clone(&table.settings.topic), 0));
-    Ok(Some(Status::from_report(first.map_or("", |offset| &offset.metadata))))
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use dohle_client::config::OffsetReset;
 use dohle_client::consumer::{OffsetAndMetadata, Offsets, RebalanceListener, StartAt};
 use dohle_client::{Consumer, TopicPartition};
+use dohle_service::clock::now_ms;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +34,7 @@ impl RebalanceListener for Listener {
 /// Stays in the group until `leave` is cancelled.
 pub(crate) async fn run(table: Arc<Table>, ownership: Ownership, leave: CancellationToken) {
     let mut backoff = BACKOFF;
+    let mut last_warning = String::new();
     while !leave.is_cancelled() {
         let mut config = table.process.settings.consumer.clone();
         config.offset_reset = OffsetReset::Latest;
@@ -41,7 +43,14 @@ pub(crate) async fn run(table: Arc<Table>, ownership: Ownership, leave: Cancella
         let mut member = Consumer::new(Arc::clone(&table.cluster), config);
         member.set_listener(Listener(ownership.clone()));
         if let Some(Err(error)) = leave.run_until_cancelled(Box::pin(take_part(&table, &mut member))).await {
-            table.set_error(Some(&Error::Unavailable(format!("group {}: {error}", table.group_id()))));
+            let message = format!("group {}: {error}", table.group_id());
+            // An owner goes on writing without its group.
+            if *ownership.borrow() != Some(true) {
+                table.set_error(Some(&Error::Unavailable(message)));
+            } else if message != last_warning {
+                table.warn(&message);
+                last_warning = message;
+            }
         }
         let _ = tokio::time::timeout(LEAVE_TIMEOUT, publish(&table, &mut member, &mut Offsets::new())).await;
         // The coordinator removes a member that could not leave.
@@ -82,7 +91,7 @@ async fn publish(table: &Table, member: &mut Consumer, published: &mut Offsets) 
         None if published.is_empty() => offsets = member.committed(&[partition(0)]).await?,
         None => offsets.clone_from(published),
     }
-    offsets.entry(partition(0)).or_insert_with(|| OffsetAndMetadata::new(0)).metadata = status.to_report();
+    offsets.entry(partition(0)).or_insert_with(|| OffsetAndMetadata::new(0)).metadata = status.to_report(now_ms());
     if offsets != *published {
         member.commit_offsets(offsets.clone()).await?;
         *published = offsets;
@@ -93,7 +102,7 @@ async fn publish(table: &Table, member: &mut Consumer, published: &mut Offsets) 
 /// Keeps the lag up to date, also while the writer waits.
 pub(crate) async fn measure_lag(table: Arc<Table>) {
     loop {
-        let ends = async { Topic::look_up(&table).await?.ends().await }.await;
+        let ends = async { Topic::look_up(&table).await?.high_watermarks().await }.await;
         {
             let mut status = table.status.lock();
             status.lag = status

@@ -17,6 +17,12 @@ pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest time between two updates of the lag and of the group's offsets.
 pub(crate) const REPORT_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// A writer publishes its state again after this long, even if nothing has changed.
+pub(crate) const REPORT_RENEWAL_MS: i64 = 20_000;
+/// `describe` does not believe an older report.
+pub(crate) const REPORT_AGE_MAX_MS: i64 = 4 * REPORT_RENEWAL_MS;
+/// How long `describe` waits, for all tables together, for the reports of writers that are just joining their groups.
+pub(crate) const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) const FETCH_BYTES_MIN: usize = 64 * 1024;
 pub(crate) const FETCH_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -1,18 +1,19 @@
 //! Runs the tables of a process: finds their topics, and starts and stops their tasks. One table's failure does not affect another.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use dohle_client::Cluster;
 use dohle_client::cluster::Topics;
+use dohle_protocol::ErrorCode;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::budget::Budget;
@@ -29,6 +30,7 @@ use crate::{group, maintenance};
 pub(crate) struct Process {
     pub(crate) settings: Settings,
     pub(crate) budget: Budget,
+    pub(crate) started_at: Instant,
     pub(crate) statuses: Mutex<BTreeMap<String, Arc<Mutex<Status>>>>,
 }
 
@@ -37,6 +39,7 @@ impl Process {
         Arc::new(Process {
             budget: Budget::new(settings.buffer_memory),
             settings,
+            started_at: Instant::now(),
             statuses: Mutex::default(),
         })
     }
@@ -90,12 +93,21 @@ async fn follow_topics(process: &Arc<Process>, tasks: &mut JoinSet<()>, stop: &C
     loop {
         let error = match process.discover(&cluster).await {
             Ok(Discovered { tables, unmatched }) => {
-                process.budget.set_tables(tables.len());
-                for (name, stop) in running.extract_if(.., |name, _| !tables.contains_key(name)) {
-                    tracing::warn!("table {name}: its topic is gone");
+                // Only tables that a pattern has found can drop out, and those have their topics' names.
+                let unlisted = Vec::from_iter(
+                    running
+                        .keys()
+                        .filter(|name| !tables.contains_key(*name))
+                        .map(|name| name.as_str().into()),
+                );
+                let deleted = deleted_topics(&cluster, unlisted).await;
+                for (name, stop) in running.extract_if(.., |name, _| deleted.contains(name.as_str())) {
+                    tracing::warn!("table {name}: its topic is gone, with any records that the table has not read");
                     process.statuses.lock().remove(&name);
                     stop.cancel();
                 }
+                let hidden = running.keys().filter(|name| !tables.contains_key(*name)).count();
+                process.budget.set_tables(tables.len() + hidden);
                 for (name, settings) in &tables {
                     running.entry(name.clone()).or_insert_with(|| {
                         let table = Arc::new(Table::new(process, &cluster, settings.clone()));
@@ -116,6 +128,22 @@ async fn follow_topics(process: &Arc<Process>, tasks: &mut JoinSet<()>, stop: &C
         while tasks.try_join_next().is_some() {}
         sleep(cluster.config().metadata_max_age.max(POLL_TIMEOUT)).await;
     }
+}
+
+/// The list of all topics also omits those that the ACLs hide. Their tables must stay, and report that they are waiting.
+async fn deleted_topics(cluster: &Cluster, mut names: Vec<Arc<str>>) -> BTreeSet<Arc<str>> {
+    if !names.is_empty() {
+        let wanted = Topics::Named {
+            names: &names,
+            create_missing: false,
+        };
+        let metadata = Box::pin(cluster.refresh(wanted)).await;
+        names.retain(|name| {
+            let topic = metadata.as_ref().map(|metadata| metadata.topics.get(name));
+            topic.is_ok_and(|topic| topic.is_none_or(|topic| topic.error == ErrorCode::UnknownTopicOrPartition))
+        });
+    }
+    BTreeSet::from_iter(names)
 }
 
 async fn run_table(table: Arc<Table>, stop: CancellationToken) {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use dohle_client::config::IsolationLevel;
 use dohle_client::{Consumer, ConsumerRecord};
 use dohle_service::bulk;
 use dohle_service::clock::now_ms;
@@ -96,7 +97,7 @@ fn new_writer(table: &Table, metadata: &TableMetadata) -> Result<Writer> {
 impl Session<'_> {
     async fn follow(&mut self, stop: &CancellationToken) -> Result<End> {
         let starts: Vec<(usize, i64)> = self.next.positions.iter().map(|position| position.next).enumerate().collect();
-        let mut consumer = self.topic.consumer(&starts);
+        let mut consumer = self.topic.consumer(&starts, IsolationLevel::ReadCommitted);
         let mut ends = self.topic.ends().await?;
         let mut progressed_at = Instant::now();
         // The end of the initial backlog is committed at once, however many commits come before it.
@@ -136,7 +137,9 @@ impl Session<'_> {
     /// Reads until a commit is due, or up to the offsets of `goal`.
     async fn read(&mut self, consumer: &mut Consumer, goal: Option<&[i64]>, stop: &CancellationToken) -> Result<Interruption> {
         let deadline = Instant::now() + self.table.settings.commit_interval;
-        while goal.is_none_or(|ends| self.next.lag(ends) > 0) {
+        // Without a backlog, only a fetch shows that the writer may read the topic.
+        let mut must_poll = self.mode == Mode::Follow;
+        while std::mem::take(&mut must_poll) || goal.is_none_or(|ends| self.next.lag(ends) > 0) {
             let wait_max = deadline.saturating_duration_since(Instant::now()).min(POLL_TIMEOUT);
             let records = match stop.run_until_cancelled(self.topic.poll(consumer, wait_max)).await {
                 Some(Ok(records)) => records,
@@ -168,10 +171,11 @@ impl Session<'_> {
             if self.topic.is_from_new_leader(record) {
                 return Ok(Some(Ok(End::Outdated)));
             }
-            warn_if_framed(self.table, record);
             let place = || format!("offset {} of {}-{index}", record.offset, record.topic);
             loop {
-                match self.values.append(&mut self.writer, record) {
+                let appended = self.values.append(&mut self.writer, record);
+                warn_if_framed(self.table, record, matches!(appended, Ok(Appended::ErrorRow(_))));
+                match appended {
                     Ok(Appended::Row) => break,
                     Ok(Appended::ErrorRow(reason)) => {
                         self.next.error_rows += 1;

@@ -4,6 +4,7 @@ use dohle_table::Checkpoint;
 use serde_json::{Value as Json, json};
 
 use crate::error::Error;
+use crate::limits::{REPORT_AGE_MAX_MS, REPORT_RENEWAL_MS};
 
 #[derive(Clone, Default)]
 pub(crate) struct Status {
@@ -24,23 +25,33 @@ pub(crate) struct Status {
 
 impl Status {
     /// The errors, as the metadata of the group's offset for partition 0. That is how `describe` learns them from any machine.
-    pub(crate) fn to_report(&self) -> String {
+    /// The time is rounded down, so that the report of an idle writer rarely changes.
+    pub(crate) fn to_report(&self, now_ms: i64) -> String {
         let is_stopped = matches!(self.error, Some(Error::Stopped(_)));
-        json!({"stopped": is_stopped, "error": self.error.as_ref().map(Error::to_string), "maintenance": self.maintenance_error})
-            .to_string()
+        let report = json!({
+            "time": now_ms - now_ms % REPORT_RENEWAL_MS,
+            "stopped": is_stopped,
+            "error": self.error.as_ref().map(Error::to_string),
+            "maintenance": self.maintenance_error,
+        });
+        report.to_string()
     }
 
-    pub(crate) fn from_report(text: &str) -> Status {
-        let report: Json = serde_json::from_str(text).unwrap_or_default();
+    /// `None` unless the text is a recent report. A writer that is refused access to its topic cannot replace its last one.
+    pub(crate) fn from_report(text: &str, now_ms: i64) -> Option<Status> {
+        let report: Json = serde_json::from_str(text).ok()?;
+        if report["time"].as_i64()? < now_ms - REPORT_AGE_MAX_MS {
+            return None;
+        }
         let kind = if report["stopped"].as_bool() == Some(true) {
             Error::Stopped
         } else {
             Error::Unavailable
         };
-        Status {
+        Some(Status {
             error: report["error"].as_str().map(str::to_owned).map(kind),
             maintenance_error: report["maintenance"].as_str().map(crate::error::printable),
             ..Status::default()
-        }
+        })
     }
 }

@@ -84,6 +84,31 @@ impl<'a> Topic<'a> {
         self.offsets(at::LATEST, IsolationLevel::ReadCommitted).await
     }
 
+    /// The high watermarks, from which the lag is counted. A transaction that hangs must not hide the records behind it.
+    pub(crate) async fn high_watermarks(&self) -> Result<Vec<i64>> {
+        self.offsets(at::LATEST, IsolationLevel::ReadUncommitted).await
+    }
+
+    /// Says what open transactions keep out of the table, if anything.
+    pub(crate) async fn held_back(&self) -> Result<Option<String>> {
+        // In this order, a record that arrives between the two requests does not count.
+        let watermarks = self.high_watermarks().await?;
+        let ends = self.ends().await?;
+        let counts = Vec::from_iter(watermarks.iter().zip(&ends).map(|(watermark, end)| (watermark - end).max(0)));
+        let Some(index) = (0..counts.len())
+            .filter(|index| counts[*index] > 0)
+            .max_by_key(|index| counts[*index])
+        else {
+            return Ok(None);
+        };
+        Ok(Some(format!(
+            "open transactions hold back {} offsets, such as from offset {} of {}",
+            counts.iter().sum::<i64>(),
+            ends[index],
+            self.partition(index)
+        )))
+    }
+
     async fn offsets(&self, timestamp: i64, isolation: IsolationLevel) -> Result<Vec<i64>> {
         let mut wanted = BTreeMap::new();
         wanted.extend((0..self.leader_epochs.len()).map(|index| (self.partition(index), timestamp)));
@@ -98,7 +123,7 @@ impl<'a> Topic<'a> {
     }
 
     /// A consumer without a group, at the given partitions and offsets.
-    pub(crate) fn consumer(&self, starts: &[(usize, i64)]) -> Consumer {
+    pub(crate) fn consumer(&self, starts: &[(usize, i64)], isolation: IsolationLevel) -> Consumer {
         let Table {
             process,
             cluster,
@@ -107,6 +132,7 @@ impl<'a> Topic<'a> {
         } = self.table;
         let mut config = process.settings.consumer.clone();
         config.group = None;
+        config.isolation = isolation;
         config.fetch_bytes_max = config
             .fetch_bytes_max
             .min(process.budget.fetch_bytes(cluster.metadata().brokers.len()) as i32);
@@ -150,11 +176,16 @@ impl<'a> Topic<'a> {
         )))
     }
 
-    /// Visits the committed records in a range of offsets of each partition.
-    pub(crate) async fn scan(&self, ranges: &[std::ops::Range<i64>], visit: &mut (dyn FnMut(&ConsumerRecord) + Send)) -> Result<()> {
+    /// Visits the records in a range of offsets of each partition.
+    pub(crate) async fn scan(
+        &self,
+        ranges: &[std::ops::Range<i64>],
+        isolation: IsolationLevel,
+        visit: &mut (dyn FnMut(&ConsumerRecord) + Send),
+    ) -> Result<()> {
         let mut open: Vec<(usize, i64)> = ranges.iter().map(|range| range.start).enumerate().collect();
         open.retain(|(index, _)| !ranges[*index].is_empty());
-        let mut consumer = self.consumer(&open);
+        let mut consumer = self.consumer(&open, isolation);
         let mut progressed_at = Instant::now();
         while !open.is_empty() {
             for record in self.poll(&mut consumer, POLL_TIMEOUT).await? {
@@ -184,7 +215,7 @@ impl<'a> Topic<'a> {
     /// Compares a table's checkpoint with the logs.
     pub(crate) async fn resume(&self, stored: Option<Checkpoint>) -> Result<Resumed> {
         let starts = self.starts().await?;
-        let ends = self.offsets(at::LATEST, IsolationLevel::ReadUncommitted).await?;
+        let ends = self.high_watermarks().await?;
         let log = |(start, end)| LogState {
             start,
             end,
@@ -254,6 +285,6 @@ impl<'a> Topic<'a> {
             let last = positions[index].last.map(|last| (last.offset, last.timestamp_ms));
             logs[index].has_diverged |= last != Some((record.offset, record.timestamp_ms));
         };
-        self.scan(&tails, &mut compare).await
+        self.scan(&tails, IsolationLevel::ReadCommitted, &mut compare).await
     }
 }

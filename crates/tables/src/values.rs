@@ -28,14 +28,19 @@ pub(crate) enum Appended {
     NeedsSchema(SchemaId),
 }
 
-/// Only text is checked: bytes are asked for on purpose, and plain Avro may begin with a zero.
-pub(crate) fn warn_if_framed(table: &Table, record: &ConsumerRecord) {
-    if matches!(table.settings.format, ValueFormat::Text) && framing::split(record.value.as_deref().unwrap_or_default(), None).is_some() {
+/// Bytes are asked for on purpose. Plain Avro may begin with a zero, so a schema file is doubted only after an error.
+pub(crate) fn warn_if_framed(table: &Table, record: &ConsumerRecord, is_error_row: bool) {
+    let (problem, remedy) = match table.settings.format {
+        ValueFormat::Text => ("are written as text", "leave value.format unset"),
+        ValueFormat::Fixed(_) if is_error_row => ("are decoded with the schema file", "remove --schema or schema.file"),
+        _ => return,
+    };
+    if framing::split(record.value.as_deref().unwrap_or_default(), None).is_some() {
         table.framing_warning.call_once(|| {
-            table.warn(
-                "values begin with a zero byte and a schema id, but are written as text. To get their columns, pass \
-                 --schema-registry URL or set schema.registry.url, and leave value.format unset",
-            );
+            table.warn(&format!(
+                "values begin with a zero byte and a schema id, but {problem}. To get their columns, pass \
+                 --schema-registry URL or set schema.registry.url, and {remedy}"
+            ));
         });
     }
 }

@@ -1,8 +1,10 @@
 //! `dohle tables verify`: reads the offsets in the data files and the committed records of the topic, and compares them.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use dohle_client::ConsumerRecord;
+use dohle_client::config::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use dohle_service::clock::now_ms;
 use dohle_table::{Checkpoint, TableMetadata, read_offsets};
 
@@ -42,6 +44,25 @@ impl OffsetSet {
         *word |= 1 << (offset & 63);
         *word != before
     }
+
+    /// Returns whether the pair was there.
+    fn remove(&mut self, partition: i32, offset: i64) -> bool {
+        let Some(block) = self.0.get_mut(&(partition, offset >> 9)) else {
+            return false;
+        };
+        let word = &mut block[(offset >> 6) as usize % 8];
+        let before = *word;
+        *word &= !(1 << (offset & 63));
+        *word != before
+    }
+
+    /// A range around the offsets that a partition has within `bounds`.
+    fn span(&self, partition: i32, bounds: &Range<i64>) -> Range<i64> {
+        let blocks = self.0.range((partition, 0)..=(partition, i64::MAX));
+        let mut starts = blocks.filter(|(_, block)| **block != [0; 8]).map(|((_, number), _)| number << 9);
+        let Some(first) = starts.next() else { return 0..0 };
+        first.max(bounds.start)..(starts.next_back().unwrap_or(first).saturating_add(1 << 9)).min(bounds.end)
+    }
 }
 
 impl Faults {
@@ -51,7 +72,7 @@ impl Faults {
     }
 }
 
-/// Fails unless each committed record that the topic has before the checkpoint is exactly one row.
+/// Fails unless each committed record that the topic has before the checkpoint is exactly one row, and no aborted one is.
 pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
     let version = table.catalog().load(table.name()).await?;
     let metadata = version
@@ -76,24 +97,31 @@ pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
     let mut records = 0_i64;
     let mut missing = Faults::default();
     let mut compare = |record: &ConsumerRecord| {
+        let has_row = rows.offsets.remove(record.partition, record.offset);
         if record.timestamp_ms >= dropped_before_ms {
             records += 1;
-            if rows.offsets.insert(record.partition, record.offset) {
+            if !has_row {
                 missing.add(record.partition, record.offset);
             }
         }
     };
-    Box::pin(topic.scan(&ranges, &mut compare)).await?;
+    Box::pin(topic.scan(&ranges, ReadCommitted, &mut compare)).await?;
+    let aborted = Box::pin(find_aborted(&topic, &checkpoint, &ranges, rows.offsets)).await?;
     report.cells["rows"] = rows.count.into();
     report.cells["records"] = records.into();
     report.notes.extend(caveats(table, &checkpoint));
+    let lag = checkpoint.lag(&topic.high_watermarks().await?);
+    report
+        .notes
+        .extend((lag > 0).then(|| format!("{lag} later offsets are not in the table yet")));
     let mut found = Vec::new();
     for (column, faults, what) in [
         ("missing", missing, "has no row"),
         ("duplicates", rows.duplicates, "has several rows"),
         ("unexpected", rows.unexpected, "has a row, but has not been read"),
+        ("unexpected", aborted, "has a row, but was aborted"),
     ] {
-        report.cells[column] = faults.count.into();
+        report.cells[column] = (report.cells[column].as_i64().unwrap_or(0) + faults.count).into();
         found.extend(
             faults
                 .first
@@ -105,6 +133,22 @@ pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
     } else {
         Err(Error::Stopped(found.join("; ")))
     }
+}
+
+/// Of the rows without a committed record, finds those whose record is aborted. Compaction or retention has removed the others'.
+async fn find_aborted(topic: &Topic<'_>, checkpoint: &Checkpoint, ranges: &[Range<i64>], mut unmatched: OffsetSet) -> Result<Faults> {
+    let mut spans = Vec::new();
+    for (index, (range, position)) in ranges.iter().zip(&checkpoint.positions).enumerate() {
+        spans.push(unmatched.span(index as i32, &(range.start.max(position.reused_below)..range.end)));
+    }
+    let mut aborted = Faults::default();
+    let mut compare = |record: &ConsumerRecord| {
+        if unmatched.remove(record.partition, record.offset) {
+            aborted.add(record.partition, record.offset);
+        }
+    };
+    topic.scan(&spans, ReadUncommitted, &mut compare).await?;
+    Ok(aborted)
 }
 
 async fn read_rows(table: &Table, metadata: &TableMetadata, checkpoint: &Checkpoint, report: &mut Report) -> Result<Rows> {
