@@ -139,6 +139,21 @@ def test_another_type_stops_the_table_until_the_user_chooses(lake: Lake, registr
         assert_values(lake, [{"n": 1}, {"kafka_raw": changed}])
 
 
+def test_a_column_keeps_its_meaning_through_the_catalog(lake: Lake, registry: Registry, catalog: StoreProxy) -> None:
+    """Each run knows only from the table's schema which columns are JSON text or unions."""
+    a, b = record("A", x="int"), record("B", y="int")
+    one, both = (avro(lake, registry, e=kind)({"e": {"x": 1}}) for kind in (["null", a], ["null", a, b]))
+    schemas = (json.dumps({"properties": {"id": {"type": kind}}}) for kind in ("string", ["string", "integer"]))
+    plain, mixed = (framed(register(lake, registry, "JSON", schema), b'{"id": "abc"}') for schema in schemas)
+    lake.produce([both, mixed])
+    lake.once()
+    lake.produce([both, mixed, plain, one])
+    assert 'the column "id" has the type string with JSON text' in lake.once(status=1)
+    lake.once(on_incompatible_schema="new-column")
+    wider = [{"e": {"A": {"x": 1}, "B": None}}, {"id": '"abc"'}]
+    assert_values(lake, [*wider, *wider, {"id_string": "abc"}, {"e_struct": {"x": 1}}])
+
+
 def test_an_empty_protobuf_message_gains_fields(lake: Lake, registry: Registry, catalog: StoreProxy) -> None:
     for outer, inner, data in [
         ("", "", b""),

@@ -88,10 +88,7 @@ impl AvroSchema {
     pub(crate) fn read<'a>(&'a self, shape: &Shape, mut payload: &'a [u8]) -> Result<Typed<'a>, DataError> {
         let value = self.take(shape, &mut payload)?;
         decode::expect_end(payload)?;
-        Ok(Typed {
-            value,
-            has_undeclared: false,
-        })
+        Ok(Typed { value, is_partial: false })
     }
 
     pub(crate) fn encode(&self, json: &str, style: JsonStyle) -> Result<Vec<u8>, DataError> {

@@ -7,6 +7,7 @@ mod canonical;
 mod compatibility;
 mod compile;
 mod cost;
+mod description;
 mod failure;
 mod format;
 mod meta_schema;
@@ -17,7 +18,7 @@ mod shape;
 mod template;
 #[cfg(test)]
 mod tests;
-pub(crate) mod typed;
+mod typed;
 mod uri;
 mod validate;
 

@@ -3,7 +3,7 @@
 use crate::avro::AvroSchema;
 use crate::budget::Budget;
 use crate::error::{DataError, SchemaError, excerpt};
-use crate::json_schema::{self, JsonSchema};
+use crate::json_schema::JsonSchema;
 use crate::limits::{JSON_DEPTH_MAX, REFERENCED_BYTES_MAX, SCHEMA_BYTES_MAX, SHAPE_STEPS_MAX};
 use crate::protobuf::ProtobufSchema;
 use crate::typed::{Shape, Typed};
@@ -262,7 +262,7 @@ impl Schema {
         match &self.0 {
             Format::Avro(schema) => schema.read(shape, payload),
             Format::Protobuf(schema) => schema.read(shape, payload),
-            Format::Json(_) => json_schema::typed::read(shape, payload),
+            Format::Json(schema) => schema.read(shape, payload),
         }
     }
 

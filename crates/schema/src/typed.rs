@@ -45,14 +45,18 @@ pub enum Shape {
     Primitive(Primitive),
     /// JSON text, for a type that is recursive, open or very deep.
     Json,
-    /// A record, message or object; also a union, with a member for each branch.
+    /// A decimal as text, for a type with too many digits or without a fixed scale.
+    DecimalText,
+    /// A record, message or object.
     Struct(Struct),
+    /// Has a member for each branch, of which one is not null.
+    Union(Struct),
     List(Box<Shape>),
     /// The shapes of keys and of values.
     Map(Box<[Shape; 2]>),
 }
 
-/// The members of a [`Shape::Struct`].
+/// The members of a [`Shape::Struct`] or [`Shape::Union`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Struct {
     pub members: Vec<Member>,
@@ -84,13 +88,19 @@ impl Member {
     }
 }
 
-impl Shape {
-    pub fn of_members(members: Vec<Member>) -> Self {
+impl Struct {
+    pub(crate) fn new(members: Vec<Member>) -> Self {
         let mut positions = BTreeMap::new();
         for (index, member) in members.iter().enumerate() {
             positions.insert(member.name.clone(), index);
         }
-        Self::Struct(Struct { members, positions })
+        Self { members, positions }
+    }
+}
+
+impl Shape {
+    pub fn of_members(members: Vec<Member>) -> Self {
+        Self::Struct(Struct::new(members))
     }
 
     /// A map whose keys are strings.
@@ -109,7 +119,7 @@ pub enum Value<'a> {
     Float(f64),
     Text(Cow<'a, str>),
     Bytes(Cow<'a, [u8]>),
-    /// The members of a struct, the items of a list, or the keys and values of a map in turn.
+    /// The members of a struct or union, the items of a list, or the keys and values of a map in turn.
     Parts(Vec<Value<'a>>),
 }
 
@@ -117,8 +127,8 @@ pub enum Value<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Typed<'a> {
     pub value: Value<'a>,
-    /// The data has JSON properties or Protobuf fields that the schema does not declare, and that `value` therefore lacks.
-    pub has_undeclared: bool,
+    /// `value` lacks a part of the data: properties or fields that the schema does not declare, or digits of a JSON number.
+    pub is_partial: bool,
 }
 
 /// A number in big-endian two's complement. `None` if there are no bytes, or if it needs more than 128 bits.

@@ -3,6 +3,8 @@
 //! Fields are matched by name, so the table's schema is the only state. New columns go to the end of their struct, which keeps earlier
 //! [`Binding`]s valid.
 
+mod marks;
+
 use std::collections::BTreeMap;
 
 use dohle_schema::Schema;
@@ -12,6 +14,7 @@ use crate::error::{FormatError, Result};
 use crate::kafka_columns;
 use crate::limits::FIELDS_MAX;
 use crate::types::{Field, TableSchema, Type};
+use marks::{Mark, WHOLE_VALUE};
 
 /// The metadata columns that query engines add to every table.
 const METADATA_COLUMNS: [&str; 7] = [
@@ -72,10 +75,36 @@ impl TableSchema {
                 .chain(METADATA_COLUMNS)
                 .chain(partition_field),
         );
-        match shape {
-            Shape::Struct(shape) => self.bind(last_id, &shape.members, &reserved, splits),
-            other => self.bind(last_id, &[Member::new("value", other.clone())], &reserved, splits),
+        if !splits {
+            self.check_top_level(shape, &reserved)?;
         }
+        if let Shape::Struct(shape) = shape {
+            return self.bind(last_id, &shape.members, &reserved, splits);
+        }
+        let bindings = self.bind(last_id, &[Member::new("value", shape.clone())], &reserved, splits)?;
+        for (column, binding) in self.fields.iter_mut().zip(&bindings) {
+            if matches!(binding, Binding::Part(..)) && may_hold_fields(shape) && !marks::has(column, WHOLE_VALUE) {
+                marks::add(column, WHOLE_VALUE);
+            }
+        }
+        Ok(bindings)
+    }
+
+    /// Refuses to move the fields of records from their own columns into `value`, or back.
+    fn check_top_level(&self, shape: &Shape, reserved: &[&str]) -> Result<()> {
+        let is_reserved = |column: &Field| reserved.iter().any(|name| name.eq_ignore_ascii_case(&column.name));
+        let whole = self.fields.iter().find(|column| marks::has(column, WHOLE_VALUE));
+        let reason = match (whole, self.fields.iter().find(|column| !is_reserved(column))) {
+            (Some(Field { name, .. }), _) if matches!(shape, Shape::Struct(_)) => {
+                format!("the column {name:?} has the whole value, and the record's schema needs a column for each field")
+            }
+            (None, Some(Field { name, .. })) if may_hold_fields(shape) => format!(
+                "the table has columns such as {name:?}, and the record's schema needs the whole value in one column ({WHOLE_VALUE} in the \
+                 column's comment)"
+            ),
+            _ => return Ok(()),
+        };
+        Err(FormatError::Incompatible(reason))
     }
 
     /// Gives each member a column whose name is not `reserved`, and returns the binding of each column. An error changes nothing.
@@ -91,6 +120,11 @@ impl TableSchema {
         *last_id = evolution.last_id;
         Ok(bindings)
     }
+}
+
+/// Whether values of this shape can be what another version of the schema describes as a struct.
+fn may_hold_fields(shape: &Shape) -> bool {
+    matches!(shape, Shape::Union(_) | Shape::Json | Shape::Map(_))
 }
 
 struct Evolution {
@@ -110,22 +144,24 @@ impl Evolution {
         for (index, member) in members.iter().enumerate().filter(|(_, member)| member.shape != Shape::Null) {
             let column = columns[index].unwrap_or(fields.len());
             if column == fields.len() {
-                let field = self.new_field(&names.add(&member.name)?, &member.shape)?;
-                fields.push(Field {
-                    doc: member.doc.clone(),
-                    ..field
-                });
+                let mut field = self.new_field(&names.add(&member.name)?, &member.shape)?;
+                marks::describe(&mut field, member);
+                fields.push(field);
                 bindings.push(Binding::Null);
             }
-            bindings[column] = self.bind_field(&mut fields[column], index, &member.shape, prefix)?;
+            let mark = marks::of_column(&fields[column]);
+            bindings[column] = self.bind_field(&mut fields[column], mark, index, &member.shape, prefix)?;
         }
         Ok(bindings)
     }
 
-    fn bind_field(&mut self, field: &mut Field, index: usize, shape: &Shape, prefix: &str) -> Result<Binding> {
+    /// `mark` is that of the column which `field` is, or is an element of.
+    fn bind_field(&mut self, field: &mut Field, mark: Mark, index: usize, shape: &Shape, prefix: &str) -> Result<Binding> {
         let path = format!("{prefix}{}", field.name);
         let prefix = format!("{path}.");
+        let means_the_same = mark == marks::of_shape(shape);
         if let Type::Primitive(column) = &mut field.kind
+            && means_the_same
             && let Some(common) = primitive(shape).and_then(|source| common_type(*column, source))
         {
             *column = common;
@@ -133,7 +169,7 @@ impl Evolution {
         }
         let children = match (&mut field.kind, shape) {
             (_, Shape::Null) => return Ok(Binding::Null),
-            (Type::Struct(fields), Shape::Struct(shape)) => {
+            (Type::Struct(fields), Shape::Struct(shape) | Shape::Union(shape)) if means_the_same => {
                 let mut bindings = self.bind_members(fields, &shape.members, &[PLACEHOLDER], &prefix)?;
                 if fields.is_empty() {
                     fields.push(self.new_field(PLACEHOLDER, &Shape::Primitive(Primitive::Boolean))?);
@@ -144,16 +180,17 @@ impl Evolution {
                 }
                 bindings
             }
-            (Type::List(element), Shape::List(shape)) => vec![self.bind_field(element, 0, shape, &prefix)?],
+            (Type::List(element), Shape::List(shape)) => vec![self.bind_field(element, mark, 0, shape, &prefix)?],
             (Type::Map(entry), Shape::Map(shapes)) => {
                 // Iceberg allows no change of a key's type, so only a copy is widened. A key that does not fit makes an error row.
-                let key = self.bind_field(&mut entry[0].clone(), 0, &shapes[0], &prefix)?;
-                vec![key, self.bind_field(&mut entry[1], 1, &shapes[1], &prefix)?]
+                let key = self.bind_field(&mut entry[0].clone(), None, 0, &shapes[0], &prefix)?;
+                vec![key, self.bind_field(&mut entry[1], mark, 1, &shapes[1], &prefix)?]
             }
             (column, _) => {
                 let source = self.new_field("", shape)?.kind;
+                let [held, needed] = [mark, marks::of_shape(shape)].map(marks::explain);
                 return Err(FormatError::Incompatible(format!(
-                    "the column {path:?} has the type {column}, and the record's schema needs {source}"
+                    "the column {path:?} has the type {column}{held}, and the record's schema needs {source}{needed}"
                 )));
             }
         };
@@ -171,7 +208,7 @@ impl Evolution {
         self.last_id += 1;
         let id = self.last_id;
         let kind = match shape {
-            Shape::Struct(_) => Type::Struct(Vec::new()),
+            Shape::Struct(_) | Shape::Union(_) => Type::Struct(Vec::new()),
             Shape::List(element) => Type::List(Box::new(self.new_field("element", element)?)),
             Shape::Map(shapes) => {
                 let key = Field {
@@ -181,7 +218,7 @@ impl Evolution {
                 Type::Map(Box::new([key, self.new_field("value", &shapes[1])?]))
             }
             Shape::Primitive(primitive) => Type::Primitive(*primitive),
-            Shape::Json | Shape::Null => Type::Primitive(Primitive::String),
+            Shape::Json | Shape::DecimalText | Shape::Null => Type::Primitive(Primitive::String),
         };
         Ok(Field {
             id,
@@ -197,7 +234,7 @@ impl Evolution {
 fn rename_conflicting(fields: &[Field], members: &[Member], reserved: &[&str]) -> Vec<Member> {
     let mut renamed = members.to_vec();
     for (member, column) in renamed.iter_mut().zip(Names::new(fields, reserved).assign(fields, members)) {
-        if column.is_some_and(|column| conflicts(&fields[column].kind, &member.shape)) {
+        if column.is_some_and(|column| conflicts(&fields[column].kind, marks::of_column(&fields[column]), &member.shape)) {
             // The dot tells this name from that of a field which is really called `amount_double`.
             member.name = format!("{}.{}", member.name, type_label(&member.shape));
             member.aliases.clear();
@@ -207,11 +244,15 @@ fn rename_conflicting(fields: &[Field], members: &[Member], reserved: &[&str]) -
 }
 
 /// Whether a column cannot take a shape. The fields of a struct settle their own conflicts.
-fn conflicts(column: &Type, shape: &Shape) -> bool {
+fn conflicts(column: &Type, mark: Mark, shape: &Shape) -> bool {
     match (column, shape) {
-        (_, Shape::Null) | (Type::Struct(_), Shape::Struct(_)) => false,
-        (Type::List(element), Shape::List(shape)) => conflicts(&element.kind, shape),
-        (Type::Map(entry), Shape::Map(shapes)) => conflicts(&entry[0].kind, &shapes[0]) || conflicts(&entry[1].kind, &shapes[1]),
+        (_, Shape::Null) => false,
+        (Type::List(element), Shape::List(shape)) => conflicts(&element.kind, mark, shape),
+        (Type::Map(entry), Shape::Map(shapes)) => {
+            conflicts(&entry[0].kind, None, &shapes[0]) || conflicts(&entry[1].kind, mark, &shapes[1])
+        }
+        _ if mark != marks::of_shape(shape) => true,
+        (Type::Struct(_), Shape::Struct(_) | Shape::Union(_)) => false,
         (Type::Primitive(column), _) => primitive(shape).and_then(|source| common_type(*column, source)).is_none(),
         _ => true,
     }
@@ -223,7 +264,10 @@ fn type_label(shape: &Shape) -> String {
         Shape::Primitive(Primitive::Decimal { scale, .. }) => format!("decimal_{scale}"),
         Shape::Primitive(Primitive::Fixed(length)) => format!("fixed_{length}"),
         Shape::Primitive(primitive) => Type::Primitive(*primitive).to_string(),
-        Shape::Json | Shape::Null => "string".to_owned(),
+        Shape::Null => "string".to_owned(),
+        Shape::Json => "json".to_owned(),
+        Shape::DecimalText => "decimal_text".to_owned(),
+        Shape::Union(_) => "union".to_owned(),
         Shape::Struct(_) => "struct".to_owned(),
         Shape::List(element) => format!("list_{}", type_label(element)),
         Shape::Map(shapes) => format!("map_{}_{}", type_label(&shapes[0]), type_label(&shapes[1])),
@@ -233,7 +277,7 @@ fn type_label(shape: &Shape) -> String {
 fn primitive(shape: &Shape) -> Option<Primitive> {
     match shape {
         Shape::Primitive(primitive) => Some(*primitive),
-        Shape::Json => Some(Primitive::String),
+        Shape::Json | Shape::DecimalText => Some(Primitive::String),
         _ => None,
     }
 }

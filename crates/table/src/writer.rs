@@ -201,10 +201,7 @@ impl Writer {
         };
         let plan = self.plan(value)?;
         let shape = plan.shape.as_ref().map_err(DataError::clone)?;
-        let whole = |value| Typed {
-            value,
-            has_undeclared: false,
-        };
+        let whole = |value| Typed { value, is_partial: false };
         let decoded = match value {
             Value::Encoded { schema, payload } => schema.read(shape, payload)?,
             Value::Text => whole(typed::Value::Text(
@@ -218,7 +215,7 @@ impl Writer {
             (Shape::Struct(_), typed::Value::Parts(parts)) => parts.as_slice(),
             (_, value) => std::slice::from_ref(value),
         };
-        let kafka = kafka_columns::values(record, None, decoded.has_undeclared);
+        let kafka = kafka_columns::values(record, None, decoded.is_partial);
         self.shred(&kafka, Source { bindings, parts }, bytes.len() + ROW_GROWTH_BYTES_MAX)
             .map_err(Failure::Record)
     }

@@ -2,7 +2,8 @@
 
 use jiff::civil::Date;
 
-use crate::DataError;
+use super::node::TypeSet;
+use super::{JsonSchema, validate};
 use crate::budget::Budget;
 use crate::decimal::Decimal;
 use crate::error::excerpt;
@@ -11,25 +12,38 @@ use crate::limits::{JSON_DEPTH_MAX, JSON_VALUES_MAX, TYPED_VALUES_MAX};
 use crate::mismatch::Mismatch;
 use crate::protobuf::parse_timestamp;
 use crate::typed::{Primitive, Shape, Struct, Typed, Value};
+use crate::{DataError, Formats};
 
-pub(crate) fn read<'a>(shape: &Shape, payload: &'a [u8]) -> Result<Typed<'a>, DataError> {
-    let document = super::parse_data(payload, JSON_VALUES_MAX)?;
-    let mut reader = Reader {
-        document: &document,
-        budget: Budget::new(TYPED_VALUES_MAX, JSON_DEPTH_MAX),
-        has_undeclared: false,
-    };
-    let value = reader.value(document.root(), shape)?;
-    Ok(Typed {
-        value,
-        has_undeclared: reader.has_undeclared,
-    })
+impl JsonSchema {
+    pub(crate) fn read<'a>(&self, shape: &Shape, payload: &'a [u8]) -> Result<Typed<'a>, DataError> {
+        let document = super::parse_data(payload, JSON_VALUES_MAX)?;
+        let read = |is_valid| {
+            let mut reader = Reader {
+                document: &document,
+                budget: Budget::new(TYPED_VALUES_MAX, JSON_DEPTH_MAX),
+                is_valid,
+                is_out_of_range: false,
+                is_partial: false,
+            };
+            let value = reader.value(document.root(), shape)?;
+            Ok::<_, Mismatch>(Typed {
+                value,
+                is_partial: reader.is_partial,
+            })
+        };
+        let is_valid = || validate::validate(&self.graph, document.root(), self.cost.budget(payload.len()), Formats::Ignore).is_ok();
+        Ok(read(false).or_else(|mismatch| if is_valid() { read(true) } else { Err(mismatch) })?)
+    }
 }
 
 struct Reader<'d, 'a> {
     document: &'d Document<'a>,
     budget: Budget,
-    has_undeclared: bool,
+    /// The data has been validated. A property of another type than its member is then undeclared in the alternative that matches.
+    is_valid: bool,
+    /// The last mismatch is a value of the right type, which its shape cannot hold.
+    is_out_of_range: bool,
+    is_partial: bool,
 }
 
 impl<'a> Reader<'_, 'a> {
@@ -57,7 +71,18 @@ impl<'a> Reader<'_, 'a> {
             }
             _ => None,
         };
-        value.ok_or_else(|| Mismatch::new(format!("expected {}, found {}", expected(shape), excerpt(&item.to_json()))))
+        value.ok_or_else(|| self.mismatch(item, shape))
+    }
+
+    #[cold]
+    fn mismatch(&mut self, item: Item<'_>, shape: &Shape) -> Mismatch {
+        self.is_out_of_range = TypeSet::of_item(item).overlaps(match shape {
+            Shape::Primitive(Primitive::Long) => TypeSet::INTEGER,
+            Shape::Primitive(Primitive::Double) => TypeSet::NUMBER,
+            Shape::Primitive(Primitive::Date | Primitive::TimestampTz) => TypeSet::STRING,
+            _ => TypeSet::NONE,
+        });
+        Mismatch::new(format!("expected {}, found {}", expected(shape), excerpt(&item.to_json())))
     }
 
     fn object(&mut self, item: Item<'_>, shape: &Struct) -> Result<Value<'a>, Mismatch> {
@@ -69,25 +94,31 @@ impl<'a> Reader<'_, 'a> {
             let name = key.text();
             let is_next = shape.members.get(next).is_some_and(|member| member.name == name);
             let Some(index) = is_next.then_some(next).or_else(|| shape.positions.get(&*name).copied()) else {
-                self.has_undeclared = true;
+                self.is_partial = true;
                 continue;
             };
-            parts[index] = self
-                .value(value, &shape.members[index].shape)
-                .map_err(|error| error.in_field(&name))?;
+            match self.value(value, &shape.members[index].shape) {
+                Ok(part) => parts[index] = part,
+                Err(error) if self.is_valid && !self.is_out_of_range && !error.is_limit() => self.is_partial = true,
+                Err(error) => return Err(error.in_field(&name)),
+            }
             next = index + 1;
         }
         Ok(Value::Parts(parts))
     }
 
-    fn primitive(&self, item: Item<'_>, primitive: Primitive) -> Option<Value<'a>> {
+    fn primitive(&mut self, item: Item<'_>, primitive: Primitive) -> Option<Value<'a>> {
         let spelling = item.spelling();
         Some(match (item.kind, primitive) {
             (Kind::Bool, Primitive::Boolean) => Value::Boolean(spelling == "true"),
             (Kind::Number, Primitive::Long) => {
                 Value::Integer(spelling.parse::<i64>().ok().or_else(|| Decimal::parse(spelling)?.to_i64())?.into())
             }
-            (Kind::Number, Primitive::Double) => Value::Float(spelling.parse::<f64>().ok().filter(|number| number.is_finite())?),
+            (Kind::Number, Primitive::Double) => {
+                let number = spelling.parse::<f64>().ok().filter(|number| number.is_finite())?;
+                self.is_partial |= !keeps_digits(number, spelling);
+                Value::Float(number)
+            }
             (Kind::String, Primitive::String) => Value::Text(self.document.string(item)),
             (Kind::String, Primitive::TimestampTz) => {
                 let (seconds, nanos) = parse_timestamp(&item.text())?;
@@ -103,16 +134,30 @@ impl<'a> Reader<'_, 'a> {
     }
 }
 
+/// Whether `number`, the double that is nearest to `spelling`, is printed with the same digits.
+fn keeps_digits(number: f64, spelling: &str) -> bool {
+    // A normal double keeps any 15 digits, so only longer numbers have to be printed.
+    let is_short = |digits: usize| digits == 0 || (digits <= f64::DIGITS as usize && number.is_normal());
+    is_short(spelling.len())
+        || is_short(significant_digits(spelling).count())
+        || significant_digits(spelling).eq(significant_digits(&format!("{number:e}")))
+}
+
+fn significant_digits(number: &str) -> impl Iterator<Item = u8> {
+    let mantissa = number.split_once(['e', 'E']).map_or(number, |(mantissa, _)| mantissa);
+    mantissa.trim_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit)
+}
+
 fn expected(shape: &Shape) -> &'static str {
     match shape {
         Shape::Null => "null",
-        Shape::Struct(_) | Shape::Map(_) => "an object",
+        Shape::Struct(_) | Shape::Union(_) | Shape::Map(_) => "an object",
         Shape::List(_) => "an array",
         Shape::Primitive(Primitive::Boolean) => "a boolean",
         Shape::Primitive(Primitive::Long) => "an integer of at most 64 bits",
         Shape::Primitive(Primitive::Double) => "a number in the range of a double",
         Shape::Primitive(Primitive::Date) => "a date such as \"2027-01-31\"",
         Shape::Primitive(Primitive::TimestampTz) => "a time with Z or an offset, such as \"2027-01-31T12:00:00Z\"",
-        Shape::Primitive(_) | Shape::Json => "a string",
+        Shape::Primitive(_) | Shape::Json | Shape::DecimalText => "a string",
     }
 }

@@ -30,7 +30,7 @@ impl ProtobufSchema {
     pub(crate) fn read<'a>(&'a self, shape: &Shape, payload: &'a [u8]) -> Result<Typed<'a>, DataError> {
         let (ty, data) = self.split(payload).map_err(data_error)?;
         let strict = Record::read(&self.pool, ty, data, Unknown::Refuse, 0);
-        let has_undeclared = strict.is_err();
+        let is_partial = strict.is_err();
         let record = strict
             .or_else(|_| Record::read(&self.pool, ty, data, Unknown::Skip, 0))
             .map_err(data_error)?;
@@ -39,7 +39,7 @@ impl ProtobufSchema {
             budget: Budget::new(TYPED_VALUES_MAX, JSON_DEPTH_MAX),
         };
         let value = reader.message(ty, &record, shape)?;
-        Ok(Typed { value, has_undeclared })
+        Ok(Typed { value, is_partial })
     }
 }
 
@@ -59,7 +59,7 @@ fn message_shape(pool: &Pool, ty: &MessageType, enclosing: &[&str], budget: &mut
     match ty.well_known_name() {
         "Timestamp" => return Ok(Shape::Primitive(Primitive::TimestampTz)),
         "Any" | "Struct" | "Value" | "ListValue" => return Ok(Shape::Json),
-        _ if name == CONFLUENT_DECIMAL => return Ok(Shape::Primitive(Primitive::String)),
+        _ if name == CONFLUENT_DECIMAL => return Ok(Shape::DecimalText),
         _ if enclosing.contains(&name) || enclosing.len() >= SHAPE_DEPTH_MAX => return Ok(Shape::Json),
         _ => {}
     }
@@ -117,7 +117,7 @@ impl<'a> Reader<'a> {
                 ));
             }
             Shape::Json => to_json::to_json(self.pool, ty, record).map_err(Mismatch::new)?,
-            _ if ty.name == CONFLUENT_DECIMAL => {
+            Shape::DecimalText => {
                 let digits = record.get(1).map_or(&[0][..], Datum::bytes);
                 decimal_text(digits, bits(3) as i32).ok_or_else(|| Mismatch::new("the decimal has too many digits"))?
             }

@@ -1,5 +1,7 @@
 //! Records through the writer and the merger. The Parquet library's own row reader assembles the rows again.
 
+mod meanings;
+
 use dohle_protocol::record::Header;
 use dohle_schema::{JsonStyle, SchemaType, Strictness};
 use parquet::file::reader::{FileReader, SerializedFileReader};

@@ -10,7 +10,7 @@ use crate::avro::types::{Field, Kind, Type, TypeId, Types};
 use crate::budget::Budget;
 use crate::limits::{JSON_DEPTH_MAX, SHAPE_DEPTH_MAX, TEXT_BYTES_PER_STEP, TYPED_VALUES_MAX};
 use crate::mismatch::Mismatch;
-use crate::typed::{DECIMAL_DIGITS_MAX, Member, Primitive, Shape, Value, signed_integer, wrong_shape};
+use crate::typed::{DECIMAL_DIGITS_MAX, Member, Primitive, Shape, Struct, Value, signed_integer, wrong_shape};
 
 impl AvroSchema {
     pub(crate) fn shape(&self, budget: &mut Budget) -> Result<Shape> {
@@ -45,8 +45,8 @@ fn only_branch(types: &Types, branches: &[TypeId]) -> Option<TypeId> {
 fn shape(types: &Types, id: TypeId, enclosing: &[TypeId], budget: &mut Budget) -> Result<Shape> {
     budget.spend(1)?;
     let this = &types[id];
-    if let Some(primitive) = primitive(this) {
-        return Ok(Shape::Primitive(primitive));
+    if let Some(scalar) = scalar(this) {
+        return Ok(scalar);
     }
     if let Kind::Union(branches) = &this.kind
         && let Some(only) = only_branch(types, branches)
@@ -72,13 +72,31 @@ fn shape(types: &Types, id: TypeId, enclosing: &[TypeId], budget: &mut Budget) -
             for &branch in branches {
                 // The full name, because a later version may add a type of the same name from another namespace.
                 let name = types[branch].name();
-                budget.spend(name.len() / TEXT_BYTES_PER_STEP)?;
-                members.push(Member::new(name, shape(types, branch, &enclosing, budget)?));
+                let aliases = branch_aliases(&types[branch]);
+                budget.spend(aliases.len() + (name.len() + aliases.iter().map(String::len).sum::<usize>()) / TEXT_BYTES_PER_STEP)?;
+                members.push(Member {
+                    aliases,
+                    ..Member::new(name, shape(types, branch, &enclosing, budget)?)
+                });
             }
+            return Ok(Shape::Union(Struct::new(members)));
         }
         _ => return Ok(Shape::Null),
     }
     Ok(Shape::of_members(members))
+}
+
+/// The names that a branch may have in another version of its union: its aliases, or the types that Avro promotes to it or from it.
+fn branch_aliases(branch: &Type) -> Vec<String> {
+    const PROMOTIONS: [&[&str]; 2] = [&["double", "float", "long", "int"], &["string", "bytes"]];
+    if let Some(named) = &branch.named {
+        return named.aliases.iter().map(|alias| alias.full().to_owned()).collect();
+    }
+    let related = PROMOTIONS.into_iter().filter(|names| names.contains(&branch.name())).flatten();
+    related
+        .filter(|name| **name != branch.name())
+        .map(|name| (*name).to_owned())
+        .collect()
 }
 
 fn member(field: &Field, shape: Shape) -> Member {
@@ -91,13 +109,14 @@ fn member(field: &Field, shape: Shape) -> Member {
     }
 }
 
-fn primitive(this: &Type) -> Option<Primitive> {
-    Some(match (this.logical, &this.kind) {
+fn scalar(this: &Type) -> Option<Shape> {
+    Some(Shape::Primitive(match (this.logical, &this.kind) {
         (Some(Logical::Decimal { precision, scale }), _) if precision <= usize::from(DECIMAL_DIGITS_MAX) => Primitive::Decimal {
             precision: precision as u8,
             scale: scale as u8,
         },
-        (Some(Logical::Decimal { .. }), _) | (_, Kind::String | Kind::Enum(_)) => Primitive::String,
+        (Some(Logical::Decimal { .. }), _) => return Some(Shape::DecimalText),
+        (_, Kind::String | Kind::Enum(_)) => Primitive::String,
         (Some(Logical::Uuid), _) => Primitive::Uuid,
         (Some(Logical::Date), _) => Primitive::Date,
         (Some(Logical::Time(_)), _) => Primitive::Time,
@@ -111,7 +130,7 @@ fn primitive(this: &Type) -> Option<Primitive> {
         (_, Kind::Fixed(size @ 1..=0xffff)) => Primitive::Fixed(*size as u16),
         (_, Kind::Bytes | Kind::Fixed(_)) => Primitive::Binary,
         _ => return None,
-    })
+    }))
 }
 
 impl<'a> Decoder<'a, true> {
@@ -147,7 +166,7 @@ impl<'a> Decoder<'a, true> {
         let index = self.index(branches.len(), "branches of the union")?;
         let is_null = matches!(self.types[branches[index]].kind, Kind::Null);
         match shape {
-            Shape::Struct(shape) if !is_null && only_branch(self.types, branches).is_none() => {
+            Shape::Union(shape) if !is_null && only_branch(self.types, branches).is_none() => {
                 self.budget.spend(branches.len())?;
                 let mut parts = vec![Value::Null; branches.len()];
                 parts[index] = self.typed(branches[index], &shape.members.get(index).ok_or_else(wrong_shape)?.shape)?;

@@ -1,0 +1,64 @@
+//! What a column holds where its Iceberg type does not tell: a string may be JSON text, and a struct a union.
+//!
+//! The mark is in the column's comment, which belongs to the schema and so follows a rename or a copy of the table. Elements of lists
+//! and values of maps have no comment, so a column's mark is that of the innermost one. Existing tables depend on these texts.
+
+use dohle_schema::typed::{Member, Shape};
+
+use crate::types::Field;
+
+const PREFIX: &str = "[dohle:";
+const JSON: &str = "[dohle:json]";
+const DECIMAL: &str = "[dohle:decimal]";
+const UNION: &str = "[dohle:union]";
+/// On a column that has the whole value of a record, with the fields that would otherwise be columns.
+pub(super) const WHOLE_VALUE: &str = "[dohle:whole-value]";
+
+pub(super) type Mark = Option<&'static str>;
+
+pub(super) fn of_shape(shape: &Shape) -> Mark {
+    match shape {
+        Shape::Json => Some(JSON),
+        Shape::DecimalText => Some(DECIMAL),
+        Shape::Union(_) => Some(UNION),
+        Shape::List(element) => of_shape(element),
+        Shape::Map(shapes) => of_shape(&shapes[1]),
+        Shape::Null | Shape::Primitive(_) | Shape::Struct(_) => None,
+    }
+}
+
+pub(super) fn of_column(column: &Field) -> Mark {
+    [JSON, DECIMAL, UNION].into_iter().find(|mark| has(column, mark))
+}
+
+pub(super) fn has(column: &Field, mark: &str) -> bool {
+    column.doc.as_ref().is_some_and(|comment| comment.contains(mark))
+}
+
+pub(super) fn add(column: &mut Field, mark: &str) {
+    column.doc = Some(
+        column
+            .doc
+            .take()
+            .map_or_else(|| mark.to_owned(), |comment| format!("{comment} {mark}")),
+    );
+}
+
+/// Gives a new column the description of its field, in which nothing counts as a mark, and its own mark.
+pub(super) fn describe(column: &mut Field, member: &Member) {
+    column.doc = member.doc.as_ref().map(|doc| doc.replace(PREFIX, "[dohle "));
+    if let Some(mark) = of_shape(&member.shape) {
+        add(column, mark);
+    }
+}
+
+/// What follows the name of a type in a message.
+pub(super) fn explain(mark: Mark) -> String {
+    let Some(mark) = mark else { return String::new() };
+    let meaning = match mark {
+        JSON => "JSON text",
+        DECIMAL => "the digits of a decimal",
+        _ => "the branches of a union",
+    };
+    format!(" with {meaning} ({mark} in the column's comment)")
+}
