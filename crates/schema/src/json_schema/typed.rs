@@ -134,13 +134,15 @@ impl<'a> Reader<'_, 'a> {
     }
 }
 
-/// Whether `number`, the double that is nearest to `spelling`, is printed with the same digits.
+/// Whether `number`, the double that is nearest to `spelling`, is printed with the same digits: in its shortest form, or as by C's `%.17g`.
 fn keeps_digits(number: f64, spelling: &str) -> bool {
     // A normal double keeps any 15 digits, so only longer numbers have to be printed.
     let is_short = |digits: usize| digits == 0 || (digits <= f64::DIGITS as usize && number.is_normal());
+    let prints_as = |printed: String| significant_digits(spelling).eq(significant_digits(&printed));
     is_short(spelling.len())
         || is_short(significant_digits(spelling).count())
-        || significant_digits(spelling).eq(significant_digits(&format!("{number:e}")))
+        || prints_as(format!("{number:e}"))
+        || prints_as(format!("{number:.16e}"))
 }
 
 fn significant_digits(number: &str) -> impl Iterator<Item = u8> {

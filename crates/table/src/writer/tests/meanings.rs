@@ -213,9 +213,10 @@ fn a_property_that_only_another_alternative_declares_is_undeclared() {
 #[test]
 fn a_number_that_loses_digits_keeps_its_record() {
     let schema = object(r#"{"n":{"type":"number"}}"#);
-    let lossy = "9007199254740993 -12345678901234567.89 1e-400 1.2345e-323 0.10000000000000001";
+    let lossy = "9007199254740993 -12345678901234567.89 1e-400 1.2345e-323 0.10000000000000002001";
     let exact = "19.99 0 -0.0 0e-400 1E+23 5e-324 9007199254740992 0.30000000000000004 19.990000000000000000 -0.00000000000000000012";
-    for (numbers, keeps_raw) in [(lossy, true), (exact, false)] {
+    let printed_by_c = "0.10000000000000001 19.989999999999998";
+    for (numbers, keeps_raw) in [(lossy, true), (exact, false), (printed_by_c, false)] {
         for number in numbers.split(' ') {
             let (mut writer, payload) = (new_table(), format!(r#"{{"n":{number}}}"#));
             assert_eq!(writer.raw(&schema, payload.as_bytes()), Ok(None));
