@@ -36,7 +36,8 @@ pub(crate) fn draw(seed: u64, fault_seconds: u32) -> Plan {
         fails_over: random.chance(500),
     });
     plan.restore_after_ms = None;
-    plan.clients.retain(|client| !matches!(client, Client::ShareMember | Client::TableWriter));
+    plan.clients
+        .retain(|client| !matches!(client, Client::ShareMember | Client::TableWriter));
     let deletions = [Operation::RecreateTopic, Operation::DeleteRecords, Operation::DisableTiering].map(Action::Operate);
     plan.steps.retain(|step| !deletions.contains(&step.action));
     for _ in 0..fault_seconds / 8 {
