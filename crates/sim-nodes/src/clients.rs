@@ -143,7 +143,7 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
 }
 
 /// Some values span several sectors.
-fn value_of(id: RecordId) -> Bytes {
+pub(crate) fn value_of(id: RecordId) -> Bytes {
     id.to_be_bytes().repeat(if id.is_multiple_of(11) { 200 } else { 1 + id % 5 }).into()
 }
 

@@ -64,7 +64,7 @@ pub(crate) async fn check(shared: &Shared, topic: &str, logs: &Logs) -> Result<(
 }
 
 /// Each row is a committed record, once. A record has no row only if it was compacted, or deleted and reported as missed.
-fn compare(history: &mut History, topic: &str, table: &Table, logs: &Logs) -> Checked {
+pub(crate) fn compare(history: &mut History, topic: &str, table: &Table, logs: &Logs) -> Checked {
     let mut rows = BTreeSet::new();
     for row in &table.rows {
         let (partition, offset) = (TopicPartition::new(topic, row.partition), row.offset);

@@ -1,6 +1,10 @@
 //! Each rule of the checker rejects a history that breaks it.
 
+use dohle_table::Checkpoint;
+
 use super::*;
+use crate::clients::{tables, value_of};
+use crate::{Row, Table};
 
 /// One producer's records, acknowledged at the given offsets.
 fn sent(topic: &str, offsets: &[i64], transaction: Option<Transaction>) -> History {
@@ -129,4 +133,31 @@ fn a_reused_offset_is_a_loss_even_if_both_records_have_expired() {
     let mut logs = logs(TRACES, &[]);
     logs.values_mut().for_each(|log| log.start = 1);
     assert_eq!(kind(history.check_logs(&logs)), "lost record");
+}
+
+#[test]
+fn a_table_has_each_committed_record_once_or_counts_it_as_missed() {
+    let check = |state, rows: &[RecordId], missed_offsets| {
+        let row = |id: &RecordId| Row {
+            partition: 0,
+            offset: *id as i64,
+            value: value_of(*id).to_vec(),
+        };
+        let table = Table {
+            rows: rows.iter().map(row).collect(),
+            checkpoint: Checkpoint {
+                rows: rows.len() as i64,
+                missed_offsets,
+                ..Checkpoint::default()
+            },
+        };
+        let mut history = sent(ARCHIVE, &[0, 1, 2], Some(state));
+        kind(tables::compare(&mut history, ARCHIVE, &table, &logs(ARCHIVE, &[(2, 2)])))
+    };
+    assert_eq!(check(Transaction::Committed, &[0, 1, 2], 0), "ok");
+    assert_eq!(check(Transaction::Committed, &[0, 2], 1), "ok");
+    assert_eq!(check(Transaction::Committed, &[0, 2], 0), "unreported gap");
+    assert_eq!(check(Transaction::Committed, &[0, 1], 1), "record without a row");
+    assert_eq!(check(Transaction::Committed, &[0, 1, 1, 2], 0), "doubled row");
+    assert_eq!(check(Transaction::Uncommitted, &[0], 0), "uncommitted record is visible");
 }
