@@ -5,10 +5,12 @@
 use std::fmt::Write;
 use std::ops::Range;
 
-use crate::{Checkpoint, Position, Recorded, TopicSource};
+use crate::{Checkpoint, Position, Recorded, TableMetadata, TopicSource, Update};
 
 const REREAD: &str = "reread";
 const CONTINUE: &str = "continue";
+/// The property with the fingerprint of a checkpoint, followed by the partitions that were found truncated while it was current.
+const TRUNCATED: &str = "dohle.truncated";
 
 /// The table and its topic disagree, and only the user can say which is right.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +29,12 @@ pub struct LogState {
     pub end: i64,
     /// Whether the log has lost [`Position::last`] to a truncation, and has used its offset again.
     pub has_diverged: bool,
+}
+
+impl LogState {
+    fn is_truncated(&self, position: &Position) -> bool {
+        position.next > self.end || self.has_diverged
+    }
 }
 
 /// Where reading continues.
@@ -104,6 +112,39 @@ impl Recorded {
     }
 }
 
+impl Checkpoint {
+    /// The partitions that a writer has found truncated since this checkpoint. The table remembers them, because retention erases
+    /// the evidence in the log.
+    pub fn noted_truncations(&self, table: &TableMetadata) -> Vec<usize> {
+        let note = table.property(TRUNCATED).and_then(|note| note.strip_prefix(&self.note_prefix()));
+        let partitions = note.unwrap_or_default().split_whitespace();
+        partitions.filter_map(|partition| partition.parse().ok()).collect()
+    }
+
+    /// The update that makes a table remember which of `logs` are truncated, unless it does so already or they are of another topic.
+    pub fn truncation_note(&self, table: &TableMetadata, source: &TopicSource, logs: &[LogState]) -> Option<Update> {
+        let found = self.truncations(logs);
+        if found == self.noted_truncations(table) || replacement(self, source, logs.len()).is_some() {
+            return None;
+        }
+        let partitions = Vec::from_iter(found.iter().map(usize::to_string));
+        let mut update = Update::default();
+        update.properties.insert(TRUNCATED, self.note_prefix() + &partitions.join(" "));
+        Some(update)
+    }
+
+    fn note_prefix(&self) -> String {
+        format!("{:08x}:", fingerprint(&self.to_text()))
+    }
+
+    fn truncations(&self, logs: &[LogState]) -> Vec<usize> {
+        let partitions = 0..self.positions.len().min(logs.len());
+        partitions
+            .filter(|index| logs[*index].is_truncated(&self.positions[*index]))
+            .collect()
+    }
+}
+
 /// Compares a table's checkpoint with the topic, which has one of `logs` for each partition.
 pub fn resume(stored: Option<Checkpoint>, source: &TopicSource, logs: &[LogState], answers: &[String]) -> Result<Resumed, Conflict> {
     let at_start = |log: &LogState| Position {
@@ -115,14 +156,9 @@ pub fn resume(stored: Option<Checkpoint>, source: &TopicSource, logs: &[LogState
         positions: logs.iter().map(at_start).collect(),
         ..Checkpoint::default()
     });
-    let is_truncated = |position: &Position, log: &LogState| position.next > log.end || log.has_diverged;
     let replacement = replacement(&checkpoint, source, logs.len());
     let is_replaced = replacement.is_some();
-    let truncated = checkpoint
-        .positions
-        .iter()
-        .zip(logs)
-        .position(|(position, log)| is_truncated(position, log));
+    let truncated = checkpoint.truncations(logs).first().copied();
     let truncation = truncated.map(|index| format!("{}-{index} was truncated, and has lost records that the table has", source.topic));
     if let Some(problem) = replacement.or(truncation) {
         let reread = match is_replaced {
@@ -138,10 +174,17 @@ pub fn resume(stored: Option<Checkpoint>, source: &TopicSource, logs: &[LogState
             ],
         };
         let rereads = conflict.settle(answers)? == REREAD;
+        let is_recreated = is_replaced && (&checkpoint.source.cluster_id, &checkpoint.source.topic) == (&source.cluster_id, &source.topic);
         for (position, log) in checkpoint.positions.iter_mut().zip(logs) {
-            if is_truncated(position, log) || (is_replaced && rereads) {
+            if log.is_truncated(position) || (is_replaced && rereads) {
+                // What was deleted from this offset on, while the table was stopped, is counted as a gap below.
+                let first_unread = if is_recreated { 0 } else { position.next };
                 *position = Position {
-                    next: if rereads { log.start } else { position.next.min(log.end) },
+                    next: if rereads {
+                        first_unread.min(log.start)
+                    } else {
+                        position.next.min(log.end)
+                    },
                     last: None,
                     reused_below: position.reused_below.max(position.next),
                 };

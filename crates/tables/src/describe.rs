@@ -59,19 +59,20 @@ pub(crate) fn add_counts(table: &Table, report: &mut Report) {
 
 async fn inspect(table: &Table, report: &mut Report) -> Result<()> {
     let mut stored = None;
-    if let Some(version) = table.catalog().load(table.name()).await? {
-        let metadata = version.metadata;
+    let metadata = table.catalog().load(table.name()).await?.map(|version| version.metadata);
+    if let Some(metadata) = &metadata {
         report.cells["location"] = metadata.location.as_str().into();
         report.cells["files"] = metadata.total("total-data-files").into();
         report.cells["last_commit"] = metadata
             .current()
             .map(|snapshot| format_ms("yyyy-MM-ddTHH:mm:ssZ", snapshot.timestamp_ms))
             .into();
-        stored = table.checkpoint(&metadata)?;
+        stored = table.checkpoint(metadata)?;
         add_counts(table, report);
     }
     let topic = Topic::look_up(table).await?;
-    let checkpoint = topic.resume(stored).await?.checkpoint;
+    let logs = topic.logs(metadata.as_ref().zip(stored.as_ref())).await?;
+    let checkpoint = topic.resume(stored, &logs)?.checkpoint;
     report.cells["missed_offsets"] = checkpoint.missed_offsets.into();
     report.cells["lag"] = checkpoint.lag(&topic.high_watermarks().await?).into();
     report.notes.extend(topic.held_back().await?);

@@ -57,8 +57,17 @@ struct Session<'a> {
 
 pub(crate) async fn run(table: &Table, mode: Mode, stop: &CancellationToken) -> Result<End> {
     let topic = Topic::look_up(table).await?;
-    let metadata = table.load_or_create().await?;
-    let resumed = topic.resume(table.checkpoint(&metadata)?).await?;
+    let version = table.load_or_create().await?;
+    let stored = table.checkpoint(&version.metadata)?;
+    let logs = topic.logs(Some(&version.metadata).zip(stored.as_ref())).await?;
+    let note = stored
+        .as_ref()
+        .and_then(|stored| stored.truncation_note(&version.metadata, &topic.source, &logs));
+    if let Some(note) = note {
+        table.catalog().commit(table.name(), &version, &note).await?;
+    }
+    let resumed = topic.resume(stored, &logs)?;
+    let metadata = version.metadata;
     for (partition, gap) in resumed.gaps {
         let partition = topic.partition(partition);
         table.warn(&format!(

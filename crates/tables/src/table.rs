@@ -113,25 +113,23 @@ impl Table {
         self.catalog().load_to_write(self.name()).await
     }
 
-    pub(crate) async fn load_or_create(&self) -> Result<TableMetadata> {
+    pub(crate) async fn load_or_create(&self) -> Result<Version> {
         if let Some(version) = self.load().await? {
             self.check_partitioning(&version.metadata)?;
             self.check_format(&version.metadata.schema)?;
             if let Some(note) = Recorded::of(&version.metadata)?.rollback_note(&version.metadata) {
                 self.catalog().commit(self.name(), &version, &note).await?;
             }
-            return Ok(version.metadata);
+            return Ok(version);
         }
         if self.status.lock().checkpoint.take().is_some() {
             self.warn("the table was dropped. It is created again, with the records that the topic still has");
         }
         let schema = Box::pin(self.first_schema()).await?;
         self.catalog().create(self.name(), &schema, &self.spec(&schema)?).await?;
-        let version = self
-            .load()
+        self.load()
             .await?
-            .ok_or_else(|| Error::Unavailable("the catalog does not show the new table".to_owned()))?;
-        Ok(version.metadata)
+            .ok_or_else(|| Error::Unavailable("the catalog does not show the new table".to_owned()))
     }
 
     fn spec(&self, schema: &TableSchema) -> Result<PartitionSpec> {

@@ -13,7 +13,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use dohle_table::{Checkpoint, LogState, Position, Resumed, TopicSource};
+use dohle_table::{Checkpoint, LogState, Position, Resumed, TableMetadata, TopicSource};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -212,8 +212,8 @@ impl<'a> Topic<'a> {
         Ok(())
     }
 
-    /// Compares a table's checkpoint with the logs.
-    pub(crate) async fn resume(&self, stored: Option<Checkpoint>) -> Result<Resumed> {
+    /// The state of each partition, compared with a table's checkpoint if it has one.
+    pub(crate) async fn logs(&self, stored: Option<(&TableMetadata, &Checkpoint)>) -> Result<Vec<LogState>> {
         let starts = self.starts().await?;
         let ends = self.high_watermarks().await?;
         let log = |(start, end)| LogState {
@@ -222,11 +222,20 @@ impl<'a> Topic<'a> {
             has_diverged: false,
         };
         let mut logs: Vec<LogState> = starts.into_iter().zip(ends).map(log).collect();
-        if let Some(stored) = &stored {
-            Box::pin(self.compare_epochs(&stored.positions, &mut logs)).await?;
-            Box::pin(self.compare_last_records(&stored.positions, &mut logs)).await?;
+        if let Some((metadata, checkpoint)) = stored {
+            for index in checkpoint.noted_truncations(metadata) {
+                if let Some(log) = logs.get_mut(index) {
+                    log.has_diverged = true;
+                }
+            }
+            Box::pin(self.compare_last_records(&checkpoint.positions, &mut logs)).await?;
+            Box::pin(self.compare_epochs(&checkpoint.positions, &mut logs)).await?;
         }
-        dohle_table::resume(stored, &self.source, &logs, &self.table.settings.answers).map_err(|conflict| self.table.stopped_by(&conflict))
+        Ok(logs)
+    }
+
+    pub(crate) fn resume(&self, stored: Option<Checkpoint>, logs: &[LogState]) -> Result<Resumed> {
+        dohle_table::resume(stored, &self.source, logs, &self.table.settings.answers).map_err(|conflict| self.table.stopped_by(&conflict))
     }
 
     /// Finds the logs in which the leader epoch of the last record now ends before that record (KIP-320).
@@ -274,6 +283,7 @@ impl<'a> Topic<'a> {
     }
 
     /// Reads the last record of each partition again. That needs no epochs, which a cluster that is restored from a copy uses twice.
+    /// A log that has the record is intact, even if it was found truncated before: the right disks may have come back.
     async fn compare_last_records(&self, positions: &[Position], logs: &mut [LogState]) -> Result<()> {
         let mut tails = Vec::new();
         for (position, log) in positions.iter().zip(&*logs) {
@@ -283,7 +293,7 @@ impl<'a> Topic<'a> {
         let mut compare = |record: &ConsumerRecord| {
             let index = record.partition as usize;
             let last = positions[index].last.map(|last| (last.offset, last.timestamp_ms));
-            logs[index].has_diverged |= last != Some((record.offset, record.timestamp_ms));
+            logs[index].has_diverged = last != Some((record.offset, record.timestamp_ms));
         };
         self.scan(&tails, IsolationLevel::ReadCommitted, &mut compare).await
     }

@@ -82,7 +82,8 @@ pub(crate) async fn run(table: &Table, report: &mut Report) -> Result<()> {
         .checkpoint(&metadata)?
         .ok_or_else(|| Error::Stopped("nothing has been committed to the table".to_owned()))?;
     let topic = Topic::look_up(table).await?;
-    let checkpoint = topic.resume(Some(stored)).await?.checkpoint;
+    let logs = topic.logs(Some((&metadata, &stored))).await?;
+    let checkpoint = topic.resume(Some(stored), &logs)?.checkpoint;
     let mut rows = read_rows(table, &metadata, &checkpoint, report).await?;
     let starts = topic.starts().await?;
     let ranges: Vec<_> = starts

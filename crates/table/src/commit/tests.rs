@@ -161,6 +161,39 @@ fn another_topic_or_a_truncated_log_needs_an_answer() {
 }
 
 #[test]
+fn offsets_that_expire_while_a_table_is_stopped_are_gaps() {
+    let diverged = LogState {
+        has_diverged: true,
+        ..log(15, 30)
+    };
+    let mirror = TopicSource {
+        cluster_id: "other".into(),
+        ..source("new")
+    };
+    for (source, log, reread) in [
+        (source("old"), diverged, 10..15),
+        (source("new"), log(15, 30), 0..15),
+        (mirror, log(15, 30), 10..15),
+    ] {
+        let resumed = |answers: &[String]| resume(Some(at(10)), &source, &[log], answers);
+        let gaps = |word| resumed(&answer(&resumed(&[]).unwrap_err(), word)).unwrap().gaps;
+        assert_eq!((gaps("reread"), gaps("continue")), (vec![(0, reread)], vec![(0, 10..15)]));
+    }
+}
+
+#[test]
+fn a_truncation_is_remembered_until_the_log_is_whole_or_the_checkpoint_moves() {
+    let table = appended(empty_table(), &[10]);
+    let note = |table: &TableMetadata, id, log| at(10).truncation_note(table, &source(id), &[log]);
+    assert!(note(&table, "old", log(0, 10)).is_none() && note(&table, "new", log(0, 7)).is_none());
+    let noted = note(&table, "old", log(0, 7)).unwrap().apply(&table, "previous", 11).unwrap();
+    assert_eq!(at(10).noted_truncations(&noted), [0]);
+    assert!(note(&noted, "old", log(0, 7)).is_none() && at(20).noted_truncations(&noted).is_empty());
+    let cleared = note(&noted, "old", log(0, 10)).unwrap().apply(&noted, "previous", 12).unwrap();
+    assert!(at(10).noted_truncations(&cleared).is_empty());
+}
+
+#[test]
 fn the_leader_epoch_is_stored_and_does_not_apply_to_another_topic() {
     let text = at(10).to_text();
     assert_eq!(Checkpoint::parse(&text), Ok(at(10)));
