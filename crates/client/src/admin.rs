@@ -21,6 +21,7 @@ pub mod consumer_groups;
 pub mod delegation_tokens;
 pub mod elections;
 pub mod entity_configs;
+pub mod epochs;
 #[doc(hidden)]
 pub mod fault_tolerance;
 pub mod features;

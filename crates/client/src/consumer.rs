@@ -35,6 +35,7 @@ mod progress;
 mod rebalancing;
 mod reconciling;
 mod topic_ids;
+mod truncation;
 
 pub use dohle_client_core::assignors::Assignor;
 pub(crate) use dohle_client_core::assignors::by_topic;
@@ -51,6 +52,7 @@ use listener::Indifferent;
 use positions::Lookup;
 use progress::Progress;
 use topic_ids::KnownTopic;
+use truncation::Validation;
 
 /// The position from which to start consuming.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -127,6 +129,7 @@ pub struct Consumer {
     /// Tasks, because a lookup takes several requests, and `poll` returns at once while other partitions have records.
     lookups: JoinSet<Lookup>,
     next_lookup: u64,
+    validations: JoinSet<Validation>,
     sessions: BTreeMap<i32, NodeFetch>,
     in_flight: FuturesUnordered<BoxFuture<'static, Answer>>,
     fetched: VecDeque<Fetched>,
@@ -155,6 +158,7 @@ impl Consumer {
             needs_rebalance: false,
             lookups: JoinSet::new(),
             next_lookup: 0,
+            validations: JoinSet::new(),
             sessions: BTreeMap::new(),
             in_flight: FuturesUnordered::new(),
             fetched: VecDeque::new(),
@@ -186,6 +190,7 @@ impl Consumer {
         self.sessions.clear();
         self.in_flight.clear();
         self.lookups = JoinSet::new();
+        self.validations = JoinSet::new();
         self.fetched.clear();
     }
 
@@ -251,7 +256,7 @@ impl Consumer {
     ///
     /// A corrupt batch is an error on every call, until you seek past it or pause its partition.
     ///
-    /// A topic that is deleted and created again is read from its beginning; see [`Gap`].
+    /// A topic that is deleted and created again is read from its beginning, and a truncated log from where it diverges; see [`Gap`].
     ///
     /// Records count as processed when `poll` is called again: only then can their offsets be auto-committed. Cancel-safe: no record is
     /// lost if the future is dropped.
@@ -267,6 +272,9 @@ impl Consumer {
             self.auto_commit();
             while let Some(lookup) = self.lookups.try_join_next() {
                 self.take_lookup(lookup)?;
+            }
+            while let Some(validation) = self.validations.try_join_next() {
+                self.take_validation(validation)?;
             }
             self.start_lookups();
             self.start_fetches();
@@ -289,6 +297,7 @@ impl Consumer {
                 }
                 Some(refreshed) = self.refreshing.next() => self.take_refreshed(refreshed)?,
                 Some(lookup) = self.lookups.join_next() => self.take_lookup(lookup)?,
+                Some(validation) = self.validations.join_next() => self.take_validation(validation)?,
                 () = group_changed(&mut self.group) => {}
                 () = tokio::time::sleep_until(wake) => {
                     self.clear_passed_back_offs();

@@ -16,6 +16,7 @@ mod simulator;
 mod status;
 mod tables;
 mod tiered;
+mod truncation;
 
 #[track_caller]
 fn assert_contains(text: &str, part: &str) {

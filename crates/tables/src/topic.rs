@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_client::admin::epochs::EpochQuery;
 use dohle_client::admin::offsets::at;
 use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::consumer::{StartAt, TopicIdentity};
-use dohle_client::{Admin, ClientError, Consumer, ConsumerRecord, TopicPartition};
+use dohle_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
 use dohle_protocol::ErrorCode;
-use dohle_protocol::messages::offset_for_leader_epoch::{
-    EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
 use dohle_table::{Checkpoint, LogState, Position, Resumed, TableMetadata, TopicSource};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -240,46 +238,26 @@ impl<'a> Topic<'a> {
 
     /// Finds the logs in which the leader epoch of the last record now ends before that record (KIP-320).
     async fn compare_epochs(&self, positions: &[Position], logs: &mut [LogState]) -> Result<()> {
-        let mut by_leader: BTreeMap<i32, Vec<OffsetForLeaderPartition>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, BTreeMap<TopicPartition, EpochQuery>> = BTreeMap::new();
         for (index, (position, epoch)) in positions.iter().zip(&self.leader_epochs).enumerate() {
             if let Some(last) = position.last.filter(|last| (0..*epoch).contains(&last.leader_epoch)) {
                 let leader = self.table.cluster.leader(&self.partition(index)).await?;
-                by_leader.entry(leader.node).or_default().push(OffsetForLeaderPartition {
-                    partition: index as i32,
+                let query = EpochQuery {
                     current_leader_epoch: leader.epoch,
                     leader_epoch: last.leader_epoch,
-                    ..Default::default()
-                });
+                };
+                by_leader.entry(leader.node).or_default().insert(self.partition(index), query);
             }
         }
-        for (node, partitions) in by_leader {
-            for end in self.epoch_ends(node, partitions).await? {
-                let index = end.partition as usize;
-                ClientError::check(end.error_code, None)
-                    .map_err(|error| Error::Unavailable(format!("{}: {error}", self.partition(index))))?;
-                if let Some((log, last)) = logs.get_mut(index).zip(positions.get(index).and_then(|position| position.last)) {
-                    // The end is -1 if the leader does not know the epoch.
-                    log.has_diverged |= (0..=last.offset).contains(&end.end_offset);
-                }
+        let admin = Admin::new(Arc::clone(&self.table.cluster));
+        for (node, queries) in by_leader {
+            for (partition, end) in admin.epoch_ends(node, &queries).await? {
+                let end = end.map_err(|error| Error::Unavailable(format!("{partition}: {error}")))?;
+                let index = partition.partition as usize;
+                logs[index].has_diverged |= end.zip(positions[index].last).is_some_and(|(end, last)| end <= last.offset);
             }
         }
         Ok(())
-    }
-
-    async fn epoch_ends(&self, node: i32, partitions: Vec<OffsetForLeaderPartition>) -> Result<Vec<EpochEndOffset>> {
-        let request = OffsetForLeaderEpochRequest {
-            replica_id: -1,
-            topics: vec![OffsetForLeaderTopic {
-                topic: self.source.topic.clone(),
-                partitions,
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        match self.table.cluster.node(node).await?.call(&request).await {
-            Err(ClientError::Unsupported { .. }) => Ok(Vec::new()),
-            response => Ok(response?.topics.into_iter().flat_map(|topic| topic.partitions).collect()),
-        }
     }
 
     /// Reads the last record of each partition again. That needs no epochs, which a cluster that is restored from a copy uses twice.

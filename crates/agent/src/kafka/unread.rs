@@ -46,7 +46,7 @@ impl Unread {
                 events: None,
                 bytes: None,
                 origin: partition.to_string(),
-                reason: format!("the partition no longer reaches offset {from}, as after an unclean election; reading restarts at {to}"),
+                reason: format!("the partition was truncated below offset {from}, as after an unclean election; reading restarts at {to}"),
             });
         }
         let counted = known.map_or(0, |known| {

@@ -95,9 +95,9 @@ impl FetchSession {
         Ok(())
     }
 
-    /// At which offset the last request asked for a partition.
-    pub(super) fn offset_asked(&self, tp: &TopicPartition) -> Option<i64> {
-        self.known.get(tp).map(|wanted| wanted.offset)
+    /// What the last request asked of a partition.
+    pub(super) fn asked(&self, tp: &TopicPartition) -> Option<Wanted> {
+        self.known.get(tp).copied()
     }
 
     /// The answer did not arrive: what the server remembers is not known. The next request replaces the session.

@@ -68,15 +68,15 @@ impl Fetched {
         self.from_epoch
     }
 
-    /// The offset after the last whole batch; where it began if there is none.
-    pub(super) fn next_fetch(&self) -> Result<i64, BatchError> {
-        let mut next = self.from;
+    /// The offset after the last whole batch, and that batch's leader epoch; where it began if there is none.
+    pub(super) fn next_fetch(&self) -> Result<(i64, i32), BatchError> {
+        let mut next = (self.from, self.from_epoch);
         for batch in batches(self.rest.clone()) {
             match batch {
-                Ok(batch) => next = next.max(batch.header.next_offset().0),
+                Ok(batch) => next = next.max((batch.header.next_offset().0, batch.header.partition_leader_epoch.0)),
                 Err(BatchError::Cut { .. }) => break,
                 // Told when the batches before it have been read; if it is the first, now.
-                Err(reason) if next == self.from => return Err(reason),
+                Err(reason) if next.0 == self.from => return Err(reason),
                 Err(_) => break,
             }
         }
@@ -174,6 +174,7 @@ impl Fetched {
                 return Ok(true);
             }
             self.from = header.next_offset().0;
+            self.from_epoch = header.partition_leader_epoch.0;
             self.rest = self.rest.slice(bytes..);
         }
     }

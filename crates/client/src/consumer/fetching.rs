@@ -10,7 +10,9 @@ use tokio::time::Instant;
 
 use super::fetch_session::{self, FetchSession, Wanted};
 use super::fetched::Fetched;
+use super::truncation::FetchEpochs;
 use super::{ConsumeError, Consumer, ConsumerRecord, StartAt};
+use crate::admin::epochs::EpochQuery;
 use crate::cluster::Topics;
 use crate::cluster_metadata::{Broker, Leader, TopicPartition};
 use crate::error::ClientError;
@@ -34,13 +36,18 @@ impl Consumer {
         let metadata = self.cluster.metadata();
         let mut leaderless = false;
         let mut by_node: BTreeMap<i32, BTreeMap<TopicPartition, Wanted>> = BTreeMap::new();
+        let mut queries: BTreeMap<i32, BTreeMap<TopicPartition, EpochQuery>> = BTreeMap::new();
         for (tp, progress) in &mut self.partitions {
             let Some(offset) = progress.to_fetch() else { continue };
             let Some(Leader { node, epoch, topic_id }) = progress.leader(tp, &metadata) else {
                 leaderless = true;
                 continue;
             };
-            if progress.fetched < FETCHED_PER_PARTITION_MAX {
+            if !progress.epochs.is_valid_for(epoch) {
+                if let Some(query) = progress.epochs.start_query(epoch) {
+                    queries.entry(node).or_default().insert(tp.clone(), query);
+                }
+            } else if progress.fetched < FETCHED_PER_PARTITION_MAX {
                 let wanted = Wanted {
                     topic_id,
                     leader_epoch: epoch,
@@ -50,6 +57,9 @@ impl Consumer {
                 let source = progress.source(node, &metadata.brokers);
                 by_node.entry(source).or_default().insert(tp.clone(), wanted);
             }
+        }
+        for (node, queries) in queries {
+            self.start_validation(node, queries);
         }
         let must_wait = |fetch: &NodeFetch| fetch.in_flight || fetch.awaits_refresh;
         for (node, wanted) in by_node {
@@ -147,14 +157,15 @@ impl Consumer {
 
     /// Keeps what came for one partition; whether the metadata looks out of date.
     fn take_partition(&mut self, node: i32, tp: TopicPartition, data: PartitionData) -> Result<bool, ConsumeError> {
-        let asked = self.sessions.get(&node).and_then(|fetch| fetch.session.offset_asked(&tp));
+        let asked = self.sessions.get(&node).and_then(|fetch| fetch.session.asked(&tp));
         let Some(progress) = self.partitions.get_mut(&tp) else {
             return Ok(false);
         };
-        let (Some(asked), true) = (asked, progress.next_fetch == asked) else {
+        let Some(wanted) = asked.filter(|wanted| progress.next_fetch == Some(wanted.offset)) else {
             // The position has been set elsewhere since.
             return Ok(false);
         };
+        let asked = wanted.offset;
         let error = ErrorCode::from_code(data.error_code);
         let follower_failed = error != ErrorCode::None && progress.leave_follower(node);
         // Asking again does not help. It is reported once the records before it have been delivered.
@@ -182,13 +193,14 @@ impl Consumer {
             progress.read_from_follower(data.preferred_read_replica, self.config.client.metadata_max_age);
         }
         let fetched = Fetched::new(tp.clone(), asked, data, &self.config);
-        let next = fetched.next_fetch().map_err(|reason| ConsumeError::BadBatch {
+        let (next, last_batch) = fetched.next_fetch().map_err(|reason| ConsumeError::BadBatch {
             partition: tp,
             offset: asked,
             reason,
         })?;
         if next > asked {
             progress.next_fetch = Some(next);
+            progress.epochs = FetchEpochs::new(last_batch, wanted.leader_epoch);
             progress.fetched += 1;
             self.fetched.push_back(fetched);
         }
@@ -226,10 +238,8 @@ impl Consumer {
                 Ok(false) => {}
                 Ok(true) => {
                     progress.fetched -= 1;
-                    if progress.fetched == 0 {
-                        // The position may have been reset while these records waited.
-                        progress.position = progress.next_fetch.or(progress.position);
-                    }
+                    // The position may have been reset while these records waited.
+                    progress.follow_next_fetch();
                     self.fetched.remove(index);
                 }
                 Err(error) if records.is_empty() => return Err(error),
@@ -253,7 +263,7 @@ impl Consumer {
     }
 
     /// Asks for the leaders again, in the background; the more often this has been of no use, the longer it waits before it.
-    fn refresh(&mut self) {
+    pub(super) fn refresh(&mut self) {
         if !self.refreshing.is_empty() {
             return;
         }

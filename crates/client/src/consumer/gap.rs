@@ -8,7 +8,7 @@ use crate::cluster_metadata::TopicPartition;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Gap {
-    /// Offset `from` was out of range, and reading continues at `to`. If that is smaller, the log was truncated.
+    /// Offset `from` was out of range, and reading continues at `to`. If that is smaller, the log was truncated, and may have grown again.
     OutOfRange { partition: TopicPartition, from: i64, to: i64 },
     /// The topic was deleted and created again. Offsets of records that `poll` returned earlier must no longer be committed.
     TopicRecreated {
@@ -31,6 +31,12 @@ pub struct Unread {
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Gap::OutOfRange { partition, from, to } if to < from => {
+                write!(
+                    f,
+                    "The log of {partition} was truncated below offset {from}, continuing at offset {to}"
+                )
+            }
             Gap::OutOfRange { partition, from, to } => write!(f, "Offset {from} of {partition} is out of range, continuing at offset {to}"),
             Gap::TopicRecreated { topic, .. } => write!(f, "Topic {topic} was deleted and created again, its old offsets no longer apply"),
         }

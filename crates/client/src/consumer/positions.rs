@@ -43,7 +43,7 @@ impl Consumer {
         for (tp, progress) in self.partitions.iter_mut().filter(|(_, progress)| unknown(progress)) {
             let timestamp = match progress.start {
                 StartAt::Offset(offset) => {
-                    progress.begin(offset);
+                    progress.begin(offset, -1);
                     continue;
                 }
                 StartAt::Committed => {
@@ -72,11 +72,7 @@ impl Consumer {
     }
 
     pub(super) fn take_lookup(&mut self, joined: Result<Lookup, JoinError>) -> Result<(), ConsumeError> {
-        let lookup = match joined {
-            Ok(lookup) => lookup,
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_) => return Err(ClientError::Incomplete("the runtime is shutting down".to_owned()).into()),
-        };
+        let lookup = finished(joined)?;
         let number = lookup.number;
         let Found {
             topics,
@@ -100,9 +96,8 @@ impl Consumer {
         }
         for (tp, committed) in committed {
             if let Some(progress) = self.partitions.get_mut(&tp).filter(|progress| progress.lookup == Some(number)) {
-                progress.begin(committed.offset);
+                progress.begin(committed.offset, committed.leader_epoch);
                 progress.committed = Some(committed.offset);
-                progress.position_epoch = committed.leader_epoch;
             }
         }
         for tp in uncommitted {
@@ -135,7 +130,7 @@ impl Consumer {
                 Ok(())
             }
             Ok(found) => {
-                progress.begin(found.offset);
+                progress.begin(found.offset, -1);
                 if let Some(from) = progress.out_of_range.take().filter(|from| *from != found.offset) {
                     let (partition, to) = (tp, found.offset);
                     self.report(&Gap::OutOfRange { partition, from, to });
@@ -173,6 +168,14 @@ impl Consumer {
             progress.back_off(&backoff);
         }
     }
+}
+
+/// The result of a task of the consumer. Its panic is passed on.
+pub(super) fn finished<T>(joined: Result<T, JoinError>) -> Result<T, ClientError> {
+    joined.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(_) => ClientError::Incomplete("the runtime is shutting down".to_owned()),
+    })
 }
 
 async fn look_up(

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::offsets::OffsetAndMetadata;
+use super::truncation::FetchEpochs;
 use super::{PartitionEnds, StartAt};
 use crate::cluster_metadata::{Broker, ClusterMetadata, Leader, TopicPartition};
 use crate::retry::Backoff;
@@ -30,6 +31,7 @@ pub(super) struct Progress {
     pub(super) position_epoch: i32,
     /// Next offset to ask for.
     pub(super) next_fetch: Option<i64>,
+    pub(super) epochs: FetchEpochs,
     /// The offset that was out of range, until the next one is looked up.
     pub(super) out_of_range: Option<i64>,
     /// Answers not yet consumed.
@@ -53,6 +55,7 @@ impl Progress {
             position: None,
             position_epoch: -1,
             next_fetch: None,
+            epochs: FetchEpochs::new(-1, -1),
             out_of_range: None,
             fetched: 0,
             lookup: None,
@@ -75,16 +78,22 @@ impl Progress {
             ..Progress::new(start)
         };
         if let StartAt::Offset(offset) = start {
-            self.begin(offset);
+            self.begin(offset, -1);
         }
     }
 
-    /// The start is found. Records that were fetched before a reset are still to be handed out.
-    pub(super) fn begin(&mut self, offset: i64) {
+    /// The start is found. `epoch` is that of the record before it, or -1.
+    pub(super) fn begin(&mut self, offset: i64, epoch: i32) {
         self.lookup = None;
         self.next_fetch = Some(offset);
-        if self.fetched == 0 {
-            self.position = Some(offset);
+        self.epochs = FetchEpochs::new(epoch, -1);
+        self.follow_next_fetch();
+    }
+
+    /// Moves the position to the next fetch, unless records that were fetched before a reset are still to be handed out.
+    pub(super) fn follow_next_fetch(&mut self) {
+        if self.fetched == 0 && self.next_fetch.is_some() {
+            (self.position, self.position_epoch) = (self.next_fetch, self.epochs.last_batch);
         }
     }
 

@@ -79,7 +79,7 @@ fn trap_28_records_below_the_position_are_skipped_and_a_cut_batch_is_left_for_th
     ];
     for step in [1, 2, 100] {
         let fetched = fetched(1, "read_uncommitted", &batches, &[]);
-        assert_eq!(fetched.next_fetch(), Ok(5));
+        assert_eq!(fetched.next_fetch().unwrap().0, 5);
         assert_eq!(read(fetched, step), pairs(&[(1, "b"), (2, "c"), (3, "d"), (4, "e")]));
     }
 }
@@ -98,7 +98,7 @@ fn trap_36_read_committed_skips_what_was_aborted() {
         marker(8, 2, false),
     ];
     let committed = fetched(0, "read_committed", &batches, &[(1, 0), (2, 7)]);
-    assert_eq!(committed.next_fetch(), Ok(9));
+    assert_eq!(committed.next_fetch(), Ok((9, 0)));
     assert_eq!(read(committed, 10), pairs(&[(1, "committed 2"), (2, "plain"), (5, "committed 1")]));
     assert_eq!(read(fetched(0, "read_uncommitted", &batches, &[]), 10).len(), 5);
 }
