@@ -18,6 +18,7 @@ from harness.polling import poll
 from harness.ports import free_port
 from harness.prometheus import alert_rules
 from harness.registry import Registry, framed, numbered
+from harness.secure import SecureNode
 from harness.store_proxy import StoreProxy
 from harness.tables import TIMEOUT_S, Lake, answer
 
@@ -116,9 +117,14 @@ def test_a_stop_commits_what_was_read_and_the_group_decides_no_offset(lake: Lake
     lake.check()
     group = ("consumer-groups", "--bootstrap-server", lake.address, "--group", lake.describe()["group"])
     assert re.search(r" 0 +1 +1 +0 ", dohle(*group, "--describe").stdout)
-    lake.produce(5)
-    dohle(*group, "--reset-offsets", "--all-topics", "--to-latest", "--execute")
-    lake.catch_up(lake.start())
+    reset = ("--reset-offsets", "--all-topics", "--execute")
+    for change in [(*reset, "--to-latest"), (*reset, "--to-earliest"), ("--delete",)]:
+        lake.produce(5)
+        assert "Error" not in dohle(*group, *change).stdout
+        writer = lake.start()
+        lake.catch_up(writer)
+        writer.stop()
+        assert re.search(rf" 0 +{len(lake.expected)} +{len(lake.expected)} +0 ", dohle(*group, "--describe").stdout)
     lake.check()
 
 
@@ -181,7 +187,7 @@ def test_a_recreated_topic_stops_its_table_each_time(lake: Lake) -> None:
     assert "earlier topic" in lake.verify()["notes"][0]
 
 
-def test_another_cluster_and_a_log_that_has_lost_records_stop_the_table(lake: Lake, make_node: Callable[..., Node]) -> None:
+def test_another_cluster_stops_the_table(lake: Lake, make_node: Callable[..., Node]) -> None:
     lake.produce(3)
     lake.once()
     node = make_node().start()
@@ -192,22 +198,75 @@ def test_another_cluster_and_a_log_that_has_lost_records_stop_the_table(lake: La
     assert "this is cluster" in refusal
     moved.once(**answer(refusal, "continue"))
     moved.check()
-
-    node.stop()
-    shutil.copytree(node.data, lake.folder / "copy")
-    node.start()
-    moved.produce(2)
-    moved.once()
-    del moved.producer
-    node.stop()
-    shutil.rmtree(node.data)
-    (lake.folder / "copy").rename(node.data)
-    node.start()
-    assert "was truncated" in moved.once(status=1)
-    # The log is now longer than the table again.
-    moved.produce(4)
-    assert "was truncated" in moved.once(status=1)
     moved.close()
+
+
+@pytest.mark.parametrize("then", ["retention", "repair"])
+def test_a_log_that_has_lost_records_stops_the_table(tmp_path: Path, make_node: Callable[..., Node], then: str) -> None:
+    node = make_node().start()
+    lake = Lake(tmp_path, node.address, "events")
+
+    def swap_disks() -> None:
+        lake.close()
+        node.stop()
+        for source, target in [(node.data, tmp_path / "swap"), (tmp_path / "copy", node.data), (tmp_path / "swap", tmp_path / "copy")]:
+            source.rename(target)
+        node.start()
+
+    lake.create_topic()
+    lake.produce(5)
+    lake.close()
+    node.stop()
+    shutil.copytree(node.data, tmp_path / "copy")
+    node.start()
+    lake.produce(2)
+    lake.once()
+    swap_disks()
+    assert "was truncated" in lake.once(status=1)
+    lake.produce(4)
+    del lake.expected[7:]
+    # The log is now longer than the table again.
+    assert "was truncated" in lake.once(status=1)
+
+    if then == "retention":
+        # Nothing in the log shows any more that offsets 5 and 6 were used twice.
+        delete_records(lake, 8)
+        refusal = lake.once(status=1)
+        assert "may have expired" in refusal and lake.describe()["state"] == "stopped"
+        assert "offsets 7 to 7 " in lake.once(**answer(refusal, "reread"))
+        lake.expected.append((0, 8))
+    else:
+        swap_disks()
+        lake.once()
+        delete_records(lake, 7)
+    lake.produce(1)
+    lake.once()
+    lake.check()
+    lake.close()
+
+
+def test_a_writer_authenticates_over_tls(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    node = SecureNode(tmp_path / "node")
+    request.addfinalizer(node.kill)
+    node.start("--set", "default.replication.factor=1", "--set", "min.insync.replicas=1").wait_until_ready()
+    node.tool("console-producer", "--topic", "events", stdin="a\nb\n")
+    lake = Lake(tmp_path, node.address, "events")
+    request.addfinalizer(lake.close)
+    lake.expected = [(0, 0), (0, 1)]
+    password = (node.security / "admin.password").read_text().strip()
+    lake.settings |= {
+        "security.protocol": "SASL_SSL",
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.location": node.security / "authority.pem",
+        "sasl.mechanism": "PLAIN",
+        "sasl.jaas.config": f'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="{password}";',
+    }
+    writer = lake.start(session_timeout_ms=30_000)
+    lake.catch_up(writer)
+    lake.check()
+    assert lake.describe()["state"] == "running" and lake.verify()["records"] == 2
+    refusal = lake.once(status=1, sasl_jaas_config=lake.settings["sasl.jaas.config"].replace(password, "mistyped"))
+    assert "uthentication" in refusal and "mistyped" not in refusal and password not in writer.said()
 
 
 def test_a_writer_waits_for_the_registry_and_describe_says_so(lake: Lake, registry: Registry, request: pytest.FixtureRequest) -> None:

@@ -163,6 +163,9 @@ pub fn resume(stored: Option<Checkpoint>, source: &TopicSource, logs: &[LogState
     if let Some(problem) = replacement.or(truncation) {
         let reread = match is_replaced {
             true => "add the new topic from its start",
+            false if truncated.is_some_and(|index| logs[index].start > 0) => {
+                "add the truncated partitions again from their start (records that replaced the lost ones may have expired, uncounted)"
+            }
             false => "add the truncated partitions again from their start",
         };
         let conflict = Conflict {
