@@ -51,6 +51,8 @@ class PythonCatalog(http.server.ThreadingHTTPServer):
         # If one of these is set, requests need one of the tokens, or a signature with the secret key.
         self.tokens: set[str] | None = None
         self.secret_key: str | None = None
+        # The lifetime that a new token is said to have. It stays valid for as long as it is in `tokens`.
+        self.token_lifetime_s = 3600
         self.lock = threading.Lock()
 
     def start(self) -> "PythonCatalog":
@@ -139,7 +141,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             if tokens is None or dict(urllib.parse.parse_qsl(body.decode())) != CLIENT:
                 return 401, {"error": "invalid_client"}
             tokens.add(token := uuid.uuid4().hex)
-            return 200, {"access_token": token, "token_type": "bearer", "expires_in": 3600}
+            return 200, {"access_token": token, "token_type": "bearer", "expires_in": self.server.token_lifetime_s}
         if tokens is not None and self.headers.get("Authorization", "").removeprefix("Bearer ") not in tokens:
             return _error(401, "the token has expired")
         if self.server.secret_key and not self.is_signed(body):

@@ -65,6 +65,10 @@ class Writer(Program):
         values = [int(line.split()[-1]) for line in lines if line.startswith((f"dohle_table_{name}{{", f"dohle_table_{name} "))]
         return sum(values) if values else None
 
+    def peak_mib(self) -> float:
+        (kib,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())
+        return int(kib) / 1024
+
     def wait(self, what: str, condition: Callable[[], T]) -> T:
         return poll(what, condition, TIMEOUT_S, ignoring=(requests.ConnectionError,), explain=self.said, process=self.process)
 

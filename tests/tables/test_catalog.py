@@ -28,6 +28,21 @@ def test_a_table_is_created_where_the_catalog_chooses_and_gains_columns(lake: La
     assert "partition.by differs" in lake.once(status=1, partition_by="day(at)")
 
 
+@python_only
+def test_a_writer_is_killed_after_each_write_of_a_commit(lake: Lake, catalog: StoreProxy, store: StoreProxy) -> None:
+    steps = [(catalog, "POST", "/tables"), *[(store, "PUT", ".parquet"), (store, "PUT", ".avro"), (catalog, "POST", lake.topic)] * 2]
+    for number, (proxy, method, name) in enumerate(steps):
+        lake.produce(10)
+        write = proxy.inject("hold_response", method, name)
+        # In a new group it need not wait for the session of the last one to expire.
+        writer = lake.start(group_id=number)
+        writer.wait(f"it has written {name}", write.reached.is_set)
+        writer.kill()
+        proxy.heal()
+    lake.once()
+    lake.check()
+
+
 def test_a_commit_is_refused_late_or_loses_its_response(lake: Lake, catalog: StoreProxy) -> None:
     writer = lake.start(catalog_request_timeout_ms=2000, maintenance_enable=False)
     lake.catch_up(writer)
@@ -141,6 +156,16 @@ def test_expired_tokens_are_replaced_and_an_outage_is_waited_out(lake: Lake, cat
     catalog.heal()
     lake.catch_up(writer)
     assert lake.verify(catalog_token="fixed")["rows"] == 5 and "dropped" not in writer.said()
+
+
+@python_only
+def test_a_token_is_replaced_before_its_lifetime_ends(lake: Lake, catalog: StoreProxy, python_catalog: PythonCatalog) -> None:
+    """The catalog refuses no token here, so only `expires_in` can make the writer ask for another."""
+    python_catalog.tokens, python_catalog.token_lifetime_s = set(), 1
+    writer = lake.start(catalog_credential=f"{CLIENT['client_id']}:{CLIENT['client_secret']}")
+    writer.wait("it has its third token", lambda: len(python_catalog.tokens) >= 3)
+    lake.produce(5)
+    lake.catch_up(writer)
 
 
 @python_only

@@ -5,7 +5,6 @@ import io
 import json
 import math
 import operator
-import re
 import uuid
 from collections.abc import Callable
 from decimal import Decimal
@@ -256,9 +255,9 @@ def test_a_backfill_of_many_days_stays_within_its_memory(lake: Lake, days: int) 
     def peak_mib() -> float:
         writer = lake.start(buffer_memory=4 << 20, commit_interval_ms=600_000, **NO_MERGES)
         lake.catch_up(writer)
-        (kib,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{writer.process.pid}/status").read_text())
+        peak = writer.peak_mib()
         writer.stop()
-        return int(kib) / 1024
+        return peak
 
     lake.produce(1)
     idle_mib = peak_mib()

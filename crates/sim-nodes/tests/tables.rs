@@ -246,3 +246,29 @@ fn a_writer_that_loses_its_permissions_is_not_shown_as_running() {
         wait_until("the table is given up", || trace().contains("table orders: its topic is gone"));
     });
 }
+
+#[test]
+fn a_writer_that_is_refused_by_its_group_goes_on_writing() {
+    simulate(|| {
+        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        let builder = Cluster::builder(1).set("authorizer.class.name", authorizer);
+        let cluster = builder.set("allow.everyone.if.no.acl.found", "true").start();
+        let groups = "--group dohle-tables- --resource-pattern-type prefixed";
+        let acl = |rule: &str| cluster.dohle(&format!("acls {groups} --force {rule}")).success();
+        let orders = cluster.topic("orders").create();
+        let tables = Tables::new(&cluster, &["orders"]);
+        let _writer = tables.start();
+        wait_for_state(&tables, "running");
+
+        acl("--add --allow-principal User:* --operation Describe");
+        wait_until("the writer warns", || trace().contains("table orders: group dohle-tables-orders-"));
+        wait_for_state(&tables, "no-writer");
+        orders.write(0..5);
+        wait_for_rows(0..5);
+
+        acl("--remove");
+        wait_for_state(&tables, "running");
+        orders.write(5..10);
+        wait_for_rows(0..10);
+    });
+}
