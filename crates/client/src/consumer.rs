@@ -217,6 +217,14 @@ impl Consumer {
         Ok(())
     }
 
+    /// Like `seek`, to a place at which this log was read. The leader epoch, of the record there or the one before it, keeps a truncation
+    /// detectable.
+    pub fn seek_with_epoch(&mut self, partition: &TopicPartition, offset: i64, leader_epoch: i32) -> Result<(), ConsumeError> {
+        self.seek(partition, StartAt::Offset(offset))?;
+        self.progress_mut(partition)?.begin(offset, leader_epoch);
+        Ok(())
+    }
+
     /// Stops consuming these partitions until they are resumed. They stay assigned.
     pub fn pause(&mut self, partitions: &[TopicPartition]) -> Result<(), ConsumeError> {
         partitions.iter().try_for_each(|partition| {
@@ -240,6 +248,12 @@ impl Consumer {
     /// The offset of the next record that `poll` will return; unknown until a `poll` has looked it up.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
         self.partitions.get(partition)?.position
+    }
+
+    /// The position, and the leader epoch of the record before it; -1 if that is unknown.
+    pub fn position_with_epoch(&self, partition: &TopicPartition) -> Option<(i64, i32)> {
+        let progress = self.partitions.get(partition)?;
+        Some((progress.position?, progress.position_epoch))
     }
 
     /// The offset of the next fetch. Records from [`Consumer::position`] up to it are in memory.
@@ -279,9 +293,14 @@ impl Consumer {
             self.start_lookups();
             self.start_fetches();
             if !self.is_giving_up() {
+                let buffered = self.fetched.len();
                 let records = self.take_records()?;
                 if !records.is_empty() {
                     return Ok(records);
+                }
+                if self.fetched.len() < buffered {
+                    // A partition may have waited for that.
+                    continue;
                 }
             }
             // Partitions that wait for their back-off need a look even if no answer comes.

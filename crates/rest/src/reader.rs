@@ -275,9 +275,10 @@ impl Reader {
     fn let_go(&mut self) {
         self.drop_revoked();
         for tp in self.consumer.assignment() {
-            let held = self.held.iter().find(|record| is_of(record, &tp)).map(|record| record.offset);
-            if let Some(position) = held.or_else(|| self.consumer.position(&tp)) {
-                let sought = self.consumer.seek(&tp, StartAt::Offset(position));
+            let held = self.held.iter().find(|record| is_of(record, &tp));
+            let held = held.map(|record| (record.offset, record.leader_epoch));
+            if let Some((offset, epoch)) = held.or_else(|| self.consumer.position_with_epoch(&tp)) {
+                let sought = self.consumer.seek_with_epoch(&tp, offset, epoch);
                 sought.expect("it is assigned");
             }
         }

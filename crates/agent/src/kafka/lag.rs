@@ -1,9 +1,8 @@
 //! How many events of a topic are not delivered yet: from the first of them to the end of its partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use dohle_client::consumer::Offsets;
 use dohle_client::{Consumer, ConsumerRecord, TopicPartition};
 
 use crate::positions::{Place, Position, Positions};
@@ -13,28 +12,44 @@ pub(crate) struct Lag {
     undelivered: Undelivered,
 }
 
-/// By partition, what was read and is not delivered: the first offset, and the one behind the last.
+/// By partition, what was read and is not delivered, in the order of reading. After a truncation, an offset can be in two runs.
 #[derive(Default)]
-struct Undelivered(BTreeMap<TopicPartition, (i64, i64)>);
+struct Undelivered(BTreeMap<TopicPartition, VecDeque<Run>>);
+
+/// Records of one leader epoch: the first offset, and the one behind the last.
+struct Run {
+    first: i64,
+    end: i64,
+    epoch: i32,
+}
 
 impl Undelivered {
-    /// `offset` follows what was read before.
-    fn read(&mut self, partition: &TopicPartition, offset: i64) {
-        self.0.entry(partition.clone()).or_insert((offset, offset)).1 = offset + 1;
-    }
-
-    /// All before `offset` is delivered.
-    fn deliver(&mut self, partition: &TopicPartition, offset: i64) {
-        if let Some((first, end)) = self.0.get_mut(partition) {
-            *first = offset;
-            if offset >= *end {
-                self.0.remove(partition);
-            }
+    fn read(&mut self, partition: &TopicPartition, run: Run) {
+        let runs = self.0.entry(partition.clone()).or_default();
+        match runs.back_mut() {
+            Some(last) if last.epoch == run.epoch && last.end <= run.first => last.end = run.end,
+            _ => runs.push_back(run),
         }
     }
 
-    fn first(&self, partition: &TopicPartition) -> Option<i64> {
-        self.0.get(partition).map(|(first, _)| *first)
+    /// The record before `next` is delivered, with all that were read earlier. Returns its epoch, or -1 if another assignment has read it.
+    fn deliver(&mut self, partition: &TopicPartition, next: i64) -> i32 {
+        let Some(runs) = self.0.get_mut(partition) else { return -1 };
+        let Some(index) = runs.iter().position(|run| (run.first..run.end).contains(&(next - 1))) else {
+            runs.retain(|run| run.end > next);
+            return -1;
+        };
+        runs.drain(..index);
+        runs[0].first = next;
+        let epoch = runs[0].epoch;
+        if next == runs[0].end {
+            runs.pop_front();
+        }
+        epoch
+    }
+
+    fn first(&self, partition: &TopicPartition) -> Option<(i64, i32)> {
+        self.0.get(partition)?.front().map(|run| (run.first, run.epoch))
     }
 }
 
@@ -46,10 +61,9 @@ impl Lag {
         }
     }
 
-    pub(crate) fn deliver(&mut self, offsets: &Offsets) {
-        for (partition, next) in offsets {
-            self.undelivered.deliver(partition, next.offset);
-        }
+    /// Returns the leader epoch of the record before `next`, or -1.
+    pub(crate) fn deliver(&mut self, partition: &TopicPartition, next: i64) -> i32 {
+        self.undelivered.deliver(partition, next)
     }
 
     /// The topic was recreated: offsets of what was read no longer apply.
@@ -57,21 +71,25 @@ impl Lag {
         self.undelivered.0.retain(|partition, _| *partition.topic != *topic);
     }
 
-    pub(crate) fn first_undelivered(&self, consumer: &Consumer, partition: &TopicPartition) -> Option<i64> {
-        self.undelivered.first(partition).or_else(|| consumer.position(partition))
+    /// An offset, and a leader epoch that reaches it.
+    pub(crate) fn first_undelivered(&self, consumer: &Consumer, partition: &TopicPartition) -> Option<(i64, i32)> {
+        self.undelivered
+            .first(partition)
+            .or_else(|| consumer.position_with_epoch(partition))
     }
 
     /// After each poll, with the records that it gave.
     pub(crate) fn note(&mut self, consumer: &Consumer, polled: &[ConsumerRecord], end: impl Fn(&TopicPartition) -> Option<i64>) {
-        for (partition, run) in super::runs(polled) {
-            for record in run.first().into_iter().chain(run.last()) {
-                self.undelivered.read(&partition, record.offset);
+        for (partition, records) in super::runs(polled) {
+            for run in records.chunk_by(|one, next| one.leader_epoch == next.leader_epoch && one.offset < next.offset) {
+                let (first, end, epoch) = (run[0].offset, run[run.len() - 1].offset + 1, run[0].leader_epoch);
+                self.undelivered.read(&partition, Run { first, end, epoch });
             }
         }
         let owned = consumer.assignment();
         self.undelivered.0.retain(|partition, _| owned.contains(partition));
         let behind = |partition: &TopicPartition| {
-            let (first, end) = (self.first_undelivered(consumer, partition)?, end(partition)?);
+            let (first, end) = (self.first_undelivered(consumer, partition)?.0, end(partition)?);
             let [at, end] = [first, end.max(first)].map(|offset| offset.max(0) as u64);
             Some((Place::Partition(partition.to_string()), Position { at, end }))
         };
@@ -90,13 +108,27 @@ mod tests {
             partition,
         });
         let mut undelivered = Undelivered::default();
-        (5..8).for_each(|offset| undelivered.read(&zero, offset));
-        assert_eq!((undelivered.first(&zero), undelivered.first(&one)), (Some(5), None));
-        undelivered.deliver(&zero, 7);
-        undelivered.read(&zero, 9);
-        assert_eq!(undelivered.first(&zero), Some(7));
+        (5..8).for_each(|offset| undelivered.read(&zero, run(offset, offset + 1, 0)));
+        assert_eq!((undelivered.first(&zero), undelivered.first(&one)), (Some((5, 0)), None));
+        assert_eq!(undelivered.deliver(&zero, 7), 0);
+        undelivered.read(&zero, run(9, 10, 1));
+        assert_eq!(undelivered.first(&zero), Some((7, 0)));
         // What follows may be no event: the consumer knows how far it is.
-        undelivered.deliver(&zero, 10);
+        assert_eq!(undelivered.deliver(&zero, 10), 1);
         assert_eq!(undelivered.first(&zero), None);
+    }
+
+    #[test]
+    fn delivering_truncated_records_does_not_deliver_those_that_replaced_them() {
+        let partition = TopicPartition::new("t", 0);
+        let mut undelivered = Undelivered::default();
+        undelivered.read(&partition, run(5, 10, 0));
+        undelivered.read(&partition, run(5, 8, 2));
+        let steps = [7, 10, 6, 8].map(|next| (undelivered.deliver(&partition, next), undelivered.first(&partition)));
+        assert_eq!(steps, [(0, Some((7, 0))), (0, Some((5, 2))), (2, Some((6, 2))), (2, None)]);
+    }
+
+    fn run(first: i64, end: i64, epoch: i32) -> Run {
+        Run { first, end, epoch }
     }
 }

@@ -96,11 +96,10 @@ impl Watch {
         }
     }
 
-    /// Everything before these offsets is delivered, and the caller commits them.
-    pub(crate) fn deliver(&mut self, offsets: &Offsets) {
-        self.lag.deliver(offsets);
-        let offsets = offsets.iter().map(|(partition, next)| (partition.clone(), next.offset));
-        self.committed.extend(offsets);
+    /// The record before `next` is delivered, with all that were read earlier. The caller commits what this returns.
+    pub(crate) fn deliver(&mut self, partition: &TopicPartition, next: i64) -> OffsetAndMetadata {
+        self.committed.insert(partition.clone(), next);
+        with_epoch(next, self.lag.deliver(partition, next))
     }
 
     /// Whether the caller holds events of a deleted topic, which a crash would lose.
@@ -117,6 +116,9 @@ impl Watch {
         for gap in gaps {
             match gap {
                 Gap::OutOfRange { partition, from, to } => {
+                    if to < from {
+                        self.committed.remove(&partition);
+                    }
                     let loss = self.unread.skipped(&partition, from, to);
                     self.record_expired(loss, &mut noted);
                 }
@@ -276,8 +278,8 @@ impl Watch {
         self.committing = None;
         self.committed.retain(|partition, _| owned.binary_search(partition).is_ok());
         let open = owned.iter().filter_map(|partition| {
-            let next = self.lag.first_undelivered(consumer, partition)?;
-            (self.committed.get(partition) < Some(&next)).then(|| (partition.clone(), OffsetAndMetadata::new(next)))
+            let (next, epoch) = self.lag.first_undelivered(consumer, partition)?;
+            (self.committed.get(partition) < Some(&next)).then(|| (partition.clone(), with_epoch(next, epoch)))
         });
         let open: Offsets = open.collect();
         if !open.is_empty()
@@ -287,5 +289,13 @@ impl Watch {
                 .extend(open.into_iter().map(|(partition, next)| (partition, next.offset)));
             self.committing = Some(pending);
         }
+    }
+}
+
+/// With the epoch, the group's next reader detects a truncation below the offset.
+fn with_epoch(offset: i64, leader_epoch: i32) -> OffsetAndMetadata {
+    OffsetAndMetadata {
+        leader_epoch,
+        ..OffsetAndMetadata::new(offset)
     }
 }

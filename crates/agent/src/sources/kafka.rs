@@ -205,11 +205,13 @@ impl Kafka {
                     }
                 }
             };
-            let Some(Batch { ends, .. }) = put.ok().and_then(|()| batches.pop_front()) else {
+            let Some(Batch { mut ends, .. }) = put.ok().and_then(|()| batches.pop_front()) else {
                 return Ok(());
             };
             consumer.resume(&consumer.paused())?;
-            watch.deliver(&ends);
+            for (partition, next) in &mut ends {
+                *next = watch.deliver(partition, next.offset);
+            }
             watch.set_holds_deleted(batches.iter().any(|batch| batch.has_deleted));
             // What a failed commit leaves out comes again, unless the next one makes it good.
             if let Err(error) = consumer.commit_offsets(ends).await {

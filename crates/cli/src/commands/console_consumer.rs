@@ -331,17 +331,17 @@ struct Unprinted<'a> {
 
 impl Drop for Unprinted<'_> {
     fn drop(&mut self) {
-        let mut firsts: BTreeMap<TopicPartition, i64> = BTreeMap::new();
+        let mut firsts: BTreeMap<TopicPartition, &ConsumerRecord> = BTreeMap::new();
         for record in self.rest {
             let tp = TopicPartition {
                 topic: record.topic.clone(),
                 partition: record.partition,
             };
-            firsts.entry(tp).or_insert(record.offset);
+            firsts.entry(tp).or_insert(record);
         }
-        for (tp, offset) in firsts {
+        for (tp, first) in firsts {
             // It fails only for a partition that is no longer assigned, of which nothing is committed.
-            let _ = self.consumer.seek(&tp, StartAt::Offset(offset));
+            let _ = self.consumer.seek_with_epoch(&tp, first.offset, first.leader_epoch);
         }
     }
 }

@@ -44,7 +44,10 @@ impl Consumer {
                 continue;
             };
             if !progress.epochs.is_valid_for(epoch) {
-                if let Some(query) = progress.epochs.start_query(epoch) {
+                // Only once all prefetched records are returned, so that none of the old log follows a reported gap.
+                if progress.fetched == 0
+                    && let Some(query) = progress.epochs.start_query(epoch)
+                {
                     queries.entry(node).or_default().insert(tp.clone(), query);
                 }
             } else if progress.fetched < FETCHED_PER_PARTITION_MAX {

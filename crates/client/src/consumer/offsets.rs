@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster_metadata::TopicPartition;
 
 /// The offset of the next record to consume, with the application's metadata.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetAndMetadata {
     pub offset: i64,
     /// The leader epoch of the previous record; -1 if unknown.
@@ -20,6 +20,13 @@ impl OffsetAndMetadata {
             leader_epoch: -1,
             metadata: String::new(),
         }
+    }
+}
+
+/// Without an epoch: a commit that claims epoch 0 would look truncated after the first leader change.
+impl Default for OffsetAndMetadata {
+    fn default() -> OffsetAndMetadata {
+        OffsetAndMetadata::new(0)
     }
 }
 

@@ -103,7 +103,10 @@ impl Consumer {
                 return Err(ConsumeError::OutOfRange { partition, offset: from });
             }
             Ok(Some(to)) => {
-                progress.begin(to, -1);
+                progress.begin(to, query.leader_epoch);
+                progress.epochs.confirmed_by = query.current_leader_epoch;
+                // If the position gets back to the committed offset, it is committed again with the new epoch.
+                progress.committed = None;
                 self.report(&Gap::OutOfRange { partition, from, to });
             }
             Err(reason) => {

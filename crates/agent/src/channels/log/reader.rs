@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets};
+use dohle_client::consumer::{ConsumeError, Offsets};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 use dohle_service::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
@@ -139,8 +139,7 @@ impl Reader {
                 commit = commits.recv() => match commit {
                     Some(commit) => {
                         commit.runs.iter().for_each(|(last, count)| held.release(&last.channel, *count));
-                        let offsets = self.offsets_of(&consumer, &commit);
-                        watch.deliver(&offsets);
+                        let offsets = self.deliver(&consumer, &mut watch, &commit);
                         start_commit(&mut consumer, offsets, commit, Arc::clone(&self.tags));
                     }
                     None => break,
@@ -186,15 +185,18 @@ impl Reader {
         id.map_or_else(|| Arc::clone(&self.topic), |id| format!("{}-{id}", self.topic).into())
     }
 
-    /// Only of partitions that this member still owns, in the topic that it reads now.
-    fn offsets_of(&self, consumer: &Consumer, commit: &Commit) -> Offsets {
+    /// Returns the offsets to commit: only of partitions that this member still owns, in the topic that it reads now.
+    fn deliver(&self, consumer: &Consumer, watch: &mut Watch, commit: &Commit) -> Offsets {
         let (owned, log) = (consumer.assignment(), self.name_of_log(consumer));
-        let current = commit.runs.iter().filter(|(last, _)| last.channel == log);
-        let offsets = current.map(|(last, _)| {
+        let mut offsets = Offsets::new();
+        for (last, _) in commit.runs.iter().filter(|(last, _)| last.channel == log) {
             let partition = TopicPartition::new(Arc::clone(&self.topic), last.partition);
-            (partition, OffsetAndMetadata::new(last.offset + 1))
-        });
-        offsets.filter(|(partition, _)| owned.contains(partition)).collect()
+            if owned.binary_search(&partition).is_ok() {
+                let next = watch.deliver(&partition, last.offset + 1);
+                offsets.insert(partition, next);
+            }
+        }
+        offsets
     }
 
     fn taken(&self, record: &ConsumerRecord, log: &Arc<str>, tag: Option<u64>) -> Taken {

@@ -84,7 +84,10 @@ impl Taker for LogTaker {
     }
 
     fn commit<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<(), Failure>> {
-        let runs = batch.chunk_by(|one, next| one.id.partition == next.id.partition && one.id.channel == next.id.channel);
+        // Offsets go back after a truncation.
+        let runs = batch.chunk_by(|Taken { id: one, .. }, Taken { id: next, .. }| {
+            one.partition == next.partition && one.offset < next.offset && one.channel == next.channel
+        });
         let runs = runs.map(|run| (run[run.len() - 1].id.clone(), run.len())).collect();
         Box::pin(async move {
             let before = self.committed().await;
