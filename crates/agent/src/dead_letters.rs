@@ -150,6 +150,7 @@ pub(crate) fn restore(line: &Line) -> Taken {
             offset: 0,
             tag: None,
         }),
+        leader_epoch: -1,
     }
 }
 
@@ -200,7 +201,7 @@ mod tests {
     fn a_line_of_an_earlier_release_is_restored_with_its_id() {
         let text = br#"{"body_base64":"/w==","by":"k1","headers":{"a":"b"},"id":"a1.c1-9f-3-70","reason":"r","time":5}"#;
         let line = Line::parse(text).unwrap();
-        let Taken { event, id } = restore(&line);
+        let Taken { event, id, .. } = restore(&line);
         assert_eq!(
             (id.to_string().as_str(), id.partition, &event.body[..]),
             ("a1.c1-9f-3-70", 3, &b"\xff"[..])

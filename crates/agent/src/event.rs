@@ -72,6 +72,8 @@ impl fmt::Display for EventId {
 pub(crate) struct Taken {
     pub(crate) event: Event,
     pub(crate) id: EventId,
+    /// Of its record, if the channel is a topic; otherwise -1. An offset alone is ambiguous after a truncation.
+    pub(crate) leader_epoch: i32,
 }
 
 impl Taken {

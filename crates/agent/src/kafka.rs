@@ -18,7 +18,7 @@ mod writer;
 pub(crate) use access::{check_access, check_reading};
 pub(crate) use topic_check::{TopicCheck, until_unusable};
 pub(crate) use topic_file::TopicFile;
-pub(crate) use watch::{Watch, Watched};
+pub(crate) use watch::{Watch, Watched, with_epoch};
 pub(crate) use writer::{TopicWriter, Written};
 
 /// What Flume's users write for a Java client, and what means nothing to this one.

@@ -106,7 +106,11 @@ impl Channel for MemoryChannel {
                     tag: None,
                 };
                 queue.next += 1;
-                queue.events.push_back(Taken { event, id });
+                queue.events.push_back(Taken {
+                    event,
+                    id,
+                    leader_epoch: -1,
+                });
             }
             room.fill();
         }

@@ -97,6 +97,7 @@ async fn a_rejection_may_quote_half_a_surrogate_pair() {
     let taken = Taken {
         event: Event::new("a"),
         id: crate::event::EventId::parse("c-0-0").unwrap(),
+        leader_epoch: -1,
     };
     assert_eq!(child.store(&[taken]).await.unwrap(), [(0, "\u{fffd}".to_owned())]);
     child.close().await;

@@ -32,20 +32,17 @@ impl Undelivered {
         }
     }
 
-    /// The record before `next` is delivered, with all that were read earlier. Returns its epoch, or -1 if another assignment has read it.
-    fn deliver(&mut self, partition: &TopicPartition, next: i64) -> i32 {
-        let Some(runs) = self.0.get_mut(partition) else { return -1 };
-        let Some(index) = runs.iter().position(|run| (run.first..run.end).contains(&(next - 1))) else {
-            runs.retain(|run| run.end > next);
-            return -1;
+    /// The record of this epoch before `next` is delivered, with all that were read earlier. It may come from an earlier assignment.
+    fn deliver(&mut self, partition: &TopicPartition, next: i64, epoch: i32) {
+        let Some(runs) = self.0.get_mut(partition) else { return };
+        let Some(index) = runs.iter().rposition(|run| run.epoch == epoch && run.first < next) else {
+            return;
         };
         runs.drain(..index);
         runs[0].first = next;
-        let epoch = runs[0].epoch;
-        if next == runs[0].end {
+        if next >= runs[0].end {
             runs.pop_front();
         }
-        epoch
     }
 
     fn first(&self, partition: &TopicPartition) -> Option<(i64, i32)> {
@@ -61,9 +58,8 @@ impl Lag {
         }
     }
 
-    /// Returns the leader epoch of the record before `next`, or -1.
-    pub(crate) fn deliver(&mut self, partition: &TopicPartition, next: i64) -> i32 {
-        self.undelivered.deliver(partition, next)
+    pub(crate) fn deliver(&mut self, partition: &TopicPartition, next: i64, epoch: i32) {
+        self.undelivered.deliver(partition, next, epoch);
     }
 
     /// The topic was recreated: offsets of what was read no longer apply.
@@ -110,22 +106,37 @@ mod tests {
         let mut undelivered = Undelivered::default();
         (5..8).for_each(|offset| undelivered.read(&zero, run(offset, offset + 1, 0)));
         assert_eq!((undelivered.first(&zero), undelivered.first(&one)), (Some((5, 0)), None));
-        assert_eq!(undelivered.deliver(&zero, 7), 0);
+        undelivered.deliver(&zero, 7, 0);
         undelivered.read(&zero, run(9, 10, 1));
         assert_eq!(undelivered.first(&zero), Some((7, 0)));
         // What follows may be no event: the consumer knows how far it is.
-        assert_eq!(undelivered.deliver(&zero, 10), 1);
+        undelivered.deliver(&zero, 10, 1);
         assert_eq!(undelivered.first(&zero), None);
+    }
+
+    /// The first undelivered offset and its epoch after each delivery.
+    fn deliver_in_turn<const N: usize>(runs: Vec<Run>, deliveries: [(i64, i32); N]) -> [Option<(i64, i32)>; N] {
+        let partition = TopicPartition::new("t", 0);
+        let mut undelivered = Undelivered::default();
+        runs.into_iter().for_each(|run| undelivered.read(&partition, run));
+        deliveries.map(|(next, epoch)| {
+            undelivered.deliver(&partition, next, epoch);
+            undelivered.first(&partition)
+        })
     }
 
     #[test]
     fn delivering_truncated_records_does_not_deliver_those_that_replaced_them() {
-        let partition = TopicPartition::new("t", 0);
-        let mut undelivered = Undelivered::default();
-        undelivered.read(&partition, run(5, 10, 0));
-        undelivered.read(&partition, run(5, 8, 2));
-        let steps = [7, 10, 6, 8].map(|next| (undelivered.deliver(&partition, next), undelivered.first(&partition)));
-        assert_eq!(steps, [(0, Some((7, 0))), (0, Some((5, 2))), (2, Some((6, 2))), (2, None)]);
+        let firsts = deliver_in_turn(vec![run(5, 10, 0), run(5, 8, 2)], [(7, 0), (10, 0), (6, 2), (8, 2)]);
+        assert_eq!(firsts, [Some((7, 0)), Some((5, 2)), Some((6, 2)), None]);
+        // An earlier assignment has read the truncated ones.
+        assert_eq!(deliver_in_turn(vec![run(5, 15, 2)], [(10, 0)]), [Some((5, 2))]);
+    }
+
+    #[test]
+    fn records_that_are_read_twice_need_one_delivery() {
+        assert_eq!(deliver_in_turn(vec![run(5, 10, 0), run(5, 10, 0)], [(10, 0)]), [None]);
+        assert_eq!(deliver_in_turn(vec![run(5, 8, 0)], [(10, 0), (8, 0)]), [None, None]);
     }
 
     fn run(first: i64, end: i64, epoch: i32) -> Run {

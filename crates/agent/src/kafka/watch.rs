@@ -96,10 +96,10 @@ impl Watch {
         }
     }
 
-    /// The record before `next` is delivered, with all that were read earlier. The caller commits what this returns.
-    pub(crate) fn deliver(&mut self, partition: &TopicPartition, next: i64) -> OffsetAndMetadata {
-        self.committed.insert(partition.clone(), next);
-        with_epoch(next, self.lag.deliver(partition, next))
+    /// The record before `next` is delivered, with all that were read earlier. The caller commits `next`.
+    pub(crate) fn deliver(&mut self, partition: &TopicPartition, next: &OffsetAndMetadata) {
+        self.committed.insert(partition.clone(), next.offset);
+        self.lag.deliver(partition, next.offset, next.leader_epoch);
     }
 
     /// Whether the caller holds events of a deleted topic, which a crash would lose.
@@ -293,7 +293,7 @@ impl Watch {
 }
 
 /// With the epoch, the group's next reader detects a truncation below the offset.
-fn with_epoch(offset: i64, leader_epoch: i32) -> OffsetAndMetadata {
+pub(crate) fn with_epoch(offset: i64, leader_epoch: i32) -> OffsetAndMetadata {
     OffsetAndMetadata {
         leader_epoch,
         ..OffsetAndMetadata::new(offset)

@@ -250,6 +250,7 @@ mod tests {
                 body: Bytes::from_static(b"b"),
             },
             id,
+            leader_epoch: -1,
         }
     }
 

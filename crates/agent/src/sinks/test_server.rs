@@ -72,6 +72,7 @@ pub(super) fn batch(bodies: &[&str]) -> Vec<Taken> {
             offset: offset as i64,
             tag: None,
         },
+        leader_epoch: -1,
     };
     bodies.iter().enumerate().map(taken).collect()
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dohle_client::consumer::{ConsumeError, OffsetAndMetadata, Offsets};
+use dohle_client::consumer::{ConsumeError, Offsets};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -205,12 +205,12 @@ impl Kafka {
                     }
                 }
             };
-            let Some(Batch { mut ends, .. }) = put.ok().and_then(|()| batches.pop_front()) else {
+            let Some(Batch { ends, .. }) = put.ok().and_then(|()| batches.pop_front()) else {
                 return Ok(());
             };
             consumer.resume(&consumer.paused())?;
-            for (partition, next) in &mut ends {
-                *next = watch.deliver(partition, next.offset);
+            for (partition, next) in &ends {
+                watch.deliver(partition, next);
             }
             watch.set_holds_deleted(batches.iter().any(|batch| batch.has_deleted));
             // What a failed commit leaves out comes again, unless the next one makes it good.
@@ -241,7 +241,10 @@ fn queue(polled: Vec<ConsumerRecord>, consumer: &mut Consumer, watch: &mut Watch
 fn ends(records: &[ConsumerRecord]) -> Offsets {
     let mut offsets = Offsets::new();
     for record in records {
-        offsets.insert(kafka::partition_of(record), OffsetAndMetadata::new(record.offset + 1));
+        offsets.insert(
+            kafka::partition_of(record),
+            kafka::with_epoch(record.offset + 1, record.leader_epoch),
+        );
     }
     offsets
 }

@@ -79,5 +79,6 @@ fn taken(record: Record, id: &Arc<str>, tag: Option<u64>) -> Taken {
             offset: record.offset.0,
             tag,
         },
+        leader_epoch: -1,
     }
 }

@@ -17,7 +17,7 @@ use super::{Format, Tags};
 use crate::counters::ChannelCounters;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
-use crate::kafka::{Watch, Watched};
+use crate::kafka::{Watch, Watched, with_epoch};
 use crate::limits::BACKOFF;
 use crate::loss::Loss;
 use crate::outage::Outage;
@@ -40,9 +40,16 @@ pub(super) struct Reader {
 
 /// Where the group is to go on.
 pub(super) struct Commit {
-    /// The last event of each run of delivered events of one partition, and the length of the run.
-    pub(super) runs: Vec<(EventId, usize)>,
+    pub(super) runs: Vec<DeliveredRun>,
     pub(super) done: oneshot::Sender<Result<(), Failure>>,
+}
+
+/// Consecutive events of one partition.
+pub(super) struct DeliveredRun {
+    pub(super) last: EventId,
+    /// Of the last event.
+    pub(super) leader_epoch: i32,
+    pub(super) count: usize,
 }
 
 /// Events that are read and not delivered. Those of a topic that has been recreated since exist nowhere else.
@@ -138,7 +145,7 @@ impl Reader {
                 biased;
                 commit = commits.recv() => match commit {
                     Some(commit) => {
-                        commit.runs.iter().for_each(|(last, count)| held.release(&last.channel, *count));
+                        commit.runs.iter().for_each(|run| held.release(&run.last.channel, run.count));
                         let offsets = self.deliver(&consumer, &mut watch, &commit);
                         start_commit(&mut consumer, offsets, commit, Arc::clone(&self.tags));
                     }
@@ -189,10 +196,11 @@ impl Reader {
     fn deliver(&self, consumer: &Consumer, watch: &mut Watch, commit: &Commit) -> Offsets {
         let (owned, log) = (consumer.assignment(), self.name_of_log(consumer));
         let mut offsets = Offsets::new();
-        for (last, _) in commit.runs.iter().filter(|(last, _)| last.channel == log) {
-            let partition = TopicPartition::new(Arc::clone(&self.topic), last.partition);
+        for run in commit.runs.iter().filter(|run| run.last.channel == log) {
+            let partition = TopicPartition::new(Arc::clone(&self.topic), run.last.partition);
             if owned.binary_search(&partition).is_ok() {
-                let next = watch.deliver(&partition, last.offset + 1);
+                let next = with_epoch(run.last.offset + 1, run.leader_epoch);
+                watch.deliver(&partition, &next);
                 offsets.insert(partition, next);
             }
         }
@@ -208,6 +216,7 @@ impl Reader {
                 offset: record.offset,
                 tag,
             },
+            leader_epoch: record.leader_epoch,
         }
     }
 }
@@ -255,7 +264,11 @@ mod tests {
             };
             let event = Event::new("event");
             let mut held = Held {
-                ahead: vec![Taken { event, id }],
+                ahead: vec![Taken {
+                    event,
+                    id,
+                    leader_epoch: 0,
+                }],
                 counts: BTreeMap::from([(Arc::clone(&current), 1)]),
                 current,
             };

@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use super::reader::{Commit, Reader};
+use super::reader::{Commit, DeliveredRun, Reader};
 use crate::channel::Taker;
 use crate::event::Taken;
 use crate::failure::Failure;
@@ -84,11 +84,16 @@ impl Taker for LogTaker {
     }
 
     fn commit<'a>(&'a mut self, batch: &'a [Taken]) -> BoxFuture<'a, Result<(), Failure>> {
-        // Offsets go back after a truncation.
+        // A run also ends where offsets go back, as after a rebalance or a truncation.
         let runs = batch.chunk_by(|Taken { id: one, .. }, Taken { id: next, .. }| {
             one.partition == next.partition && one.offset < next.offset && one.channel == next.channel
         });
-        let runs = runs.map(|run| (run[run.len() - 1].id.clone(), run.len())).collect();
+        let delivered = |run: &[Taken]| DeliveredRun {
+            last: run[run.len() - 1].id.clone(),
+            leader_epoch: run[run.len() - 1].leader_epoch,
+            count: run.len(),
+        };
+        let runs = runs.map(delivered).collect();
         Box::pin(async move {
             let before = self.committed().await;
             let (done, outcome) = oneshot::channel();
