@@ -272,3 +272,24 @@ fn a_writer_that_is_refused_by_its_group_goes_on_writing() {
         wait_for_rows(0..10);
     });
 }
+
+/// Nothing tells a client that its connection is dead while it waits for a JoinGroup response.
+#[test]
+fn a_writer_takes_over_if_its_coordinator_loses_power_during_the_join() {
+    simulate(|| {
+        let cluster = Cluster::start(1);
+        let orders = cluster.topic("orders").create();
+        let tables = Tables::new(&cluster, &["orders"]);
+        let first = tables.start();
+        wait_for_state(&tables, "running");
+        first.pause();
+        let _second = tables.start();
+        sleep(secs(2));
+
+        cluster.cut_power(1);
+        first.kill();
+        cluster.restart(1);
+        orders.write(0..5);
+        wait_for_rows(0..5);
+    });
+}

@@ -25,11 +25,13 @@ const FIXED: [(&str, &str); 6] = [
     ("partition.assignment.strategy", "range"),
 ];
 
-const CONSUMER_DEFAULTS: [(&str, &str); 6] = [
+const CONSUMER_DEFAULTS: [(&str, &str); 7] = [
     ("bootstrap.servers", "localhost:9092"),
     ("client.id", "dohle-tables"),
     ("group.id", "dohle-tables"),
     ("session.timeout.ms", "15000"),
+    // Also how long a member waits to join, during which it cannot notice that its coordinator has lost power.
+    ("max.poll.interval.ms", "60000"),
     ("metadata.max.age.ms", "15000"),
     ("default.api.timeout.ms", "30000"),
 ];
