@@ -48,7 +48,7 @@ pub(crate) async fn set_up(shared: &Shared) -> Result<()> {
 }
 
 /// An only replica that has lost its whole log during a move waits for an operator. The election excuses no lost record.
-async fn give_up_missing_sources(admin: &Admin, shared: &Shared) -> Result<()> {
+pub(crate) async fn give_up_missing_sources(admin: &Admin, shared: &Shared) -> Result<()> {
     if shared.drawn_topics.is_empty() {
         return Ok(());
     }
